@@ -68,13 +68,17 @@ export class RpcClient {
   readonly readFrom: "leader" | "any";
 
   /** Connects lazily, on the first request. Throws a `RequestError` if an option is invalid. */
-  constructor(options: ClientOptions, onWaiting?: CallerOptions["onWaiting"]) {
+  constructor(
+    options: ClientOptions,
+    onWaiting?: CallerOptions["onWaiting"],
+    attemptLocally?: CallerOptions["attemptLocally"],
+  ) {
     const checked = checkedOptions(options);
     // `checked.cluster` is updated when the client learns the cluster's uid.
     this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
     this.serverCount = checked.servers.length;
     const platform = toEventPlatform(checked.platform);
-    this.#caller = new Caller({ ...checked, platform, onWaiting });
+    this.#caller = new Caller({ ...checked, platform, onWaiting, attemptLocally });
     this.readFrom = checked.readFrom;
     this.#writer = new Writer(this.#caller, options.clientId, platform);
   }

@@ -16,7 +16,7 @@ export {
   type WatchResponse,
   type WriteResult,
 } from "./store/calls.ts";
-export { formatServerAddress, withConnect } from "./transport/platform.ts";
+export { formatServerAddress, isSameServer, withConnect } from "./transport/platform.ts";
 export { denoPlatform, nodePlatform, runtimePlatform } from "./transport/runtimes.ts";
 export { tlsPlatform } from "./transport/tls.ts";
 export type { Member, MemberAddress, MembersResponse, StatusResponse } from "../../packraft/mod.ts";
@@ -44,10 +44,9 @@ export { RetryPolicy } from "./routing/retry_policy.ts";
 export type { EventPlatform } from "./transport/event_platform.ts";
 export { Caller } from "./routing/caller.ts";
 export { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "./session/writes.ts";
-export { HistoryClient } from "./history/client.ts";
-export { historyError, type HistoryReason } from "./history/errors.ts";
-export type * as history from "./history/requests.ts";
-export { toHistoryRead } from "./history/range.ts";
-export { FlatTransaction } from "./history/transaction.ts";
-export type { RevisionWatch } from "./history/watch.ts";
+export { decodeHistoryResult, HistoryClient } from "./history/client.ts";
+export * from "./history/errors.ts";
+export * from "./history/requests.ts";
+export { clientClosed } from "./errors.ts";
+export type { Outcome } from "./transport/connection.ts";
 export { WaitMonitor } from "./routing/wait_monitor.ts";

@@ -4,6 +4,7 @@
  * @module
  */
 import { DraftyError, type Fault } from "../../packraft/mod.ts";
+import { ClientError } from "../client/mod.ts";
 
 /** HTTP status and responsible party for each error code. Keep docs/reference/errors.md in sync. */
 export const ERROR_CODES = {
@@ -45,4 +46,22 @@ export class HttpError extends DraftyError {
     this.status = ERROR_CODES[code].status;
     this.headers = { ...headers, "drafty-error-code": code };
   }
+}
+
+/** An invalid request, which a retry cannot fix. */
+export function badRequest(message: string): HttpError {
+  return new HttpError("badRequest", message);
+}
+
+/** Deno KV's clients retry 5xx responses indefinitely, so those are only for what was not applied and never will be. */
+export function toHttpError(error: unknown): HttpError {
+  if (error instanceof HttpError) return error;
+  const message = error instanceof Error ? error.message : String(error);
+  if (!(error instanceof ClientError)) {
+    return new HttpError("internal", `outcome unknown, internal error, please report it: ${message}`);
+  }
+  const code = (["unauthenticated", "forbidden", "quotaExceeded", "badRequest"] as const).find((code) =>
+    code === error.code
+  );
+  return new HttpError(code ?? (error.mayHaveTakenEffect ? "outcomeUnknown" : "notDone"), message);
 }

@@ -31,9 +31,10 @@ import type { Exchange } from "./transport/exchange.ts";
 const GRACE_MS = 1_000;
 const FLUSH_MS = 500;
 /** For each direction. */
-const BYTES_PER_ITERATION = 1024 * 1024;
-/** Allows about 200 requests per iteration, since their asynchronous work is not timed. */
-const REQUEST_COST_BYTES = 4 * 1024;
+const BYTES_PER_ITERATION = 4 * 1024 * 1024;
+const WORK_MS_PER_ITERATION = 5;
+/** Allows about 250 requests per iteration, since their asynchronous work is not timed. */
+const REQUEST_COST_BYTES = 16 * 1024;
 /** Shared by all unauthenticated connections. Beyond it, the one that holds the most is closed. */
 const UNAUTHENTICATED_BYTES = 8 * 1024 * 1024;
 /** Requests allowed per connection even if the pool is full, so that a few clients cannot lock out the rest. */
@@ -91,8 +92,8 @@ export class HttpListener {
     this.#context = {
       timers,
       idleTimeoutMs: limits.idleTimeoutMs,
-      readBudget: new LoopBudget(BYTES_PER_ITERATION, timers),
-      writeBudget: new LoopBudget(BYTES_PER_ITERATION, timers),
+      readBudget: new LoopBudget(BYTES_PER_ITERATION, timers, 0, WORK_MS_PER_ITERATION),
+      writeBudget: new LoopBudget(BYTES_PER_ITERATION, timers, 0, WORK_MS_PER_ITERATION),
       buffers: new ResponseBuffers(),
       unauthenticatedMemory: new Semaphore(UNAUTHENTICATED_BYTES),
       formatDate: () => this.#formatDate(),

@@ -5,7 +5,7 @@
  * @module
  */
 
-/** Header or trailer fields, with lowercase names. */
+/** Header or trailer fields, with lowercase names. Frozen ones are validated and encoded only once. */
 export type Fields = Readonly<Record<string, string>>;
 
 /** A client connection. All requests on it share this object. */
@@ -43,6 +43,8 @@ export interface HttpRequest extends RequestHead {
    * response is streaming. Not reading applies backpressure. Rejects with an `HttpError` once the request is closed.
    */
   read(): Promise<Uint8Array | undefined>;
+  /** Whether `read` is known to have returned the whole body. */
+  readonly isFullyRead?: boolean;
   /** True once the response has been sent, or either side has cancelled the request. */
   readonly isClosed: boolean;
   /** Calls `listener` when the request closes, or immediately if it is closed. */
@@ -61,6 +63,15 @@ export interface HttpRequest extends RequestHead {
   abort(reason: string): void;
 }
 
+/** A body in several non-empty buffers, which are not copied into one. */
+export class ByteParts {
+  readonly length: number;
+
+  constructor(readonly parts: readonly Uint8Array[]) {
+    this.length = parts.reduce((sum, { length }) => sum + length, 0);
+  }
+}
+
 export interface HttpResponse {
   readonly status: number;
   /** The transport adds Date, Content-Length, Transfer-Encoding and Connection. */
@@ -70,7 +81,7 @@ export interface HttpResponse {
    * chunk, which its handler must account for. If it throws, the stream is reset. Release resources in
    * {@linkcode HttpRequest.onClose}: a generator that is waiting, or never started, does not run its `finally`.
    */
-  readonly body?: string | Uint8Array | AsyncIterable<Uint8Array>;
+  readonly body?: string | Uint8Array | ByteParts | AsyncIterable<Uint8Array>;
   /** Read after the body has ended, so a stream may fill them in late. HTTP/1.1 sends them only after a stream. */
   readonly trailers?: Fields;
 }

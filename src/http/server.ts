@@ -3,22 +3,23 @@
  *
  * @module
  */
-import type { AccessPolicy, Credentials } from "../auth/mod.ts";
+import type { AccessPolicy, Credentials, Identity } from "../auth/mod.ts";
 import type { ClientPlatform } from "../client/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
 import { type ClusterAdviser, fetchReport, MAX_WAIT_MS } from "../diagnostics/mod.ts";
 import { AuditLog, type BareNode, computeMemoryPools, type Log, ThrottledLog } from "../node/mod.ts";
 import { getHostMemoryBytes, probeHttp } from "../platform/deno/mod.ts";
+import { LocalReplica, StoreService } from "../service/mod.ts";
 import { HttpAudit } from "./audit.ts";
 import { HttpAuthenticator } from "./authenticator.ts";
+import { systemClock } from "./gateway/clock.ts";
 import { AccessGuard } from "./guard.ts";
 import { DatabaseMetrics, metricsRoutes } from "./admin/metrics.ts";
 import { HttpRouter } from "./router.ts";
 import { healthRoutes } from "./admin/health.ts";
 import { HttpListener } from "./listener.ts";
 import { withHttpUrls } from "./members.ts";
-import { ClusterStore } from "./gateway/cluster_store.ts";
-import { deriveDatabaseId, Failover, KvConnectGateway, systemClock } from "./kv_connect/mod.ts";
+import { deriveDatabaseId, Failover, KvConnectGateway } from "./kv_connect/mod.ts";
 import { DASHBOARD_ROUTES } from "./ui/mod.ts";
 import { createDelegate, createLocalPlatform } from "./local_clients.ts";
 import { JsonApi } from "./api/mod.ts";
@@ -37,7 +38,7 @@ export interface HttpServerOptions {
 
 /** The node as seen by the HTTP server. */
 export interface HttpBackend
-  extends Pick<BareNode, "certificate" | "connect" | "metrics" | "openHttpPort" | "platform"> {
+  extends Pick<BareNode, "certificate" | "connect" | "local" | "metrics" | "openHttpPort" | "platform"> {
   readonly access: AccessPolicy;
   readonly log: Log;
 }
@@ -62,15 +63,18 @@ export async function startHttpServer(
   const audit = new HttpAudit(auditLog, authenticator);
   const metrics = new DatabaseMetrics();
   const warnings = new ThrottledLog(node.log, () => performance.now());
-  const extraConnections = { count: 0 };
+  const replica = new LocalReplica(node.local, node.platform);
   const pools = computeMemoryPools(limits.memoryBytes, getHostMemoryBytes());
   const shared = {
     authenticator,
     audit,
-    createStore(credentials: Credentials) {
-      const { platform, token } = delegate(credentials);
-      return new ClusterStore(own.address, platform, token, limits, extraConnections);
-    },
+    // The node's configuration decides whether traffic between members uses TLS.
+    createStore: (identity: Identity, credentials: Credentials) =>
+      new StoreService(replica, identity, {
+        ...delegate(credentials),
+        servers: [own.address],
+        insecure: true,
+      }),
     pools,
     limits,
     clock: systemClock,
@@ -140,6 +144,7 @@ export async function startHttpServer(
     api.close();
     resources.close();
     resources.abort();
+    replica.close();
   };
   return { close: () => listener.close(abort).finally(() => auditLog.flush()) };
 }

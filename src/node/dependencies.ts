@@ -8,7 +8,7 @@ import type { Log } from "../observability/console/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import type { Outgoing } from "../observability/metrics/mod.ts";
 import type { HostInfo, Replica, ReplicaOptions, ReplicaOutput } from "../replica/mod.ts";
-import type { ClientRequester } from "./clients/client_listener.ts";
+import type { Requester } from "./clients/local_requests.ts";
 import type { NodeAddresses } from "./lifecycle/node_addresses.ts";
 import type { NodeExit } from "./node_options.ts";
 import type { Platform } from "./platform.ts";
@@ -46,7 +46,7 @@ export interface NodeDependencies {
 
 export type ReplicaFactory = (
   options: ReplicaOptions,
-  output: ReplicaOutput<ClientRequester>,
+  output: ReplicaOutput<Requester>,
   nowMs: number,
   monotonicMs: number,
-) => Replica<ClientRequester>;
+) => Replica<Requester>;

@@ -66,3 +66,4 @@ export { ResponseBuffers } from "./clients/response_buffers.ts";
 export { ClientConnection } from "./clients/client_connection.ts";
 export { LoopBudget } from "./loop/loop_budget.ts";
 export { AuditLog } from "./audit_log.ts";
+export type { LocalNode, Requester } from "./clients/local_requests.ts";

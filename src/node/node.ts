@@ -55,6 +55,7 @@ import { type DataDirectory, describeDamage, type DurableStorage } from "../stor
 import { AuditLog } from "./audit_log.ts";
 import { ClientAudit } from "./clients/client_audit.ts";
 import { ClientListener, type ClientRequester } from "./clients/client_listener.ts";
+import { type LocalNode, LocalRequests, type Requester } from "./clients/local_requests.ts";
 import type { NodeDependencies, ReplicaFactory } from "./dependencies.ts";
 import {
   createInitialConfiguration,
@@ -131,6 +132,7 @@ const SLOW_RECOVERY_MS = 1_000;
 const newReplica: ReplicaFactory = (...deps) => new Replica(...deps);
 
 export class Node {
+  readonly local: LocalRequests;
   readonly #options: BareNodeOptions;
   readonly #deps: NodeDependencies;
   readonly #platform: Platform;
@@ -147,7 +149,7 @@ export class Node {
   readonly #shutdown: Shutdown;
   readonly #startupMemory: StartupMemory;
   readonly #directory: DataDirectory;
-  readonly #replica: Replica<ClientRequester>;
+  readonly #replica: Replica<Requester>;
   readonly #peerListener: PeerListener;
   readonly #clientListener: ClientListener;
   readonly #links: PeerLinks;
@@ -207,6 +209,7 @@ export class Node {
       luids: this.#luids,
       stallDetector,
       fail: (error) => this.#shutdown.fail(error),
+      onFlush: () => this.local.endIteration(),
     });
     this.#shutdown = new Shutdown(options, deps, {
       transferLeadership: (onDone) =>
@@ -247,7 +250,7 @@ export class Node {
       (isReachable) => this.#replica.claimedAddress(isReachable),
     );
     this.#links = this.#createLinks(warnings);
-    [this.#peerListener, this.#clientListener] = this.#createListeners(store);
+    [this.#peerListener, this.#clientListener, this.local] = this.#createListeners(store);
     if (options.consoleEnabled ?? config.consoleEnabled) {
       this.#consoleHandler = new ConsoleHandler(this.internals);
     }
@@ -487,7 +490,7 @@ export class Node {
 
   // Construction
 
-  #createReplica(store: ReplicatedState): Replica<ClientRequester> {
+  #createReplica(store: ReplicatedState): Replica<Requester> {
     const { platform, hostInfo, createReplica = newReplica } = this.#deps;
     return createReplica(
       {
@@ -498,12 +501,14 @@ export class Node {
         send: (to, message) => this.#send(to, message),
         replaying: () => this.#warnIfMemoryLow(),
         respond: (requester, responses) => {
-          this.#clientListener.completeRequest(
-            requester,
-            this.#messageLogger.logResponses(requester, responses),
-          );
+          const logged = this.#messageLogger.logResponses(requester, responses);
+          if ("client" in requester) this.#clientListener.completeRequest(requester, logged);
+          else for (const response of logged) requester.respond(response);
         },
-        subscribed: (requester, events) => this.#clientListener.subscribe(requester, events),
+        subscribed: (requester, events) =>
+          "client" in requester
+            ? this.#clientListener.subscribe(requester, events)
+            : requester.respond(events),
         emit: (event) => this.#onEvent(event),
         principal: (requester) => requester.principal,
         hasResponseBudget: () => this.#clientListener.hasResponseBudget,
@@ -527,10 +532,11 @@ export class Node {
       stallDetector: this.#stallDetector,
       peerListener: this.#peerListener,
       clientListener: this.#clientListener,
+      local: this.local,
     });
   }
 
-  #createListeners(store: ReplicatedState): [PeerListener, ClientListener] {
+  #createListeners(store: ReplicatedState): [PeerListener, ClientListener, LocalRequests] {
     const { config, node, access = new AccessPolicy() } = this.#options;
     const shared = {
       luids: this.#luids,
@@ -553,17 +559,28 @@ export class Node {
       receiveForeign: (envelope, message) => this.#receiveForeign(envelope, message),
     });
     const { nativeRequests, machine } = store;
+    const audit = this.#deps.log && new ClientAudit(this.#audit, access, nativeRequests !== undefined);
     const clientListener = new ClientListener({
       ...shared,
       stallDetector: this.#stallDetector,
       machine,
       access,
-      ...this.#deps.log && { audit: new ClientAudit(this.#audit, access, nativeRequests !== undefined) },
+      audit,
       isKeyValueStore: nativeRequests !== undefined,
       forwarding: { node, platform: this.#platform, addressOf: (id) => this.#replica.addressOf(id) },
       request: (requester, request) => this.#loop.handle(request.type, this.#request, requester, request),
     });
-    return [peerListener, clientListener];
+    const parts = {
+      replica: this.#replica,
+      listener: clientListener,
+      loop: this.#loop,
+      logger: this.#messageLogger,
+    };
+    return [
+      peerListener,
+      clientListener,
+      new LocalRequests({ ...parts, access, audit, limits: config.limits }),
+    ];
   }
 
   #createLinks(warnings: ThrottledLog): PeerLinks {
@@ -633,6 +650,7 @@ class ConsoleHandler {
 }
 
 interface NodeComponents {
+  readonly local: LocalNode;
   readonly replica: NodeInternals["replica"];
   readonly messageLogger: MessageLogger;
   readonly directory: Pick<DurableStorage, "logBytes">;
@@ -646,7 +664,8 @@ function createInternals(
   config: ClusterConfig,
   timers: Pick<Timers, "now">,
   hostInfo: () => HostInfo,
-  { replica, messageLogger, directory, links, stallDetector, peerListener, clientListener }: NodeComponents,
+  { replica, messageLogger, directory, links, stallDetector, peerListener, clientListener, local }:
+    NodeComponents,
 ): NodeInternals {
   return {
     replica,
@@ -662,7 +681,7 @@ function createInternals(
     listeners: () => ({ client: clientListener.counts, peer: peerListener.counts }),
     logBytes: () => directory.logBytes,
     stallCount: () => stallDetector.stallCount,
-    watchCount: () => clientListener.subscriptionCount,
+    watchCount: () => clientListener.subscriptionCount + local.watchCount,
     memory: () => [...clientListener.memory, ...peerListener.memory],
   };
 }

@@ -11,6 +11,7 @@ import type { StateMachine } from "../state_machine/mod.ts";
 import type { MetricsProvider } from "../observability/metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
 import type { LocalConnection } from "./clients/local_port.ts";
+import type { LocalNode } from "./clients/local_requests.ts";
 import type { CertificateVerification, Platform, Port } from "./platform.ts";
 
 /** Options for running a node. */
@@ -140,6 +141,7 @@ export interface BareNode extends RunningNode {
   /** Undefined if the cluster does not use TLS. */
   readonly certificate?: NodeCertificate | undefined;
   readonly metrics: MetricsProvider;
+  readonly local: LocalNode;
   readonly platform: Platform;
   /** @param as the certificate of the TLS client to act as, or "admin" to need no credentials */
   connect(as?: CertificateVerification | "admin"): LocalConnection | undefined;

@@ -314,6 +314,11 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#requests.cluster.transferLeadership(onDone, 0);
   }
 
+  /** While anything observes the state, a follower learns of each commit without waiting for a heartbeat. */
+  countObservers(delta: 1 | -1): void {
+    this.#requests.countObservers(delta);
+  }
+
   /** Handles an operator's request for a role change. The outcome is reported as an event. */
   requestRole(role: RequestedRole): void {
     this.#raft.step({ kind: "newState", role });

@@ -1,6 +1,5 @@
 /**
- * Starts a node and, if configured, its HTTP gateway. The node serves packraft, and the gateway is an
- * ordinary client of it.
+ * Starts a node and, if configured, its HTTP server.
  *
  * @module
  */

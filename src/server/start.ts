@@ -136,6 +136,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       certificate: tls,
       exited: exit.promise,
       metrics: metricsSource,
+      local: node.local,
       connect: (as) => client.connect(as),
       openHttpPort: (port) => openHttpPort(host, port, nodeLog, tls?.createHttpsPort(options.config.limits)),
     });

@@ -50,6 +50,7 @@ import {
 import { InstrumentedReplica } from "./checkers/instrumented_replica.ts";
 import { InstrumentedStorage } from "./checkers/instrumented_storage.ts";
 import { crashViolation, Violation } from "./checkers/violation.ts";
+import { HostService } from "./etcd/host_service.ts";
 import type { HostStatus, HostWorld } from "./host_world.ts";
 import type { Mutant, MutantHooks } from "./mutant.ts";
 import { type Settings, SYNC_MS } from "./settings.ts";
@@ -78,6 +79,8 @@ export class Host {
   readonly id: NodeId;
   readonly disk: SimDisk;
   readonly diskFaults: DiskFaultInjector;
+  /** Undefined while the host is down, and in runs without the etcd workload. */
+  service: HostService | undefined;
   readonly #world: HostWorld;
   readonly #random: Random;
   readonly #hooks: MutantHooks;
@@ -233,6 +236,7 @@ export class Host {
     ];
     client.wrap = this.#hooks.clientStream;
     node.listen({ peer, client });
+    if (settings.etcdClients > 0) this.service = new HostService(node.local, process, this.#hooks);
   }
 
   #createReplica(process: Process, ...[options, output, nowMs, monotonicMs]: Parameters<ReplicaFactory>) {
@@ -484,7 +488,7 @@ export class Host {
     if (this.isSyncing) this.disk.counts.interruptedSync++;
     this.#process?.kill();
     this.#process = undefined;
-    this.#node = this.#replica = undefined;
+    this.#node = this.#replica = this.service = undefined;
     this.#isStopping = this.#isStartDue = false;
     this.diskFaults.cutAfter = 0;
     if (this.#status === "up") this.#status = "down";

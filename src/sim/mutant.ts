@@ -7,14 +7,15 @@
 import type { ClientRequest, ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { EventPlatform, RetryPolicy } from "../client/mod.ts";
 import type { Store } from "../kv/mod.ts";
-import type { ByteStream, ClientRequester, Platform } from "../node/mod.ts";
+import type { ByteStream, LocalNode, Platform, Requester } from "../node/mod.ts";
 import type { NodeId, Persist, RaftView, Recovered, Rules } from "../raft/mod.ts";
 import type { Replica } from "../replica/mod.ts";
 import type { SimDisk } from "../platform/virtual/mod.ts";
+import type { WatchSession } from "../service/mod.ts";
 import type { SettingsOverride } from "./settings.ts";
 
 /** A simulated cluster runs the key-value store. */
-export type StoreReplica = Replica<ClientRequester, Store>;
+export type StoreReplica = Replica<Requester, Store>;
 
 /** Anything a mutant does not override behaves correctly. */
 export interface Mutant {
@@ -54,6 +55,10 @@ export interface MutantHooks {
   readonly platform?: (platform: Platform) => Platform;
   /** Wraps each client connection. */
   readonly clientStream?: (stream: ByteStream) => ByteStream;
+  /** Wraps the way in which the node's service reaches its replica. */
+  readonly localRequest?: (request: LocalNode["request"]) => LocalNode["request"];
+  /** Modifies each of the service's etcd watch streams. */
+  readonly watchSession?: (session: Pick<WatchSession<{ length: number }>, "take">) => void;
   /** Creates a faulty state machine. */
   readonly createStore?: () => Store;
   /** Rewrites a batch before it is written. */

@@ -86,7 +86,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   return buildResult(world, seed, plan, failure, etcdClients);
 }
 
-/** Like `World.advanceUntil`, but drains microtasks after each event that reaches one of `clients`. */
+/** Like `World.advanceUntil`, but drains microtasks after each event that reaches one of `clients` or a service. */
 export async function advanceAsync(
   world: World,
   clients: readonly AsyncClient[],
@@ -96,6 +96,9 @@ export async function advanceAsync(
   const untilMs = world.queue.nowMs + forMs;
   do {
     for (const { platform } of clients) if (platform.hasPendingEvents) await platform.settle();
+    for (const { service } of world.hosts) {
+      if (service?.platform.hasPendingEvents) await service.platform.settle();
+    }
   } while (!isReached() && world.step(untilMs));
   return isReached();
 }

@@ -8,8 +8,8 @@ import {
   type StoreCommands,
   type StoreQueries,
 } from "../../packraft/mod.ts";
-import { toHistoryRead } from "../../src/client/history/range.ts";
 import { AccessPolicy, type Identity } from "../../src/auth/mod.ts";
+import { toHistoryRead } from "../../src/client/history/requests.ts";
 import fc from "../../tools/fast_check.ts";
 import { MUTATION_KINDS } from "../kv/sample_commands.ts";
 import {

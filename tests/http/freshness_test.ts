@@ -1,16 +1,15 @@
 /**
- * Model-based tests of the KV Connect gateway, from the HTTP request down to packraft:
+ * Model-based tests of the KV Connect gateway, from the HTTP request down to the state machine:
  *
  * - A read or watch frame shows all its keys at one log index, no older than the commit index when the request started.
  * - The frames of a watch never go back in time.
- * - Once writes stop, a watch shows the latest state. It may end instead only if it lost its connection.
+ * - Once writes stop, a watch shows the latest state. It may end instead only if its node was isolated.
  *
  * @module
  */
 import { setImmediate } from "node:timers/promises";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { assert, assertEquals } from "@std/assert";
-import { ClusterStore } from "../../src/http/gateway/cluster_store.ts";
 import {
   type KvEntry,
   SnapshotReadOutputSchema,
@@ -36,13 +35,13 @@ interface History {
   cancel?: () => void;
 }
 
-/** Long enough for the gateway's batching delay; a whole run stays below the client's timeouts. */
+/** A whole run stays below the keepalive interval. */
 const TICK_MS = 20;
 
 function generateSteps(databases: string[], keySets: number[][], type: History["type"]) {
   const database = fc.constantFrom(...databases);
   const key = fc.constantFrom(...keySets.flat());
-  const kind = fc.constantFrom("set", "set", "set", "deleted", "expired");
+  const kind = fc.constantFrom("set", "set", "set", "delete", "delete");
   const step = fc.oneof(
     { weight: 8, arbitrary: fc.record({ type: fc.constant("write"), database, key, kind }) },
     {
@@ -74,13 +73,7 @@ class Scenario {
   readonly #http: TestGateway = new TestGateway(
     undefined,
     {},
-    () =>
-      new ClusterStore({ host: "localhost", port: 1 }, {
-        now: () => this.#http.clock.nowMs(),
-        after: (delayMs, run) => this.#http.clock.after(delayMs, run),
-        random: () => 0,
-        connect: () => Promise.resolve(this.node.connect()),
-      }),
+    () => this.node.createService(),
   );
 
   async run(steps: readonly Step[]): Promise<void> {
@@ -123,7 +116,8 @@ class Scenario {
         return histories[step.choice % histories.length]?.cancel?.();
       case "disconnect":
         for (const history of histories) history.mayEnd = true;
-        return node.disconnect();
+        node.isolate();
+        return setImmediate().then(() => this.#drain()); // the partition lasts until the gateway has noticed it
       default: {
         const history = { ...step, startIndex: node.commitIndex, states: [], ended: false, mayEnd: false };
         histories.push(history);

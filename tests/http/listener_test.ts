@@ -6,10 +6,11 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { AccessPolicy } from "../../src/auth/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { systemClock } from "../../src/http/gateway/clock.ts";
 import { computeMemoryPools } from "../../src/node/mod.ts";
 import { HttpAuthenticator } from "../../src/http/authenticator.ts";
 import { HttpError } from "../../src/http/mod.ts";
-import { KvConnectGateway, systemClock } from "../../src/http/kv_connect/mod.ts";
+import { KvConnectGateway } from "../../src/http/kv_connect/mod.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { DATABASE_ID, fromHex, SET_A, WATCH_A } from "./test_gateway.ts";
 import { MachineStore } from "./machine_store.ts";

@@ -1,96 +1,39 @@
-/**
- * A ConnectStore backed directly by the key-value state machine, for testing the gateway without Raft.
- *
- * @module
- */
-import {
-  type Atomic,
-  ATOMIC_RESULT,
-  ByteReader,
-  ByteWriter,
-  type Codec,
-  type Read,
-  READ_RESULT,
-  STORE_COMMANDS,
-  STORE_QUERIES,
-  type StoredEntry,
-} from "../../packraft/mod.ts";
-import type { ConnectStore } from "../../src/http/kv_connect/mod.ts";
-import { KeyValueMachine } from "../../src/kv/mod.ts";
+/** A service without Raft that records its requests. */
+import type { Atomic, Read } from "../../packraft/mod.ts";
+import { ANONYMOUS } from "../../src/auth/mod.ts";
+import { StoreService } from "../../src/service/mod.ts";
+import { FakeNode } from "../service/fake_node.ts";
 
-export class MachineStore implements ConnectStore {
-  readonly #machine = new KeyValueMachine();
-  readonly #listeners = new Set<() => void>();
+export class MachineStore extends StoreService {
   readonly written: Atomic[] = [];
   readonly reads: Read[] = [];
   /** Fails the next read or write. */
   failure: Error | undefined;
-  /** If true, new watches never start. */
-  isOutOfSync = false;
-  #index = 0;
 
-  close() {}
+  constructor(readonly node = new FakeNode()) {
+    super(node.replica, ANONYMOUS, node.clientOptions);
+  }
+
+  /** Tests share it between tokens. */
+  override async close() {}
 
   get watchCount(): number {
-    return this.#listeners.size;
+    return this.node.watchCount;
   }
 
-  read(read: Read) {
+  override read(read: Read) {
     this.reads.push(read);
-    return this.#respond(() => {
-      const ranges = read.ranges.map(() => ({ entries: [] as StoredEntry[] }));
-      for (const result of this.#machine.query(encode(STORE_QUERIES.read, read))) {
-        const { range, entries } = READ_RESULT.read(new ByteReader(result));
-        ranges[range]?.entries.push(...entries);
-      }
-      return ranges;
-    });
+    return this.#fail() ?? super.read(read);
   }
 
-  write(atomic: Atomic) {
+  override write(atomic: Atomic) {
     this.written.push(atomic);
-    return this.#respond(() => {
-      const index = ++this.#index;
-      const position = { index, timeMs: 1, elapsedMs: index, digest: index };
-      const result = this.#machine.apply(encode(STORE_COMMANDS.atomic, atomic), position);
-      for (const changed of this.#listeners) changed();
-      return { version: index, result: ATOMIC_RESULT.read(new ByteReader(result)) };
-    });
+    return this.#fail() ?? super.write(atomic);
   }
 
-  async *watch(_database: string, _keys: readonly Uint8Array[], signal: AbortSignal) {
-    if (this.isOutOfSync) {
-      await new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
-    }
-    let wake = () => {};
-    const changed = () => wake();
-    this.#listeners.add(changed);
-    signal.addEventListener("abort", changed);
-    try {
-      while (!signal.aborted) {
-        const change = new Promise<void>((resolve) => wake = resolve);
-        yield;
-        await change;
-      }
-    } finally {
-      this.#listeners.delete(changed);
-    }
-  }
-
-  #respond<Result>(compute: () => Result): Promise<Result> {
+  #fail(): Promise<never> | undefined {
     const { failure } = this;
     this.failure = undefined;
-    return failure === undefined ? Promise.resolve(compute()) : Promise.reject(failure);
+    return failure && Promise.reject(failure);
   }
-}
-
-function encode<Value>(
-  { number, schema }: { readonly number: number; readonly schema: Codec<Value> },
-  value: Value,
-): Uint8Array {
-  const writer = new ByteWriter();
-  writer.u8(0);
-  writer.u8(number);
-  schema.write(writer, value);
-  return writer.take();
 }

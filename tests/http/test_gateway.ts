@@ -5,10 +5,12 @@
  */
 import { AccessPolicy, type Grant } from "../../src/auth/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import type { Clock } from "../../src/http/gateway/clock.ts";
 import { computeMemoryPools, type MemoryPools } from "../../src/node/mod.ts";
 import { HttpAuthenticator } from "../../src/http/authenticator.ts";
 import type { ConnectionHandle } from "../../src/http/mod.ts";
-import { type Clock, type ConnectStore, KvConnectGateway } from "../../src/http/kv_connect/mod.ts";
+import { KvConnectGateway } from "../../src/http/kv_connect/mod.ts";
+import type { StoreService } from "../../src/service/mod.ts";
 import { MachineStore } from "./machine_store.ts";
 import { createConnection, TestRequest } from "./test_request.ts";
 
@@ -65,7 +67,7 @@ export class TestGateway {
   constructor(
     readonly access = new AccessPolicy(),
     pools: Partial<MemoryPools> = {},
-    createStore?: () => ConnectStore,
+    createStore?: () => StoreService,
   ) {
     this.gateway = new KvConnectGateway({
       authenticator: new HttpAuthenticator(access),

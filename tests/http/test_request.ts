@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { ByteParts } from "../../src/http/message.ts";
 import { type ConnectionHandle, HttpError, type HttpRequest, type HttpResponse } from "../../src/http/mod.ts";
 
 export function createConnection(peerHost = "127.0.0.1"): ConnectionHandle {
@@ -60,6 +61,7 @@ export class TestRequest implements HttpRequest {
 
   /** A streaming response keeps the request open until it is read to the end or cancelled. */
   toResponse({ status, headers = {}, body = "" }: HttpResponse): Response {
+    if (body instanceof ByteParts) body = Uint8Array.from(body.parts.flatMap((part) => [...part]));
     if (typeof body === "string" || body instanceof Uint8Array) {
       this.close();
       return new Response(body.slice(), { status, headers });

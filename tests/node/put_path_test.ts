@@ -9,6 +9,8 @@ import { parseClusterConfig } from "../../src/config/mod.ts";
 import { startNode } from "../../src/server/start.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
+import { EtcdClient } from "../http/etcd/client.ts";
+import { HttpCluster } from "../http/http_node.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 
@@ -54,6 +56,24 @@ testOnProcesses("a put executes every file that ARCHITECTURE.md lists for it", a
     await Deno.remove(dataDirectory, { recursive: true });
   }
 });
+
+testOnProcesses(
+  "a watched etcd transaction executes the files listed for it, and uses no packraft connection",
+  async () => {
+    const sections = DOCUMENT.slice(DOCUMENT.indexOf("## Path of an etcd transaction"));
+    await using cluster = new HttpCluster(1);
+    await cluster.start(1);
+    using client = new EtcdClient(`http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}`);
+    const [key, watch] = [btoa("key"), client.open("watch")];
+    await watch.call({ create_request: { key } });
+    const success = [{ request_put: { key } }, { request_range: { key } }];
+    const executed = await collectExecutedFiles(() =>
+      Promise.all([client.grpc("kv/txn", { success }), watch.next()])
+    );
+    assertEquals(sections.match(/src\/[\w/]+\.ts/g)?.filter((path) => !executed.includes(path)), []);
+    assert(!executed.includes("src/node/clients/request_reader.ts"));
+  },
+);
 
 async function collectExecutedFiles(run: () => Promise<unknown>): Promise<string[]> {
   const session = new Session();

@@ -55,7 +55,17 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "src/diagnostics": ["packraft", "src/client", "src/raft/role_reasons.ts"],
   "src/web": [],
   "src/formats": ["packraft", "src/encodings", "src/client", "src/diagnostics"],
+  "src/service": [
+    "packraft",
+    "src/auth",
+    "src/client",
+    "src/state_machine",
+    "src/kv",
+    "src/replica",
+    "src/node",
+  ],
   "src/http": [
+    "src/service",
     "src/formats",
     "packraft",
     "src/web",
@@ -84,6 +94,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/version.ts",
   ],
   "src/sim": [
+    "src/auth",
+    "src/service",
     "packraft",
     "src/client",
     "src/raft",
@@ -144,6 +156,7 @@ const BANS: readonly {
       "src/observability",
       "src/auth",
       "src/node",
+      "src/service",
       "src/sim",
       "packraft",
       "src/storage",
@@ -178,6 +191,7 @@ const BANS: readonly {
       "src/node",
       "packraft",
       "src/storage",
+      "src/service",
     ],
     pattern: /\bDeno\b|"node:/,
     reason: "the core must run in any JavaScript runtime",
@@ -292,6 +306,17 @@ tidyTest("top-level folders import each other only through mod.ts", () => {
   assertEquals(violations, []);
 });
 
+tidyTest("the HTTP APIs are imported only by the server that assembles them", () => {
+  const apiOf = (path: string) => /^src\/http\/(api|etcd|kv_connect)\//.exec(path)?.[1];
+  const violations = sourceFiles(["src/http"]).filter(({ path }) => path !== "src/http/server.ts").flatMap((
+    file,
+  ) =>
+    findRelativeImports(file).filter((target) => apiOf(target) && apiOf(target) !== apiOf(file.path))
+      .map((target) => `${file.path} imports ${target}`)
+  );
+  assertEquals(violations, []);
+});
+
 tidyTest("every folder of src is listed in ALLOWED_IMPORTS", () => {
   const folders = [...Deno.readDirSync(new URL("src", ROOT))].filter((entry) => entry.isDirectory)
     .map((entry) => `src/${entry.name}`);
@@ -379,8 +404,6 @@ tidyTest(
       "src/cli/terminal/io.ts: ClosedPipe", // exits a command silently
       "src/client/transport/node_socket.ts: HandshakeError", // the rest are caught in their own layer
       "src/http/etcd/errors.ts: GrpcError",
-      "src/http/kv_connect/store.ts: NotDoneError",
-      "src/http/kv_connect/store.ts: UnknownOutcomeError",
       "src/observability/console/commands.ts: ConsoleError",
       "src/raft/integrity/assertions.ts: InvariantError", // the node wraps it in an InternalError
       "src/storage/snapshot/snapshot_reader.ts: SnapshotDamage",

@@ -1,5 +1,5 @@
 /**
- * The rejections of `HistoryClient`. Each is a `RejectedError` with a {@linkcode HistoryReason}.
+ * The rejections of databases with history. Each is a `RejectedError` with a {@linkcode HistoryReason}.
  *
  * @module
  */
@@ -41,6 +41,14 @@ export type HistoryReason = AtomicResult["rejection"] | keyof typeof MESSAGES;
 
 export function historyError(reason: HistoryReason, actual?: number): RejectedError {
   return new RejectedError(MESSAGES[reason] + (actual === undefined ? "" : ` (got ${actual})`), reason);
+}
+
+/** Starts a read of the current state again if compaction overtakes it. */
+export function retryIfCompacted<Result>(read: () => Promise<Result>, attempts = 3): Promise<Result> {
+  return read().catch((error) => {
+    if (attempts === 1 || !isRejection(error, "compacted")) throw error;
+    return retryIfCompacted(read, attempts - 1);
+  });
 }
 
 export function isRejection(error: unknown, ...reasons: HistoryReason[]): boolean {

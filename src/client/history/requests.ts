@@ -1,12 +1,12 @@
 /**
- * The requests and responses of `HistoryClient`. They mirror etcd's v3 API, and omitted fields have protobuf's defaults.
+ * The requests and responses of history reads. They mirror etcd's v3 API, and omitted fields have protobuf's defaults.
  *
  * @module
  */
 import {
   compareBytes,
-  type Comparison,
   type HistoryEntry,
+  type HistoryRead,
   type KeyRange,
   MAX_KEY_BYTES,
   nextKey,
@@ -35,80 +35,11 @@ export interface RangeRequest extends KeySpan {
   readonly maxCreateRevision?: number;
 }
 
-export interface RangeResponse {
+export interface RangeResponse<Kv = HistoryEntry> {
   readonly revision: number;
-  readonly kvs: readonly HistoryEntry[];
+  readonly kvs: readonly Kv[];
   readonly more: boolean;
   readonly count: number;
-}
-
-export interface PutRequest {
-  readonly key: Uint8Array;
-  readonly value?: Uint8Array;
-  readonly lease?: bigint;
-  readonly prevKv?: boolean;
-  readonly ignoreValue?: boolean;
-  readonly ignoreLease?: boolean;
-}
-
-export interface PutResponse {
-  readonly revision: number;
-  readonly prevKv: HistoryEntry | undefined;
-}
-
-export interface DeleteRangeRequest extends KeySpan {
-  readonly prevKv?: boolean;
-}
-
-export interface DeleteRangeResponse {
-  readonly revision: number;
-  readonly deleted: number;
-  readonly prevKvs: readonly HistoryEntry[];
-}
-
-export type Compare =
-  & KeySpan
-  & Pick<Comparison, "target" | "operator">
-  & Partial<Pick<Comparison, "operand" | "value">>;
-
-/** Exactly one field is set. */
-export interface RequestOp {
-  readonly range?: RangeRequest;
-  readonly put?: PutRequest;
-  readonly deleteRange?: DeleteRangeRequest;
-  readonly txn?: TxnRequest;
-}
-
-/** Has the same field as its request. */
-export interface ResponseOp {
-  readonly range?: RangeResponse;
-  readonly put?: PutResponse;
-  readonly deleteRange?: DeleteRangeResponse;
-  readonly txn?: TxnResponse;
-}
-
-export interface TxnRequest {
-  readonly compare?: readonly Compare[];
-  readonly success?: readonly RequestOp[];
-  readonly failure?: readonly RequestOp[];
-}
-
-export interface TxnResponse {
-  /** 0 in a nested transaction, as in etcd. */
-  readonly revision: number;
-  readonly succeeded: boolean;
-  readonly responses: readonly ResponseOp[];
-}
-
-export interface LeaseResponse {
-  readonly revision: number;
-  readonly id: bigint;
-  readonly ttlSeconds: number;
-}
-
-export interface TimeToLiveResponse extends LeaseResponse {
-  readonly grantedTtlSeconds: number;
-  readonly keys: readonly Uint8Array[];
 }
 
 export interface WatchRequest extends KeySpan {
@@ -117,10 +48,6 @@ export interface WatchRequest extends KeySpan {
   readonly prevKv?: boolean;
   readonly noPut?: boolean;
   readonly noDelete?: boolean;
-  /** Throws a `FailedPreconditionError` instead of waiting, if a subscription limit keeps the watch from starting. */
-  readonly failAtLimit?: boolean;
-  /** Called with the size of the events that wait for the rest of their revision. Throwing ends the iteration. */
-  readonly onPartialRevision?: (sizeBytes: number) => void;
 }
 
 export interface RevisionEvent {
@@ -155,4 +82,38 @@ export function toKeyRange({ key, rangeEnd = EMPTY }: KeySpan): KeyRange {
 /** Fits one of etcd's signed 64-bit numbers into a varint. */
 export function toUnsigned(value = 0): number {
   return Math.min(Math.max(value, 0), Number.MAX_SAFE_INTEGER);
+}
+
+/** Reads in key order, whatever `sortTarget` is. */
+export function toHistoryRead(
+  database: string,
+  request: RangeRequest,
+  position: number,
+  maxBytes: number,
+): HistoryRead {
+  const { from, before } = toKeyRange(request);
+  // No revision is below a negative maximum.
+  const matchesNothing = (request.maxModRevision ?? 0) < 0 || (request.maxCreateRevision ?? 0) < 0;
+  return {
+    database,
+    from,
+    before,
+    revision: toUnsigned(request.revision),
+    position,
+    limit: toUnsigned(request.limit),
+    maxBytes,
+    reverse: request.sortOrder === "descend",
+    select: request.countOnly || matchesNothing ? "count" : request.keysOnly ? "keys" : "entries",
+    minModRevision: toUnsigned(request.minModRevision),
+    maxModRevision: toUnsigned(request.maxModRevision),
+    minCreateRevision: toUnsigned(request.minCreateRevision),
+    maxCreateRevision: toUnsigned(request.maxCreateRevision),
+  };
+}
+
+/** Unlike a read, a watch may have an empty key, but not an empty range. */
+export function toWatchedRange({ key, rangeEnd }: KeySpan): KeyRange {
+  const range = toKeyRange({ key: key.length > 0 ? key : Uint8Array.of(0), rangeEnd });
+  if (compareBytes(range.from, range.before) === 0) throw historyError("emptyRange");
+  return range;
 }

@@ -182,10 +182,7 @@ export class StoreCalls {
   /** Reads several ranges at a single point in time. */
   async read(read: Read, options?: CallOptions & { readonly stale?: boolean }): Promise<ReadResult> {
     const ranges = read.ranges.map(() => ({ entries: [] as StoredEntry[], count: 0, hasMore: false }));
-    const { results, appliedIndex } = await this.client.query(
-      encodeQuery("read", read),
-      forStore(options),
-    );
+    const { results, appliedIndex } = await this.query("read", read, options);
     for (const result of results) {
       const { range, entries, count, hasMore } = decodeResult(READ_RESULT, result);
       const read = ranges[range];

@@ -166,7 +166,7 @@ export function createMemberOperations({ self, config }: ClusterOptions): readon
 }
 
 function getClient({ principal }: ApiRequest): RpcClient {
-  return principal.store.calls.client;
+  return principal.store.client;
 }
 
 function parseNode(request: ApiRequest): number | undefined {

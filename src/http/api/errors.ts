@@ -6,9 +6,7 @@
 import { ClientError } from "../../client/mod.ts";
 import { redactTokens } from "../../config/mod.ts";
 import { UsageError } from "../../formats/mod.ts";
-import { HttpError } from "../http_error.ts";
-import { toGatewayError } from "../gateway/cluster_store.ts";
-import { toHttpError } from "../kv_connect/rejections.ts";
+import { HttpError, toHttpError } from "../http_error.ts";
 import { jsonReply, type Reply } from "./operation.ts";
 
 /** KV Connect reports these as 409, because its clients retry every 5xx response. */
@@ -53,5 +51,5 @@ function classify(error: unknown): HttpError {
       return new HttpError(code, message);
     }
   }
-  return toHttpError(toGatewayError(error));
+  return toHttpError(error);
 }

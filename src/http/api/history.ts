@@ -19,7 +19,7 @@ export async function* streamHistory<Name extends "readHistory" | "keyHistory">(
   query: StoreQueries[Name],
   signal: AbortSignal,
 ) {
-  for await (const { results, appliedIndex } of store.calls.queryStream(name, query, { signal })) {
+  for await (const { results, appliedIndex } of store.queryStream(name, query, { signal })) {
     for (const result of results) {
       const { status, entries, hasMore } = decodeResult(HISTORY_PAGE, result);
       if (status !== "ok") throw historyError(status);
@@ -32,7 +32,7 @@ export async function* streamHistory<Name extends "readHistory" | "keyHistory">(
 export function streamRange(request: ApiRequest, range: Range, signal: AbortSignal) {
   const { database, principal: { store } } = request;
   const revision = request.integer("revision");
-  if (revision === undefined) return store.calls.readStream({ database, ranges: [range] }, { signal });
+  if (revision === undefined) return store.readStream({ database, ranges: [range] }, { signal });
   const read = { ...range, ...NO_FILTERS, database, revision, position: 0, maxBytes: 0 };
   return streamHistory(request, "readHistory", read, signal);
 }
@@ -41,7 +41,7 @@ export function streamRange(request: ApiRequest, range: Range, signal: AbortSign
 export async function readRange(request: ApiRequest, range: Range, signal: AbortSignal) {
   const { database, principal: { store } } = request;
   if (request.integer("revision") === undefined) {
-    const { version, ranges: [found] } = await store.calls.read({ database, ranges: [range] }, { signal });
+    const { version, ranges: [found] } = await store.read({ database, ranges: [range] }, { signal });
     return { version, entries: found?.entries ?? [], hasMore: found?.hasMore ?? false };
   }
   const entries = [];

@@ -28,9 +28,7 @@ export const INVENTORY_OPERATIONS: readonly Operation[] = [{
   role: "admin",
   response: jsonContent(object({ leases: array(ref("Lease")) })),
   handle: ({ principal: { store } }) =>
-    store.runScan(async (signal) =>
-      jsonReply({ leases: (await store.calls.leases({ signal })).map(leaseToJson) })
-    ),
+    store.runScan(async (signal) => jsonReply({ leases: (await store.leases({ signal })).map(leaseToJson) })),
 }, {
   id: "revokeLease",
   method: "DELETE",
@@ -53,7 +51,7 @@ export const INVENTORY_OPERATIONS: readonly Operation[] = [{
 
 async function listDatabases({ principal: { identity: { scopes }, store } }: ApiRequest): Promise<Reply> {
   const readHistory = async (database: string) => {
-    const report = await new HistoryClient(store.calls, database).status();
+    const report = await new HistoryClient(store, database).status();
     return report === undefined
       ? null
       : { revision: report.revision, compacted_revision: report.compactedRevision };
@@ -61,7 +59,7 @@ async function listDatabases({ principal: { identity: { scopes }, store } }: Api
   const databases = [];
   if (scopes === "everywhere") {
     for (
-      const { database: db, keyCount: keys, sizeBytes: bytes, hasHistory } of await store.calls.databases()
+      const { database: db, keyCount: keys, sizeBytes: bytes, hasHistory } of await store.databases()
     ) {
       if (db === LOCK_DATABASE || db === QUEUE_DATABASE) continue;
       databases.push({ db: db || null, keys, bytes, history: hasHistory ? await readHistory(db) : null });
@@ -77,7 +75,7 @@ async function listDatabases({ principal: { identity: { scopes }, store } }: Api
 
 async function revokeLease(request: ApiRequest): Promise<Reply> {
   const lease = request.integer("id") ?? 0;
-  const { result } = await request.principal.store.calls.command("revokeLease", { lease }, {
+  const { result } = await request.principal.store.command("revokeLease", { lease }, {
     requestId: await request.requestId(),
   });
   if (result.rejection === "noSuchLease") {
@@ -88,7 +86,7 @@ async function revokeLease(request: ApiRequest): Promise<Reply> {
 }
 
 async function listLocks(
-  { principal: { identity, store: { calls } } }: ApiRequest,
+  { principal: { identity, store } }: ApiRequest,
   signal: AbortSignal,
 ): Promise<Reply> {
   const ranges = [
@@ -97,12 +95,12 @@ async function listLocks(
   const entries: StoredEntry[] = [];
   let bytes = 0;
   let truncated = false;
-  for await (const page of calls.readStream({ database: LOCK_DATABASE, ranges }, { signal })) {
+  for await (const page of store.readStream({ database: LOCK_DATABASE, ranges }, { signal })) {
     truncated = bytes >= PAGE_BYTES;
     if (truncated) break;
     entries.push(...page.entries);
     for (const { key, value } of page.entries) bytes += key.length + value.length;
   }
-  const leases = identity.role === "admin" ? await calls.leases({ signal }) : [];
+  const leases = identity.role === "admin" ? await store.leases({ signal }) : [];
   return jsonReply({ locks: locksToJson(entries, leases), truncated });
 }

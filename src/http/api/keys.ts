@@ -134,11 +134,10 @@ function getKey(request: ApiRequest): Promise<Reply> {
     return request.converter.run(entry.value.length, formatKeyReply(request, entry, format));
   };
   return request.integer("revision") === undefined
-    ? store.readLarge(
-      { database, ranges: [range] },
-      request.isCancelled,
-      ([found]) => respond(found?.entries[0]),
-    )
+    ? store.limit(store.pools.values, 1, async (options) => {
+      if (request.isCancelled()) throw new HttpError("notDone", "the request was cancelled");
+      return respond((await store.read({ database, ranges: [range] }, options)).ranges[0]?.entries[0]);
+    })
     : store.runScan(async (signal) => respond((await readRange(request, range, signal)).entries[0]));
 }
 
@@ -259,7 +258,7 @@ async function write(request: ApiRequest, atomic: Atomic): Promise<WriteResult> 
   // Keys and values are held twice: parsed, and in the encoded command.
   const keysBytes = [...checks, ...mutations].reduce((sum, { key }) => sum + ITEM_BYTES + 2 * key.length, 0);
   request.chargeBytes(mutations.reduce((sum, { value }) => sum + 2 * value.length, keysBytes));
-  return await request.principal.store.calls.command("atomic", atomic, {
+  return await request.principal.store.command("atomic", atomic, {
     requestId: await request.requestId(),
   });
 }

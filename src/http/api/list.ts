@@ -115,7 +115,7 @@ class Page {
       folders: this.#delimiter && this.#folders,
       cursor: (this.#reverse ? this.#rest?.before : this.#rest?.from)?.toHex() ?? null,
       version: formatVersionstamp(
-        this.#version || await this.#request.principal.store.calls.version({ signal }),
+        this.#version || await this.#request.principal.store.version({ signal }),
       ),
     });
     return jsonTextReply(`{"entries":[${this.#entries.join()}],${fields.slice(1)}`);

@@ -38,7 +38,7 @@ import {
   UsageError,
   valueFromJson,
 } from "../../formats/mod.ts";
-import { claimMessage } from "../gateway/queue_claims.ts";
+import { claimMessage } from "../../service/mod.ts";
 import { HttpError } from "../http_error.ts";
 import { PAGE_BYTES } from "./list.ts";
 import { jsonContent, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
@@ -166,7 +166,7 @@ export function createQueueOperations(wallMs: () => number): readonly Operation[
 }
 
 function openQueue(request: ApiRequest): QueueCalls {
-  return createQueueCalls(request.principal.store.calls, request.database, request.text("queue") ?? "");
+  return createQueueCalls(request.principal.store, request.database, request.text("queue") ?? "");
 }
 
 async function listQueues(request: ApiRequest, wallMs: () => number): Promise<Reply> {
@@ -174,7 +174,7 @@ async function listQueues(request: ApiRequest, wallMs: () => number): Promise<Re
   const queues = [];
   let next = request.hex("cursor") ?? new Uint8Array();
   for (const { from, before } of listCoveredRanges(identity, QUEUE_DATABASE)) {
-    for await (const queue of findQueues(store.calls, compareBytes(from, next) > 0 ? from : next, before)) {
+    for await (const queue of findQueues(store, compareBytes(from, next) > 0 ? from : next, before)) {
       if (queues.length === QUEUES_PER_PAGE) return jsonReply({ queues, cursor: queue.keys.marker.toHex() });
       queues.push(await readQueueJson(queue, wallMs));
       next = queue.keys.end;

@@ -31,7 +31,7 @@ export function findOperation(operations: readonly Operation[], method: string, 
   throw new HttpError("badMethod", `method ${method} is not allowed; this path accepts ${allow}`, { allow });
 }
 
-/** The node checks the scopes when it receives the request from the principal's client. */
+/** The service checks the scopes. */
 export function checkRequest(
   { method, role, parameters }: Operation,
   identity: Identity,

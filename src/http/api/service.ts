@@ -98,7 +98,7 @@ export class JsonApi implements Gateway {
       if (operation.role === "admin" && method !== "GET") {
         audit.onAdminAction(request, action);
       }
-      using _permit = resources.acquireRequestPermit(principal.identity);
+      const releasePermit = resources.acquireRequestPermit(principal.identity);
       response = await resources.bodies.withBody(request, (body, chargeBytes) => {
         const parts = {
           principal,
@@ -111,7 +111,7 @@ export class JsonApi implements Gateway {
           isCancelled: () => request.isClosed,
         };
         return this.#run(operation, new ApiRequest(parts, operation.parameters ?? []), request);
-      });
+      }).finally(releasePermit);
     } catch (error) {
       if (error instanceof HttpError && error.code === "overloaded") onOverload(error.message);
       response = toResponse(errorReply(error));

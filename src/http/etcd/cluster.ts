@@ -41,14 +41,14 @@ export const MEMBER_LIST = defineMethod({
   paths: ["cluster/member/list"],
   input: pb.MemberListRequestSchema,
   output: pb.MemberListResponseSchema,
-  async handle({ linearizable }, { principal, options, member }) {
+  async handle({ linearizable }, { principal, member }, { timeoutMs }) {
     const { members } = linearizable
-      ? await principal.store.calls.client.members(options)
+      ? await principal.store.client.members({ timeoutMs })
       : member.report.configuration;
     return {
       header: member.createHeader(),
       members: withHttpUrls(members, member.config).map(({ id, role, host, peerPort, httpUrl }) => ({
-        ID: BigInt(id),
+        ID: id,
         name: `node-${id}`,
         peerURLs: [`packraft://${formatServerAddress({ host, port: peerPort })}`],
         clientURLs: httpUrl === undefined ? [] : [httpUrl],
@@ -64,19 +64,19 @@ export const MAINTENANCE_METHODS = [
     paths: ["maintenance/status"],
     input: pb.EmptyRequestSchema,
     output: pb.StatusResponseSchema,
-    async handle(_, { history, member }) {
-      const header = member.createHeader((await history.status({ stale: true }))?.revision);
+    async handle(_, { etcd, member }) {
+      const header = member.createHeader(await etcd.readRevision({ stale: true }));
       const { report } = member;
-      const dbSize = BigInt(report.usedBytes || 1); // clients divide by it
+      const dbSize = report.usedBytes || 1; // clients divide by it
       return {
         header,
         version: VERSIONS.etcdserver,
         dbSize,
         dbSizeInUse: dbSize,
-        leader: BigInt(report.leader),
-        raftIndex: BigInt(report.commitIndex),
-        raftTerm: BigInt(report.term),
-        raftAppliedIndex: BigInt(report.lastApplied),
+        leader: report.leader,
+        raftIndex: report.commitIndex,
+        raftTerm: report.term,
+        raftAppliedIndex: report.lastApplied,
         errors: [
           ...report.leader === 0 ? [etcdError("noLeader").message] : [],
           ...isOutOfSpace(report) ? [`memberID:${report.node} alarm:NOSPACE`] : [],
@@ -92,14 +92,14 @@ export const MAINTENANCE_METHODS = [
     paths: ["maintenance/alarm"],
     input: pb.AlarmRequestSchema,
     output: pb.AlarmResponseSchema,
-    async handle({ action, alarm }, { history, member }) {
+    async handle({ action, alarm }, { etcd, member }) {
       if (action === pb.AlarmRequest_Action.ACTIVATE) {
         throw new GrpcError(
           "Unimplemented",
           "alarms are raised and cleared automatically; see drafty explain",
         );
       }
-      const header = member.createHeader((await history.status({ stale: true }))?.revision);
+      const header = member.createHeader(await etcd.readRevision({ stale: true }));
       const isListed = action === pb.AlarmRequest_Action.GET && alarm !== pb.Alarm_Type.CORRUPT &&
         isOutOfSpace(member.report);
       return {

@@ -6,7 +6,6 @@
  */
 import { ClientError } from "../../client/mod.ts";
 import { HttpError } from "../http_error.ts";
-import { NotDoneError } from "../kv_connect/store.ts";
 
 /** Each status's number, and its HTTP status on the JSON gateway. */
 const STATUSES = {
@@ -78,9 +77,7 @@ export function etcdError(reason: EtcdReason): GrpcError {
 export function toGrpcError(error: unknown): GrpcError {
   if (error instanceof GrpcError) return error;
   // A timeout is how etcd reports an unknown outcome.
-  if (error instanceof NotDoneError || (error instanceof ClientError && error.mayHaveTakenEffect)) {
-    return etcdError("timeout");
-  }
+  if (error instanceof ClientError && error.mayHaveTakenEffect) return etcdError("timeout");
   if (!(error instanceof ClientError || error instanceof HttpError)) {
     return new GrpcError("Internal", `${error}`);
   }

@@ -3,19 +3,18 @@
  *
  * @module
  */
-import { ETCD_DATABASE } from "../../../packraft/mod.ts";
-import { type CallOptions, HistoryClient, NoLeaderError } from "../../client/mod.ts";
+import { NoLeaderError } from "../../client/mod.ts";
 import type { MemoryPools } from "../../node/mod.ts";
+import { EtcdService, EventCache, REQUEST_TIMEOUT_MS, ScanPermit } from "../../service/mod.ts";
 import type { DatabaseMetrics } from "../admin/metrics.ts";
 import type { HttpAudit } from "../audit.ts";
 import { getCredentials, type HttpAuthenticator, mayBeForged } from "../authenticator.ts";
 import type { Principal } from "../gateway/principals.ts";
 import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../gateway/resources.ts";
 import { HttpError } from "../http_error.ts";
-import { REQUEST_TIMEOUT_MS } from "../kv_connect/store.ts";
 import { readBody } from "../limits/bodies.ts";
 import { getHttpScheme } from "../members.ts";
-import { type HttpRequest, type HttpResponse, textResponse } from "../message.ts";
+import { type ByteParts, type HttpRequest, type HttpResponse, textResponse } from "../message.ts";
 import type { Route } from "../route.ts";
 import type { Gateway } from "../router.ts";
 import { createProbes, MAINTENANCE_METHODS, MEMBER_LIST, unimplemented } from "./cluster.ts";
@@ -23,13 +22,12 @@ import { etcdError, GrpcError, toGrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import { GRPC, parseTimeoutMs } from "./grpc.ts";
 import { JSON_GATEWAY } from "./json.ts";
-import { KV_METHODS } from "./kv.ts";
+import { createEntryEncoder, KV_METHODS } from "./kv.ts";
 import { LEASE_METHODS } from "./lease.ts";
 import { LocalMember, type MemberOptions } from "./local_member.ts";
 import type { Call, Method, StreamMethod, UnaryMethod } from "./method.ts";
-import { decodeRequest, encodeResponse, type Protocol } from "./protocol.ts";
+import { decodeRequest, type Encoded, OUTPUT, type Protocol } from "./protocol.ts";
 import { runInBudget } from "../limits/slicing.ts";
-import type { Bytes } from "./slices.ts";
 import { MessageStream } from "./stream.ts";
 import { WATCH } from "./watch.ts";
 
@@ -52,7 +50,7 @@ const JSON_PATH = /^\/v3(beta)?\//;
 const MAX_AUTHENTICATE_BYTES = 2_048;
 /** The largest response, as a multiple of the response pool. */
 const MAX_RESPONSE_RATIO = 4;
-/** Callers share a client, which would take a shorter timeout as a sign that its node is unresponsive. */
+/** Forwarded writes share a client, which would take a shorter timeout as a sign that the leader is unresponsive. */
 const MIN_TIMEOUT_MS = 1_000;
 const LEADER_CHECK_MS = 1_000;
 
@@ -70,7 +68,10 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
   readonly probes: readonly Route[];
   readonly #options: EtcdGatewayOptions;
   readonly #member: LocalMember;
-  readonly #clients = new WeakMap<Principal, HistoryClient>();
+  readonly #contexts = new Map([GRPC, JSON_GATEWAY].map((protocol) => [
+    protocol,
+    { events: new EventCache<Encoded>(), calls: new WeakMap<Principal, Call>() },
+  ]));
 
   constructor(options: EtcdGatewayOptions) {
     this.#options = options;
@@ -79,7 +80,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
   }
 
   hasPath(path: string): boolean {
-    return GRPC_PATH.test(path) || JSON_PATH.test(path);
+    return METHODS.has(path) || GRPC_PATH.test(path) || JSON_PATH.test(path);
   }
 
   async handle(request: HttpRequest): Promise<HttpResponse> {
@@ -166,23 +167,41 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
     const { resources } = this.#options;
     const wantedMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
     const timeoutMs = Math.min(Math.max(wantedMs, MIN_TIMEOUT_MS), REQUEST_TIMEOUT_MS);
-    using _permit = resources.acquireRequestPermit(principal.identity);
-    const body = await resources.bodies.withBody(request, (bytes, chargeBytes) => {
+    const { store } = principal;
+    const call = this.#getCall(principal, protocol);
+    const releasePermit = resources.acquireRequestPermit(principal.identity);
+    const handle = (bytes: Uint8Array, chargeBytes: (byteCount: number) => void) => {
       chargeBytes(bytes.length); // the command is a copy
       const message = decodeRequest(protocol, method.input, bytes);
       const run = async () => {
-        using scan = new ScanPermit(principal, request, method.readOnly ? "read" : "write");
-        const call = this.#createCall(request, principal, { timeoutMs }, scan);
-        const result = await method.handle(message, call);
-        const response = await encodeResponse(protocol, request.connection, method.output, result);
-        if (method.readOnly || response.length <= SMALL_RESPONSE_BYTES) return response;
-        // A write cannot run again, so its response waits for the pool. Its error must not suggest that it had no effect.
-        return await resources.limitRead(request, () => Promise.resolve(response))
-          .catch(() => Promise.reject(etcdError("timeout")));
+        const permit = new ScanPermit(
+          store,
+          method.readOnly ? store.pools.scans : store.pools.writeResponses,
+          request,
+        );
+        try {
+          const response = protocol.encode(
+            method.output,
+            await method.handle(message, call, { timeoutMs, permit }),
+            false,
+          );
+          if (method.readOnly || response.length <= SMALL_RESPONSE_BYTES) return response;
+          // A write cannot run again, so its response waits for the pool. Its error must not suggest that it had no effect.
+          return await resources.limitRead(request, () => Promise.resolve(response))
+            .catch(() => Promise.reject(etcdError("timeout")));
+        } finally {
+          permit.release?.();
+        }
       };
       return method.readOnly ? resources.limitRead(request, run) : run();
-    }, protocol.maxBodyBytes);
-    return toResponse(protocol, body);
+    };
+    try {
+      const body = await resources.bodies.withBody(request, handle, protocol.maxBodyBytes);
+      if (body.parts.length > 1) request.onClose(() => OUTPUT.recycle(body));
+      return toResponse(protocol, body);
+    } finally {
+      releasePermit();
+    }
   }
 
   #openStream(
@@ -204,7 +223,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
       let cancelCheck = clock.after(LEADER_CHECK_MS, check);
       request.onClose(() => cancelCheck());
     }
-    method.serve(stream, this.#createCall(request, principal, { signal: stream.signal })).catch((error) => {
+    method.serve(stream, this.#getCall(principal, protocol)).catch((error) => {
       // Go clients close all their watches after "no leader", and reconnect after a timeout.
       const shouldRetry = error instanceof NoLeaderError && !requiresLeader(request);
       stream.end(shouldRetry ? etcdError("timeout") : error);
@@ -212,19 +231,15 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
     return stream.respond();
   }
 
-  #createCall(
-    { connection }: HttpRequest,
-    principal: Principal,
-    options: CallOptions,
-    scan?: ScanPermit,
-  ): Call {
-    let history = this.#clients.get(principal);
-    if (history === undefined) {
+  #getCall(principal: Principal, protocol: Protocol): Call {
+    const { events, calls } = this.#contexts.get(protocol)!;
+    let call = calls.get(principal);
+    if (call === undefined) {
       const maxResponseBytes = MAX_RESPONSE_RATIO * this.#options.pools.httpResponseBytes;
-      history = new HistoryClient(principal.store.calls, ETCD_DATABASE, maxResponseBytes);
-      this.#clients.set(principal, history);
+      const etcd = new EtcdService(principal.store, createEntryEncoder(protocol), maxResponseBytes);
+      calls.set(principal, call = { principal, protocol, etcd, events, member: this.#member });
     }
-    return { principal, history, options, beforeLargeRead: scan?.acquire, member: this.#member, connection };
+    return call;
   }
 
   #report(request: HttpRequest, error: unknown): GrpcError {
@@ -236,36 +251,6 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
   }
 }
 
-/** Takes one of the principal's scan slots on demand, which limits how many large responses are being built. */
-class ScanPermit implements Disposable {
-  readonly #principal: Principal;
-  readonly #request: HttpRequest;
-  readonly #kind: "read" | "write";
-  #acquired: Promise<void> | undefined;
-  #release: (() => void) | undefined;
-  #isDisposed = false;
-
-  constructor(principal: Principal, request: HttpRequest, kind: "read" | "write") {
-    this.#principal = principal;
-    this.#request = request;
-    this.#kind = kind;
-  }
-
-  readonly acquire = (): Promise<void> =>
-    this.#acquired ??= new Promise((resolve, reject) => {
-      this.#principal.store.runScan(() => {
-        if (this.#isDisposed || this.#request.isClosed) throw etcdError("timeout");
-        resolve();
-        return new Promise<void>((release) => this.#release = release);
-      }, this.#kind).catch(reject);
-    });
-
-  [Symbol.dispose](): void {
-    this.#isDisposed = true;
-    this.#release?.();
-  }
-}
-
 function requiresLeader({ headers }: HttpRequest): boolean {
   return (headers.get("hasleader") ?? headers.get("grpc-metadata-hasleader")) === "true";
 }
@@ -274,6 +259,6 @@ function formatAction({ path }: HttpRequest): string {
   return `etcd ${METHODS.get(path)?.name}`;
 }
 
-function toResponse({ headers, trailers }: Protocol, body: Bytes): HttpResponse {
+function toResponse({ headers, trailers }: Protocol, body: ByteParts): HttpResponse {
   return { status: 200, headers, body, trailers };
 }

@@ -4,19 +4,26 @@
  *
  * @module
  */
-import { create, type DescMessage, fromBinary, toBinary } from "@bufbuild/protobuf";
-import type { Sliced } from "../../encodings/mod.ts";
-import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
+import { type DescMessage, fromBinary } from "@bufbuild/protobuf";
+import { WireType } from "@bufbuild/protobuf/wire";
 import { ByteWriter, MAX_COMMAND_BYTES } from "../../../packraft/mod.ts";
 import { countFields } from "../limits/protobuf.ts";
 import type { Fields } from "../message.ts";
 import { readU32 } from "../transport/http2_frames.ts";
 import { GrpcError } from "./errors.ts";
-import { MAX_DEPTH, MAX_FIELDS, type Protocol, tooComplex } from "./protocol.ts";
-import { countBytes, groupBySize, type Init, isLarge, joinParts, splitMessage } from "./slices.ts";
+import {
+  Encoded,
+  type Init,
+  MAX_COPIED_BYTES,
+  MAX_DEPTH,
+  MAX_FIELDS,
+  OUTPUT,
+  type Protocol,
+  tooComplex,
+} from "./protocol.ts";
 
 const PREFIX_BYTES = 5;
-const HEADERS = { "content-type": "application/grpc" };
+const HEADERS = Object.freeze({ "content-type": "application/grpc" });
 const READ_OPTIONS = { readUnknownFields: false, recursionLimit: MAX_DEPTH };
 /** A message of this size is cheap to decode whatever it contains. */
 const UNCHECKED_BYTES = 1_024;
@@ -29,9 +36,11 @@ const TIMEOUT_UNITS_MS: Record<string, number> = {
   n: 1e-6,
 };
 
+const encoder = new TextEncoder();
+
 export const GRPC: Protocol = {
   headers: HEADERS,
-  trailers: { "grpc-status": "0" },
+  trailers: Object.freeze({ "grpc-status": "0" }),
   maxBodyBytes: MAX_COMMAND_BYTES,
   findEnd(bytes) {
     const end = bytes.length < PREFIX_BYTES ? Infinity : PREFIX_BYTES + readU32(bytes, 1);
@@ -48,16 +57,19 @@ export const GRPC: Protocol = {
     ) throw tooComplex();
     return fromBinary(schema, message, READ_OPTIONS);
   },
-  encode(schema, message) {
-    const bytes = toBinary(schema, create(schema, message));
-    const writer = startMessage(bytes.length, PREFIX_BYTES + bytes.length);
-    writer.raw(bytes);
-    return writer.view();
+  encode(schema, messages) {
+    for (const message of Array.isArray(messages) ? messages : [messages]) {
+      OUTPUT.writer.u8(0);
+      OUTPUT.writer.u32(addMessage(schema, message));
+      writeTokens(OUTPUT.writer);
+    }
+    return OUTPUT.finish();
   },
-  *encodeInSlices(schema, message) {
-    const parts: Uint8Array[] = [];
-    yield* appendMessage(parts, schema, message);
-    return yield* joinParts([startMessage(countBytes(parts), PREFIX_BYTES).view(), ...parts]);
+  encodeItems(field, items) {
+    const sizeBytes = addField(field.number, field.message, items);
+    const writer = sizeBytes > MAX_COPIED_BYTES ? OUTPUT.createWriter(sizeBytes) : OUTPUT.writer;
+    writeTokens(writer);
+    return new Encoded(writer === OUTPUT.writer ? OUTPUT.take() : writer.view());
   },
   reject: (error) => ({ status: 200, headers: { ...HEADERS, ...formatStatus(error) } }),
   interrupt: (error) => ({ trailers: formatStatus(error) }),
@@ -76,26 +88,66 @@ function formatStatus({ code, message }: GrpcError): Fields {
   };
 }
 
-function startMessage(lengthBytes: number, capacityBytes: number): ByteWriter {
-  const writer = new ByteWriter(capacityBytes);
-  writer.u8(0);
-  writer.u32(lengthBytes);
-  return writer;
-}
+// The library cannot embed encoded items, and copies a value once per level of nesting. This encoder knows only the
+// types in etcd.proto. A length precedes its message, so the first pass lists the varints and byte strings to write.
+const tokens: (number | Uint8Array | Encoded)[] = [];
+let tokenCount = 0;
 
-/** Relies on the concatenation of protobuf messages being their merge. */
-function* appendMessage(parts: Uint8Array[], schema: DescMessage, message: Init): Sliced {
-  const { rest, large } = splitMessage(schema, message);
-  parts.push(toBinary(schema, create(schema, rest)));
-  for (const { field, items } of large) {
-    for (const group of groupBySize(items)) {
-      yield;
-      if (field.message !== undefined && isLarge(group[0])) {
-        const start = parts.length;
-        yield* appendMessage(parts, field.message, group[0] as Init);
-        const prefix = new BinaryWriter().tag(field.number, WireType.LengthDelimited);
-        parts.splice(start, 0, prefix.uint32(countBytes(parts.slice(start))).finish());
-      } else parts.push(toBinary(schema, create(schema, { [field.localName]: group })));
+/** Like the other `add` functions, returns the encoded size. */
+function addMessage(schema: DescMessage, message: Init): number {
+  let sizeBytes = 0;
+  for (const field of schema.fields) {
+    const value = message[field.localName];
+    if (value && !(value instanceof Uint8Array && value.length === 0)) {
+      sizeBytes += addField(field.number, field.message, value);
     }
   }
+  return sizeBytes;
+}
+
+function addField(number: number, schema: DescMessage | undefined, value: unknown): number {
+  if (typeof value === "string") value = encoder.encode(value);
+  if (typeof value !== "object") {
+    const integer = Number(value);
+    const isSafe = integer >= 0 && integer <= Number.MAX_SAFE_INTEGER;
+    return addVarint(number << 3) + (isSafe ? addVarint(integer) : addBytes(encodeInt64(value as bigint)));
+  }
+  if (value instanceof Encoded) return addBytes(value);
+  if (Array.isArray(value)) return value.reduce((sum, item) => sum + addField(number, schema, item), 0);
+  const tagBytes = addVarint(number << 3 | WireType.LengthDelimited);
+  const lengthAt = tokenCount;
+  addVarint(0);
+  const length = schema ? addMessage(schema, value as Init) : addBytes(value as Uint8Array);
+  return tagBytes + addVarint(length, lengthAt) + length;
+}
+
+function addBytes(bytes: Uint8Array | Encoded): number {
+  tokens[tokenCount++] = bytes;
+  return bytes.length;
+}
+
+function addVarint(value: number, at = tokenCount++): number {
+  tokens[at] = value;
+  let count = 1;
+  for (let bound = 128; value >= bound; bound *= 128) count++;
+  return count;
+}
+
+function writeTokens(writer: ByteWriter): void {
+  for (let at = 0; at < tokenCount; at++) {
+    const token = tokens[at]!;
+    tokens[at] = 0; // so that it retains no bytes
+    if (typeof token === "number") writer.varint(token);
+    else if (token instanceof Encoded) OUTPUT.append(token.bytes);
+    else writer.raw(token);
+  }
+  tokenCount = 0;
+}
+
+function encodeInt64(value: number | bigint): Uint8Array {
+  const bytes: number[] = [];
+  for (let rest = BigInt.asUintN(64, BigInt(value)); rest > 0n; rest >>= 7n) {
+    bytes.push(Number(rest & 0x7fn) | (rest > 0x7fn ? 0x80 : 0));
+  }
+  return new Uint8Array(bytes);
 }

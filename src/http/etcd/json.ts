@@ -4,11 +4,9 @@
  *
  * @module
  */
-import { create, type DescMessage, fromJson, type JsonObject, ScalarType, toJson } from "@bufbuild/protobuf";
-import type { Sliced } from "../../encodings/mod.ts";
+import { type DescField, type DescMessage, fromJson, ScalarType } from "@bufbuild/protobuf";
 import { file_etcd_etcd } from "./etcd_pb.ts";
-import { MAX_DEPTH, MAX_FIELDS, type Protocol, tooComplex } from "./protocol.ts";
-import { groupBySize, type Init, isLarge, joinParts, splitMessage } from "./slices.ts";
+import { Encoded, type Init, MAX_DEPTH, MAX_FIELDS, OUTPUT, type Protocol, tooComplex } from "./protocol.ts";
 
 const HEADERS = {
   "content-type": "application/json",
@@ -36,18 +34,13 @@ export const JSON_GATEWAY: Protocol = {
     const text = decoder.decode(bytes.subarray(0, findEnd(bytes)));
     return fromJson(schema, JSON.parse(text.trim() || "{}", revive), READ_OPTIONS);
   },
-  encode(schema, message, isStream) {
-    const result = toObject(schema, message);
-    return encoder.encode(`${JSON.stringify(isStream ? { result } : result)}\n`);
+  encode(schema, messages, isStream) {
+    for (const message of [messages].flat()) {
+      write(appendMessage(isStream ? '{"result":' : "", schema, message) + (isStream ? "}\n" : "\n"));
+    }
+    return OUTPUT.finish();
   },
-  *encodeInSlices(schema, message, isStream) {
-    const parts: Uint8Array[] = [];
-    const write = (text: string) => void parts.push(encoder.encode(text));
-    if (isStream) write('{"result":');
-    yield* writeMessage(write, schema, message);
-    write(isStream ? "}\n" : "\n");
-    return yield* joinParts(parts);
-  },
+  encodeItems: (field, items) => new Encoded(encoder.encode(appendItems(",", field, items))),
   reject: ({ code, message, httpStatus }) => ({
     status: httpStatus,
     headers: HEADERS,
@@ -96,26 +89,39 @@ function revive(name: string, value: unknown, context?: { source?: string }): un
   return typeof value === "number" && !Number.isSafeInteger(value) ? source : value;
 }
 
-function toObject(schema: DescMessage, message: Init): JsonObject {
-  return toJson(schema, create(schema, message), { useProtoFieldName: true }) as JsonObject;
+function write(text: string): void {
+  if (text !== "") OUTPUT.append(encoder.encode(text));
 }
 
-function* writeMessage(write: (text: string) => void, schema: DescMessage, message: Init): Sliced {
-  const { rest, large } = splitMessage(schema, message);
-  const start = JSON.stringify(toObject(schema, rest)).slice(0, -1);
-  write(start);
-  for (const [index, { field, items }] of large.entries()) {
-    const isList = field.fieldKind === "list";
-    let prefix = `${index === 0 && start === "{" ? "" : ","}"${field.name}":${isList ? "[" : ""}`;
-    for (const group of groupBySize(items)) {
-      yield;
-      write(prefix);
-      prefix = ",";
-      if (field.message !== undefined && isLarge(group[0])) {
-        yield* writeMessage(write, field.message, group[0] as Init);
-      } else write(JSON.stringify(toObject(schema, { [field.localName]: group })[field.name]).slice(1, -1));
-    }
-    if (isList) write("]");
+/** Takes and returns the text that has not been written yet. */
+function appendMessage(text: string, schema: DescMessage, message: Init): string {
+  text += "{";
+  let separator = "";
+  for (const field of schema.fields) {
+    const value = message[field.localName];
+    if (!value || (value as { length?: number }).length === 0) continue;
+    text += `${separator}"${field.name}":`;
+    separator = ",";
+    text = Array.isArray(value)
+      ? `${appendItems(`${text}[`, field, value)}]`
+      : appendItems(text, field, [value]);
   }
-  write("}");
+  return `${text}}`;
+}
+
+function appendItems(text: string, field: DescField, items: readonly unknown[]): string {
+  for (const [at, item] of items.entries()) {
+    if (item instanceof Encoded) {
+      write(text);
+      text = "";
+      OUTPUT.append(at > 0 ? item.bytes : item.bytes.subarray(1)); // it starts with a comma
+      continue;
+    }
+    if (at > 0) text += ",";
+    if (field.message) text = appendMessage(text, field.message, item as Init);
+    else if (item instanceof Uint8Array) text += `"${item.toBase64()}"`;
+    else if (field.enum) text += `"${field.enum.value[item as number]?.name}"`;
+    else text += typeof item === "boolean" ? item : JSON.stringify(`${item}`);
+  }
+  return text;
 }

@@ -1,21 +1,36 @@
 /**
- * The KV service. `HistoryClient` implements the semantics; this translates its requests and responses.
+ * The KV service. `EtcdService` implements the semantics; this translates its requests and responses.
  *
  * @module
  */
-import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { HistoryEntry } from "../../../packraft/mod.ts";
-import type { history } from "../../client/mod.ts";
+import type { RangeRequest, RangeResponse } from "../../client/mod.ts";
+import type {
+  Compare,
+  DeleteRangeResponse,
+  EntryEncoder,
+  PutResponse,
+  RequestOp,
+  TxnRequest,
+  TxnResponse,
+} from "../../service/mod.ts";
 import { etcdError, GrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
-import { type Call, defineMethod } from "./method.ts";
-import { mapInSlices } from "./slices.ts";
+import type { LocalMember } from "./local_member.ts";
+import { defineMethod } from "./method.ts";
+import type { Encoded, Init, Protocol } from "./protocol.ts";
 
 /** Indexed by the values of the protobuf enums. */
 const SORT_ORDERS = ["none", "ascend", "descend"] as const;
 const SORT_TARGETS = ["key", "writeCount", "createRevision", "modRevision", "value"] as const;
 const COMPARE_TARGETS = ["writeCount", "createRevision", "modRevision", "value", "lease"] as const;
 const OPERATORS = ["equal", "greater", "less", "notEqual"] as const;
+
+const ENTRY_FIELDS = {
+  range: pb.RangeResponseSchema.field.kvs,
+  put: pb.PutResponseSchema.field.prevKv,
+  deleteRange: pb.DeleteRangeResponseSchema.field.prevKvs,
+};
 
 export const KV_METHODS = [
   defineMethod({
@@ -24,50 +39,46 @@ export const KV_METHODS = [
     input: pb.RangeRequestSchema,
     output: pb.RangeResponseSchema,
     readOnly: true,
-    async handle(request, call) {
-      const read = () => call.history.range(parseRange(request), call.options, call.beforeLargeRead);
-      return toRangeResponse(await call.principal.store.batch("read", read), call);
-    },
+    handle: async (request, { etcd, member }, options) =>
+      toRangeResponse(await etcd.range(parseRange(request), options), member),
   }),
   defineMethod({
     name: "KV/Put",
     paths: ["kv/put"],
     input: pb.PutRequestSchema,
     output: pb.PutResponseSchema,
-    async handle(request, call) {
-      const write = () => call.history.put(request, call.options, call.beforeLargeRead);
-      return toPutResponse(await call.principal.store.batch("write", write), call);
-    },
+    handle: async (request, { etcd, member }, options) =>
+      toPutResponse(await etcd.put(request, options), member),
   }),
   defineMethod({
     name: "KV/DeleteRange",
     paths: ["kv/deleterange"],
     input: pb.DeleteRangeRequestSchema,
     output: pb.DeleteRangeResponseSchema,
-    handle: async (request, call) =>
-      toDeleteResponse(await call.history.deleteRange(request, call.options, call.beforeLargeRead), call),
+    handle: async (request, { etcd, member }, options) =>
+      toDeleteResponse(await etcd.deleteRange(request, options), member),
   }),
   defineMethod({
     name: "KV/Txn",
     paths: ["kv/txn"],
     input: pb.TxnRequestSchema,
     output: pb.TxnResponseSchema,
-    handle: async (request, call) =>
-      toTxnResponse(await call.history.txn(parseTxn(request), call.options, call.beforeLargeRead), call),
+    handle: async (request, { etcd, member }, options) =>
+      toTxnResponse(await etcd.txn(parseTxn(request), options), member),
   }),
   defineMethod({
     name: "KV/Compact",
     paths: ["kv/compaction"],
     input: pb.CompactionRequestSchema,
     output: pb.EmptyResponseSchema,
-    async handle(request, { history, options, member }) {
-      const { revision } = await history.compact(Number(request.revision), options);
+    async handle(request, { etcd, member }, { timeoutMs }) {
+      const { revision } = await etcd.history.compact(Number(request.revision), { timeoutMs });
       return { header: member.createHeader(revision) };
     },
   }),
 ];
 
-function parseRange(request: pb.RangeRequest): history.RangeRequest {
+function parseRange(request: pb.RangeRequest): RangeRequest {
   const [sortOrder, sortTarget] = [SORT_ORDERS[request.sortOrder], SORT_TARGETS[request.sortTarget]];
   if (sortOrder === undefined || sortTarget === undefined) throw etcdError("invalidSort");
   return {
@@ -87,7 +98,7 @@ function parseRange(request: pb.RangeRequest): history.RangeRequest {
   };
 }
 
-function parseTxn({ compare, success, failure }: pb.TxnRequest): history.TxnRequest {
+function parseTxn({ compare, success, failure }: pb.TxnRequest): TxnRequest {
   return {
     compare: compare.map(parseCompare),
     success: success.map(parseOperation),
@@ -95,7 +106,7 @@ function parseTxn({ compare, success, failure }: pb.TxnRequest): history.TxnRequ
   };
 }
 
-function parseCompare(compare: pb.Compare): history.Compare {
+function parseCompare(compare: pb.Compare): Compare {
   const { key, rangeEnd, value } = compare;
   const [target, operator] = [COMPARE_TARGETS[compare.target], OPERATORS[compare.result]];
   if (target === undefined || operator === undefined) {
@@ -116,56 +127,41 @@ function parseCompare(compare: pb.Compare): history.Compare {
 
 function parseOperation(
   { requestRange, requestPut, requestDeleteRange, requestTxn }: pb.RequestOp,
-): history.RequestOp {
+): RequestOp {
   if (requestRange) return { range: parseRange(requestRange) };
   if (requestPut) return { put: requestPut };
   if (requestDeleteRange) return { deleteRange: requestDeleteRange };
   return requestTxn ? { txn: parseTxn(requestTxn) } : {};
 }
 
+export function createEntryEncoder(protocol: Protocol): EntryEncoder<Encoded> {
+  return (entries, kind) => [protocol.encodeItems(ENTRY_FIELDS[kind], entries.map(toKeyValue))];
+}
+
 export function toKeyValue(
   { key, value, createRevision, modRevision, writeCount, lease }: HistoryEntry,
-): pb.KeyValue {
-  return {
-    $typeName: "etcd.KeyValue",
-    key,
-    createRevision: BigInt(createRevision),
-    modRevision: BigInt(modRevision),
-    version: BigInt(writeCount),
-    value,
-    lease,
-  };
+): Init {
+  return { key, createRevision, modRevision, version: writeCount, value, lease };
 }
 
-async function toRangeResponse(
-  { revision, kvs, more, count }: history.RangeResponse,
-  { member, connection }: Call,
-) {
-  const header = member.createHeader(revision);
-  return { header, kvs: await mapInSlices(connection, kvs, toKeyValue), more, count: BigInt(count) };
+function toRangeResponse({ revision, kvs, more, count }: RangeResponse<Encoded>, member: LocalMember) {
+  return { header: member.createHeader(revision), kvs, more, count };
 }
 
-function toPutResponse({ revision, prevKv }: history.PutResponse, { member }: Call) {
-  return { header: member.createHeader(revision), prevKv: prevKv && toKeyValue(prevKv) };
+function toPutResponse({ revision, prevKv }: PutResponse<Encoded>, member: LocalMember) {
+  return { header: member.createHeader(revision), prevKv };
 }
 
-async function toDeleteResponse(
-  { revision, deleted, prevKvs }: history.DeleteRangeResponse,
-  { member, connection }: Call,
-) {
-  const header = member.createHeader(revision);
-  return { header, deleted: BigInt(deleted), prevKvs: await mapInSlices(connection, prevKvs, toKeyValue) };
+function toDeleteResponse({ revision, deleted, prevKvs }: DeleteRangeResponse<Encoded>, member: LocalMember) {
+  return { header: member.createHeader(revision), deleted, prevKvs };
 }
 
-async function toTxnResponse(result: history.TxnResponse, call: Call) {
-  const responses: MessageInitShape<typeof pb.ResponseOpSchema>[] = [];
-  for (const { range, put, deleteRange, txn } of result.responses) {
-    responses.push({
-      responseRange: range && await toRangeResponse(range, call),
-      responsePut: put && toPutResponse(put, call),
-      responseDeleteRange: deleteRange && await toDeleteResponse(deleteRange, call),
-      responseTxn: txn && await toTxnResponse(txn, call),
-    });
-  }
-  return { header: call.member.createHeader(result.revision), succeeded: result.succeeded, responses };
+function toTxnResponse(result: TxnResponse<Encoded>, member: LocalMember): Init {
+  const responses = result.responses.map(({ range, put, deleteRange, txn }) => ({
+    responseRange: range && toRangeResponse(range, member),
+    responsePut: put && toPutResponse(put, member),
+    responseDeleteRange: deleteRange && toDeleteResponse(deleteRange, member),
+    responseTxn: txn && toTxnResponse(txn, member),
+  }));
+  return { header: member.createHeader(result.revision), succeeded: result.succeeded, responses };
 }

@@ -5,10 +5,17 @@
  */
 import { ETCD_DATABASE, type KeyRange, prefixEnd } from "../../../packraft/mod.ts";
 import type { Identity } from "../../auth/mod.ts";
-import type { history } from "../../client/mod.ts";
+import type { LeaseResponse } from "../../service/mod.ts";
+import { etcdError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import type { LocalMember } from "./local_member.ts";
 import { defineMethod } from "./method.ts";
+import type { Init } from "./protocol.ts";
+
+/** No further requests are read from a stream with this many pending renewals. */
+const MAX_RENEWALS = 32;
+const RENEWAL_BYTES = 1_024;
+const KEYS_PER_SLICE = 128;
 
 export const LEASE_METHODS = [
   defineMethod({
@@ -16,16 +23,16 @@ export const LEASE_METHODS = [
     paths: ["lease/grant"],
     input: pb.LeaseGrantRequestSchema,
     output: pb.LeaseResponseSchema,
-    handle: async ({ ID, TTL }, { history, options, member }) =>
-      toLeaseResponse(await history.grantLease(ID, Number(TTL), options), member),
+    handle: async ({ ID, TTL }, { etcd, member }, options) =>
+      toLeaseResponse(await etcd.grantLease(ID, Number(TTL), options), member),
   }),
   defineMethod({
     name: "Lease/LeaseRevoke",
     paths: ["lease/revoke", "kv/lease/revoke"],
     input: pb.LeaseIdSchema,
     output: pb.EmptyResponseSchema,
-    async handle({ ID }, { history, options, member }) {
-      return { header: member.createHeader((await history.revokeLease(ID, options)).revision) };
+    async handle({ ID }, { etcd, member }, options) {
+      return { header: member.createHeader((await etcd.revokeLease(ID, options)).revision) };
     },
   }),
   defineMethod({
@@ -33,12 +40,24 @@ export const LEASE_METHODS = [
     paths: ["lease/keepalive"],
     input: pb.LeaseIdSchema,
     output: pb.LeaseResponseSchema,
-    async serve(stream, { history, options, member }) {
-      // Renewals are logged, so they run concurrently to share an fsync.
+    async serve(stream, { etcd, member }) {
+      // Renewals are logged, so they run concurrently to share an fsync. Their responses stay in order.
+      const pending: { response?: Init }[] = [];
+      stream.take = () => {
+        const response = pending[0]?.response && pending.shift()?.response;
+        return response && { responses: [response], chargedBytes: RENEWAL_BYTES };
+      };
       for await (const { ID } of stream.readRequests()) {
-        stream.reply(async () => toLeaseResponse(await history.keepAlive(ID, options), member));
+        if (!stream.tryCharge(RENEWAL_BYTES)) throw etcdError("timeout"); // so that the client reconnects
+        const renewal: typeof pending[number] = {};
+        pending.push(renewal);
+        etcd.keepAlive(ID).then((lease) => {
+          renewal.response = toLeaseResponse(lease, member);
+          stream.wake();
+        }, (error) => stream.end(error));
+        await stream.until(() => pending.length < MAX_RENEWALS);
       }
-      await stream.until(() => stream.queuedBytes === 0);
+      await stream.until(() => pending.length === 0);
       stream.end();
     },
   }),
@@ -48,14 +67,19 @@ export const LEASE_METHODS = [
     input: pb.LeaseTimeToLiveRequestSchema,
     output: pb.LeaseTimeToLiveResponseSchema,
     readOnly: true,
-    async handle({ ID, keys }, { history, options, member, principal, beforeLargeRead }) {
-      if (keys) await beforeLargeRead?.();
-      const lease = await history.timeToLive(ID, keys && findReadableRanges(principal.identity), options);
-      return {
-        ...toLeaseResponse(lease, member),
-        grantedTTL: BigInt(lease.grantedTtlSeconds),
-        keys: [...lease.keys],
-      };
+    async handle({ ID, keys }, { etcd, member, principal, protocol }, options) {
+      if (keys) await options.permit.acquire();
+      const lease = await etcd.timeToLive(ID, keys && findReadableRanges(principal.identity), options);
+      const encoded = [];
+      for (let at = 0; at < lease.keys.length; at += KEYS_PER_SLICE) {
+        const encode = () =>
+          protocol.encodeItems(
+            pb.LeaseTimeToLiveResponseSchema.field.keys,
+            lease.keys.slice(at, at + KEYS_PER_SLICE),
+          );
+        encoded.push(await principal.store.replica.runSlice("large", encode));
+      }
+      return { ...toLeaseResponse(lease, member), grantedTTL: lease.grantedTtlSeconds, keys: encoded };
     },
   }),
   defineMethod({
@@ -64,16 +88,16 @@ export const LEASE_METHODS = [
     input: pb.EmptyRequestSchema,
     output: pb.LeaseLeasesResponseSchema,
     readOnly: true,
-    async handle(_, { history, options, member, beforeLargeRead }) {
-      await beforeLargeRead?.();
-      const { revision, ids } = await history.leases(options);
+    async handle(_, { etcd, member }, options) {
+      await options.permit.acquire();
+      const { revision, ids } = await etcd.leases(options);
       return { header: member.createHeader(revision), leases: ids.map((ID) => ({ ID })) };
     },
   }),
 ];
 
-function toLeaseResponse({ revision, id, ttlSeconds }: history.LeaseResponse, member: LocalMember) {
-  return { header: member.createHeader(revision), ID: id, TTL: BigInt(ttlSeconds) };
+function toLeaseResponse({ revision, id, ttlSeconds }: LeaseResponse, member: LocalMember) {
+  return { header: member.createHeader(revision), ID: id, TTL: ttlSeconds };
 }
 
 /** True stands for all keys. */

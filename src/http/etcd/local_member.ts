@@ -3,12 +3,10 @@
  *
  * @module
  */
-import { create } from "@bufbuild/protobuf";
 import { crc32 } from "../../../packraft/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import type { NodeReport } from "../../diagnostics/mod.ts";
-import type { Clock } from "../kv_connect/clock.ts";
-import { type ResponseHeader, ResponseHeaderSchema } from "./etcd_pb.ts";
+import type { Clock } from "../gateway/clock.ts";
 
 /** Every response needs the term, and a report costs more than a small request. */
 const REPORT_CACHE_MS = 20;
@@ -22,7 +20,7 @@ export interface MemberOptions {
 export class LocalMember {
   readonly config: ClusterConfig;
   readonly #options: MemberOptions;
-  #cache: { report: NodeReport; header: ResponseHeader; expiresAtMs: number } | undefined;
+  #cache: { report: NodeReport; clusterId: number; expiresAtMs: number } | undefined;
 
   constructor(options: MemberOptions) {
     this.config = options.config;
@@ -38,21 +36,18 @@ export class LocalMember {
     return !this.#getCached().report.isOutOfSync;
   }
 
-  createHeader(revision = 0): ResponseHeader {
-    return { ...this.#getCached().header, revision: BigInt(revision) };
+  createHeader(revision = 0) {
+    const { clusterId, report } = this.#getCached();
+    return { clusterId, memberId: report.node, revision, raftTerm: report.term };
   }
 
   #getCached() {
     const nowMs = this.#options.clock.nowMs();
     if (this.#cache !== undefined && nowMs < this.#cache.expiresAtMs) return this.#cache;
     const { report } = this;
-    const header = create(ResponseHeaderSchema, {
-      clusterId: BigInt(
-        crc32(new TextEncoder().encode(this.config.clusterId + report.configuration.clusterUid)),
-      ),
-      memberId: BigInt(report.node),
-      raftTerm: BigInt(report.term),
-    });
-    return this.#cache = { report, header, expiresAtMs: nowMs + REPORT_CACHE_MS };
+    const clusterId = crc32(
+      new TextEncoder().encode(this.config.clusterId + report.configuration.clusterUid),
+    );
+    return this.#cache = { report, clusterId, expiresAtMs: nowMs + REPORT_CACHE_MS };
   }
 }

@@ -3,23 +3,26 @@
  *
  * @module
  */
-import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import type { CallOptions, HistoryClient } from "../../client/mod.ts";
+import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
+import type { EtcdOptions, EtcdService, EventCache } from "../../service/mod.ts";
 import type { Principal } from "../gateway/principals.ts";
-import type { ConnectionHandle } from "../message.ts";
 import type { LocalMember } from "./local_member.ts";
+import type { Encoded, Protocol } from "./protocol.ts";
 import type { MessageStream } from "./stream.ts";
 
-/** The context of an authenticated call. */
+/** What a principal's calls over one protocol share. */
 export interface Call {
   readonly principal: Principal;
-  readonly history: HistoryClient;
-  readonly options: CallOptions;
-  /** Waits until this call may build a large response. */
-  readonly beforeLargeRead: (() => Promise<void>) | undefined;
+  readonly protocol: Protocol;
+  readonly etcd: EtcdService<Encoded>;
+  /** Shared by the watches of this protocol. */
+  readonly events: EventCache<Encoded>;
   readonly member: LocalMember;
-  readonly connection: ConnectionHandle;
 }
+
+export type Response<Output extends DescMessage> = {
+  readonly [Name in keyof MessageShape<Output>]?: unknown;
+};
 
 export interface Signature<Input = DescMessage, Output = DescMessage> {
   /** The gRPC service and method. */
@@ -36,7 +39,7 @@ export interface UnaryMethod<
 > extends Signature<Input, Output> {
   /** Whether it may run again if there is no memory for its response. */
   readonly readOnly?: boolean;
-  handle(request: MessageShape<Input>, call: Call): Promise<MessageInitShape<Output>>;
+  handle(request: MessageShape<Input>, call: Call, options: Required<EtcdOptions>): Promise<Response<Output>>;
 }
 
 export interface StreamMethod<
@@ -44,7 +47,7 @@ export interface StreamMethod<
   Output extends DescMessage = DescMessage,
 > extends Signature<Input, Output> {
   /** A rejection fails the stream. */
-  serve(stream: MessageStream<Input, Output>, call: Call): Promise<void>;
+  serve(stream: MessageStream<Input>, call: Call): Promise<void>;
 }
 
 export type Method = UnaryMethod | StreamMethod;

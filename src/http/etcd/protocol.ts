@@ -3,17 +3,80 @@
  *
  * @module
  */
-import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
-import { runSliced } from "../limits/slicing.ts";
-import type { Sliced } from "../../encodings/mod.ts";
-import type { ConnectionHandle, Fields, HttpResponse } from "../message.ts";
+import type { DescField, DescMessage, MessageShape } from "@bufbuild/protobuf";
+import { ByteArena, ByteWriter } from "../../../packraft/mod.ts";
+import { ByteParts, type Fields, type HttpResponse } from "../message.ts";
 import { GrpcError } from "./errors.ts";
-import { type Bytes, type Init, isLarge } from "./slices.ts";
 
 /** Bounds the time that a request takes to decode. */
 export const MAX_FIELDS = 16_384;
 /** Enough for etcd's 128 levels of transactions. */
 export const MAX_DEPTH = 400;
+
+/** Encoded items are copied into a message up to this size. */
+export const MAX_COPIED_BYTES = 96 * 1024;
+
+/** Fits a full slice of a range. Such buffers are reused, because allocating them triggers major garbage collections. */
+const PAGE_BYTES = 256 * 1024;
+const MAX_FREE_PAGES = 16;
+
+/** The fields of a message by their local names. A 64-bit integer may be a number, and any item may be `Encoded`. */
+export type Init = Readonly<Record<string, unknown>>;
+
+/** One or more items of a field, in their final form. */
+export class Encoded {
+  readonly length: number;
+
+  constructor(readonly bytes: Uint8Array) {
+    this.length = bytes.length;
+  }
+}
+
+/** Assembles one message at a time. */
+class Output {
+  readonly writer = new ByteWriter(4_096);
+  /** Its blocks are small, because an unsent response retains its whole block. */
+  readonly #arena = new ByteArena(8 * 1024);
+  readonly #parts: Uint8Array[] = [];
+  readonly #freePages: Uint8Array<ArrayBuffer>[] = [];
+
+  createWriter(sizeBytes: number): ByteWriter {
+    if (sizeBytes <= PAGE_BYTES / 2 || sizeBytes > PAGE_BYTES) return new ByteWriter(sizeBytes);
+    const writer = new ByteWriter(0);
+    writer.recycle(this.#freePages.pop() ?? new Uint8Array(PAGE_BYTES));
+    return writer;
+  }
+
+  /** Nothing else may refer to the response's parts, so this is not for watch events. */
+  recycle({ parts }: ByteParts): void {
+    for (const part of parts as Uint8Array<ArrayBuffer>[]) {
+      if (part.buffer.byteLength === PAGE_BYTES && this.#freePages.length < MAX_FREE_PAGES) {
+        this.#freePages.push(part);
+      }
+    }
+  }
+
+  append(bytes: Uint8Array): void {
+    if (this.#parts.length === 0 && this.writer.length + bytes.length <= MAX_COPIED_BYTES) {
+      return this.writer.raw(bytes);
+    }
+    if (this.writer.length > 0) this.#parts.push(this.take());
+    this.#parts.push(bytes);
+  }
+
+  take(): Uint8Array {
+    const bytes = this.#arena.copy(this.writer.view());
+    this.writer.reset();
+    return bytes;
+  }
+
+  finish(): ByteParts {
+    if (this.writer.length > 0) this.#parts.push(this.take());
+    return new ByteParts(this.#parts.splice(0));
+  }
+}
+
+export const OUTPUT = new Output();
 
 export interface Protocol {
   readonly headers: Fields;
@@ -24,12 +87,13 @@ export interface Protocol {
   /** The length of the first message of a stream, or undefined if it is incomplete. */
   findEnd(bytes: Uint8Array): number | undefined;
   decode<Schema extends DescMessage>(schema: Schema, bytes: Uint8Array): MessageShape<Schema>;
-  encode(schema: DescMessage, message: Init, isStream: boolean): Bytes;
-  encodeInSlices(schema: DescMessage, message: Init, isStream: boolean): Sliced<Bytes>;
+  /** Runs in one step, so long lists must have gone through `encodeItems` in slices. */
+  encode(schema: DescMessage, messages: Init | Init[], isStream: boolean): ByteParts;
+  encodeItems(field: DescField, items: readonly unknown[]): Encoded;
   /** The response to a call that fails before its first message. */
   reject(error: GrpcError): HttpResponse;
   /** The end of a stream that fails later. */
-  interrupt(error: GrpcError): { readonly chunk?: Bytes; readonly trailers?: Fields };
+  interrupt(error: GrpcError): { readonly chunk?: Uint8Array; readonly trailers?: Fields };
 }
 
 export function decodeRequest<Schema extends DescMessage>(
@@ -45,18 +109,6 @@ export function decodeRequest<Schema extends DescMessage>(
     const problem = error instanceof SyntaxError ? "malformed JSON" : (error as Error).message;
     throw new GrpcError("InvalidArgument", `invalid ${schema.name}: ${problem}`);
   }
-}
-
-export function encodeResponse(
-  protocol: Protocol,
-  connection: ConnectionHandle,
-  schema: DescMessage,
-  message: Init,
-  isStream = false,
-): Bytes | Promise<Bytes> {
-  return isLarge(message)
-    ? runSliced(connection, protocol.encodeInSlices(schema, message, isStream))
-    : protocol.encode(schema, message, isStream);
 }
 
 export function tooComplex(): GrpcError {

@@ -3,60 +3,58 @@
  *
  * @module
  */
-import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { concat } from "@std/bytes";
 import { Fifo } from "../../../packraft/mod.ts";
-import { WATCH_BYTES, type Watches } from "../kv_connect/watches.ts";
+import { WATCH_BYTES, type WatchPermits } from "../gateway/watch_permits.ts";
 import type { HttpRequest, HttpResponse } from "../message.ts";
 import { WRITE_BYTES } from "../transport/exchange.ts";
 import { etcdError, type GrpcError } from "./errors.ts";
 import { GRPC } from "./grpc.ts";
-import { decodeRequest, encodeResponse, type Protocol } from "./protocol.ts";
+import { decodeRequest, type Init, type Protocol } from "./protocol.ts";
 import { runInBudget } from "../limits/slicing.ts";
-import type { Bytes } from "./slices.ts";
 
 /** A request has at most two keys. */
 const MAX_REQUEST_BYTES = 16 * 1024;
-/** No further requests are read while this many replies are pending or unsent. */
-const MAX_REPLIES = 32;
-const REPLY_BYTES = 1_024;
+/** The approximate size of a response without events. */
+const ENVELOPE_BYTES = 64;
 /** Not charged, so that leases can be renewed while the pool is full. */
 const FREE_BYTES = 8 * 1024;
 
-export interface StreamOptions<Input, Output> {
+export interface StreamOptions<Input> {
   readonly request: HttpRequest;
   readonly protocol: Protocol;
   readonly input: Input;
-  readonly output: Output;
-  readonly watches: Pick<Watches, "acquirePermit">;
+  readonly output: DescMessage;
+  readonly watches: Pick<WatchPermits, "acquirePermit">;
   /** Logs an error if necessary, and converts it. */
   readonly report: (error: unknown) => GrpcError;
 }
 
-interface Outgoing {
+export interface Outgoing {
+  readonly responses: readonly Init[];
+  /** Released once they have been sent. */
   readonly chargedBytes: number;
-  readonly isReply: boolean;
-  /** Undefined until it is encoded. */
-  bytes?: Bytes;
 }
 
-export class MessageStream<Input extends DescMessage, Output extends DescMessage> {
-  /** The size of the responses that have not been sent completely. */
-  queuedBytes = 0;
+export class MessageStream<Input extends DescMessage> {
+  /** Called while the connection can send. "paused" asks for another call; after undefined, call `wake` for one. */
+  take: () => Outgoing | "paused" | undefined = () => undefined;
+  onEnd = () => {};
   readonly report: (error: unknown) => GrpcError;
-  readonly #options: StreamOptions<Input, Output>;
-  readonly #ended = new AbortController();
-  readonly #queue = new Fifo<Outgoing>();
+  readonly #options: StreamOptions<Input>;
+  readonly #unsent = new Fifo<Uint8Array>();
   readonly #permits: (() => void)[] = [];
   readonly #waiters: (() => void)[] = [];
   readonly #trailers: Record<string, string>;
   #failure: GrpcError | undefined;
+  #isAwake = false;
+  #isEnded = false;
   #sendingBytes = 0;
-  #replyCount = 0;
   #chargedBytes = 0;
   #watchCount = 0;
 
-  constructor(options: StreamOptions<Input, Output>) {
+  constructor(options: StreamOptions<Input>) {
     this.#options = options;
     this.report = options.report;
     this.#trailers = { ...options.protocol.trailers };
@@ -66,16 +64,11 @@ export class MessageStream<Input extends DescMessage, Output extends DescMessage
     });
   }
 
-  /** Aborted when the stream ends. */
-  get signal(): AbortSignal {
-    return this.#ended.signal;
-  }
-
   async respond(): Promise<HttpResponse> {
     const { protocol } = this.#options;
     if (protocol !== GRPC) {
       // Patroni takes a failed renewal with status 200 for an expired lease.
-      await this.until(() => this.#queue.first?.bytes !== undefined);
+      await this.#fill();
       if (this.#failure !== undefined) return protocol.reject(this.#failure);
     }
     // Not a generator, which would retain the previous chunk while it waits.
@@ -95,40 +88,37 @@ export class MessageStream<Input extends DescMessage, Output extends DescMessage
       return decodeRequest(protocol, input, bytes);
     };
     for (let chunk = await request.read(); chunk !== undefined; chunk = await request.read()) {
-      this.charge(chunk.length);
+      this.#charge(chunk.length);
       unread = concat([unread, chunk]);
       const receivedBytes = unread.length;
       while (unread.length > 0) {
-        await this.until(() => this.#replyCount < MAX_REPLIES);
         const message = await runInBudget(request.connection, decodeNext);
-        if (this.signal.aborted) return;
+        if (this.#isEnded) return;
         if (message === undefined) break;
         yield message;
       }
       if (unread.length >= MAX_REQUEST_BYTES) throw etcdError("requestTooLarge");
       unread = unread.slice();
-      this.charge(unread.length - receivedBytes);
+      this.#charge(unread.length - receivedBytes);
     }
     // Only JSON's trailing white space is valid here.
     if (unread.length > 0) decodeRequest(protocol, input, unread);
   }
 
-  /** Queues a small response. Responses are sent in the order of the calls to `reply` and `send`. */
-  reply(build: () => MessageInitShape<Output> | Promise<MessageInitShape<Output>>): void {
+  readonly wake = (): void => {
+    this.#isAwake = true;
+    this.#notify();
+  };
+
+  readonly tryCharge = (deltaBytes: number, deltaWatches = 0): boolean => {
     try {
-      this.charge(REPLY_BYTES);
+      this.#charge(deltaBytes, deltaWatches);
+      return true;
     } catch (error) {
       this.report(error);
-      return this.end(etcdError("timeout")); // so that the client reconnects
+      return false;
     }
-    this.#replyCount++;
-    void this.#enqueue({ chargedBytes: REPLY_BYTES, isReply: true }, build);
-  }
-
-  /** Queues a response that the caller has charged. The charge is released once it has been sent. */
-  send(build: () => Promise<MessageInitShape<Output>>, chargedBytes: number): void {
-    void this.#enqueue({ chargedBytes, isReply: false }, build);
-  }
+  };
 
   /**
    * Accounts for memory or watches that are added (positive) or released (negative). Each watch takes a permit, which
@@ -136,7 +126,7 @@ export class MessageStream<Input extends DescMessage, Output extends DescMessage
    *
    * @throws {HttpError} if the pool or the token's part of it is full, in which case nothing is charged
    */
-  charge(deltaBytes: number, deltaWatches = 0): void {
+  #charge(deltaBytes: number, deltaWatches = 0): void {
     const { request, watches } = this.#options;
     if (request.isClosed) return;
     this.#chargedBytes += deltaBytes;
@@ -149,64 +139,65 @@ export class MessageStream<Input extends DescMessage, Output extends DescMessage
     try {
       while (this.#permits.length < neededCount) this.#permits.push(watches.acquirePermit());
     } catch (error) {
-      this.charge(-deltaBytes, -deltaWatches);
+      this.#charge(-deltaBytes, -deltaWatches);
       throw error;
     }
   }
 
-  /** Waits until a condition on the queue holds, or the stream ends. */
+  /** Waits until a condition holds that `take` can bring about, or the stream ends. */
   async until(condition: () => boolean): Promise<void> {
-    while (!this.signal.aborted && !condition()) await new Promise<void>((wake) => this.#waiters.push(wake));
+    while (!this.#isEnded && !condition()) await new Promise<void>((wake) => this.#waiters.push(wake));
   }
 
-  /** Discards the queued responses. Idempotent. */
+  /** The responses that have been taken are still sent. Idempotent. */
   end(error?: unknown): void {
-    if (this.signal.aborted) return;
+    if (this.#isEnded) return;
     if (error !== undefined) this.#failure = this.report(error);
-    this.#queue.clear();
-    this.#ended.abort();
-    this.#wakeAll();
+    this.#isEnded = true;
+    this.onEnd();
+    this.#notify();
   }
 
-  async #enqueue(outgoing: Outgoing, build: Parameters<typeof this.reply>[0]): Promise<void> {
-    const { protocol, request, output } = this.#options;
-    if (this.signal.aborted) return;
-    this.#queue.push(outgoing);
-    this.queuedBytes += outgoing.chargedBytes;
-    try {
-      outgoing.bytes = await encodeResponse(protocol, request.connection, output, await build(), true);
-      if (outgoing === this.#queue.first) this.#wakeAll();
-    } catch (error) {
-      this.end(error);
+  async #fill(): Promise<void> {
+    while (this.#unsent.length === 0 && !this.#isEnded) {
+      this.#charge(-this.#sendingBytes);
+      this.#sendingBytes = 0;
+      if (!this.#isAwake) await new Promise<void>((wake) => this.#waiters.push(wake));
+      await runInBudget(this.#options.request.connection, this.#takeSome).catch((error) => this.end(error));
     }
   }
+
+  readonly #takeSome = (): void => {
+    const { protocol, output } = this.#options;
+    const responses: Init[] = [];
+    // Some JSON clients expect one message per chunk.
+    for (let leftBytes = protocol === GRPC ? WRITE_BYTES : 1; leftBytes > 0 && !this.#isEnded;) {
+      const outgoing = this.take();
+      this.#isAwake = outgoing !== undefined;
+      if (typeof outgoing !== "object") break;
+      this.#sendingBytes += outgoing.chargedBytes;
+      responses.push(...outgoing.responses);
+      leftBytes -= ENVELOPE_BYTES + outgoing.chargedBytes;
+    }
+    for (const part of protocol.encode(output, responses, true).parts) this.#unsent.push(part);
+    this.#notify();
+  };
 
   async #nextChunk(): Promise<IteratorResult<Uint8Array>> {
-    const { protocol } = this.#options;
-    this.charge(-this.#sendingBytes);
-    this.queuedBytes -= this.#sendingBytes;
-    this.#sendingBytes = 0;
-    this.#wakeAll();
-    await this.until(() => this.#queue.first?.bytes !== undefined);
+    await this.#fill();
     const parts: Uint8Array[] = [];
-    for (let next = this.#queue.first; next?.bytes !== undefined; next = this.#queue.first) {
-      // Some JSON clients expect one message per chunk.
-      if (parts.length > 0 && (protocol !== GRPC || this.#sendingBytes + next.chargedBytes > WRITE_BYTES)) {
-        break;
-      }
-      this.#queue.shift();
-      this.#sendingBytes += next.chargedBytes;
-      if (next.isReply) this.#replyCount--;
-      parts.push(next.bytes);
+    for (let sizeBytes = 0, next = this.#unsent.first; next !== undefined; next = this.#unsent.first) {
+      if ((sizeBytes += next.length) > 2 * WRITE_BYTES && parts.length > 0) break;
+      parts.push(this.#unsent.shift()!);
     }
     if (parts[0] !== undefined) return { value: parts.length === 1 ? parts[0] : concat(parts) };
-    const end = this.#failure && protocol.interrupt(this.#failure);
+    const end = this.#failure && this.#options.protocol.interrupt(this.#failure);
     this.#failure = undefined;
     Object.assign(this.#trailers, end?.trailers);
     return end?.chunk ? { value: end.chunk } : { done: true, value: undefined };
   }
 
-  #wakeAll(): void {
-    for (const wake of this.#waiters.splice(0)) wake();
+  #notify(): void {
+    while (this.#waiters.length > 0) this.#waiters.pop()?.();
   }
 }

@@ -1,44 +1,42 @@
 /**
- * Per-identity state of the gateways. Each identity has its own store client, which uses its credentials,
- * so nodes apply the same authorization as on the client port.
+ * Per-identity state of the gateways.
  *
  * @module
  */
 import type { Credentials, Identity } from "../../auth/mod.ts";
+import type { StoreService } from "../../service/mod.ts";
 import { type AuthRequest, getCredentials, type HttpAuthenticator } from "../authenticator.ts";
 import { HttpError } from "../http_error.ts";
-import type { Clock } from "../kv_connect/clock.ts";
-import type { ConnectStore } from "../kv_connect/store.ts";
-import { Watches, type WatchLimits } from "../kv_connect/watches.ts";
-import type { ClusterStore } from "./cluster_store.ts";
+import type { Clock } from "./clock.ts";
+import { type WatchLimits, WatchPermits } from "./watch_permits.ts";
 
-export interface Principal<Store = ClusterStore> {
+export interface Principal {
   readonly identity: Identity;
-  readonly store: Store;
-  readonly watches: Watches;
+  readonly store: StoreService;
+  readonly watches: WatchPermits;
 }
 
-export interface PrincipalsOptions<Store> {
+export interface PrincipalsOptions {
   readonly authenticator: HttpAuthenticator;
   readonly clock: Clock;
   /** The credentials are empty if authentication is off. */
-  readonly createStore: (credentials: Credentials) => Store;
+  readonly createStore: (identity: Identity, credentials: Credentials) => StoreService;
 }
 
-export class Principals<Store extends ConnectStore> {
-  readonly #options: PrincipalsOptions<Store>;
+export class Principals {
+  readonly #options: PrincipalsOptions;
   readonly #watchLimits: WatchLimits;
-  readonly #byIdentity = new Map<Identity, Principal<Store>>();
+  readonly #byIdentity = new Map<Identity, Principal>();
   readonly #unsubscribe: () => void;
 
-  constructor(options: PrincipalsOptions<Store>, watchLimits: WatchLimits) {
+  constructor(options: PrincipalsOptions, watchLimits: WatchLimits) {
     this.#options = options;
     this.#watchLimits = watchLimits;
     this.#unsubscribe = options.authenticator.access.onChange(() => this.#closeRevoked());
   }
 
   /** Returns undefined if authentication fails. */
-  find(request: AuthRequest): Principal<Store> | undefined {
+  find(request: AuthRequest): Principal | undefined {
     const identity = this.#options.authenticator.authenticate(request);
     if (identity === undefined) return undefined;
     return this.#byIdentity.get(identity) ??
@@ -46,7 +44,7 @@ export class Principals<Store extends ConnectStore> {
   }
 
   /** @throws {HttpError} if authentication fails */
-  authenticate(request: AuthRequest): Principal<Store> {
+  authenticate(request: AuthRequest): Principal {
     const principal = this.find(request);
     if (principal !== undefined) return principal;
     throw this.#options.authenticator.access.isOpen
@@ -68,10 +66,10 @@ export class Principals<Store extends ConnectStore> {
     for (const { store } of this.#byIdentity.values()) store.close();
   }
 
-  #register(identity: Identity, credentials: Credentials): Principal<Store> {
+  #register(identity: Identity, credentials: Credentials): Principal {
     const { authenticator, clock, createStore } = this.#options;
-    const store = createStore(authenticator.access.isOpen ? {} : credentials);
-    const principal = { identity, store, watches: new Watches(identity, store, this.#watchLimits, clock) };
+    const store = createStore(identity, authenticator.access.isOpen ? {} : credentials);
+    const principal = { identity, store, watches: new WatchPermits(identity, this.#watchLimits, clock) };
     this.#byIdentity.set(identity, principal);
     return principal;
   }

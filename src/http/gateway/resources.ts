@@ -1,5 +1,5 @@
 /**
- * What the gateways on the HTTP port share: one client per principal, and the memory pools.
+ * What the gateways on the HTTP port share: the principals, and the memory pools.
  *
  * @module
  */
@@ -9,12 +9,10 @@ import { type MemoryPools, Semaphore, TokenLimit } from "../../node/mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
 import type { HttpRequest } from "../message.ts";
 import { HttpError } from "../http_error.ts";
-import type { ConnectStore } from "../kv_connect/store.ts";
 import { BodyReader, REQUEST_BYTES } from "../limits/bodies.ts";
-import { PendingResponse, PendingResponses } from "../limits/pending_responses.ts";
-import type { ClusterStore } from "./cluster_store.ts";
+import { PendingResponse, PendingResponses, type Sized } from "../limits/pending_responses.ts";
 import { Principals, type PrincipalsOptions } from "./principals.ts";
-import { WATCH_BYTES } from "../kv_connect/watches.ts";
+import { WATCH_BYTES } from "./watch_permits.ts";
 
 /** Smaller responses never wait for memory. The listener's pool accounts for them. */
 export const SMALL_RESPONSE_BYTES = 16 * 1024;
@@ -30,21 +28,21 @@ const MIN_WATCHES_FOR_TOKEN_LIMIT = 2_667;
  */
 const READ_POOL_FRACTION = 1 / 2;
 
-export interface ResourceOptions<Store> extends PrincipalsOptions<Store> {
+export interface ResourceOptions extends PrincipalsOptions {
   readonly pools: Pick<MemoryPools, "httpRequestBytes" | "httpResponseBytes">;
   readonly limits: Pick<Limits, "frameTimeoutMs" | "idleTimeoutMs" | "tokenPercent">;
 }
 
-export class GatewayResources<Store extends ConnectStore = ClusterStore> {
-  readonly principals: Principals<Store>;
+export class GatewayResources {
+  readonly principals: Principals;
   readonly bodies: BodyReader;
   readonly responses: PendingResponses;
   readonly #reads: Semaphore;
   readonly #requestsPerToken: TokenLimit;
   readonly #watches: Semaphore;
-  readonly #options: ResourceOptions<Store>;
+  readonly #options: ResourceOptions;
 
-  constructor(options: ResourceOptions<Store>) {
+  constructor(options: ResourceOptions) {
     const { clock, pools, limits } = options;
     this.#options = options;
     this.bodies = new BodyReader(clock, pools.httpRequestBytes);
@@ -57,7 +55,6 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
       reservePerHolder: RESERVED_WATCHES_PER_TOKEN,
     });
     this.principals = new Principals(options, {
-      responses: this.responses,
       permits: this.#watches,
       permitsPerToken: new TokenLimit(
         Math.max(this.#watches.capacity, MIN_WATCHES_FOR_TOKEN_LIMIT),
@@ -81,10 +78,10 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
     ];
   }
 
-  /** @throws {HttpError} if the token has too many pending requests */
-  acquireRequestPermit({ name, role }: Identity): Disposable {
+  /** Returns a function that releases it. @throws {HttpError} if the token has too many pending requests */
+  acquireRequestPermit({ name, role }: Identity): () => void {
     const release = this.#requestsPerToken.tryAcquire(1, { name, isAdmin: role === "admin" });
-    if (release !== undefined) return { [Symbol.dispose]: release };
+    if (release !== undefined) return release;
     throw new HttpError(
       "overloaded",
       `too many pending requests for token ${name} on this node (max ${this.#requestsPerToken.limit}); ` +
@@ -96,10 +93,10 @@ export class GatewayResources<Store extends ConnectStore = ClusterStore> {
    * Builds a read's response body and, if it is large, charges it to the `http_responses` pool until it is sent. If the
    * pool is full, waits for capacity and calls `build` again. Rejects with an `HttpError` if the node is overloaded.
    */
-  async limitRead(
+  async limitRead<Body extends Sized>(
     request: HttpRequest,
-    build: (isRetry: boolean) => Promise<Uint8Array<ArrayBuffer>>,
-  ): Promise<Uint8Array<ArrayBuffer>> {
+    build: (isRetry: boolean) => Promise<Body>,
+  ): Promise<Body> {
     const releasePermit = this.#reads.tryAcquire(1, request.connection);
     if (releasePermit === undefined) {
       throw new HttpError(

@@ -6,8 +6,8 @@
  */
 import type { ClusterConfig } from "../../config/mod.ts";
 import { type AuthRequest, isFromProxy } from "../authenticator.ts";
+import type { Clock } from "../gateway/clock.ts";
 import type { HttpMember } from "../members.ts";
-import type { Clock } from "./clock.ts";
 
 /** Deno refreshes ten seconds before expiry, so every two seconds. */
 const METADATA_TTL_MS = 12_000;

@@ -16,12 +16,11 @@ import type { ChargeBytes } from "../limits/bodies.ts";
 import { type HttpRequest, type HttpResponse, jsonResponse, textResponse } from "../message.ts";
 import type { DatabaseMetrics } from "../admin/metrics.ts";
 import type { Gateway } from "../router.ts";
-import { HttpError } from "../http_error.ts";
+import { badRequest, HttpError, toHttpError } from "../http_error.ts";
 import type { Failover } from "./failover.ts";
 import { createMetadata } from "./metadata.ts";
 import { handleRead } from "./reads.ts";
-import { badRequest, toHttpError } from "./rejections.ts";
-import type { ConnectStore } from "./store.ts";
+import { Watches } from "./watches.ts";
 import { handleWrite } from "./writes.ts";
 
 const NAME = "[A-Za-z0-9._-]{1,64}";
@@ -29,10 +28,10 @@ const ROUTE = new RegExp(`^(?:/|/db/(${NAME}))$`);
 const DATA_ROUTE = new RegExp(`^(?:/db/(${NAME}))?/kv/(snapshot_read|atomic_write|watch)$`);
 
 const DATA_VERSIONS = ["2", "3"];
-const MESSAGE_HEADERS = { "content-type": "application/x-protobuf" };
+const MESSAGE_HEADERS = Object.freeze({ "content-type": "application/x-protobuf" });
 const WATCH_HEADERS = { "content-type": "application/octet-stream" };
 
-export interface KvConnectOptions extends ResourceOptions<ConnectStore> {
+export interface KvConnectOptions extends ResourceOptions {
   /** A UUID that is the same on every node and never changes. */
   readonly databaseId: string;
   readonly failover?: Failover;
@@ -46,14 +45,15 @@ export interface KvConnectOptions extends ResourceOptions<ConnectStore> {
 
 export class KvConnectGateway implements Gateway {
   readonly #options: KvConnectOptions;
-  readonly #resources: GatewayResources<ConnectStore>;
+  readonly #resources: GatewayResources;
+  readonly #watches = new WeakMap<Principal, Watches>();
   /** One-entry cache: consecutive requests usually have the same path. */
   #lastPath = "";
   #lastRoute: Route | undefined;
 
   constructor(
     options: KvConnectOptions,
-    resources: GatewayResources<ConnectStore> = new GatewayResources(options),
+    resources: GatewayResources = new GatewayResources(options),
   ) {
     this.#options = options;
     this.#resources = resources;
@@ -87,7 +87,7 @@ export class KvConnectGateway implements Gateway {
   }
 
   /** @throws {HttpError} if authentication fails */
-  #authenticate(request: HttpRequest): Principal<ConnectStore> {
+  #authenticate(request: HttpRequest): Principal {
     const { authenticator } = this.#options;
     const principal = this.#resources.principals.find(request);
     // Required even with authentication off, as CSRF protection: the header forces a CORS preflight.
@@ -132,11 +132,12 @@ export class KvConnectGateway implements Gateway {
 
   async #dispatch(
     { call, database }: Route,
-    { identity, store, watches }: Principal<ConnectStore>,
+    principal: Principal,
     request: HttpRequest,
     body: Uint8Array,
     chargeBytes: ChargeBytes,
   ): Promise<HttpResponse> {
+    const { identity, store } = principal;
     switch (call) {
       case "metadata": {
         const { databaseId, clock, failover } = this.#options;
@@ -161,8 +162,12 @@ export class KvConnectGateway implements Gateway {
           headers: MESSAGE_HEADERS,
           body: await handleWrite(store, database, body, chargeBytes),
         };
-      case "watch":
+      case "watch": {
+        const watches = this.#watches.get(principal) ??
+          new Watches(principal, this.#resources.responses, this.#options.clock);
+        this.#watches.set(principal, watches);
         return { status: 200, headers: WATCH_HEADERS, body: await watches.open(database, body, request) };
+      }
     }
   }
 

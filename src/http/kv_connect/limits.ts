@@ -5,9 +5,15 @@
  * @module
  */
 import { MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
-import { MutationType } from "./datapath_pb.ts";
-import type { Check, Enqueue, Mutation, ReadRange, WatchKey } from "./datapath_pb.ts";
-import { badRequest } from "./rejections.ts";
+import { badRequest } from "../http_error.ts";
+import {
+  type Check,
+  type Enqueue,
+  type Mutation,
+  MutationType,
+  type ReadRange,
+  type WatchKey,
+} from "./datapath_pb.ts";
 
 export interface ReadMessage {
   readonly ranges: readonly ReadRange[];

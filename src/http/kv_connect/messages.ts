@@ -26,6 +26,7 @@ import {
   MAX_UNDELIVERED_KEYS,
   type StoredEntry,
 } from "../../../packraft/mod.ts";
+import { badRequest } from "../http_error.ts";
 import {
   AtomicWriteOutputSchema,
   AtomicWriteStatus,
@@ -41,7 +42,6 @@ import {
   WatchOutputSchema,
 } from "./datapath_pb.ts";
 import { MAX_WATCHED_KEYS, type ReadMessage, type WatchMessage, type WriteMessage } from "./limits.ts";
-import { badRequest } from "./rejections.ts";
 import { WIRE_ENCODINGS } from "./values.ts";
 import { countFields } from "../limits/protobuf.ts";
 import { runInBudget } from "../limits/slicing.ts";

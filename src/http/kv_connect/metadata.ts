@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { Clock } from "./clock.ts";
+import type { Clock } from "../gateway/clock.ts";
+import { badRequest } from "../http_error.ts";
 import type { Assignment } from "./failover.ts";
-import { badRequest } from "./rejections.ts";
 
 /** Supported protocol versions, preferred first. Version 1 lacks relative URLs, and no client needs it. */
 const VERSIONS = [3, 2];

@@ -3,8 +3,6 @@
  *
  * @module
  */
-export { type Clock, systemClock } from "./clock.ts";
 export { Failover } from "./failover.ts";
 export { KvConnectGateway } from "./gateway.ts";
 export { deriveDatabaseId } from "./metadata.ts";
-export { type ConnectStore, NotDoneError, UnknownOutcomeError } from "./store.ts";

@@ -6,10 +6,10 @@
 import type { Range } from "../../../packraft/mod.ts";
 import { findScopeEnd, type Identity } from "../../auth/mod.ts";
 import { tryDecodeTupleKey } from "../../encodings/mod.ts";
+import type { StoreService } from "../../service/mod.ts";
 import type { ReadRange } from "./datapath_pb.ts";
 import { checkRead } from "./limits.ts";
 import { decodeRead, encodeReadOutput, encodeReadOutputInSlices, ENTRIES_PER_SLICE } from "./messages.ts";
-import type { ConnectStore } from "./store.ts";
 import type { ConnectionHandle } from "../message.ts";
 
 /** Used as both bounds to form an empty range. */
@@ -18,7 +18,7 @@ const EMPTY_RANGE_BOUND = new Uint8Array([0]);
 const AFTER_ALL_KEYS = 0xff;
 
 export async function handleRead(
-  store: ConnectStore,
+  store: StoreService,
   identity: Identity,
   database: string,
   body: Uint8Array,
@@ -31,11 +31,18 @@ export async function handleRead(
     database,
     ranges: ranges.map((range) => toStoreRange(clampToScope(range, identity, database))),
   };
-  const results = await store.read(read, isRetry);
-  const entryCount = results.reduce((sum, { entries }) => sum + entries.length, 0);
-  return entryCount <= ENTRIES_PER_SLICE
-    ? encodeReadOutput(results)
-    : encodeReadOutputInSlices(results, connection);
+  const respond = async (options?: { timeoutMs: number }) => {
+    const { ranges: results } = await store.read(read, options);
+    const entryCount = results.reduce((sum, { entries }) => sum + entries.length, 0);
+    return entryCount <= ENTRIES_PER_SLICE
+      ? encodeReadOutput(results)
+      : encodeReadOutputInSlices(results, connection);
+  };
+  const maxCount = ranges.reduce((sum, { limit }) => sum + limit, 0);
+  // A retry has memory reserved, so it goes ahead of lists whose responses would be discarded for lack of that memory.
+  return await (maxCount <= ENTRIES_PER_SLICE
+    ? respond()
+    : store.limit(store.pools.listEntries, maxCount, respond, isRetry));
 }
 
 /**

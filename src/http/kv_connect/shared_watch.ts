@@ -5,8 +5,8 @@
  * @module
  */
 import { nextKey, type Range } from "../../../packraft/mod.ts";
+import type { StoreService, WatchCursor } from "../../service/mod.ts";
 import { encodeWatchFrame, FRAME_LENGTH_BYTES } from "./messages.ts";
-import type { ConnectStore } from "./store.ts";
 
 /** An empty frame, used as a keepalive. */
 export const PING = new Uint8Array(FRAME_LENGTH_BYTES);
@@ -19,33 +19,30 @@ export interface WatchedState {
 }
 
 export class SharedWatch {
-  readonly #store: ConnectStore;
+  isClosed = false;
+  readonly #store: StoreService;
   readonly #database: string;
   readonly #keys: readonly Uint8Array[];
-  readonly #controller = new AbortController();
-  /** Resolves once the watch is guaranteed to see every later change. Rejects if it cannot start. */
-  readonly ready: Promise<void>;
+  readonly #cursor: WatchCursor;
+  readonly #onClose: () => void;
   readonly #watchers = new Set<() => void>();
   /** The read in flight. Its result is not cached because it can be 650 KB. */
   #reading: Promise<WatchedState> | undefined;
   #changeCount = 0;
 
   /** @param onClose called when the last client unsubscribes or the store watch stops */
-  constructor(store: ConnectStore, database: string, keys: readonly Uint8Array[], onClose: () => void) {
+  constructor(store: StoreService, database: string, keys: readonly Uint8Array[], onClose: () => void) {
     this.#store = store;
     this.#database = database;
     this.#keys = keys;
-    this.#controller.signal.addEventListener("abort", onClose);
-    this.ready = this.#start();
+    this.#onClose = onClose;
+    this.#cursor = store.watch({ database, keys, ranges: [], afterVersion: 0 });
+    void this.#follow();
   }
 
   /** Incremented whenever the keys may have changed. */
   get changeCount(): number {
     return this.#changeCount;
-  }
-
-  get isClosed(): boolean {
-    return this.#controller.signal.aborted;
   }
 
   /** Calls `notify` after each change and when the watch closes. Returns an unsubscribe function. */
@@ -55,7 +52,7 @@ export class SharedWatch {
     this.#watchers.add(notify);
     return () => {
       this.#watchers.delete(notify);
-      if (this.#watchers.size === 0) this.#controller.abort();
+      if (this.#watchers.size === 0) this.#close();
     };
   }
 
@@ -68,16 +65,19 @@ export class SharedWatch {
     return this.#reading = reading;
   }
 
-  async #start(): Promise<void> {
-    const changes = this.#store.watch(this.#database, this.#keys, this.#controller.signal)
-      [Symbol.asyncIterator]();
-    await changes.next();
-    void this.#follow(changes);
+  #close(): void {
+    if (!this.isClosed) this.#onClose();
+    this.isClosed = true;
+    this.#cursor.close();
   }
 
-  async #follow(changes: AsyncIterator<unknown>): Promise<void> {
+  /** The cursor is only a signal. It fails on a partitioned node, so that the clients can reconnect to another. */
+  async #follow(): Promise<void> {
+    // Only the count, because a suspended function would retain the events.
+    const next = () => this.#cursor.next().then((response) => response?.events.length);
     try {
-      while ((await changes.next()).done !== true) {
+      for (let count = await next(); count !== undefined; count = await next()) {
+        if (count === 0) continue;
         this.#changeCount++;
         // The read in flight may predate this change.
         this.#reading = undefined;
@@ -86,7 +86,7 @@ export class SharedWatch {
     } catch {
       // Clients reopen the watch and receive the error then.
     }
-    this.#controller.abort();
+    this.#close();
     this.#notifyAll();
   }
 
@@ -95,7 +95,7 @@ export class SharedWatch {
   }
 
   async #read(): Promise<WatchedState> {
-    const ranges = await this.#store.read({
+    const { ranges } = await this.#store.read({
       database: this.#database,
       ranges: this.#keys.map(singleKeyRange),
     });

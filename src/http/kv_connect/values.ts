@@ -4,8 +4,8 @@
  * @module
  */
 import type { Encoding } from "../../../packraft/mod.ts";
+import { badRequest } from "../http_error.ts";
 import { ValueEncoding } from "./datapath_pb.ts";
-import { badRequest } from "./rejections.ts";
 
 const U64_BYTES = 8;
 /** First byte of a V8-serialized value. The format version follows. */

@@ -10,13 +10,12 @@ import {
   type Mutation as StoreMutation,
 } from "../../../packraft/mod.ts";
 import { createEnqueue, RequestError, versionToCheck } from "../../client/mod.ts";
+import type { StoreService } from "../../service/mod.ts";
 import type { ChargeBytes } from "../limits/bodies.ts";
-import type { HttpError } from "../http_error.ts";
+import { badRequest, type HttpError } from "../http_error.ts";
 import { type Check, type Enqueue, type Mutation, MutationType, ValueEncoding } from "./datapath_pb.ts";
 import { checkWrite, type WriteMessage } from "./limits.ts";
 import { decodeWrite, encodeCheckFailure, encodeWriteSuccess } from "./messages.ts";
-import { badRequest } from "./rejections.ts";
-import type { ConnectStore } from "./store.ts";
 import { toStoredValue } from "./values.ts";
 
 const VERSIONSTAMP_BYTES = 10;
@@ -37,7 +36,7 @@ const KINDS: { readonly [type: number]: StoreMutation["kind"] | undefined } = {
 };
 
 export async function handleWrite(
-  store: ConnectStore,
+  store: StoreService,
   database: string,
   body: Uint8Array,
   chargeBytes: ChargeBytes,

@@ -5,8 +5,8 @@
  * @module
  */
 import { ByteWriter } from "../../../packraft/mod.ts";
+import type { Clock } from "../gateway/clock.ts";
 import { HttpError } from "../http_error.ts";
-import type { Clock } from "../kv_connect/clock.ts";
 import type { HttpRequest } from "../message.ts";
 
 /** Well above the atomic operation limits, so that most oversized writes get the more specific error. */
@@ -57,26 +57,37 @@ export class BodyReader {
   ): Promise<Result> {
     let chargedBytes = 0;
     let isReleased = false;
+    let pending: PendingBody;
     const charge = (byteCount: number, isLarge: boolean) => {
       if (isReleased) return;
       this.#charge(byteCount, isLarge);
       chargedBytes += byteCount;
     };
     try {
-      const body = await this.#withTimeout(readBody(request, maxBytes, (bodyBytes) => {
-        charge(REQUEST_BYTES + bodyBytes - chargedBytes, bodyBytes > SMALL_BODY_BYTES);
-      }));
+      const body = await new Promise<Uint8Array>((resolve, reject) => {
+        this.#pending.add(pending = { sweeps: 0, abort: reject });
+        this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
+        readBody(request, maxBytes, (bodyBytes) => {
+          charge(REQUEST_BYTES + bodyBytes - chargedBytes, bodyBytes > SMALL_BODY_BYTES);
+        }).then(resolve, reject);
+      });
+      this.#pending.delete(pending!);
       // Doubled so that a small set still counts as small with its copy and its one mutation.
       const chargeBytes = (byteCount: number) => charge(byteCount, byteCount > 2 * SMALL_BODY_BYTES);
       return await new Promise<Result>((resolve, reject) => {
         request.connection.runInBudget(() => {
           // The client will resend a write whose connection has closed.
-          if (request.isClosed) reject(new HttpError("notDone", "the request was cancelled and not applied"));
-          else Promise.try(handle, body, chargeBytes).then(resolve, reject);
+          try {
+            if (request.isClosed) throw new HttpError("notDone", "the request was cancelled and not applied");
+            handle(body, chargeBytes).then(resolve, reject);
+          } catch (error) {
+            reject(error);
+          }
         });
       });
     } finally {
       isReleased = true;
+      this.#pending.delete(pending!);
       this.#usedBytes -= chargedBytes;
     }
   }
@@ -89,19 +100,6 @@ export class BodyReader {
       );
     }
     this.#usedBytes += byteCount;
-  }
-
-  async #withTimeout(reading: Promise<Uint8Array>): Promise<Uint8Array> {
-    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
-    const pending = { sweeps: 0, abort: reject };
-    this.#pending.add(pending);
-    this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
-    reading.then(resolve, reject);
-    try {
-      return await promise;
-    } finally {
-      this.#pending.delete(pending);
-    }
   }
 
   /** Stops the timeout timer. */
@@ -142,12 +140,11 @@ export async function readBody(
   };
   admit(contentLength ?? 0);
   const writer = new ByteWriter(contentLength ?? 0);
-  let whole: Uint8Array | undefined;
   for (let chunk = await request.read(); chunk !== undefined; chunk = await request.read()) {
     if (contentLength === undefined) admit(writer.length + chunk.length);
-    if (chunk.length === contentLength) whole = chunk;
-    else writer.raw(chunk);
+    if (writer.length === 0 && request.isFullyRead) return chunk;
+    writer.raw(chunk);
   }
   // Trim the buffer, which may be twice the length that is charged.
-  return whole ?? (writer.capacity === writer.length ? writer.view() : writer.finish());
+  return writer.capacity === writer.length ? writer.view() : writer.finish();
 }

@@ -13,12 +13,13 @@
  * @module
  */
 import type { Limits } from "../../config/mod.ts";
+import { REQUEST_TIMEOUT_MS } from "../../service/mod.ts";
+import type { Clock } from "../gateway/clock.ts";
 import type { ConnectionHandle, HttpRequest } from "../message.ts";
 import { HttpError } from "../http_error.ts";
-import type { Clock } from "../kv_connect/clock.ts";
-import { REQUEST_TIMEOUT_MS } from "../kv_connect/store.ts";
 
 type Bytes = Uint8Array<ArrayBuffer>;
+export type Sized = { readonly length: number };
 
 const CONNECTION_QUOTA_FRACTION = 1 / 4;
 const SWEEP_MS = 1_000;
@@ -28,7 +29,7 @@ const CANCELLED = new HttpError("notDone", "the request was cancelled");
 export type Recipient = Pick<HttpRequest, "connection" | "isClosed" | "onProgress" | "abort">;
 
 /** A response that is charged to the budget until released. */
-export class PendingResponse {
+export class PendingResponse<Body extends Sized = Sized> {
   /** How long this response has blocked others since part of it was last sent. */
   stalledMs = 0;
 
@@ -39,7 +40,7 @@ export class PendingResponse {
   constructor(
     readonly request: Recipient,
     readonly byteCount: number,
-    readonly bytes: Bytes,
+    readonly bytes: Body,
     readonly release: () => void,
   ) {}
 
@@ -91,11 +92,11 @@ export class PendingResponses {
    * `smallBytes`, otherwise to a pending response that the caller must release. Rejects with an
    * {@linkcode HttpError} if the wait for capacity times out.
    */
-  build(
+  build<Body extends Sized>(
     request: Recipient,
     smallBytes: number,
-    build: (isRetry: boolean) => Promise<Bytes>,
-  ): Promise<Bytes | PendingResponse> {
+    build: (isRetry: boolean) => Promise<Body>,
+  ): Promise<Body | PendingResponse<Body>> {
     // Not `await`: a suspended function would retain the discarded bytes.
     return build(false).then((bytes) => {
       if (bytes.length <= smallBytes) return bytes;
@@ -137,12 +138,12 @@ export class PendingResponses {
     for (const waiter of this.#waiters) this.#reject(waiter, "this node is shutting down");
   }
 
-  async #rebuild(
+  async #rebuild<Body extends Sized>(
     request: Recipient,
     byteCount: number,
     smallBytes: number,
-    build: (isRetry: boolean) => Promise<Bytes>,
-  ): Promise<Bytes | PendingResponse> {
+    build: (isRetry: boolean) => Promise<Body>,
+  ): Promise<Body | PendingResponse<Body>> {
     const reserved = await new Promise<PendingResponse>((resolve, reject) => {
       this.#waiters.add({ request, byteCount, waitedMs: 0, resolve, reject });
       this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
@@ -174,7 +175,7 @@ export class PendingResponses {
     return this.#bytesByConnection.get(connection) ?? 0;
   }
 
-  #add(request: Recipient, byteCount: number, bytes = new Uint8Array()): PendingResponse {
+  #add<Body extends Sized>(request: Recipient, byteCount: number, bytes: Body): PendingResponse<Body> {
     const pending = new PendingResponse(request, byteCount, bytes, () => {
       if (!this.#pending.delete(pending)) return;
       if (bytes.length > 0) request.onProgress = undefined; // it would retain the bytes for the lifetime of a watch
@@ -203,7 +204,7 @@ export class PendingResponses {
         waiter.reject(CANCELLED);
       } else if (this.#hasCapacity(waiter.request.connection, waiter.byteCount)) {
         this.#waiters.delete(waiter);
-        waiter.resolve(this.#add(waiter.request, waiter.byteCount));
+        waiter.resolve(this.#add(waiter.request, waiter.byteCount, []));
       }
     }
   }

@@ -5,20 +5,22 @@
  */
 import { runToEnd, type Sliced } from "../../encodings/mod.ts";
 import { Semaphore } from "../../node/mod.ts";
+import { EventCache } from "../../service/mod.ts";
 import { HttpError } from "../http_error.ts";
 import type { ConnectionHandle, HttpRequest } from "../message.ts";
 
 type Budget = Pick<ConnectionHandle, "runInBudget">;
 
 /** Input of this size takes at most a few milliseconds to convert. */
-const SMALL_INPUT_BYTES = 16 * 1024;
-const MAX_WATCH_BACKLOG_BYTES = 8 * 1024 * 1024;
+export const SMALL_INPUT_BYTES = 16 * 1024;
+/** Each holds up to 1.6 MiB. */
+const MAX_WATCH_BACKLOG = 4;
 
 export function runInBudget<Result>(connection: Budget, work: () => Result): Promise<Result> {
   return new Promise((resolve) => connection.runInBudget(() => resolve(Promise.try(work))));
 }
 
-export async function runSliced<Result>(
+async function runSliced<Result>(
   connection: Budget,
   work: Pick<Sliced<Result>, "next">,
 ): Promise<Result> {
@@ -36,14 +38,16 @@ export interface Converter {
    * @throws {HttpError} if the request is cancelled first
    */
   run<Result>(inputBytes: number, work: Sliced<Result>): Promise<Result>;
-  /** That limit for all watches together, in bytes. */
+  /** That limit for all watches together, in responses. */
   readonly watchBacklog: Semaphore;
+  readonly events: EventCache<string>;
 }
 
 /** Large conversions run one at a time, because each can hold many times the size of its input. */
 export class Converters {
   readonly #large = new Semaphore(1);
-  readonly #watchBacklog = new Semaphore(MAX_WATCH_BACKLOG_BYTES);
+  readonly #watchBacklog = new Semaphore(MAX_WATCH_BACKLOG);
+  readonly #events = new EventCache<string>();
 
   forRequest(request: Pick<HttpRequest, "connection" | "isClosed">): Converter {
     const unlessClosed = <Result>(step: () => Result) => () => {
@@ -59,6 +63,7 @@ export class Converters {
             () => runSliced(request.connection, { next: unlessClosed(() => work.next()) }),
           ),
       watchBacklog: this.#watchBacklog,
+      events: this.#events,
     };
   }
 }

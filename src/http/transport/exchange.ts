@@ -3,9 +3,16 @@
  *
  * @module
  */
-import { ByteWriter } from "../../../packraft/mod.ts";
+import { ByteArena, ByteWriter } from "../../../packraft/mod.ts";
 import { HttpError } from "../http_error.ts";
-import type { ConnectionHandle, Fields, HttpRequest, HttpResponse, RequestHead } from "../message.ts";
+import {
+  ByteParts,
+  type ConnectionHandle,
+  type Fields,
+  type HttpRequest,
+  type HttpResponse,
+  type RequestHead,
+} from "../message.ts";
 import { validateFields } from "./fields.ts";
 
 /** Memory of an open request, excluding its fields and bodies. */
@@ -13,6 +20,8 @@ const EXCHANGE_BYTES = 2 * 1024;
 /** Target size of one write. */
 export const WRITE_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array();
+/** Its blocks are small, because a pending request retains its whole block. */
+const arena = new ByteArena(8 * 1024);
 const encoder = new TextEncoder();
 
 /** The protocol state of a connection. It does no I/O. */
@@ -81,8 +90,10 @@ export class Exchange implements HttpRequest {
   isLastChunk = false;
   readonly #session: Session;
   /** One buffer rather than a list, so that tiny frames cost no more than their content. */
-  readonly #unread = new ByteWriter(0);
+  #unread: Uint8Array | ByteWriter = NO_BYTES;
   readonly #closeListeners: (() => void)[] = [];
+  /** What follows `unsent` in a body that is not streamed, in reverse order. */
+  #parts: Uint8Array[] | undefined;
   #chunks: AsyncIterator<Uint8Array> | undefined;
   #wakeReader: (() => void) | undefined;
   #chargedBytes = 0;
@@ -109,7 +120,8 @@ export class Exchange implements HttpRequest {
     }
     if (this.isClosed) throw new HttpError("badRequest", "incomplete request body; request not applied");
     if (this.unreadBytes === 0) return undefined;
-    const bytes = this.#unread.take();
+    const bytes = this.#unread instanceof ByteWriter ? this.#unread.finish() : this.#unread;
+    this.#unread = NO_BYTES;
     this.#charge(-bytes.length);
     if (!this.isRequestComplete) this.#session.onBodyRead(this);
     return bytes;
@@ -137,6 +149,10 @@ export class Exchange implements HttpRequest {
     this.#session.reset(this, "cancel");
   }
 
+  get isFullyRead(): boolean {
+    return this.isRequestComplete && this.unreadBytes === 0;
+  }
+
   get unreadBytes(): number {
     return this.#unread.length;
   }
@@ -148,7 +164,12 @@ export class Exchange implements HttpRequest {
   /** Copies part of the request body. */
   receiveBody(bytes: Uint8Array): void {
     if (this.isClosed || bytes.length === 0) return;
-    this.#unread.raw(bytes);
+    const unread = this.#unread;
+    if (unread.length === 0) this.#unread = arena.copy(bytes);
+    else {
+      if (unread instanceof Uint8Array) (this.#unread = new ByteWriter(0)).raw(unread);
+      (this.#unread as ByteWriter).raw(bytes);
+    }
     this.#charge(bytes.length);
     this.#notifyReader();
   }
@@ -166,15 +187,15 @@ export class Exchange implements HttpRequest {
     this.response = response;
     if (this.isClosed) return this.#charge(-this.#chargedBytes);
     const content = typeof body === "string" ? encoder.encode(body) : body;
-    const isComplete = content instanceof Uint8Array;
+    const isComplete = content instanceof Uint8Array || content instanceof ByteParts;
     const hasContent = status !== 204 && status !== 304;
     if (hasContent && this.method !== "HEAD") {
-      if (isComplete) this.unsent = content;
+      if (isComplete) this.#parts = content instanceof ByteParts ? content.parts.toReversed() : [content];
       else this.#chunks = content[Symbol.asyncIterator]();
     }
     this.isStreaming = this.#chunks !== undefined;
-    this.isLastChunk = !this.isStreaming;
-    if (this.onProgress === undefined) this.#charge(this.unsent.length);
+    this.#nextPart();
+    if (isComplete && this.onProgress === undefined) this.#charge(content.length);
     this.#session.sendHead(this, response, hasContent && isComplete ? content.length : undefined);
     this.connection.wake();
     if (this.isStreaming) void this.#pull();
@@ -185,9 +206,15 @@ export class Exchange implements HttpRequest {
     const { unsent } = this;
     const isAll = byteCount === unsent.length;
     this.connection.output.raw(isAll ? unsent : unsent.subarray(0, byteCount));
-    this.unsent = isAll ? NO_BYTES : unsent.subarray(byteCount);
+    if (isAll) this.#nextPart();
+    else this.unsent = unsent.subarray(byteCount);
     this.onProgress?.();
-    if (isAll && !this.isLastChunk) void this.#pull();
+    if (isAll && this.isStreaming && !this.isLastChunk) void this.#pull();
+  }
+
+  #nextPart(): void {
+    this.unsent = this.#parts?.pop() ?? NO_BYTES;
+    this.isLastChunk ||= !this.isStreaming && !this.#parts?.length;
   }
 
   close(): void {

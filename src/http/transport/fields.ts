@@ -26,11 +26,15 @@ export function isValidField(name: string, value: string): boolean {
   return NAME.test(name) && VALUE.test(value);
 }
 
+const validated = new WeakSet<Fields>();
+
 /** Prevents response splitting by a handler that echoes its input. */
-export function validateFields(fields: Fields = {}): void {
+export function validateFields(fields?: Fields): void {
+  if (fields === undefined || validated.has(fields)) return;
   for (const name in fields) {
     if (!isValidField(name, fields[name] ?? "")) throw new TypeError(`invalid response field ${name}`);
   }
+  if (Object.isFrozen(fields)) validated.add(fields);
 }
 
 export function appendField(headers: Map<string, string>, name: string, value: string): void {

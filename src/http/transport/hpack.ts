@@ -7,17 +7,24 @@
 import huffman from "hpack.js/huffman";
 import staticTable from "hpack.js/static-table";
 import { ByteWriter } from "../../../packraft/mod.ts";
+import type { Fields } from "../message.ts";
 import { decodeLatin1, FIELD_OVERHEAD_BYTES, MAX_HEADER_BYTES, writeLatin1 } from "./fields.ts";
 import { ConnectionFailure } from "./http2_frames.ts";
 
 export interface Field {
   readonly name: string;
   readonly value: string;
+  /** Set by the session, so that a field in the table is validated only once. */
+  isRegular?: boolean;
 }
 
 /** The default of SETTINGS_HEADER_TABLE_SIZE. */
 const MAX_TABLE_BYTES = 4_096;
-const STATIC_TABLE: readonly Field[] = staticTable.table;
+const STATIC_TABLE: readonly Field[] = staticTable.table.map(({ name, value }: Field) => ({
+  name,
+  value,
+  isRegular: false,
+}));
 const STATIC_INDEXES = new Map(STATIC_TABLE.map(({ name }, i) => [name, i + 1]));
 
 /** The leading bit of each representation (6), and of a Huffman-coded string (5.2). An integer fills the bits below. */
@@ -28,6 +35,7 @@ const NEVER_INDEXED = 0x10;
 const HUFFMAN = 0x80;
 
 const END_OF_STRING = 256;
+export const STATUS_200 = INDEXED | 8;
 /** `HUFFMAN_TREE[node + bit]` is the next node, or the complement of a symbol. The root is 0. */
 const HUFFMAN_TREE = buildHuffmanTree(huffman.encode);
 const symbols = new ByteWriter();
@@ -65,7 +73,11 @@ export class HpackDecoder {
 
   #readLiteral(reader: BlockReader, isIncremental: boolean): Field {
     const index = reader.integer(isIncremental ? INCREMENTAL : NEVER_INDEXED);
-    const field = { name: index === 0 ? reader.string() : this.#lookUp(index).name, value: reader.string() };
+    const field = {
+      name: index === 0 ? reader.string() : this.#lookUp(index).name,
+      value: reader.string(),
+      isRegular: false,
+    };
     if (isIncremental) {
       this.#table.unshift(field);
       this.#tableBytes += measureField(field);
@@ -75,7 +87,9 @@ export class HpackDecoder {
   }
 
   #lookUp(index: number): Field {
-    const field = STATIC_TABLE[index - 1] ?? this.#table[index - 1 - STATIC_TABLE.length];
+    const field = index > STATIC_TABLE.length
+      ? this.#table[index - 1 - STATIC_TABLE.length]
+      : STATIC_TABLE[index - 1];
     if (field === undefined) throw invalid("index");
     return field;
   }
@@ -153,6 +167,16 @@ function buildHuffmanTree(codes: readonly (readonly number[])[]): Int16Array {
     tree[node + (code & 1)] = ~symbol;
   }
   return tree;
+}
+
+const encodedFields = new WeakMap<Fields, Uint8Array>();
+
+export function encodeFields(output: ByteWriter, fields: Fields): void {
+  const known = encodedFields.get(fields);
+  if (known !== undefined) return output.raw(known);
+  const start = output.length;
+  for (const name in fields) encodeField(output, name, fields[name] ?? "");
+  if (Object.isFrozen(fields)) encodedFields.set(fields, output.view(start).slice());
 }
 
 /** Writes a literal without indexing. Responses have few fields, so compressing them is not worth any state. */

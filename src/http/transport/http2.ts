@@ -7,7 +7,7 @@ import { ByteWriter } from "../../../packraft/mod.ts";
 import type { Fields, HttpResponse, RequestHead } from "../message.ts";
 import { Exchange, type Session, type SessionHost, WRITE_BYTES } from "./exchange.ts";
 import { appendField, isValidField, MAX_HEADER_BYTES, parseHead, writeLatin1 } from "./fields.ts";
-import { encodeField, type Field, HpackDecoder, SIZE_UPDATE } from "./hpack.ts";
+import { encodeField, encodeFields, type Field, HpackDecoder, SIZE_UPDATE, STATUS_200 } from "./hpack.ts";
 import {
   ConnectionFailure,
   ERROR,
@@ -46,6 +46,7 @@ const WIDE_WINDOW_BYTES = 4 * 1024 * 1024;
 const MAX_OVERHEAD_FRAMES_PER_SECOND = 1_000;
 /** How many streams to remember after closing them early, since their frames may still be in flight (5.1). */
 const MAX_IGNORED_STREAMS = 256;
+const MAX_REMEMBERED_BYTES = 2 * 1024;
 
 const OWN_SETTINGS = [
   [SETTING.maxConcurrentStreams, MAX_STREAMS],
@@ -92,6 +93,8 @@ export class Http2Session implements Session {
   /** The field block that is waiting for CONTINUATION frames. */
   #blockStart: BlockStart | undefined;
   readonly #block = new ByteWriter(0);
+  /** A client that repeats a call sends the same entries of the HPACK table. */
+  #lastRequest: { readonly fields: readonly Field[]; readonly head: RequestHead | undefined } | undefined;
   #lastStreamId = 0;
   /** The last stream id in the GOAWAY frame, once that has been sent. */
   #finalStreamId = Infinity;
@@ -296,7 +299,11 @@ export class Http2Session implements Session {
       if (!endsStream) this.#sendReset(streamId, "noError");
       return this.#countOverhead();
     }
-    const head = parseRequestFields(fields);
+    const last = this.#lastRequest;
+    const isRepeat = last?.fields.length === fields.length &&
+      fields.every((field, at) => field === last.fields[at]);
+    const head = isRepeat ? last.head : parseRequestFields(fields);
+    if (!isRepeat && sizeBytes <= MAX_REMEMBERED_BYTES) this.#lastRequest = { fields, head };
     if (head === undefined || dependsOnItself || (endsStream && (head.contentLength ?? 0) > 0)) {
       return this.#failStream(streamId, "protocolError");
     }
@@ -408,15 +415,16 @@ export class Http2Session implements Session {
   ): void {
     const endsStream = stream.isLastChunk && stream.unsent.length === 0 && trailers === undefined;
     this.#startBlock();
-    encodeField(outgoingBlock, ":status", `${status}`);
-    encodeField(outgoingBlock, "date", this.#host.date);
-    // Some clients stop reading at the declared length and would miss the trailers.
-    if (length !== undefined && trailers === undefined) {
-      encodeField(outgoingBlock, "content-length", `${length}`);
+    if (status === 200) outgoingBlock.u8(STATUS_200);
+    else encodeField(outgoingBlock, ":status", `${status}`);
+    // gRPC has no use for a date, and some clients stop reading at the declared length and would miss the trailers.
+    if (trailers === undefined) {
+      encodeField(outgoingBlock, "date", this.#host.date);
+      if (length !== undefined) encodeField(outgoingBlock, "content-length", `${length}`);
     }
     this.#finishBlock(stream.id, headers, endsStream);
     if (endsStream) this.#endResponse(stream);
-    else if (stream.isLastChunk) this.#ready.add(stream);
+    else if (!stream.isStreaming) this.#ready.add(stream);
   }
 
   onBodyAvailable(stream: Stream): void {
@@ -453,7 +461,7 @@ export class Http2Session implements Session {
     if (isLast) {
       if (trailers !== undefined) this.#sendFields(id, trailers, true);
       this.#endResponse(stream);
-    } else if (byteCount < unsent.length && stream.sendWindowBytes > 0) {
+    } else if (stream.unsent.length > 0 && stream.sendWindowBytes > 0) {
       (byteCount > 0 ? this.#ready : this.#blocked).add(stream);
     }
   }
@@ -485,7 +493,7 @@ export class Http2Session implements Session {
   }
 
   #finishBlock(streamId: number, fields: Fields, endsStream: boolean): void {
-    for (const name in fields) encodeField(outgoingBlock, name, fields[name] ?? "");
+    encodeFields(outgoingBlock, fields);
     const { length } = outgoingBlock;
     for (let start = 0; start === 0 || start < length; start += MAX_PAYLOAD_BYTES) {
       const end = Math.min(length, start + MAX_PAYLOAD_BYTES);
@@ -524,8 +532,9 @@ function checkWindow(sizeBytes: number): number {
 }
 
 /** 8.2. */
-function isRegularField({ name, value }: Field): boolean {
-  return isValidField(name, value) && !CONNECTION_FIELDS.has(name) &&
+function isRegularField(field: Field): boolean {
+  const { name, value } = field;
+  return field.isRegular ||= isValidField(name, value) && !CONNECTION_FIELDS.has(name) &&
     (name !== "te" || value.toLowerCase() === "trailers");
 }
 

@@ -23,6 +23,9 @@ import type { ClientConnection } from "./client_connection.ts";
 /** Receives the response to an audited request. */
 export type AuditResponse = (response: ClientResponse | undefined) => void;
 
+/** A connection, or a caller in this process. */
+type Client = ClientConnection | Pick<ClientConnection, "identity" | "principal">;
+
 export class ClientAudit {
   readonly #log: AuditLog;
   readonly #access: AccessPolicy;
@@ -34,7 +37,7 @@ export class ClientAudit {
     this.#isKeyValueStore = isKeyValueStore;
   }
 
-  onRejected(client: ClientConnection, request: ClientRequest, { code, reason }: ErrorResponse): void {
+  onRejected(client: Client, request: ClientRequest, { code, reason }: ErrorResponse): void {
     if (code === "forbidden") {
       const action = this.#findOperation(request)?.name ?? request.type;
       this.#log.writeThrottled({ event: "authorization_failed", ...describeClient(client), action });
@@ -44,7 +47,7 @@ export class ClientAudit {
         ...describeClient(client),
         reason: "TLS required",
       });
-    } else if (code === "unauthenticated") {
+    } else if (code === "unauthenticated" && "stream" in client) {
       const certificate = client.credentials.token || client.forwardedFor
         ? undefined
         : describePeerCertificate(client.stream);
@@ -58,7 +61,7 @@ export class ClientAudit {
   }
 
   /** Logs before the request runs, because the node may stop before it responds. */
-  onAccepted(client: ClientConnection, request: ClientRequest): AuditResponse | undefined {
+  onAccepted(client: Client, request: ClientRequest): AuditResponse | undefined {
     if (getRequiredRole(request, this.#isKeyValueStore) === "admin") {
       const isPoll = request.type === "ConsoleRequest" && request.line.trim() === "";
       return isPoll ? undefined : this.#logAction(client, request, "write");
@@ -89,7 +92,7 @@ export class ClientAudit {
   }
 
   #logAction(
-    client: ClientConnection,
+    client: Client,
     request: ClientRequest,
     method: "write" | "writeThrottled",
   ): AuditResponse {
@@ -128,9 +131,10 @@ export class ClientAudit {
   }
 }
 
-function describeClient({ stream, identity, forwardedFor }: ClientConnection): Omit<AuditRecord, "event"> {
-  const address = stream.isInProcess === true ? "in-process" : forwardedFor ?? stream.remoteHost;
-  return { port: "client", address, identity: identity?.name };
+function describeClient(client: Client): Omit<AuditRecord, "event"> {
+  const isRemote = "stream" in client && client.stream.isInProcess !== true;
+  const address = isRemote ? client.forwardedFor ?? client.stream.remoteHost : "in-process";
+  return { port: "client", address, identity: client.identity?.name };
 }
 
 function tryDecode<T>(codec: Pick<Codec<T>, "read">, bytes: Uint8Array, offset: number): T | undefined {

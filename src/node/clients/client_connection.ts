@@ -394,7 +394,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
  * What the log records about an identity. The built-in identities have no principal: a token could have the same name,
  * and an embedded client must keep its session when it follows the leader from its own node to another.
  */
-function toPrincipal(identity: Identity): Principal | undefined {
+export function toPrincipal(identity: Identity): Principal | undefined {
   if (identity === ANONYMOUS || identity === IN_PROCESS) return undefined;
   return { name: identity.name, isAdmin: identity.role === "admin" };
 }

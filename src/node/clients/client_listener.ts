@@ -158,7 +158,7 @@ export class ClientListener {
   /** Rejected connections that are still open, oldest first, each with the function that cancels its timer. */
   readonly #rejected = new Map<ClientConnection, () => void>();
   /** Memory of all pending requests. */
-  readonly #requestMemory: Semaphore;
+  readonly requestMemory: Semaphore;
   /** Sub-pools for requests whose lifetime the client controls. */
   readonly #subscriptionMemory: Semaphore;
   readonly #streamingMemory: Semaphore;
@@ -178,14 +178,14 @@ export class ClientListener {
     const { timers, budgetTimers = timers, stallDetector, limits, pools } = options;
     this.#options = options;
     // Provides backpressure when requests arrive faster than they can be persisted.
-    this.#requestMemory = new Semaphore(pools.requestBytes);
+    this.requestMemory = new Semaphore(pools.requestBytes);
     this.#subscriptionMemory = new Semaphore(pools.requestBytes * SUBSCRIPTION_FRACTION, {
-      parent: this.#requestMemory,
+      parent: this.requestMemory,
       reservePerHolder: SUBSCRIPTION_RESERVE_BYTES,
     });
     this.#subscriptionMemoryPerToken = new TokenLimit(this.#subscriptionMemory.capacity, limits.tokenPercent);
     this.#streamingMemory = new Semaphore(pools.requestBytes * STREAMING_FRACTION, {
-      parent: this.#requestMemory,
+      parent: this.requestMemory,
       reservePerHolder: STREAMING_RESERVE_BYTES,
     });
     const unsent = new Semaphore(pools.responseBytes);
@@ -240,7 +240,7 @@ export class ClientListener {
       this.#options;
     return [
       { pool: "client_frames", bytes: this.#table.counts.incompleteBytes, limitBytes: clientFrameBytes },
-      { pool: "requests", bytes: this.#requestMemory.used, limitBytes: requestBytes },
+      { pool: "requests", bytes: this.requestMemory.used, limitBytes: requestBytes },
       { pool: "responses", bytes: this.#writeResources.unsent.used, limitBytes: responseBytes },
       { pool: "read_views", bytes: readEstimate(machine, "retainedBytes"), limitBytes: readViewBytes },
     ];
@@ -267,7 +267,7 @@ export class ClientListener {
       : this.#sendPages(requester, responses);
     if (requester.reservedBytes > 0) this.#lastReadBytes = responseBytes;
     this.#writeResources.unsent.adjust(-requester.reservedBytes);
-    this.#requestMemory.adjust(-bytes);
+    this.requestMemory.adjust(-bytes);
   }
 
   /** A streaming response keeps its request in memory while the client reads the responses ahead of it. */
@@ -303,7 +303,7 @@ export class ClientListener {
       release();
       releaseForToken();
     });
-    this.#requestMemory.adjust(-bytes);
+    this.requestMemory.adjust(-bytes);
   }
 
   /** Writes the responses queued in this iteration. */
@@ -421,7 +421,7 @@ export class ClientListener {
     if (!this.#admit(client)) return true;
     client.startRequest();
     const rejection = client.rejection ?? this.#verifyCluster(client, message) ??
-      access.authorize(client.identity, message, isKeyValueStore) ?? this.#checkOverdraft(bytes);
+      access.authorize(client.identity, message, isKeyValueStore) ?? this.checkOverdraft(bytes);
     if (rejection !== undefined) {
       const response = "type" in rejection ? rejection : accessDenied(rejection, client.stream);
       if (response.type === "ErrorResponse") {
@@ -438,10 +438,10 @@ export class ClientListener {
     const requester = new ClientRequester(client, transactionId, bytes, number);
     requester.auditResponse = this.#options.audit?.onAccepted(client, message);
     if (message.type === "GetRequest" || message.type === "QueryRequest") this.#reserveForRead(requester);
-    this.#requestMemory.adjust(bytes);
+    this.requestMemory.adjust(bytes);
     this.#writeResources.unsent.adjust(requester.reservedBytes);
     this.#options.request(requester, message);
-    return this.#requestMemory.hasCapacity && client.canRead;
+    return this.requestMemory.hasCapacity && client.canRead;
   }
 
   /** Applies the token's connection limits. Returns false if the connection was rejected. */
@@ -493,8 +493,8 @@ export class ClientListener {
     return false;
   }
 
-  #checkOverdraft(bytes: number): ClientResponse | undefined {
-    const isOverdrawn = this.#requestMemory.used > this.#options.pools.requestBytes * MAX_OVERDRAFT_RATIO;
+  checkOverdraft(bytes: number): ClientResponse | undefined {
+    const isOverdrawn = this.requestMemory.used > this.#options.pools.requestBytes * MAX_OVERDRAFT_RATIO;
     return isOverdrawn && bytes > SMALL_REQUEST_BYTES ? memoryLimitReached("pending requests") : undefined;
   }
 
@@ -559,8 +559,8 @@ export class ClientListener {
 
   /** Calls `run` when both the request pool and the connection can take another request. */
   #whenCanRead(client: ClientConnection, run: () => void): void {
-    if (this.#requestMemory.hasCapacity) return client.whenCanRead(run);
-    this.#requestMemory.whenAvailable(() => this.#options.timers.soon(() => this.#whenCanRead(client, run)));
+    if (this.requestMemory.hasCapacity) return client.whenCanRead(run);
+    this.requestMemory.whenAvailable(() => this.#options.timers.soon(() => this.#whenCanRead(client, run)));
   }
 
   #reject(client: ClientConnection, transactionId: string, rejection: ClientResponse): void {
@@ -570,7 +570,7 @@ export class ClientListener {
 }
 
 /** Estimates the memory held by a pending request. */
-function estimateRequestBytes(request: ClientRequest): number {
+export function estimateRequestBytes(request: ClientRequest): number {
   if (request.type === "PutManyRequest") {
     return REQUEST_OVERHEAD_BYTES * request.entries.length + countPutBytes(request);
   }

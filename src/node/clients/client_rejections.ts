@@ -108,6 +108,6 @@ export function frameTooLong(frameBytes: number, maxFrameBytes: number): ClientR
   return createRejection("badRequest", message, "frameTooLong");
 }
 
-function createRejection(code: ErrorResponse["code"], message: string, reason = ""): ErrorResponse {
+export function createRejection(code: ErrorResponse["code"], message: string, reason = ""): ErrorResponse {
   return { type: "ErrorResponse", code, outcome: "notDone", retryAfterMs: 0, message, reason };
 }

@@ -1,6 +1,5 @@
 /**
- * In-process connections to the client port. They carry the same bytes as a socket, which would account for
- * two thirds of the cost of a request from an in-process gateway.
+ * In-process connections to the client port. They carry the same bytes as a socket.
  *
  * @module
  */

@@ -25,6 +25,7 @@ export interface EventLoopOptions {
   readonly stallDetector: StallDetector;
   /** Called on a fatal error, such as a failed disk write. */
   readonly fail: (error: unknown) => void;
+  readonly onFlush?: () => void;
 }
 
 export class EventLoop {
@@ -38,7 +39,7 @@ export class EventLoop {
   /** Cancels the next slice of background work, if one is scheduled. */
   #cancelWork: (() => void) | undefined;
   #lastWorkDurationMs = 0;
-  #isStopped = false;
+  isStopped = false;
 
   constructor(options: EventLoopOptions) {
     this.#options = options;
@@ -61,7 +62,7 @@ export class EventLoop {
 
   /** Stops the loop. Further input is ignored. */
   stop(): void {
-    this.#isStopped = true;
+    this.isStopped = true;
     this.#timer.cancel();
     this.#cancelWork?.();
   }
@@ -79,7 +80,7 @@ export class EventLoop {
     handler: (...args: Args) => void,
     ...args: Args
   ): void {
-    if (this.#isStopped || this.#replica === undefined) return;
+    if (this.isStopped || this.#replica === undefined) return;
     try {
       if (!this.#isFlushDue) this.#startIteration(label, this.#replica);
       this.#options.stallDetector.countInput();
@@ -103,9 +104,10 @@ export class EventLoop {
   readonly #flush = (): void => {
     const replica = this.#replica;
     this.#isFlushDue = false;
-    if (this.#isStopped || replica === undefined) return;
+    if (this.isStopped || replica === undefined) return;
     try {
       replica.flush();
+      this.#options.onFlush?.();
       replica.isApplyPaused ||= replica.shouldYield;
       // -Infinity forces a fresh timer. The old one may be overdue and fire before any socket is polled.
       this.#timer.setDeadline(replica.isApplyPaused ? -Infinity : replica.nextWakeMs());

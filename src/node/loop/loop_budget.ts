@@ -25,6 +25,7 @@ export class LoopBudget {
   readonly #maxBytes: number;
   readonly #timers: Pick<Timers, "now" | "after">;
   readonly #pauseMs: number;
+  readonly #maxWorkMs: number;
   #bytes = 0;
   #workedMs = 0;
   /** Time of the last clock read. Undefined outside `measure`. */
@@ -38,14 +39,15 @@ export class LoopBudget {
   /**
    * @param pauseMs minimum delay before a refill, which leaves CPU time for the rest of the node and the host
    */
-  constructor(maxBytes: number, timers: Pick<Timers, "now" | "after">, pauseMs = 0) {
+  constructor(maxBytes: number, timers: Pick<Timers, "now" | "after">, pauseMs = 0, maxWorkMs = MAX_WORK_MS) {
+    this.#maxWorkMs = maxWorkMs;
     this.#maxBytes = maxBytes;
     this.#timers = timers;
     this.#pauseMs = pauseMs;
   }
 
   get hasCapacity(): boolean {
-    return this.#bytes < this.#maxBytes && this.#workedMs < MAX_WORK_MS;
+    return this.#bytes < this.#maxBytes && this.#workedMs < this.#maxWorkMs;
   }
 
   /** Like `hasCapacity`, but reads the clock first. For slow work that produces few bytes. */
@@ -95,7 +97,9 @@ export class LoopBudget {
    * Waits until half the budget is spent. A timer in every iteration would cost 5% of the node's CPU time.
    */
   #maybeScheduleRefill(): void {
-    if (this.#isRefillScheduled || (this.#bytes < this.#maxBytes / 2 && this.#workedMs < MAX_WORK_MS / 2)) {
+    if (
+      this.#isRefillScheduled || (this.#bytes < this.#maxBytes / 2 && this.#workedMs < this.#maxWorkMs / 2)
+    ) {
       return;
     }
     this.#isRefillScheduled = true;

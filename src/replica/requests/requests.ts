@@ -62,6 +62,7 @@ export class Requests<Requester> {
   #roleSinceMs: number;
   #nextToken = 1;
   readonly #streams = new Set<WatchStream>();
+  #observerCount = 0;
   #wasIsolated = false;
   #isStopping = false;
 
@@ -158,6 +159,10 @@ export class Requests<Requester> {
     this.#wasIsolated = isIsolated;
   }
 
+  countObservers(delta: 1 | -1): void {
+    this.#raft.step({ kind: "watched", isWatched: (this.#observerCount += delta) > 0 });
+  }
+
   /** Fails pending requests and rejects new ones. */
   stop(): void {
     this.#isStopping = true;
@@ -198,10 +203,11 @@ export class Requests<Requester> {
     }
     const stream = openWatchStream(this.#options.store, query, () => this.#isIsolated());
     if (!(stream instanceof WatchStream)) return this.#options.respond(requester, [stream]);
-    if (this.#streams.add(stream).size === 1) this.#raft.step({ kind: "watched", isWatched: true });
+    this.#streams.add(stream);
+    this.countObservers(1);
     stream.onClose = () => {
       this.#streams.delete(stream);
-      if (this.#streams.size === 0) this.#raft.step({ kind: "watched", isWatched: false });
+      this.countObservers(-1);
     };
     this.#options.subscribed(requester, stream);
   }

@@ -13,7 +13,7 @@ import {
   splitBatch,
 } from "../../../packraft/mod.ts";
 import type { Store } from "../../kv/mod.ts";
-import type { ClientRequester } from "../../node/mod.ts";
+import type { Requester } from "../../node/mod.ts";
 import type { NodeId, RaftView, SenderInfo } from "../../raft/mod.ts";
 import { Replica, type ReplicaEvent, type ReplicaOptions, type ReplicaOutput } from "../../replica/mod.ts";
 import { ResponseChecker } from "./response_checker.ts";
@@ -39,13 +39,13 @@ interface PendingRequest {
 /** Tolerance for rounding errors when comparing times. */
 const TIME_EPSILON_MS = 0.001;
 
-export class InstrumentedReplica extends Replica<ClientRequester, Store> {
+export class InstrumentedReplica extends Replica<Requester, Store> {
   /** False once the node is shutting down and has closed its connections. */
   isServing = true;
   readonly #instrumentation: Instrumentation;
-  readonly #output: ReplicaOutput<ClientRequester>;
+  readonly #output: ReplicaOutput<Requester>;
   readonly #responseChecker = new ResponseChecker();
-  readonly #pending = new Map<ClientRequester, PendingRequest>();
+  readonly #pending = new Map<Requester, PendingRequest>();
   /**
    * Last result of the stale reader: the applied index, and the true time at which that state was current.
    */
@@ -55,14 +55,14 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
 
   constructor(
     options: ReplicaOptions<Store>,
-    output: ReplicaOutput<ClientRequester>,
+    output: ReplicaOutput<Requester>,
     nowMs: number,
     monotonicMs: number,
     instrumentation: Instrumentation,
   ) {
     const { node, world: { checker } } = instrumentation;
     let singles: readonly Entry[] = [];
-    const instrumented: ReplicaOutput<ClientRequester> = {
+    const instrumented: ReplicaOutput<Requester> = {
       ...output,
       send: (to, message) => this.#send(to, message),
       respond: (requester, responses) => this.#checkAndRespond(requester, responses),
@@ -104,10 +104,10 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
     }
   }
 
-  override request(requester: ClientRequester, request: ClientRequest): void {
+  override request(requester: Requester, request: ClientRequest): void {
     const { node, world } = this.#instrumentation;
     this.#pending.set(requester, { request: copyRequest(request), requestedMs: world.queue.nowMs });
-    world.onRequest(node, requester.client.stream.remoteHost, request);
+    world.onRequest(node, nameOf(requester), request);
     this.#dispatch(requester, request);
   }
 
@@ -149,7 +149,7 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
     this.#dispatch(STALE_READER, STALE_READ_REQUEST);
   }
 
-  #dispatch(requester: ClientRequester, request: ClientRequest): void {
+  #dispatch(requester: Requester, request: ClientRequest): void {
     const response = this.#instrumentation.hooks.serveLocally?.(request, this);
     if (response === undefined) super.request(requester, request);
     else this.#checkAndRespond(requester, [response]);
@@ -167,7 +167,7 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
     this.#output.send(to, world.checker.corruptedStates.asSeenBy(node, sent));
   }
 
-  #checkAndRespond(requester: ClientRequester, responses: Iterable<ClientResponse>): void {
+  #checkAndRespond(requester: Requester, responses: Iterable<ClientResponse>): void {
     const { node, world, hooks: { respond }, trueMs } = this.#instrumentation;
     if (requester === STALE_READER) return checkStaleRead(node, world, [...responses]);
     const pending = this.#pending.get(requester);
@@ -176,8 +176,7 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
     const outgoing: readonly ClientResponse[] = respond?.(responses) ?? responses;
     const [first] = outgoing;
     if (first !== undefined) {
-      const { remoteHost } = requester.client.stream;
-      world.onResponse(node, remoteHost, pending.request, first, {
+      world.onResponse(node, nameOf(requester), pending.request, first, {
         requestedMs: pending.requestedMs,
         departMs: trueMs(),
       });
@@ -195,6 +194,10 @@ export class InstrumentedReplica extends Replica<ClientRequester, Store> {
     }
     onEvent(event);
   }
+}
+
+function nameOf(requester: Requester): string {
+  return "client" in requester ? requester.client.stream.remoteHost : "its service";
 }
 
 const REQUEST_BYTES = new ByteArena();

@@ -11,6 +11,7 @@ import type { NodeId, RaftView } from "../../raft/mod.ts";
 import { formatDuration } from "../../replica/mod.ts";
 import { addressAt } from "../bootstrap.ts";
 import { Violation } from "../checkers/violation.ts";
+import type { HostService } from "../etcd/host_service.ts";
 import { generatePlan } from "../faults/actions.ts";
 import type { Host } from "../host.ts";
 import { type FaultRates, NO_FAULTS } from "../settings.ts";
@@ -77,6 +78,11 @@ export class ScenarioContext {
     this.wallClocks = new WallClockSteps(world);
     world.setRestarts(false);
     world.streams.interceptor = this.#interceptor.watch;
+  }
+
+  /** Needs the setting `etcdClients`. */
+  service(node: NodeId): HostService {
+    return this.#world.host(node).service!;
   }
 
   // ------------------------------------------------------------------------------------------ network

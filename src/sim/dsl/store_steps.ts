@@ -20,8 +20,9 @@ import {
   type StoreCommands,
   WATCH_EVENTS,
 } from "../../../packraft/mod.ts";
-import { encodeQuery, FlatTransaction, type history, toHistoryRead } from "../../client/mod.ts";
+import { encodeQuery, toHistoryRead } from "../../client/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
+import { FlatTransaction, type RequestOp } from "../../service/mod.ts";
 import type { SimClient } from "../workload/client.ts";
 import { encodeOperation } from "../workload/store_client.ts";
 import { decodeOutcome, WatchChecker } from "../checkers/store_checker.ts";
@@ -138,7 +139,7 @@ export class StoreSteps {
   }
 
   /** Executes a transaction in the database `etcd`. */
-  txn(description: string, success: history.RequestOp[]): void {
+  txn(description: string, success: RequestOp[]): void {
     const { comparisons, operations } = new FlatTransaction({ success });
     this.submit(description, "transaction", { database: ETCD_DATABASE, comparisons, operations });
   }

@@ -3,8 +3,16 @@
  *
  * @module
  */
-import { type history, type HistoryClient, RejectedError } from "../../client/mod.ts";
+import type { HistoryEntry } from "../../../packraft/mod.ts";
+import {
+  type HistoryClient,
+  type KeySpan,
+  type RangeRequest,
+  RejectedError,
+  type WatchRequest,
+} from "../../client/mod.ts";
 import type { Random } from "../../platform/virtual/mod.ts";
+import type { EtcdService, RequestOp, TxnRequest } from "../../service/mod.ts";
 import type { HistoryModel } from "./model.ts";
 
 const encoder = new TextEncoder();
@@ -16,23 +24,25 @@ export const ALL_KEYS = { key: UNBOUNDED, rangeEnd: UNBOUNDED };
 const LEASES = [1n, -5n, 2n ** 62n];
 const MAX_DEPTH = 2;
 
+export type Etcd = EtcdService<HistoryEntry>;
+
 export interface Call {
-  readonly name: keyof HistoryClient;
+  readonly name: keyof Etcd | keyof HistoryClient;
   readonly kind: "write" | "read" | "staleRead";
   /** For reports. */
   readonly request: unknown;
-  readonly run: (client: HistoryClient) => Promise<unknown>;
+  readonly run: (client: Etcd) => Promise<unknown>;
   readonly evaluate: (model: HistoryModel) => unknown;
 }
 
 /** Resolves to the response or, like the model, to the reason for a rejection. */
-export function runCall(call: Call, client: HistoryClient): Promise<unknown> {
+export function runCall(call: Call, client: Etcd): Promise<unknown> {
   return call.run(client).catch((error) =>
     error instanceof RejectedError ? error.reason : Promise.reject(error)
   );
 }
 
-export function rangeCall(request: history.RangeRequest): Call {
+export function rangeCall(request: RangeRequest): Call {
   const kind = request.serializable ? "staleRead" : "read";
   return createCall("range", kind, request, (target) => target.range(request));
 }
@@ -42,7 +52,7 @@ function createCall(
   name: Call["name"],
   kind: Call["kind"],
   request: unknown,
-  invoke: (target: HistoryClient | HistoryModel) => unknown,
+  invoke: (target: Etcd | HistoryModel) => unknown,
 ): Call {
   return { name, kind, request, run: async (client) => await invoke(client), evaluate: invoke };
 }
@@ -70,7 +80,13 @@ export class CallGenerator {
     if (roll < 0.91) return this.#leaseCall();
     if (roll < 0.95) {
       const revision = this.#revision();
-      return createCall("compact", "write", revision, (target) => target.compact(revision));
+      return {
+        name: "compact",
+        kind: "write",
+        request: revision,
+        run: (client) => client.history.compact(revision),
+        evaluate: (model) => model.compact(revision),
+      };
     }
     const request = {
       maxAgeMs: random.pick([0, 1_000, 5_000]),
@@ -81,12 +97,12 @@ export class CallGenerator {
       name: "configure",
       kind: "write",
       request,
-      run: (client) => client.configure(request),
+      run: (client) => client.history.configure(request),
       evaluate: (model) => void (model.retention = request),
     };
   }
 
-  watch(): history.WatchRequest {
+  watch(): WatchRequest {
     return {
       ...this.#span(),
       startRevision: this.#random.pick([0, this.#revision(), this.#revision()]),
@@ -123,7 +139,7 @@ export class CallGenerator {
     }
   }
 
-  #txn(keys: readonly Uint8Array[], depth: number): history.TxnRequest {
+  #txn(keys: readonly Uint8Array[], depth: number): TxnRequest {
     const compare = Array.from({ length: this.#random.below(3) }, () => ({
       ...this.#span(),
       target: this.#random.pick(["writeCount", "createRevision", "modRevision", "value", "lease"] as const),
@@ -135,8 +151,8 @@ export class CallGenerator {
   }
 
   /** Divides the keys among the operations, because etcd rejects a branch that writes one twice. */
-  #branch(keys: readonly Uint8Array[], depth: number): history.RequestOp[] {
-    const operations: history.RequestOp[] = [];
+  #branch(keys: readonly Uint8Array[], depth: number): RequestOp[] {
+    const operations: RequestOp[] = [];
     for (const rest = [...keys]; rest.length > 0 && this.#random.chance(0.8);) {
       const own = rest.splice(0, 1 + this.#random.below(3));
       const roll = this.#random.next();
@@ -148,7 +164,7 @@ export class CallGenerator {
     return this.#random.shuffled(operations);
   }
 
-  #write(keys: readonly Uint8Array[]): history.RequestOp {
+  #write(keys: readonly Uint8Array[]): RequestOp {
     const random = this.#random;
     const common = { key: random.pick(keys), prevKv: this.readsInTransactions && random.chance(0.5) };
     if (random.chance(0.25)) {
@@ -162,7 +178,7 @@ export class CallGenerator {
     return { put: { ...common, ...value, ...lease } };
   }
 
-  #range(): history.RangeRequest {
+  #range(): RangeRequest {
     return {
       ...this.#span(),
       revision: this.#random.pick([0, this.#revision()]),
@@ -174,7 +190,7 @@ export class CallGenerator {
     };
   }
 
-  #span(): history.KeySpan {
+  #span(): KeySpan {
     const key = this.#random.pick(KEYS);
     return this.#random.pick([ALL_KEYS, { key }, { key, rangeEnd: UNBOUNDED }, {
       key: UNBOUNDED,
@@ -201,6 +217,6 @@ export class CallGenerator {
   }
 }
 
-function hasWrites({ success = [], failure = [] }: history.TxnRequest): boolean {
+function hasWrites({ success = [], failure = [] }: TxnRequest): boolean {
   return [...success, ...failure].some(({ range, txn }) => txn ? hasWrites(txn) : range === undefined);
 }

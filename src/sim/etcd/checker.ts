@@ -11,7 +11,7 @@ import {
   ETCD_DATABASE,
   HISTORY_REPORT,
 } from "../../../packraft/mod.ts";
-import { type ClientError, encodeQuery, type history } from "../../client/mod.ts";
+import { type ClientError, encodeQuery, type RevisionBatch, type WatchRequest } from "../../client/mod.ts";
 import type { Store } from "../../kv/mod.ts";
 import { LoggedCommand, type WriteResult } from "../../state_machine/mod.ts";
 import { Violation } from "../checkers/violation.ts";
@@ -28,6 +28,8 @@ export interface Invocation {
   readonly call: Call;
   /** The newest state that any client had observed when the call started. */
   readonly observed: HistoryModel;
+  /** The last write that the same node had acknowledged by then, which even a serializable read must see. */
+  readonly acknowledgedIndex: number;
   applied?: { readonly index: number; readonly expected: unknown };
   /** Whether the client reported that the call had no effect. */
   isAborted?: boolean;
@@ -91,8 +93,9 @@ export class EtcdChecker {
     this.model.compactedRevision = actual;
   }
 
-  invoke(client: number, session: Uint8Array, call: Call): Invocation {
-    const invocation = { client, call, observed: this.#states[this.#observedIndex]?.view as HistoryModel };
+  invoke(client: number, session: Uint8Array, call: Call, acknowledgedIndex = 0): Invocation {
+    const observed = this.#states[this.#observedIndex]?.view as HistoryModel;
+    const invocation = { client, call, observed, acknowledgedIndex };
     if (call.kind === "write") this.#writes.set(session.toHex(), invocation);
     return invocation;
   }
@@ -102,7 +105,9 @@ export class EtcdChecker {
     const actual = format(response);
     const matches = ({ view }: { view: HistoryModel }) => format(call.evaluate(view)) === actual;
     this.coverage.add(`${call.name} ${typeof response === "string" ? response : "ok"}`);
-    if (call.kind === "staleRead" && this.#states.findLast(matches)) return;
+    if (call.kind === "staleRead" && this.#states.slice(invocation.acknowledgedIndex).findLast(matches)) {
+      return;
+    }
     const index = call.kind === "write"
       ? (format(applied?.expected) === actual ? applied?.index : undefined)
       : this.#states.slice(observed.now.index).find(matches)?.view.now.index;
@@ -130,9 +135,9 @@ export class EtcdChecker {
   /** Returns a function that checks each batch of a watch. */
   watch(
     client: number,
-    request: history.WatchRequest,
+    request: WatchRequest,
     createdRevision: number,
-  ): (batch: history.RevisionBatch) => void {
+  ): (batch: RevisionBatch) => void {
     let after = (request.startRevision || createdRevision + 1) - 1;
     let minProgress = createdRevision;
     return (batch) => {

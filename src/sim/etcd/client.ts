@@ -1,12 +1,14 @@
 /**
- * A simulated etcd application. It makes one call at a time and keeps a watch open, both through the production
- * `HistoryClient`.
+ * A simulated etcd application. It makes one call at a time and keeps a watch stream open, both at a node's service.
+ * It also keeps a watch open through the client library.
  *
  * @module
  */
+import { ANONYMOUS } from "../../auth/mod.ts";
 import {
   ClientError,
   HistoryClient,
+  OutcomeUnknownError,
   pause,
   ProtocolError,
   RequestError,
@@ -14,21 +16,26 @@ import {
   StoreCalls,
 } from "../../client/mod.ts";
 import { Random } from "../../platform/virtual/mod.ts";
+import { copyEntries, EtcdService, StoreService } from "../../service/mod.ts";
 import { Violation } from "../checkers/violation.ts";
 import { VirtualClientPlatform } from "../workload/library_platform.ts";
 import type { World } from "../world.ts";
-import { ALL_KEYS, type Call, CallGenerator, rangeCall, runCall } from "./calls.ts";
+import { ALL_KEYS, type Call, CallGenerator, type Etcd, rangeCall, runCall } from "./calls.ts";
 import { describe, format } from "./checker.ts";
+import type { HostService } from "./host_service.ts";
+import { WatchStream } from "./watch_stream.ts";
 
 const RETRY_DELAY_MS = 200;
-/** Upper bound on the time between a watch's progress requests. */
-const MAX_PROGRESS_INTERVAL_MS = 6_000;
+/** Upper bounds on the time between a stream's requests, and between decisions to close the library's watch. */
+const MAX_REQUEST_INTERVAL_MS = 1_000;
+const MAX_CLOSE_INTERVAL_MS = 6_000;
+const TIMEOUTS = { timeoutMs: 4_000, attemptTimeoutMs: 400 };
 
 interface Session extends Disposable {
   readonly id: Uint8Array;
-  readonly client: HistoryClient;
-  /** Whether nodes have moved since it was created. */
-  isOutdated(): boolean;
+  readonly service: HostService;
+  readonly store: StoreService;
+  readonly etcd: Etcd;
 }
 
 export class EtcdClient {
@@ -42,6 +49,7 @@ export class EtcdClient {
   readonly #generator: CallGenerator;
   #finalRevision = Infinity;
   #watchedRevision = 0;
+  #streamedRevision = 0;
 
   constructor(id: number, seed: number, world: World) {
     this.#id = id;
@@ -53,13 +61,14 @@ export class EtcdClient {
   }
 
   get isDone(): boolean {
-    return this.#watchedRevision >= this.#finalRevision;
+    return Math.min(this.#watchedRevision, this.#streamedRevision) >= this.#finalRevision;
   }
 
   start(): void {
     const loops = [
       this.#repeat((session) => this.#work(session)),
-      this.#repeat((session) => this.#watch(session)),
+      this.#repeat((session) => this.#stream(session)),
+      this.#repeat(() => this.#watch()),
     ];
     // Only an event can end the run.
     Promise.all(loops).catch((error) =>
@@ -78,6 +87,7 @@ export class EtcdClient {
       // Without the uid, a node of another cluster could serve stale reads and watches.
       if (this.#world.clientConfiguration().clusterUid === "") continue;
       using session = this.#connect();
+      if (session === undefined) continue;
       await task(session).catch((error) => {
         if (
           !(error instanceof ClientError) || error instanceof ProtocolError || error instanceof RequestError
@@ -86,24 +96,34 @@ export class EtcdClient {
     }
   }
 
-  #connect(): Session {
-    const configuration = this.#world.clientConfiguration();
+  #connect(): Session | undefined {
+    const { servers, clusterUid } = this.#world.clientConfiguration();
+    const hosts = this.#world.hosts.filter(({ service, replica }) =>
+      service && replica?.clusterUid === clusterUid
+    );
+    if (hosts.length === 0) return undefined;
+    const host = this.#random.pick(hosts);
+    const service = host.service!;
     const id = this.platform.process.randomBytes(16);
-    const rpc = new RpcClient({
-      servers: this.#random.shuffled(configuration.servers),
-      cluster: { uid: configuration.clusterUid },
-      readFrom: this.#random.pick(["leader", "any"] as const),
-      timeoutMs: 4_000,
-      attemptTimeoutMs: 400,
+    const store = new StoreService(service.replica, ANONYMOUS, {
+      ...TIMEOUTS,
+      servers: [servers[this.#world.hosts.indexOf(host)]!],
+      cluster: { uid: clusterUid },
       clientId: id,
-      platform: this.platform,
+      platform: service.platform,
     });
-    return {
-      id,
-      client: new HistoryClient(new StoreCalls(rpc, this.platform)),
-      isOutdated: () => format(configuration) !== format(this.#world.clientConfiguration()),
-      [Symbol.dispose]: () => rpc.close(),
-    };
+    const etcd = new EtcdService(store, copyEntries, Number.MAX_SAFE_INTEGER);
+    return { id, service, store, etcd, [Symbol.dispose]: () => void service.call(() => store.close()) };
+  }
+
+  /** Gives up on a node that is dead, paused or cut off. */
+  #send<Result>({ service }: Session, task: () => Promise<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const giveUp = () => reject(new OutcomeUnknownError("no response"));
+      service.call(task).then(resolve, reject).finally(
+        this.platform.after(TIMEOUTS.timeoutMs + RETRY_DELAY_MS, giveUp),
+      );
+    });
   }
 
   async #work(session: Session): Promise<void> {
@@ -117,8 +137,8 @@ export class EtcdClient {
 
   async #call(session: Session, call: Call): Promise<void> {
     const { checker, trace, queue } = this.#world;
-    const invocation = checker.etcd.invoke(this.#id, session.id, call);
-    const response = await runCall(call, session.client).catch((error) => {
+    const invocation = checker.etcd.invoke(this.#id, session.id, call, session.service.acknowledgedIndex);
+    const response = await this.#send(session, () => runCall(call, session.etcd)).catch((error) => {
       this.counts.unknown++;
       trace.log(queue.nowMs, () => `${describe(invocation)} fails: ${error.code}`, "client");
       if (error instanceof ClientError) checker.etcd.onError(invocation, error);
@@ -127,17 +147,49 @@ export class EtcdClient {
     this.counts.ok++;
     trace.log(queue.nowMs, () => `${describe(invocation)} returns ${format(response)}`, "client");
     checker.etcd.onResponse(invocation, response);
+    session.service.acknowledgedIndex = Math.max(
+      session.service.acknowledgedIndex,
+      invocation.applied?.index ?? 0,
+    );
   }
 
-  async #watch(session: Session): Promise<void> {
+  async #stream(session: Session): Promise<void> {
+    const stream = new WatchStream(
+      this.#id,
+      session.service,
+      session.store,
+      this.#random,
+      this.#world.checker.etcd,
+    );
+    try {
+      while (!this.isDone) {
+        if (this.isStopping) stream.shortageRatio = 0;
+        await this.#send(session, () => stream.sendRequest(this.#generator.watch()));
+        this.#streamedRevision = Math.max(this.#streamedRevision, stream.revision);
+        await pause(this.platform, this.#random.next() * MAX_REQUEST_INTERVAL_MS);
+      }
+    } finally {
+      stream.close();
+    }
+  }
+
+  async #watch(): Promise<void> {
+    const configuration = this.#world.clientConfiguration();
+    using rpc = new RpcClient({
+      ...TIMEOUTS,
+      servers: this.#random.shuffled(configuration.servers),
+      cluster: { uid: configuration.clusterUid },
+      readFrom: this.#random.pick(["leader", "any"] as const),
+      platform: this.platform,
+    });
     const request = this.#generator.watch();
-    const watch = await session.client.watch(request);
+    const watch = await new HistoryClient(new StoreCalls(rpc, this.platform)).watch(request);
     const check = this.#world.checker.etcd.watch(this.#id, request, watch.createdRevision);
     const schedule = (): () => void =>
-      this.platform.after(this.#random.next() * MAX_PROGRESS_INTERVAL_MS, () => {
+      this.platform.after(this.#random.next() * MAX_CLOSE_INTERVAL_MS, () => {
         cancel = schedule();
-        if (session.isOutdated() || (!this.isStopping && this.#random.chance(0.25))) watch.close();
-        else watch.requestProgress();
+        const haveNodesMoved = format(configuration) !== format(this.#world.clientConfiguration());
+        if (haveNodesMoved || (!this.isStopping && this.#random.chance(0.25))) watch.close();
       });
     let cancel = schedule();
     try {

@@ -5,14 +5,32 @@
  * @module
  */
 import { compareBytes, DEFAULT_RETENTION, type HistoryEntry } from "../../../packraft/mod.ts";
-import type { history, HistoryReason } from "../../client/mod.ts";
+import type {
+  HistoryReason,
+  KeySpan,
+  RangeRequest,
+  RangeResponse,
+  RevisionEvent,
+  WatchRequest,
+} from "../../client/mod.ts";
+import type {
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  LeaseResponse,
+  PutRequest,
+  PutResponse,
+  RequestOp,
+  TimeToLiveResponse,
+  TxnRequest,
+  TxnResponse,
+} from "../../service/mod.ts";
 
 const EMPTY: Uint8Array = new Uint8Array();
 const TOMBSTONE = { value: EMPTY, createRevision: 0, writeCount: 0, lease: 0n };
 
 interface Revision {
   readonly entries: readonly HistoryEntry[];
-  readonly events: readonly history.RevisionEvent[];
+  readonly events: readonly RevisionEvent[];
   readonly elapsedMs: number;
 }
 
@@ -29,7 +47,7 @@ export class HistoryModel {
   #revisions: Revision[] = [0, 1].map(() => ({ entries: [], events: [], elapsedMs: 0 }));
   /** Sorted by key. Copy-on-write. */
   #entries: readonly HistoryEntry[] = [];
-  #uncommitted: history.RevisionEvent[] = [];
+  #uncommitted: RevisionEvent[] = [];
 
   /** A point-in-time view, for reading only. */
   view(): HistoryModel {
@@ -58,11 +76,11 @@ export class HistoryModel {
   }
 
   /** Sorts only by key. */
-  range(request: history.RangeRequest): history.RangeResponse | HistoryReason {
+  range(request: RangeRequest): RangeResponse | HistoryReason {
     return this.#checkRead(request) ?? this.#read(request);
   }
 
-  txn(request: history.TxnRequest): history.TxnResponse | HistoryReason {
+  txn(request: TxnRequest): TxnResponse | HistoryReason {
     const operations = this.#listOperations(request);
     const [rejection] = [
       ...operations.flatMap(({ put }) => (put && this.#checkPut(put)) ?? []),
@@ -80,13 +98,13 @@ export class HistoryModel {
     return { revision: this.revision };
   }
 
-  grantLease(id: bigint, ttlSeconds: number): history.LeaseResponse | HistoryReason {
+  grantLease(id: bigint, ttlSeconds: number): LeaseResponse | HistoryReason {
     if (this.#findLease(id) !== undefined) return "leaseExists";
     this.leases = [...this.leases, { id, ttlSeconds, deadlineMs: 0 }];
     return this.keepAlive(id);
   }
 
-  keepAlive(id: bigint): history.LeaseResponse | HistoryReason {
+  keepAlive(id: bigint): LeaseResponse | HistoryReason {
     const lease = this.#findLease(id);
     if (lease === undefined) return "noSuchLease";
     const deadlineMs = this.now.elapsedMs + lease.ttlSeconds * 1_000;
@@ -102,13 +120,13 @@ export class HistoryModel {
   }
 
   /** Omits the remaining TTL, which depends on the last timestamp that the store has seen. */
-  timeToLive(id: bigint): Omit<history.TimeToLiveResponse, "ttlSeconds"> {
+  timeToLive(id: bigint): Omit<TimeToLiveResponse, "ttlSeconds"> {
     const keys = this.#entries.filter(({ lease }) => lease === id).map(({ key }) => key);
     return { revision: this.revision, id, grantedTtlSeconds: this.#findLease(id)?.ttlSeconds ?? 0, keys };
   }
 
   /** What a watch must deliver for these revisions, regardless of compaction. */
-  events(request: history.WatchRequest, after: number, upTo = this.revision): history.RevisionEvent[] {
+  events(request: WatchRequest, after: number, upTo = this.revision): RevisionEvent[] {
     return this.#revisions.slice(after + 1, upTo + 1).flatMap(({ events }) => events)
       .filter(({ kind, kv }) =>
         contains(request, kv.key) && !(kind === "set" ? request.noPut : request.noDelete)
@@ -121,23 +139,23 @@ export class HistoryModel {
   }
 
   /** Revision 0 includes the changes of the running transaction. */
-  #select(span: history.KeySpan, revision = 0): HistoryEntry[] {
+  #select(span: KeySpan, revision = 0): HistoryEntry[] {
     const entries = revision === 0 ? this.#entries : this.#revisions[revision]?.entries ?? [];
     return entries.filter(({ key }) => contains(span, key));
   }
 
-  #checkRead({ revision = 0 }: history.RangeRequest): HistoryReason | undefined {
+  #checkRead({ revision = 0 }: RangeRequest): HistoryReason | undefined {
     if (revision > this.revision) return "futureRevision";
     if (revision !== 0 && revision < this.compactedRevision) return "compacted";
   }
 
-  #checkPut({ key, lease, ignoreValue, ignoreLease }: history.PutRequest): HistoryReason | undefined {
+  #checkPut({ key, lease, ignoreValue, ignoreLease }: PutRequest): HistoryReason | undefined {
     if ((ignoreValue || ignoreLease) && this.#select({ key }).length === 0) return "keyNotFound";
     if (lease && this.#findLease(lease) === undefined) return "noSuchLease";
   }
 
   /** Comparisons see the state before the outermost transaction. */
-  #chooseBranch({ compare = [], success = [], failure = [] }: history.TxnRequest) {
+  #chooseBranch({ compare = [], success = [], failure = [] }: TxnRequest) {
     const succeeded = compare.every(({ target, operator, operand = 0n, value = EMPTY, ...span }) => {
       const found = this.#select(span, this.revision);
       if (found.length === 0 && target === "value") return false;
@@ -153,13 +171,13 @@ export class HistoryModel {
     return { succeeded, branch: succeeded ? success : failure };
   }
 
-  #listOperations(request: history.TxnRequest): history.RequestOp[] {
+  #listOperations(request: TxnRequest): RequestOp[] {
     return this.#chooseBranch(request).branch.flatMap((each) =>
       each.txn ? this.#listOperations(each.txn) : each
     );
   }
 
-  #execute(request: history.TxnRequest): history.TxnResponse {
+  #execute(request: TxnRequest): TxnResponse {
     const { succeeded, branch } = this.#chooseBranch(request);
     const responses = branch.map(({ range, put, deleteRange, txn = {} }) => {
       if (range) return { range: this.#read(range) };
@@ -169,7 +187,7 @@ export class HistoryModel {
     return { revision: 0, succeeded, responses };
   }
 
-  #read(request: history.RangeRequest): history.RangeResponse {
+  #read(request: RangeRequest): RangeResponse {
     const { revision, limit, sortOrder, countOnly, keysOnly, minModRevision = 0 } = request;
     const found = this.#select(request, revision);
     if (sortOrder === "descend") found.reverse();
@@ -178,7 +196,7 @@ export class HistoryModel {
     return { revision: this.#openRevision, kvs, more: kvs.length < listed.length, count: found.length };
   }
 
-  #put({ key, prevKv, ...put }: history.PutRequest): history.PutResponse {
+  #put({ key, prevKv, ...put }: PutRequest): PutResponse {
     const [old] = this.#select({ key });
     const [initial] = this.#select({ key }, this.revision);
     this.#write("set", key, {
@@ -190,13 +208,13 @@ export class HistoryModel {
     return { revision: this.#openRevision, prevKv: prevKv ? old : undefined };
   }
 
-  #delete(request: history.DeleteRangeRequest): history.DeleteRangeResponse {
+  #delete(request: DeleteRangeRequest): DeleteRangeResponse {
     const found = this.#select(request);
     for (const { key } of found) this.#write("deleted", key, TOMBSTONE);
     return { revision: this.#openRevision, deleted: found.length, prevKvs: request.prevKv ? found : [] };
   }
 
-  #write(kind: history.RevisionEvent["kind"], key: Uint8Array, fields: typeof TOMBSTONE): void {
+  #write(kind: RevisionEvent["kind"], key: Uint8Array, fields: typeof TOMBSTONE): void {
     const kv = {
       ...fields,
       key,
@@ -222,7 +240,7 @@ export class HistoryModel {
   }
 }
 
-function contains({ key: start, rangeEnd = EMPTY }: history.KeySpan, key: Uint8Array): boolean {
+function contains({ key: start, rangeEnd = EMPTY }: KeySpan, key: Uint8Array): boolean {
   if (rangeEnd.length === 0) return compareBytes(key, start) === 0;
   return compareBytes(key, start) >= 0 && (rangeEnd.toHex() === "00" || compareBytes(key, rangeEnd) < 0);
 }

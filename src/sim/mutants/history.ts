@@ -12,16 +12,29 @@ import {
   type Transaction,
 } from "../../../packraft/mod.ts";
 import { History } from "../../kv/history/history.ts";
-import type { KeyValueMachine } from "../../kv/mod.ts";
+import type { HistoryWatcher, KeyValueMachine } from "../../kv/mod.ts";
 import { SET } from "../../kv/watch/change_log.ts";
 import type { Mutant } from "../mutant.ts";
 import { changed, storeWith } from "./store.ts";
 
+const settings = { etcdClients: 3, thinkMs: 300, safetyMs: 10_000 };
+
 function inject(tamper: (machine: KeyValueMachine) => void): Pick<Mutant, "hooks" | "settings"> {
   return {
     hooks: () => ({ createStore: storeWith(tamper) }),
-    settings: { etcdClients: 3, thinkMs: 300, safetyMs: 10_000 },
+    settings,
   };
+}
+
+function injectIntoCursors(tamper: (cursor: HistoryWatcher) => void): ReturnType<typeof inject> {
+  return inject((machine) => {
+    const watchHistory = machine.watchHistory.bind(machine);
+    machine.watchHistory = (...args) => {
+      const cursor = watchHistory(...args);
+      tamper(cursor);
+      return cursor;
+    };
+  });
 }
 
 /** Offsets the revision counter after a deletion has advanced it. */
@@ -98,6 +111,73 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
         return { ...txn, operations: txn.operations.filter((operation) => operation !== last) };
       };
       machine.apply = (command, context) => apply(changed(command, number, schema, truncate), context);
+    }),
+  },
+  {
+    name: "progress-overtakes-event",
+    summary: "a progress response is sent before an event that it covers",
+    origin: "separate queues for events and for other responses",
+    settings,
+    hooks: () => ({
+      watchSession(session) {
+        const take = session.take.bind(session);
+        const taken: Exclude<ReturnType<typeof take>, string | undefined>[] = [];
+        session.take = () => {
+          for (let message = take(); message !== undefined; message = take()) {
+            if (message !== "paused") taken[message.watchId < 0n ? "unshift" : "push"](message);
+          }
+          return taken.shift();
+        };
+      },
+    }),
+  },
+  {
+    name: "pause-loses-event",
+    summary: "a watch that runs out of memory discards its unsent events and continues after them",
+    origin: "a cursor that advances before its events are sent",
+    ...injectIntoCursors((cursor) => cursor.rewind = () => {}),
+  },
+  {
+    name: "resume-repeats-events",
+    summary: "a watch that resumes repeats the start of a revision",
+    origin: "a partial response that is kept when its cursor moves back",
+    ...injectIntoCursors((cursor) => {
+      const [rewind, advance] = [cursor.rewind.bind(cursor), cursor.advance.bind(cursor)];
+      cursor.rewind = (after) => {
+        rewind(after);
+        cursor.advance = (change) => {
+          cursor.advance = advance;
+          const hasMore = advance(change);
+          if (hasMore) rewind(after);
+          return hasMore;
+        };
+      };
+    }),
+  },
+  {
+    name: "service-skips-barrier",
+    summary: "the service reads the local store without a ReadIndex",
+    origin: "a direct path to the store",
+    settings,
+    hooks: () => ({
+      localRequest: (send) => (identity, request, respond) =>
+        send(identity, request.type === "QueryRequest" ? { ...request, mode: "stale" } : request, respond),
+    }),
+  },
+  {
+    name: "service-renumbers-write",
+    summary:
+      "a deposed leader forwards its pending write with a new sequence number, so that it is applied twice",
+    origin: "separate sessions for local and forwarded writes",
+    settings: { ...settings, clients: 0, storeClients: 0, nodes: 3, thinkMs: 100, faults: { partition: 30 } },
+    hooks: () => ({
+      localRequest: (send) => (identity, request, respond) =>
+        send(identity, request, (response) => {
+          if ("sequence" in request && "code" in response && response.code === "leadershipLost") {
+            Object.assign(request, { sequence: request.sequence + 1_000 });
+          }
+          respond(response);
+        }),
     }),
   },
 ];

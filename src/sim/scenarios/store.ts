@@ -6,6 +6,7 @@
 import { Violation } from "../checkers/violation.ts";
 import { scenario } from "../dsl/scenario.ts";
 import { setMutation } from "../dsl/store_steps.ts";
+import { SERVICE_SCENARIOS } from "../etcd/scenarios.ts";
 
 export const STORE_SCENARIOS = [
   scenario("lost-update", {
@@ -133,6 +134,8 @@ export const STORE_SCENARIOS = [
     c.store.submit("compact the history before revision 3", "compact", { database: "etcd", revision: 3 });
     check("the status of a read at revision 2", c.store.readRevision(2).status, "compacted");
   }),
+
+  ...SERVICE_SCENARIOS,
 
   scenario("watch-on-isolated-node", {
     nodes: 3,

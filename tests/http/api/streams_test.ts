@@ -1,49 +1,31 @@
 /** Bounds on what the API holds in memory for a watch, a list or a preview. */
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { runToEnd } from "../../../src/encodings/mod.ts";
 import { serialize } from "node:v8";
 import { setImmediate } from "node:timers/promises";
-import { runtimePlatform } from "../../../src/client/mod.ts";
 import { LIST_OPERATION } from "../../../src/http/api/list.ts";
 import { ApiRequest } from "../../../src/http/api/request.ts";
-import { ClusterStore } from "../../../src/http/gateway/cluster_store.ts";
 import type { Principal } from "../../../src/http/gateway/principals.ts";
 import { formatRawValue, previewValue } from "../../../src/formats/values.ts";
 import { ChangeStream } from "../../../src/http/api/watch.ts";
 import { Converters } from "../../../src/http/limits/slicing.ts";
+import { atomic, mutation } from "../../kv/store_commands.ts";
+import { FakeNode } from "../../service/fake_node.ts";
 import { TestRequest } from "../test_request.ts";
 import { parseEvents } from "./api_cluster.ts";
 
-Deno.test("an unread watch unsubscribes, and delivers each change once although reads are discarded", async () => {
+Deno.test("a watch delivers each change once although reads are discarded", async () => {
   const versions = Array.from({ length: 20 }, (_, i) => i + 2);
-  const changes = [97, 98, 99].map((
-    byte,
-  ) => ({
-    kind: "set",
-    key: Uint8Array.of(byte),
-    value: new Uint8Array(3_000).fill(byte),
-    encoding: "bytes",
-  } as const));
-  const signals: AbortSignal[] = [];
+  const node = new FakeNode();
+  const changes = [..."abc"].map((key) => mutation("set", key, key.repeat(40_000)));
+  for (const _ of [1, ...versions]) node.apply(atomic(changes));
   const stream = new ChangeStream(
-    {
-      async *subscribe({ afterVersion }, signal) {
-        signals.push(signal);
-        for (const version of versions.filter((version) => version > afterVersion)) {
-          yield {
-            events: [{ version, changes, more: false, compactedVersion: 0 }],
-            progressVersion: version,
-          };
-        }
-        await new Promise(() => {});
-      },
-    },
+    node.createService(),
     new Converters().forRequest(new TestRequest()),
     { database: "", keys: [], ranges: [] },
     { version: 1, count: Infinity },
   );
   await stream.start();
-  assert(signals[0]?.aborted);
   const received = [];
   for (let reads = 0; received.length < 60; reads++) {
     let bytes = await stream.read(false);
@@ -82,9 +64,9 @@ Deno.test("long multi-byte text is truncated and still shown as text", () => {
 });
 
 Deno.test("a token runs two lists at a time, and a failed list lets the next one start", async () => {
-  const store = new ClusterStore({ host: "unused", port: 1 }, runtimePlatform());
+  const store = new FakeNode().createService();
   const reads: PromiseWithResolvers<void>[] = [];
-  store.calls.readStream = async function* () {
+  store.readStream = async function* () {
     reads.push(Promise.withResolvers());
     await reads.at(-1)?.promise;
     yield { range: 0, entries: [], count: 0, hasMore: false, version: 1 };

@@ -64,7 +64,7 @@ export class EtcdClient implements Disposable {
       if (code !== 0) yield { code, message: decodeURIComponent(fields["grpc-message"] ?? "") };
     })();
     const send = (request: object) =>
-      stream.write(GRPC.encode(input, fromJson(input, request as JsonObject), true));
+      stream.write(concat([...GRPC.encode(input, fromJson(input, request as JsonObject), true).parts]));
     const next = async (): Promise<Json> => (await responses.next()).value;
     const call = (request: object) => {
       send(request);

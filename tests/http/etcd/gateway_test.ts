@@ -131,15 +131,31 @@ testOnProcesses("reads and transactions with large responses do not deadlock", a
   for (const { message } of await Promise.all([...reads, ...transactions])) assertEquals(message, undefined);
 });
 
-testOnProcesses("a watch beyond the node's subscription limits is cancelled", async () => {
+testOnProcesses("a watch beyond its token's limit is rejected, and the others continue", async () => {
   await using stack = new AsyncDisposableStack();
-  const { client } = await start(stack, 1, "[limits]\nsubscriptions = 1");
-  const watch = client.open("watch");
-  for (const watch_id of [1, 2]) await watch.call({ create_request: { key, watch_id } });
-  const { watch_id, canceled, cancel_reason } = await watch.next();
-  assertEquals([watch_id, canceled, cancel_reason], ["2", true, etcdError("overloaded").message]);
-  await client.json("kv/put", { key });
+  const path = stack.adopt(Deno.makeTempFileSync(), Deno.removeSync);
+  const token = "secret";
+  await writeTokens(path, [{ name: "app", role: "write", token }]);
+  const { client } = await start(stack, 1, `[access]\ntokens = "${path}"\n[limits]\ntoken_percent = 1`);
+  const watch = client.open("watch", { token });
+  let response = await watch.call({ create_request: { key, watch_id: 1 } });
+  while (!response.canceled) response = await watch.call({ create_request: { key: btoa("idle") } });
+  assertMatch(response.cancel_reason, /ResourceExhausted.*too many requests/);
+  await client.grpc("kv/put", { key }, { token });
   assertEquals((await watch.next()).watch_id, "1");
+});
+
+testOnProcesses("a serializable read sees the writes that its node has acknowledged", async () => {
+  await using stack = new AsyncDisposableStack();
+  for (const client of (await start(stack, 2)).clients) {
+    for (let i = 0; i < 10; i++) {
+      const { header } = await client.grpc("kv/put", { key });
+      assertEquals(
+        (await client.grpc("kv/range", { key, serializable: true })).kvs[0].mod_revision,
+        header.revision,
+      );
+    }
+  }
 });
 
 testOnProcesses(

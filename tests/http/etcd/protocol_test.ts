@@ -1,12 +1,13 @@
-import { fromBinary } from "@bufbuild/protobuf";
-import { assertEquals, assertGreater, assertThrows } from "@std/assert";
+import { create, type DescField, type DescMessage, ScalarType, toBinary, toJson } from "@bufbuild/protobuf";
+import { concat } from "@std/bytes";
+import fc from "../../../tools/fast_check.ts";
+import { assertEquals, assertThrows } from "@std/assert";
 import { GrpcError } from "../../../src/http/etcd/errors.ts";
 import * as pb from "../../../src/http/etcd/etcd_pb.ts";
 import { GRPC } from "../../../src/http/etcd/grpc.ts";
 import { JSON_GATEWAY } from "../../../src/http/etcd/json.ts";
-import { decodeRequest, encodeResponse, type Protocol, tooComplex } from "../../../src/http/etcd/protocol.ts";
+import { decodeRequest, type Init, type Protocol, tooComplex } from "../../../src/http/etcd/protocol.ts";
 import { parseHead } from "../../../src/http/transport/fields.ts";
-import { createConnection } from "../test_request.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 const frame = (hex: string) => Uint8Array.fromHex((hex.length / 2).toString(16).padStart(10, "0") + hex);
@@ -19,7 +20,7 @@ Deno.test("requests with too many fields or levels are rejected before they are 
   const errors = [
     reject(GRPC, frame("1200".repeat(1e6))),
     reject(GRPC, frame("7800".repeat(1e6))),
-    reject(GRPC, GRPC.encode(pb.TxnRequestSchema, deep, false)),
+    reject(GRPC, concat([...GRPC.encode(pb.TxnRequestSchema, deep, false).parts])),
     reject(JSON_GATEWAY, encode(`{"x":"\\"","success":[${"{},".repeat(1e6)}{}]}`)),
     reject(JSON_GATEWAY, encode("[".repeat(1e6))),
   ];
@@ -45,35 +46,63 @@ Deno.test("a 64-bit id in a JSON number is not rounded", () => {
   );
 });
 
-Deno.test("a large response is encoded in slices, with the same result", async () => {
-  const kvs = Array.from(
-    { length: 3_000 },
-    (_, i) => ({ key: encode(`${i}`), value: new Uint8Array(i % 999 ? 9 : 1e5) }),
-  );
-  const responses = [{ responsePut: {} }, { responseRange: { kvs, more: true } }, {
-    responsePut: { prevKv: kvs[0] },
-  }];
-  const message = { succeeded: true, responses: [{ responseTxn: { responses } }, ...responses] };
-  const schema = pb.TxnResponseSchema;
-  for (const protocol of [GRPC, JSON_GATEWAY]) {
-    let sliceCount = 0;
-    const runInBudget = (work: () => void) => {
-      sliceCount++;
-      work();
-    };
-    const decode = (bytes: Uint8Array) =>
-      protocol === GRPC
-        ? GRPC.encode(schema, fromBinary(schema, bytes.subarray(5, GRPC.findEnd(bytes) ?? 0)), true).toHex()
-        : JSON.parse(new TextDecoder().decode(bytes));
-    const sliced = await encodeResponse(
-      protocol,
-      { ...createConnection(), runInBudget },
-      schema,
-      message,
-      true,
+function generateMessage(schema: DescMessage, depth = 0): fc.Arbitrary<Init> {
+  const generateItem = (field: DescField): fc.Arbitrary<unknown> => {
+    if (field.message) return depth < 4 ? generateMessage(field.message, depth + 1) : fc.constant({});
+    if (field.enum) return fc.nat(field.enum.values.length - 1);
+    if (field.scalar === ScalarType.BOOL) return fc.boolean();
+    if (field.scalar === ScalarType.STRING) return fc.string({ unit: "grapheme" });
+    if (field.scalar === ScalarType.BYTES) {
+      return fc.constantFrom(0, 1, 127, 128, 17_000).map((length) => new Uint8Array(length).fill(length));
+    }
+    const wrap = field.scalar === ScalarType.INT64 ? BigInt.asIntN : BigInt.asUintN;
+    return fc.tuple(fc.bigInt(0n, 64n), fc.bigInt(-2n, 1n)).map(([bits, offset]) =>
+      wrap(64, 2n ** bits + offset)
     );
-    assertEquals(decode(sliced), decode(protocol.encode(schema, message, true)));
-    assertGreater(sliceCount, 30);
+  };
+  const fields = schema.fields.map((
+    field,
+  ) => [
+    field.localName,
+    field.fieldKind === "list" ? fc.array(generateItem(field), { maxLength: 3 }) : generateItem(field),
+  ]);
+  return fc.record(Object.fromEntries(fields), { requiredKeys: [] });
+}
+
+/** Encodes the items of the innermost lists in advance, two at a time. */
+function encodeLists(protocol: Protocol, schema: DescMessage, message: Init): Init {
+  return Object.fromEntries(schema.fields.map((field) => {
+    const value = message[field.localName];
+    const descend = (child: unknown) =>
+      child && field.message ? encodeLists(protocol, field.message, child as Init) : child;
+    if (!Array.isArray(value)) return [field.localName, descend(value)];
+    const groups = [value.slice(0, 2), value.slice(2)].filter(({ length }) => length > 0);
+    return [
+      field.localName,
+      field.name === "responses"
+        ? value.map(descend)
+        : groups.map((items) => protocol.encodeItems(field, items)),
+    ];
+  }));
+}
+
+Deno.test("every response is encoded as the protobuf library does it, also from encoded items", () => {
+  for (const schema of pb.file_etcd_etcd.messages.filter(({ name }) => name.endsWith("Response"))) {
+    fc.assert(
+      fc.property(generateMessage(schema), fc.boolean(), (message, inAdvance) => {
+        const encodeWith = (protocol: Protocol) =>
+          concat([
+            ...protocol.encode(schema, inAdvance ? encodeLists(protocol, schema, message) : message, true)
+              .parts,
+          ]);
+        const expected = create(schema, message);
+        assertEquals(encodeWith(GRPC).toHex(), frame(toBinary(schema, expected).toHex()).toHex());
+        assertEquals(JSON.parse(new TextDecoder().decode(encodeWith(JSON_GATEWAY))), {
+          result: toJson(schema, expected, { useProtoFieldName: true }),
+        });
+      }),
+      { numRuns: 30 },
+    );
   }
 });
 

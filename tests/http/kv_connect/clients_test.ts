@@ -7,10 +7,11 @@
 import { assertEquals } from "@std/assert";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
+import { systemClock } from "../../../src/http/gateway/clock.ts";
 import { computeMemoryPools } from "../../../src/node/mod.ts";
 import { HttpAuthenticator } from "../../../src/http/authenticator.ts";
 import { TestListener } from "../test_listener.ts";
-import { KvConnectGateway, systemClock } from "../../../src/http/kv_connect/mod.ts";
+import { KvConnectGateway } from "../../../src/http/kv_connect/mod.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
 import { DATABASE_ID } from "../test_gateway.ts";
 import { resolveScript, runInDeno, runSuiteInDeno } from "../kv_clients.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import { assertEquals, assertMatch } from "@std/assert";
+import { NoLeaderError, OutcomeUnknownError } from "../../../src/client/mod.ts";
 import fc from "../../../tools/fast_check.ts";
-import { NotDoneError, UnknownOutcomeError } from "../../../src/http/kv_connect/mod.ts";
 import { createAccessPolicy, DATABASE_ID, fromHex, TestGateway } from "../test_gateway.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/rejections.golden" with { type: "text" };
@@ -105,8 +105,8 @@ Deno.test("a write returns 5xx only if it was definitely not applied", async () 
     const { status, text } = await server.send("/kv/atomic_write", "");
     return `${status} ${text}`;
   };
-  assertEquals(await failWith(new NotDoneError("no leader")), "503 no leader");
-  assertEquals(await failWith(new UnknownOutcomeError("no response")), "409 no response");
+  assertEquals(await failWith(new NoLeaderError("no leader")), "503 no leader");
+  assertEquals(await failWith(new OutcomeUnknownError("no response")), "409 no response");
   assertMatch(await failWith(new Error("a bug")), /^409 .*a bug$/);
 });
 

@@ -4,8 +4,8 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
+import { NoLeaderError } from "../../../src/client/mod.ts";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
-import { NotDoneError } from "../../../src/http/kv_connect/mod.ts";
 import { createAccessPolicy, fromHex, SET_A, TestGateway, WATCH_A } from "../test_gateway.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/watches.golden" with { type: "text" };
@@ -65,9 +65,9 @@ Deno.test("a watch retains only its keys, not the request buffer", async () => {
   const server = new TestGateway();
   const retainedBytes: number[] = [];
   const watchInStore = server.store.watch.bind(server.store);
-  server.store.watch = (database, keys, signal) => {
-    retainedBytes.push(...keys.map(({ buffer }) => buffer.byteLength));
-    return watchInStore(database, keys, signal);
+  server.store.watch = (watch) => {
+    retainedBytes.push(...watch.keys.map(({ buffer }) => buffer.byteLength));
+    return watchInStore(watch);
   };
   await (await openWatch(server)).cancel();
   assertEquals(retainedBytes, [3]);
@@ -88,10 +88,10 @@ Deno.test("a watch body ends cleanly on shutdown and on a store failure", async 
   const server = new TestGateway();
   const first = await openWatch(server);
   await first.next();
-  server.store.failure = new NotDoneError("no leader");
+  server.store.failure = new NoLeaderError("no leader");
   await server.store.write({ database: "default", checks: [], mutations: [] }).catch(() => {});
   const second = await openWatch(server);
-  server.store.failure = new NotDoneError("no leader");
+  server.store.failure = new NoLeaderError("no leader");
   assertEquals(await second.next(), undefined);
   const waiting = first.next();
   server.gateway.close();
@@ -106,10 +106,7 @@ Deno.test("a partitioned node closes its watches", async () => {
   await watch.next();
   const next = watch.next();
   await settled();
-  server.store.failure = new NotDoneError("no leader");
-  server.clock.advance(4_999);
-  assertEquals(server.store.watchCount, 1);
-  server.clock.advance(1);
+  server.store.node.isolate();
   assertEquals([PING, undefined].includes(await next), true);
   assertEquals(await watch.next(), undefined);
   assertEquals(server.store.watchCount, 0);
@@ -117,11 +114,8 @@ Deno.test("a partitioned node closes its watches", async () => {
 
 Deno.test("a watch that fails before it starts gets a retryable 503", async () => {
   const server = new TestGateway();
-  server.store.isOutOfSync = true;
+  server.store.failure = new NoLeaderError("no leader");
   const response = server.send("/kv/watch", WATCH_A);
-  await settled();
-  server.store.failure = new NotDoneError("no leader");
-  server.clock.advance(5_000);
   assertEquals([(await response).status, watchPoolBytes(server)], [503, 0]);
 });
 
@@ -189,13 +183,9 @@ Deno.test("a new watch does not reuse a read that started before it", async () =
   // Emulate a lagging follower: a write's event and the response to an earlier read are both still in flight.
   const arrived = Promise.withResolvers<void>();
   const [read, watch] = [store.read.bind(store), store.watch.bind(store)];
+  store.version = () => Promise.resolve(0);
   store.read = (query) => read(query).then((ranges) => arrived.promise.then(() => ranges));
-  store.watch = async function* (database, keys, signal) {
-    for await (const _ of watch(database, keys, signal)) {
-      yield;
-      await new Promise((resolve) => signal.addEventListener("abort", resolve));
-    }
-  };
+  store.watch = (keys) => Object.assign(watch(keys), { next: () => new Promise(() => {}) });
   const first = await openWatch(server);
   const old = first.next();
   await settled();

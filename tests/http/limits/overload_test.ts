@@ -1,11 +1,7 @@
 /** Deno's client silently retries a 503, so the node must log overload for operators to notice. */
-import { assertEquals, assertRejects } from "@std/assert";
-import { runtimePlatform } from "../../../src/client/mod.ts";
-import { MIN_MEMORY_BYTES } from "../../../src/config/limits.ts";
+import { assertEquals } from "@std/assert";
 import type { LogDetails } from "../../../src/observability/console/mod.ts";
-import { ClusterStore } from "../../../src/http/gateway/cluster_store.ts";
-import { HttpError } from "../../../src/http/mod.ts";
-import { HOST, testOnLoopback } from "../../node/loopback.ts";
+import { testOnLoopback } from "../../node/loopback.ts";
 import { HttpCluster } from "../http_node.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/overload.golden" with { type: "text" };
@@ -46,26 +42,3 @@ testOnLoopback("an exhausted HTTP request pool logs a warning that names the lim
   golden("log", first?.line ?? "");
   assertEquals(first?.level, "warn");
 });
-
-testOnLoopback(
-  "a watch over the memory limit is rejected as overloaded, so that Deno retries",
-  async () => {
-    await using cluster = new HttpCluster(1, `[limits]\nmemory_bytes = ${MIN_MEMORY_BYTES}`);
-    await cluster.start(1);
-    const store = new ClusterStore({ host: HOST, port: cluster.servers[0]?.port ?? 0 }, runtimePlatform());
-    const keys = Array.from({ length: 10 }, (_, at) => new Uint8Array(2_000).fill(at));
-    const controller = new AbortController();
-    const watchMany = async () => {
-      for (let count = 0; count < 1_000; count++) {
-        await store.watch("default", keys, controller.signal).next();
-      }
-    };
-    try {
-      const { code } = await assertRejects(watchMany, HttpError, "limits.memory_bytes");
-      assertEquals(code, "overloaded");
-    } finally {
-      controller.abort();
-      store.close();
-    }
-  },
-);

@@ -3,7 +3,6 @@ import { assertEquals, assertGreater, assertLessOrEqual, assertRejects, assertTh
 import { setImmediate } from "node:timers/promises";
 import fc from "../../../tools/fast_check.ts";
 import { MAX_KEY_BYTES } from "../../../packraft/mod.ts";
-import { runtimePlatform } from "../../../src/client/mod.ts";
 import {
   encodeJsonAsV8,
   encodeTupleKey,
@@ -16,13 +15,14 @@ import { KEY_OPERATIONS } from "../../../src/http/api/keys.ts";
 import { LIST_OPERATION } from "../../../src/http/api/list.ts";
 import { ApiRequest } from "../../../src/http/api/request.ts";
 import { ChangeStream } from "../../../src/http/api/watch.ts";
-import { ClusterStore } from "../../../src/http/gateway/cluster_store.ts";
 import type { Principal } from "../../../src/http/gateway/principals.ts";
 import { HttpError } from "../../../src/http/http_error.ts";
 import { decodeWrite } from "../../../src/http/kv_connect/messages.ts";
 import { Converters } from "../../../src/http/limits/slicing.ts";
 import { type ParseFailure, RequestParser } from "../../../src/http/transport/http1_parser.ts";
 import { Semaphore } from "../../../src/node/mod.ts";
+import { atomic, mutation } from "../../kv/store_commands.ts";
+import { FakeNode } from "../../service/fake_node.ts";
 import { createConnection, TestRequest } from "../test_request.ts";
 
 const DOCUMENT = Array.from({ length: 10_000 }, (_, id) => ({ id, name: `user${id}`, tags: ["a", "b"] }));
@@ -50,10 +50,10 @@ const BODIES = {
 for (const [id, body] of Object.entries(BODIES)) {
   Deno.test(`${id} converts a large document in slices`, async () => {
     const { slices, converter } = createCountingConverter();
-    const store = new ClusterStore({ host: "unused", port: 1 }, runtimePlatform());
+    const store = new FakeNode().createService();
     const page = { entries: [{ ...STORED, version: 2 }], version: 2 };
-    Object.assign(store, { read: () => Promise.resolve([page]) });
-    Object.assign(store.calls, {
+    Object.assign(store, { read: () => Promise.resolve({ ranges: [page] }) });
+    Object.assign(store, {
       readStream: () => [page],
       command(_name: string, { mutations }: { mutations: typeof STORED[] }) {
         assertEquals(mutations[0]?.value.toHex(), STORED.value.toHex());
@@ -78,34 +78,27 @@ for (const [id, body] of Object.entries(BODIES)) {
   });
 }
 
-Deno.test("watches convert in slices, and those beyond the backlog's limit fetch the change again", async () => {
+Deno.test("watches wait for the backlog, and convert a change once, in slices", async () => {
   const { slices, converter } = createCountingConverter();
-  const watchBacklog = new Semaphore(1.5 * STORED.value.length);
-  const written = Promise.withResolvers<void>();
-  let subscriptionCount = 0;
-  async function* subscribe() {
-    subscriptionCount++;
-    yield { events: [], progressVersion: 1 };
-    await written.promise;
-    await setImmediate();
-    const changes = [{ ...STORED, kind: "set" } as const];
-    yield { events: [{ version: 2, changes, more: false, compactedVersion: 0 }], progressVersion: 2 };
-  }
+  const node = new FakeNode();
+  const watchBacklog = new Semaphore(1);
   const watch = { database: "default", keys: [], ranges: [] };
-  const stream = new ChangeStream({ subscribe }, { ...converter, watchBacklog }, watch, {
-    version: 1,
-    count: Infinity,
-  });
-  await stream.start();
-  await stream.read(false);
-  const release = watchBacklog.tryAcquire(STORED.value.length)!;
-  const reading = stream.read(false);
-  written.resolve();
-  for (let i = 0; i < 3; i++) await setImmediate();
-  release();
-  assertEquals(new TextDecoder().decode(await reading).split(TEXT).length, 2);
-  assertEquals([subscriptionCount, watchBacklog.used], [2, 0]);
-  assertGreater(slices.count, MIN_SLICES);
+  for (let i = 0; i < 2; i++) node.apply(atomic([mutation("set", "", "", STORED)], { database: "default" }));
+  for (const isCached of [false, true]) {
+    const stream = new ChangeStream(node.createService(), { ...converter, watchBacklog }, watch, {
+      version: 1,
+      count: Infinity,
+    });
+    await stream.read(false);
+    slices.count = 0;
+    const release = watchBacklog.tryAcquire(1)!;
+    const reading = stream.read(false);
+    await setImmediate();
+    assertEquals(slices.count, 0);
+    release();
+    assertEquals(new TextDecoder().decode(await reading).split(TEXT).length, 2);
+    assertEquals([slices.count < MIN_SLICES, watchBacklog.used], [isCached, 0]);
+  }
 });
 
 Deno.test("large conversions take turns, small ones overtake them, and cancelled ones stop", async () => {

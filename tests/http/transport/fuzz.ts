@@ -14,9 +14,9 @@ import { AccessPolicy } from "../../../src/auth/mod.ts";
 import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { HttpAuthenticator } from "../../../src/http/authenticator.ts";
 import { GatewayResources } from "../../../src/http/gateway/resources.ts";
-import type { ConnectStore } from "../../../src/http/kv_connect/store.ts";
 import type { HttpRequest, HttpResponse } from "../../../src/http/mod.ts";
 import { Random } from "../../../src/platform/virtual/mod.ts";
+import type { StoreService } from "../../../src/service/mod.ts";
 import { type Conversation, generateConversation } from "./fuzz_input.ts";
 import { type RawClient, VirtualServer } from "./virtual_server.ts";
 
@@ -35,7 +35,7 @@ class Target {
   readonly internalErrors: string[] = [];
   /** Open requests, running handlers and running generators. */
   #activeCount = 0;
-  readonly #resources: GatewayResources<ConnectStore>;
+  readonly #resources: GatewayResources;
   readonly #random: Random;
 
   constructor(random: Random, isTight: boolean) {
@@ -54,7 +54,7 @@ class Target {
     this.#resources = new GatewayResources({
       authenticator: new HttpAuthenticator(new AccessPolicy(), true),
       clock: { after: process.after, nowMs: () => process.now(), wallMs: () => process.wallNow() },
-      createStore: () => ({} as ConnectStore), // no handler uses it
+      createStore: () => ({} as StoreService), // no handler uses it
       pools: { httpRequestBytes: poolBytes, httpResponseBytes: poolBytes },
       limits,
     });

@@ -1,34 +1,23 @@
-/** A `HistoryClient` wired directly to two replicas of the state machine, one of which is restored at will. */
+/** The service, wired directly to two replicas of the state machine, one of which is restored at will. */
 import { assertEquals, assertLessOrEqual } from "@std/assert";
-import {
-  ByteReader,
-  HISTORY_EVENT,
-  type HistoryEvent,
-  MAX_QUERY_RESULT_BYTES,
-  MAX_RESULT_BYTES,
-} from "../../../packraft/mod.ts";
-import {
-  Client,
-  type ClientError,
-  HistoryClient,
-  QuotaExceededError,
-  type RpcClient,
-  runtimePlatform,
-  StoreCalls,
-} from "../../../src/client/mod.ts";
-import { checkQuotaResult, KeyValueMachine } from "../../../src/kv/mod.ts";
-import { hashBytes, PAUSE, type Subscription } from "../../../src/state_machine/mod.ts";
+import { ByteReader, HISTORY_EVENT, type HistoryEvent, MAX_RESULT_BYTES } from "../../../packraft/mod.ts";
+import { Client, type ClientError } from "../../../src/client/mod.ts";
+import { KeyValueMachine } from "../../../src/kv/mod.ts";
+import { copyEntries, EtcdService } from "../../../src/service/mod.ts";
+import { hashBytes, type Subscription } from "../../../src/state_machine/mod.ts";
+import { FakeNode } from "../../service/fake_node.ts";
 import { encodeStoreQuery } from "../store_commands.ts";
 
 export const ALL = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 const EMPTY = new Uint8Array();
 
 export class Harness {
-  readonly machine = new KeyValueMachine(1);
+  readonly node = new FakeNode();
+  readonly machine = this.node.store.machine;
   readonly replica = new KeyValueMachine(2);
-  readonly calls: StoreCalls;
-  readonly etcd: HistoryClient;
-  readonly client: Client;
+  readonly calls = this.node.createService();
+  readonly etcd = new EtcdService(this.calls, copyEntries, 2 ** 29);
+  readonly client = new Client(this.calls);
   index = 1;
   elapsedMs = 1;
   /** Runs before each query and between its slices. */
@@ -36,14 +25,11 @@ export class Harness {
 
   constructor(quotaBytes = Infinity) {
     this.machine.quota = this.replica.quota = { effectiveBytes: quotaBytes };
-    const rpc: Pick<RpcClient, "submit" | "query"> = {
-      submit: (command) => Promise.resolve({ result: this.apply(command as Uint8Array), index: this.index }),
-      query: (query) =>
-        Promise.resolve({ results: this.#query(query as Uint8Array), appliedIndex: this.index, ageMs: 0 }),
-    };
-    this.calls = new StoreCalls(rpc as RpcClient, runtimePlatform());
-    this.etcd = new HistoryClient(this.calls);
-    this.client = new Client(this.calls);
+    this.node.apply = (command) => this.apply(command);
+    const { replica } = this.node;
+    const [read, runSlice] = [replica.read.bind(replica), replica.runSlice.bind(replica)];
+    replica.read = (...args) => (this.interleave(), read(...args));
+    replica.runSlice = (...args) => (this.interleave(), runSlice(...args));
   }
 
   apply(command: Uint8Array): Uint8Array {
@@ -55,7 +41,7 @@ export class Harness {
       this.replica.usedBytes,
     ]);
     assertLessOrEqual(result.length, MAX_RESULT_BYTES);
-    if (checkQuotaResult(result) !== undefined) throw new QuotaExceededError("full");
+    this.node.store.lastApplied = this.index;
     return result;
   }
 
@@ -95,17 +81,6 @@ export class Harness {
         kind !== "progress"
       );
     };
-  }
-
-  #query(query: Uint8Array): Uint8Array[] {
-    const results: Uint8Array[] = [];
-    this.interleave();
-    for (const result of this.machine.query(query)) {
-      assertLessOrEqual(result.length, MAX_QUERY_RESULT_BYTES);
-      if (result === PAUSE) this.interleave();
-      else results.push(result);
-    }
-    return results;
   }
 }
 

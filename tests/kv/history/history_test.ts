@@ -2,8 +2,8 @@ import { assert, assertEquals, assertLess, assertLessOrEqual } from "@std/assert
 import {
   ByteReader,
   DEFAULT_RETENTION,
-  formatVersionstamp,
   MAX_KEY_BYTES,
+  MAX_QUERY_RESULT_BYTES,
   MAX_REVISION_KEYS,
   MAX_VALUE_BYTES,
   NO_CONFIGURATION,
@@ -11,9 +11,11 @@ import {
   WATCH_EVENTS,
 } from "../../../packraft/mod.ts";
 import { findMissingPermission } from "../../../src/auth/authorization.ts";
-import { ForbiddenError, type history, HistoryClient } from "../../../src/client/mod.ts";
+import { toHistoryRead } from "../../../src/client/history/requests.ts";
+import { HistoryClient } from "../../../src/client/mod.ts";
 import { HOLD_MS } from "../../../src/kv/history/history.ts";
 import { KeyValueMachine, Store } from "../../../src/kv/mod.ts";
+import { copyEntries, EtcdService, type RequestOp } from "../../../src/service/mod.ts";
 import { hashBytes } from "../../../src/state_machine/mod.ts";
 import { VirtualHost, VirtualStore } from "../../client/virtual_store.ts";
 import { StoreCalls } from "../../../src/client/store/calls.ts";
@@ -61,7 +63,7 @@ Deno.test("a sliced read and a snapshot see one revision while keys change", asy
     limit: 1_000,
   });
   assertEquals([kvs, count, more], [expected.kvs.slice(500).reverse(), 1_500, true]);
-  await store.etcd.compact(revision + 600);
+  await store.etcd.history.compact(revision + 600);
   store.pass(2_000);
   const copy = new KeyValueMachine();
   copy.restore([first, ...snapshot]);
@@ -109,21 +111,23 @@ Deno.test("the largest key and value survive history, snapshots and watches", as
   await store.etcd.put({ ...put, key });
   store.installSnapshot();
   assertEquals((await store.etcd.range(ALL)).count, 2);
+  const { results } = await store.calls.query("readHistory", toHistoryRead(database, ALL, 0, 0));
+  for (const { length } of results) assertLessOrEqual(length, MAX_QUERY_RESULT_BYTES);
   assertEquals(
     store.watch(2)().map(({ entries }) => entries[0]?.value.length),
     new Array(3).fill(MAX_VALUE_BYTES),
   );
-  assertEquals(await outcome(new HistoryClient(store.calls, database, 2e6).range(ALL)), "responseTooLarge");
+  assertEquals(await outcome(new EtcdService(store.calls, copyEntries, 2e6).range(ALL)), "responseTooLarge");
 });
 
 Deno.test("history counts against the quota, and a full store can delete and compact", async () => {
   const { etcd, machine, client } = new Harness(1e6);
-  await etcd.configure({ maxAgeMs: 0, maxRevisions: 0, maxQuotaPercent: 0 });
+  await etcd.history.configure({ maxAgeMs: 0, maxRevisions: 0, maxQuotaPercent: 0 });
   const put = { key, value: new Uint8Array(400_000) };
   for (const expected of ["ok", "ok", "quotaExceeded"]) assertEquals(await outcome(etcd.put(put)), expected);
   assertEquals(await outcome(client.database(database).put(key, put.value)), "quotaExceeded");
   assertLessOrEqual(machine.usedBytes, 1e6);
-  await etcd.compact((await etcd.deleteRange(ALL)).revision);
+  await etcd.history.compact((await etcd.deleteRange(ALL)).revision);
   assertEquals(await outcome(etcd.put(put)), "ok");
 });
 
@@ -134,12 +138,12 @@ Deno.test("history is compacted automatically by size, count and age", async () 
     store.pass(1_000);
   }
   assertLess(store.machine.usedBytes, 1.2e6);
-  assertEquals((await store.etcd.status())?.compactedRevision, 501 - 49);
-  await store.etcd.configure({ ...DEFAULT_RETENTION, maxRevisions: 10 });
+  assertEquals((await store.etcd.history.status())?.compactedRevision, 501 - 49);
+  await store.etcd.history.configure({ ...DEFAULT_RETENTION, maxRevisions: 10 });
   store.pass(1_000);
-  assertEquals((await store.etcd.status())?.compactedRevision, 491);
+  assertEquals((await store.etcd.history.status())?.compactedRevision, 491);
   store.pass(DEFAULT_RETENTION.maxAgeMs);
-  assertEquals((await store.etcd.status())?.compactedRevision, 500);
+  assertEquals((await store.etcd.history.status())?.compactedRevision, 500);
   assertEquals(store.watch(500)().at(-1)?.kind, "set", "a watch can start at the current revision");
   assertEquals((await store.etcd.range({ key })).kvs[0]?.writeCount, 500);
 });
@@ -215,7 +219,7 @@ Deno.test("a watch continues across a snapshot that skips entries, and ends when
   await store.client.dropDatabase(database);
   assertEquals(take().map(({ kind }) => kind), ["compacted"]);
   assertEquals((await store.etcd.put({ key })).revision, 5);
-  assertEquals((await store.client.database(database).get("k"))?.version, formatVersionstamp(store.index));
+  assertEquals((await store.etcd.range({ key })).kvs[0]?.version, store.index);
 });
 
 Deno.test("a recovered cluster skips revisions and compacts its history", async () => {
@@ -236,40 +240,29 @@ Deno.test("a page that would be too large ends early, with the count at its revi
   const store = new Harness();
   await fill(store, 1_500);
   const { kvs, revision } = await store.etcd.range(ALL);
-  const etcd = new HistoryClient(store.calls, database, 100_000);
+  const etcd = new EtcdService(store.calls, copyEntries, 100_000);
   const request = { ...ALL, limit: 10_000 };
   const expected = { revision, kvs: kvs.slice(0, 1_024), more: true, count: 1_500 };
-  assertEquals(await etcd.range(request, {}, () => Promise.resolve()), expected);
+  assertEquals(await etcd.range(request), expected);
   await etcd.put({ key });
   assertEquals((await etcd.range({ ...request, revision })).count, 1_500);
   assertEquals(await outcome(etcd.range({ ...request, sortTarget: "modRevision" })), "responseTooLarge");
 });
 
 Deno.test("scopes apply to every key and range, in every branch", async () => {
-  const { etcd, calls: { client: rpc } } = new Harness();
   const identity = { name: "app", role: "write", scopes: [{ database, prefix: key }] } as const;
-  const session = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
-  const { submit, query } = rpc;
-  const forbid = () => Promise.reject(new ForbiddenError("out of scope"));
-  rpc.submit = (command: Uint8Array) =>
-    findMissingPermission(identity, { type: "SubmitRequest", ...session, command }, true)
-      ? forbid()
-      : submit(command);
-  rpc.query = (bytes: Uint8Array) =>
-    findMissingPermission(identity, { type: "QueryRequest", query: bytes, mode: "any" }, true)
-      ? forbid()
-      : query(bytes);
+  const etcd = new EtcdService(new Harness().node.createService(identity), copyEntries, 1e6);
   for (const [end, single, expected] of [["l", "k1", "ok"], ["m", "l", "forbidden"]] as const) {
     const span = { key, rangeEnd: bytes(end) };
     const range = { from: key, before: span.rangeEnd };
-    const operations: history.RequestOp[] = [{ range: span }, { deleteRange: span }, {
+    const operations: RequestOp[] = [{ range: span }, { deleteRange: span }, {
       put: { key: bytes(single) },
     }, { txn: { compare: [{ ...span, target: "value", operator: "less" }] } }];
     const calls = [
       ...operations.map((each) => etcd.txn({ failure: [{ txn: { failure: [each] } }] })),
       etcd.range(span),
-      etcd.watch(span),
-      etcd.keyHistory({ key: bytes(single) }),
+      etcd.history.watch(span),
+      etcd.history.keyHistory({ key: bytes(single) }),
       etcd.timeToLive(1n, [range]),
     ];
     assertEquals(await Promise.all(calls.map(outcome)), calls.map(() => expected));
@@ -284,11 +277,16 @@ Deno.test("scopes apply to every key and range, in every branch", async () => {
       expected === "ok",
     );
   }
-  const wide = [etcd.compact(1), etcd.configure(DEFAULT_RETENTION), etcd.leases(), etcd.timeToLive(1n, true)];
+  const wide = [
+    etcd.history.compact(1),
+    etcd.history.configure(DEFAULT_RETENTION),
+    etcd.leases(),
+    etcd.timeToLive(1n, true),
+  ];
   assertEquals(await Promise.all(wide.map(outcome)), wide.map(() => "forbidden"));
 });
 
-Deno.test("a client's watch resumes after a partition and reports progress on request", async () => {
+Deno.test("a client's watch resumes after a partition and reports progress", async () => {
   const store = new VirtualStore();
   const [reader, writer] = [new VirtualHost(store), new VirtualHost(store).client.database(database)];
   const run = (ms: number) => store.run(ms, () => {});
@@ -299,15 +297,15 @@ Deno.test("a client's watch resumes after a partition and reports progress on re
   for (
     const [name, partitioned, ms] of [["k", false, 50], ["k", true, 50], ["k", false, 30_000], [
       "x",
-      false,
-      50,
+      true,
+      30_000,
     ]] as const
   ) {
     reader.partitioned = partitioned;
     await Promise.all([writer.put(name, "v"), run(ms)]);
   }
-  watch.requestProgress();
-  await run(50);
+  reader.partitioned = false;
+  await run(30_000);
   watch.close();
   const events = (await batches).flatMap(({ events }) => events);
   assertEquals(events.map(({ kv, prevKv }) => [kv.modRevision, prevKv?.modRevision]), [
@@ -316,4 +314,22 @@ Deno.test("a client's watch resumes after a partition and reports progress on re
     [4, 3],
   ]);
   assert((await batches).at(-1)?.revision === 5);
+});
+
+Deno.test("a page at a recent revision examines no older history, and a hot key is found at every revision", async () => {
+  const store = new Harness();
+  const { etcd } = store;
+  await fill(store, 3_000);
+  const { revision: first } = await etcd.deleteRange({ ...ALL, rangeEnd: bytes(numbered(2_990)) });
+  for (let i = 0; i < 600; i++) await etcd.put({ key });
+  await etcd.deleteRange({ key: bytes(numbered(2_995)) });
+  let sliceCount = 0;
+  store.interleave = () => sliceCount++;
+  assertEquals([(await etcd.range({ ...ALL, revision: first + 600 })).kvs.length, sliceCount], [11, 1]);
+  await etcd.history.compact(first + 77);
+  store.pass(2_000);
+  for (let count = 77; count <= 600; count++) {
+    if (count === 300) store.installSnapshot();
+    assertEquals((await etcd.range({ key, revision: first + count })).kvs[0]?.writeCount, count);
+  }
 });

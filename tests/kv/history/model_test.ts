@@ -1,8 +1,8 @@
 /** Compares a database with history against the simulator's model, without a cluster. */
 import { assertEquals } from "@std/assert";
+import type { KeySpan, RangeResponse } from "../../../src/client/history/requests.ts";
 import fc from "../../../tools/fast_check.ts";
 import { nextKey } from "../../../packraft/mod.ts";
-import type { history } from "../../../src/client/mod.ts";
 import { Random } from "../../../src/platform/virtual/mod.ts";
 import { type Call, CallGenerator, KEYS, rangeCall, runCall } from "../../../src/sim/etcd/calls.ts";
 import { HistoryModel } from "../../../src/sim/etcd/model.ts";
@@ -27,7 +27,7 @@ const step = fc.record({
 });
 
 /** The model's events in the wire format. */
-function records(model: HistoryModel, span: history.KeySpan, afterRevision: number): unknown[] {
+function records(model: HistoryModel, span: KeySpan, afterRevision: number): unknown[] {
   return model.events({ ...span, prevKv: true }, afterRevision).flatMap(({ kind, kv, prevKv }, at, all) => [
     ...prevKv ? [{ kind: "previous", revision: kv.modRevision, entries: [prevKv], more: true }] : [],
     { kind, revision: kv.modRevision, entries: [kv], more: all[at + 1]?.kv.modRevision === kv.modRevision },
@@ -53,19 +53,22 @@ Deno.test("transactions, past reads, key histories and watches match the model a
           await store.client.database("etcd").put(key, value);
           model.txn({ success: [{ put: { key, value } }] });
         } else if (action === "compact") {
-          assertEquals(await store.etcd.compact(past).catch(({ reason }) => reason), model.compact(past));
+          assertEquals(
+            await store.etcd.history.compact(past).catch(({ reason }) => reason),
+            model.compact(past),
+          );
         } else if (action === "pass") store.pass(2_000 * back);
         else store.installSnapshot();
 
         const { compactedRevision } = model;
         for (const take of watchers) assertEquals<unknown>(take(), records(model, ALL, before));
-        const oldest = model.range({ key, revision: compactedRevision || 1 }) as history.RangeResponse;
+        const oldest = model.range({ key, revision: compactedRevision || 1 }) as RangeResponse;
         // A key's history has one state per revision, even if a transaction changed it twice.
         const states = new Map(
           model.events({ key }, compactedRevision).map(({ kv }) => [kv.modRevision, kv]),
         );
         assertEquals(
-          (await store.etcd.keyHistory({ key })).kvs,
+          (await store.etcd.history.keyHistory({ key })).kvs,
           [...oldest.kvs, ...states.values()].reverse(),
         );
         await check(

@@ -13,20 +13,17 @@ import {
   MAX_VALUE_BYTES,
   type Operation,
 } from "../../../packraft/mod.ts";
-import { historyError, MAX_BRANCH_OPERATIONS } from "./errors.ts";
 import {
   checkKey,
   EMPTY,
-  type PutRequest,
+  historyError,
+  MAX_BRANCH_OPERATIONS,
   type RangeRequest,
   type RangeResponse,
-  type RequestOp,
-  type ResponseOp,
   toKeyRange,
   toUnsigned,
-  type TxnRequest,
-  type TxnResponse,
-} from "./requests.ts";
+} from "../../client/mod.ts";
+import type { PutRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./requests.ts";
 
 /** An upper bound for the encoded size of a step's other fields, and of the transaction's header. */
 const STEP_BYTES = 80;
@@ -36,7 +33,7 @@ export class FlatTransaction {
   readonly comparisons: Comparison[] = [];
   readonly operations: Operation[] = [];
   /** An upper bound for its encoded size. */
-  sizeBytes = STEP_BYTES;
+  #sizeBytes = STEP_BYTES;
   hasWrites = false;
   /** Whether it has reads that must be linearizable. */
   needsQuorum = false;
@@ -46,11 +43,11 @@ export class FlatTransaction {
   /** @throws RejectedError */
   constructor(request: TxnRequest) {
     this.#addTransaction(request, 0, MAX_BRANCH_OPERATIONS);
-    if (this.operations.length > 1) {
-      for (const branch of [request.success, request.failure]) collectWrites(branch);
+    for (const branch of [request.success, request.failure]) {
+      if (branch?.some(({ txn }, at) => at > 0 || txn)) collectWrites(branch);
     }
-    if (this.#valueBytes > MAX_VALUE_BYTES || this.sizeBytes > MAX_COMMAND_BYTES) {
-      throw historyError("requestTooLarge", this.sizeBytes);
+    if (this.#valueBytes > MAX_VALUE_BYTES || this.#sizeBytes > MAX_COMMAND_BYTES) {
+      throw historyError("requestTooLarge", this.#sizeBytes);
     }
   }
 
@@ -108,7 +105,7 @@ export class FlatTransaction {
   #push<Step extends Comparison | Operation>(steps: Step[], step: Step): void {
     if (steps.push(step) > MAX_TRANSACTION_STEPS) throw historyError("tooManySteps");
     this.#valueBytes += step.value.length;
-    this.sizeBytes += STEP_BYTES + step.from.length + step.before.length + step.value.length;
+    this.#sizeBytes += STEP_BYTES + step.from.length + step.before.length + step.value.length;
   }
 }
 
@@ -148,16 +145,17 @@ function toText(key: Uint8Array): string {
 }
 
 /** A part of a response that must still be read from history. */
-export interface PendingRead {
+export interface PendingRead<Kv> {
+  readonly kind: "range" | "put" | "deleteRange";
   readonly request: RangeRequest;
   readonly position: number;
-  readonly fill: (response: RangeResponse) => void;
+  readonly fill: (response: RangeResponse<Kv>) => void;
 }
 
 /** Follows the branches that the store took. `response` is complete once every one of `reads` has been filled. */
-export class ResponseBuilder {
-  readonly reads: PendingRead[] = [];
-  readonly response: TxnResponse;
+export class ResponseBuilder<Kv> {
+  readonly reads: PendingRead<Kv>[] = [];
+  readonly response: TxnResponse<Kv>;
   readonly #result: HistoryResult;
   /** The responses that precede the first change. They report the old revision. */
   readonly #early: { revision: number }[] = [];
@@ -170,7 +168,7 @@ export class ResponseBuilder {
     if (this.#changeCount > 0) { for (const response of this.#early) response.revision--; }
   }
 
-  #buildTransaction({ success = [], failure = [] }: TxnRequest, revision: number): TxnResponse {
+  #buildTransaction({ success = [], failure = [] }: TxnRequest, revision: number): TxnResponse<Kv> {
     const succeeded = this.#nextOutcome() === 1;
     return {
       revision,
@@ -179,17 +177,19 @@ export class ResponseBuilder {
     };
   }
 
-  #buildOperation({ range, put, deleteRange, txn = {} }: RequestOp): ResponseOp {
+  #buildOperation({ range, put, deleteRange, txn = {} }: RequestOp): ResponseOp<Kv> {
     const { revision } = this.#result;
     if (range) {
       const response = { revision, kvs: [], more: false, count: 0 };
-      this.#read(range, ({ kvs, more, count }) => Object.assign(response, { kvs, more, count }));
+      this.#read("range", range, ({ kvs, more, count }) => Object.assign(response, { kvs, more, count }));
       if (this.#changeCount === 0) this.#early.push(response);
       return { range: response };
     }
     if (deleteRange) {
       const response = { revision, deleted: 0, prevKvs: [] };
-      if (deleteRange.prevKv) this.#read(deleteRange, ({ kvs }) => Object.assign(response, { prevKvs: kvs }));
+      if (deleteRange.prevKv) {
+        this.#read("deleteRange", deleteRange, ({ kvs }) => Object.assign(response, { prevKvs: kvs }));
+      }
       response.deleted = this.#nextOutcome();
       this.#changeCount += response.deleted;
       if (this.#changeCount === 0) this.#early.push(response);
@@ -197,16 +197,16 @@ export class ResponseBuilder {
     }
     if (put) {
       const response = { revision, prevKv: undefined };
-      if (put.prevKv) this.#read(put, ({ kvs }) => Object.assign(response, { prevKv: kvs[0] }));
+      if (put.prevKv) this.#read("put", put, ({ kvs }) => Object.assign(response, { prevKv: kvs[0] }));
       this.#changeCount += this.#nextOutcome();
       return { put: response };
     }
     return { txn: this.#buildTransaction(txn, 0) };
   }
 
-  #read(request: RangeRequest, fill: PendingRead["fill"]): void {
+  #read(kind: PendingRead<Kv>["kind"], request: RangeRequest, fill: PendingRead<Kv>["fill"]): void {
     if (this.#nextOutcome() > 0) {
-      this.reads.push({ request, position: this.#result.position + this.#changeCount, fill });
+      this.reads.push({ kind, request, position: this.#result.position + this.#changeCount, fill });
     }
   }
 

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
-import type { QueueCalls } from "../../client/mod.ts";
-import type { ClusterStore } from "./cluster_store.ts";
+import { QUEUE_DATABASE } from "../../packraft/mod.ts";
+import type { QueueCalls } from "../client/mod.ts";
+import type { StoreService } from "./store_service.ts";
 
 /** Resolves to the claim's version, or to undefined if no message becomes ready within `waitMs` or before `ended`. */
 export async function claimMessage(
-  store: Pick<ClusterStore, "subscribe">,
+  store: StoreService,
   queue: QueueCalls,
   { ttlMs, waitMs }: { readonly ttlMs: number; readonly waitMs: number },
   ended: AbortSignal,
@@ -35,15 +35,19 @@ export async function claimMessage(
 }
 
 async function waitForMessage(
-  store: Pick<ClusterStore, "subscribe">,
+  store: StoreService,
   { keys }: QueueCalls,
   afterVersion: number,
   signal: AbortSignal,
 ): Promise<void> {
-  const watch = { database: QUEUE_DATABASE, keys: [keys.marker], ranges: [], afterVersion };
+  if (signal.aborted) return;
+  const cursor = store.watch({ database: QUEUE_DATABASE, keys: [keys.marker], ranges: [], afterVersion });
+  const close = () => cursor.close();
+  signal.addEventListener("abort", close);
   try {
-    for await (const { events } of store.subscribe(watch, signal)) if (events.length > 0) return;
-  } catch (error) {
-    if (!signal.aborted) throw error;
+    while ((await cursor.next())?.events.length === 0);
+  } finally {
+    signal.removeEventListener("abort", close);
+    close();
   }
 }

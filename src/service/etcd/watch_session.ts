@@ -1,0 +1,277 @@
+/**
+ * The watches of one etcd stream. Each is a cursor into the undo log, and the stream takes responses only while it can
+ * send them. Without a leader the cursors simply wait.
+ *
+ * @module
+ */
+import { ETCD_DATABASE, Fifo, type HistoryWatch } from "../../../packraft/mod.ts";
+import {
+  RejectedError,
+  type RevisionEvent,
+  toUnsigned,
+  toWatchedRange,
+  type WatchRequest,
+} from "../../client/mod.ts";
+import { type HistoryWatcher, isDeletion } from "../../kv/mod.ts";
+import type { StoreService } from "../store_service.ts";
+import type { EventCache } from "../watch_cursor.ts";
+
+/** The id in a response that is not for one watch. */
+const NO_WATCH = -1n;
+/** A response ends with the revision that reaches this size. */
+const RESPONSE_BYTES = 32 * 1024;
+/** Each is less than a millisecond of work. */
+const SLICE_EVENTS = 128;
+const SLICE_BYTES = 256 * 1024;
+const MEMORY_RETRY_MS = 500;
+/** With `progressNotify`, a watch is notified at the second tick without a response. */
+const TICK_MS = 2_500;
+
+export interface WatchMessage<Event> {
+  readonly watchId: bigint;
+  readonly revision: number;
+  readonly created?: boolean;
+  readonly canceled?: boolean;
+  readonly cancelReason?: string;
+  readonly compactRevision?: number;
+  /** Whole revisions. Their length stays charged to the sink. */
+  readonly events?: readonly Event[];
+  readonly mayFragment?: boolean;
+}
+
+export interface WatchSink<Event extends { readonly length: number }> {
+  /** Shared by all sinks with the same encoding. */
+  readonly cache: EventCache<Event>;
+  /** The event's bytes are views of the store. */
+  encode(event: RevisionEvent): Event;
+  /** Asks for a call to `take`. It may run during an apply, so it must only schedule. */
+  wake(): void;
+  /** Accounts for memory and watches. Returns false, and charges nothing, if an increase does not fit. */
+  tryCharge(deltaBytes: number, deltaWatches?: number): boolean;
+}
+
+interface CreateRequest extends WatchRequest {
+  /** 0 picks an unused one. */
+  readonly watchId?: bigint;
+  readonly progressNotify?: boolean;
+  readonly fragment?: boolean;
+}
+
+interface Watch {
+  readonly id: bigint;
+  readonly request: CreateRequest;
+  readonly cursor: HistoryWatcher;
+  /** If it is in neither queue, it has caught up. */
+  isQueued: boolean;
+  idleTicks: number;
+}
+
+/** Make one request at a time: clients match responses by order. A request resolves once its response has been taken. */
+export class WatchSession<Event extends { readonly length: number }> {
+  readonly #store: StoreService;
+  readonly #sink: WatchSink<Event>;
+  readonly #watches = new Map<bigint, Watch>();
+  /** The watches that may have something to send, in round-robin order. */
+  readonly #ready = new Fifo<Watch>();
+  /** Those whose next event must follow the pending progress response. */
+  readonly #held: Watch[] = [];
+  #reply: { message: WatchMessage<Event>; isBarrier: boolean; onTaken: () => void } | undefined;
+  /** The unfinished response of the first ready watch. */
+  #batch: { events: Event[]; sizeBytes: number; firstRevision: number; lastRevision: number } | undefined;
+  #nextId = 0n;
+  #cancelTick: (() => void) | undefined;
+  #cancelRetry: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(store: StoreService, sink: WatchSink<Event>) {
+    this.#store = store;
+    this.#sink = sink;
+  }
+
+  /** @throws ClientError in which case the caller may `reject` the watch */
+  async create(request: CreateRequest): Promise<void> {
+    const { replica } = this.#store;
+    if (request.watchId && this.#watches.has(request.watchId)) {
+      return this.reject("mvcc: duplicate watch ID provided on the WatchStream");
+    }
+    const spec = {
+      database: ETCD_DATABASE,
+      ...toWatchedRange(request),
+      afterRevision: toUnsigned((request.startRevision ?? 0) - 1),
+      includePrevious: request.prevKv === true,
+    };
+    this.#store.authorize("watchHistory", spec);
+    await replica.read({}, () => this.#isClosed ? undefined : this.#add(request, spec));
+  }
+
+  #add(request: CreateRequest, spec: HistoryWatch): Promise<void> {
+    const { replica } = this.#store;
+    if (!this.#sink.tryCharge(0, 1)) throw new RejectedError("too many watches", "overloaded");
+    if (!request.startRevision) spec = { ...spec, afterRevision: this.#revision };
+    while (this.#watches.has(this.#nextId)) this.#nextId++;
+    const id = request.watchId || this.#nextId++;
+    const cursor = replica.machine.watchHistory(spec, () => this.#enqueue(watch));
+    const watch: Watch = { id, request, cursor, isQueued: false, idleTicks: 0 };
+    this.#watches.set(id, watch);
+    replica.node.watchCount++;
+    replica.node.countObservers(1);
+    this.#enqueue(watch);
+    if (request.progressNotify) this.#cancelTick ??= replica.timers.after(TICK_MS, this.#tick);
+    return this.#send({ watchId: id, created: true });
+  }
+
+  reject(cancelReason: string): Promise<void> {
+    this.#store.authorize("historyStatus", { database: ETCD_DATABASE }); // the response reveals the revision
+    return this.#send({ watchId: NO_WATCH, created: true, canceled: true, cancelReason });
+  }
+
+  async cancel(watchId: bigint): Promise<void> {
+    if (this.#remove(watchId)) await this.#send({ watchId, canceled: true });
+  }
+
+  /** Clients resume every watch from the response's revision, so it must match exactly what they have received. */
+  async requestProgress(): Promise<void> {
+    this.#store.authorize("historyStatus", { database: ETCD_DATABASE });
+    await this.#store.replica.read({}, () => {
+      // As in etcd, there is no response while a watch starts in the future.
+      if (this.#watches.values().some((watch) => !hasStarted(watch, this.#revision))) return;
+      return this.#send({ watchId: NO_WATCH }, true);
+    });
+  }
+
+  /** Does a slice of work. "paused" asks for another call; after undefined, the sink will be woken. */
+  take(): WatchMessage<Event> | "paused" | undefined {
+    const reply = this.#reply;
+    const watch = this.#ready.first;
+    if (reply !== undefined && !(reply.isBarrier && watch !== undefined)) {
+      this.#reply = undefined;
+      for (const held of this.#held.splice(0)) this.#ready.push(held);
+      reply.onTaken();
+      return reply.message;
+    }
+    if (watch === undefined || this.#cancelRetry !== undefined) return undefined;
+    if (!watch.cursor.done) {
+      return this.#read(watch, reply?.message.revision ?? this.#revision);
+    }
+    this.#discardBatch();
+    return "paused";
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelTick?.();
+    this.#cancelRetry?.();
+    for (const id of this.#watches.keys()) this.#remove(id);
+    this.#reply?.onTaken();
+  }
+
+  get #revision(): number {
+    return this.#store.replica.machine.histories.get(ETCD_DATABASE)!.revision;
+  }
+
+  #read(watch: Watch, maxRevision: number): WatchMessage<Event> | "paused" {
+    const { id: watchId, cursor, request } = watch;
+    const sink = this.#sink;
+    for (let count = 0, sliceBytes = 0; count < SLICE_EVENTS && sliceBytes < SLICE_BYTES; count++) {
+      const change = cursor.peek();
+      if (change === "paused") break;
+      if (change === "idle") return this.#finishBatch(watch, maxRevision);
+      if (change === "compacted") {
+        this.#remove(watchId);
+        return { watchId, revision: 0, canceled: true, compactRevision: cursor.oldestRevision };
+      }
+      const { revision } = change;
+      if (revision > maxRevision) return this.#finishBatch(watch, maxRevision, this.#held);
+      const batch = this.#batch ??= {
+        events: [],
+        sizeBytes: 0,
+        firstRevision: revision,
+        lastRevision: revision,
+      };
+      if (revision > batch.lastRevision && batch.sizeBytes >= RESPONSE_BYTES) {
+        return this.#finishBatch(watch, batch.lastRevision, this.#ready);
+      }
+      batch.lastRevision = revision;
+      if (!(isDeletion(change.kind) ? request.noDelete : request.noPut)) {
+        const id = cursor.includesPrevious(change) ? -change.position : change.position;
+        const event = sink.cache.get(id) ?? sink.cache.add(id, sink.encode(cursor.readEvent(change)));
+        if (!sink.tryCharge(event.length)) return this.#waitForMemory(watch, batch.firstRevision);
+        batch.events.push(event);
+        batch.sizeBytes += event.length;
+        sliceBytes += event.length;
+      }
+      cursor.advance(change);
+    }
+    return "paused";
+  }
+
+  /** @param queue where the watch continues, unless it has caught up */
+  #finishBatch(
+    watch: Watch,
+    revision: number,
+    queue?: { push(watch: Watch): void },
+  ): WatchMessage<Event> | "paused" {
+    const events = this.#batch?.events;
+    this.#batch = undefined;
+    this.#ready.shift();
+    queue?.push(watch);
+    watch.isQueued = queue !== undefined;
+    if (!events?.length && (watch.idleTicks < 2 || !hasStarted(watch, revision))) return "paused";
+    watch.idleTicks = 0;
+    return { watchId: watch.id, revision, events, mayFragment: watch.request.fragment };
+  }
+
+  #discardBatch(): void {
+    this.#sink.tryCharge(-(this.#batch?.sizeBytes ?? 0));
+    this.#batch = undefined;
+    this.#ready.shift();
+  }
+
+  /** Streams that each kept part of a large revision could wait for each other forever. */
+  #waitForMemory(watch: Watch, firstRevision: number): "paused" {
+    const { replica, platform } = this.#store;
+    this.#discardBatch();
+    watch.cursor.rewind(firstRevision - 1);
+    this.#ready.push(watch);
+    this.#cancelRetry = replica.timers.after(MEMORY_RETRY_MS * (1 + platform.random()), () => {
+      this.#cancelRetry = undefined;
+      this.#sink.wake();
+    });
+    return "paused";
+  }
+
+  #send(fields: Omit<WatchMessage<Event>, "revision">, isBarrier = false): Promise<void> {
+    return new Promise((onTaken) => {
+      this.#reply = { message: { ...fields, revision: this.#revision }, isBarrier, onTaken };
+      this.#sink.wake();
+    });
+  }
+
+  #enqueue(watch: Watch): void {
+    if (watch.isQueued) return;
+    watch.isQueued = true;
+    this.#ready.push(watch);
+    this.#sink.wake();
+  }
+
+  #remove(id: bigint): boolean {
+    const { node } = this.#store.replica;
+    this.#watches.get(id)?.cursor.close();
+    if (!this.#watches.delete(id)) return false;
+    node.watchCount--;
+    node.countObservers(-1);
+    this.#sink.tryCharge(0, -1);
+    return true;
+  }
+
+  readonly #tick = (): void => {
+    this.#cancelTick = this.#store.replica.timers.after(TICK_MS, this.#tick);
+    for (const watch of this.#watches.values()) {
+      if (watch.request.progressNotify && ++watch.idleTicks >= 2) this.#enqueue(watch);
+    }
+  };
+}
+
+function hasStarted({ request }: Watch, revision: number): boolean {
+  return (request.startRevision ?? 0) <= revision + 1;
+}

@@ -1,0 +1,226 @@
+/**
+ * What all identities share: the read barrier, the wait for the local apply, one timer for all deadlines, and the
+ * event loop budgets.
+ *
+ * @module
+ */
+import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
+import { type Identity, IN_PROCESS } from "../auth/mod.ts";
+import {
+  clientClosed,
+  encodeQuery,
+  NoLeaderError,
+  type Outcome,
+  OutcomeUnknownError,
+  type ReadOptions,
+  TimeoutError,
+} from "../client/mod.ts";
+import type { KeyValueMachine } from "../kv/mod.ts";
+import { type LocalNode, LoopBudget, type Timers } from "../node/mod.ts";
+
+/** Must be below typical proxy timeouts (30 s or more), whose 5xx would make clients resend a write. */
+export const REQUEST_TIMEOUT_MS = 20_000;
+/** How often deadlines and signals are checked, and a rejected barrier is retried. */
+const SWEEP_MS = 20;
+const WORK_MS_PER_ITERATION = 4;
+/** A node that lags by more than this, because of its disk for example, acknowledges writes before it applies them. */
+const MAX_APPLY_WAIT_MS = 500;
+/** It reads nothing. Once it succeeds, the local state has every write that was committed before it started. */
+const BARRIER = {
+  type: "QueryRequest",
+  mode: "any",
+  query: encodeQuery("read", { database: "", ranges: [] }),
+} as const;
+
+interface Wait {
+  readonly limits: { readonly deadlineMs: number; readonly signal?: AbortSignal | undefined };
+  readonly fail: (error: Error) => void;
+  readonly resume?: () => void;
+  readonly isReady?: () => boolean;
+}
+
+export class LocalReplica {
+  readonly node: LocalNode;
+  readonly timers: Timers;
+  /** Separate, so that small reads never wait behind the slices of large ones. */
+  readonly #budgets: { readonly small: LoopBudget; readonly large: LoopBudget };
+  /** Reads that arrive during a barrier need the next one. */
+  #nextReads = new Set<Wait>();
+  #barrierReads = new Set<Wait>();
+  #barrier: "idle" | "running" | "rejected" = "idle";
+  readonly #proposals = new Set<Wait>();
+  /** Checked after every flush. */
+  readonly #conditions = new Set<Wait>();
+  /** The newest write that was acknowledged before it was applied here. */
+  #acknowledgedVersion = 0;
+  #cancelSweep: (() => void) | undefined;
+
+  constructor(node: LocalNode, timers: Timers) {
+    this.node = node;
+    this.timers = timers;
+    this.#budgets = {
+      small: new LoopBudget(Infinity, timers, 0, WORK_MS_PER_ITERATION),
+      large: new LoopBudget(Infinity, timers, 0, WORK_MS_PER_ITERATION),
+    };
+    node.onFlush = () => this.#conditions.size > 0 && timers.soon(this.#checkConditions);
+  }
+
+  /** Bytes from it are views, and a snapshot install replaces its parts, so keep neither across an `await`. */
+  get machine(): KeyValueMachine {
+    if (this.node.isStopped) throw clientClosed();
+    return this.node.store.machine as KeyValueMachine;
+  }
+
+  get version(): number {
+    return this.node.store.versionAt(this.node.store.lastApplied);
+  }
+
+  /** Runs `work` once the state is current or, if `stale` is set, has the writes that this node has acknowledged. */
+  read<Result>(
+    { stale, signal, timeoutMs = REQUEST_TIMEOUT_MS }: ReadOptions,
+    work: () => Result,
+  ): Promise<Result> {
+    return new Promise((resolve, fail) => {
+      const limits = { deadlineMs: this.timers.now() + timeoutMs, signal };
+      const resume = () => runInBudget(this.#budgets.small, work, resolve, fail);
+      if (stale) {
+        const version = this.#acknowledgedVersion;
+        // A rejoining node may have lost data.
+        const isReady = () => this.version >= version && this.node.view.role !== "rejoining";
+        return isReady() ? resume() : this.#add(this.#conditions, { limits, fail, resume, isReady });
+      }
+      this.#add(this.#nextReads, { limits, fail, resume });
+      if (this.#barrier === "idle") this.#startBarrier();
+    });
+  }
+
+  /** Runs about a millisecond of work within the event loop budget. */
+  runSlice<Result>(size: "small" | "large", work: () => Result): Promise<Result> {
+    return new Promise((resolve, reject) => runInBudget(this.#budgets[size], work, resolve, reject));
+  }
+
+  /** One attempt at a write. A follower responds with a redirect. */
+  propose(
+    identity: Identity,
+    request: ClientRequest,
+    limits: Wait["limits"],
+    onDone: (outcome: Outcome) => void,
+  ): void {
+    const wait = {
+      limits,
+      fail: () => onDone({ kind: "noResponse", reason: "not committed in time", isLate: true }),
+    };
+    this.#add(this.#proposals, wait);
+    this.node.request(identity, request, (response) => {
+      if (!this.#proposals.delete(wait)) return;
+      this.timers.soon(() => onDone({ kind: "responded", responses: [response as ClientResponse] }));
+    });
+  }
+
+  /**
+   * Resolves when a forwarded write may be acknowledged. Without a leader it must be applied first: otherwise stale reads
+   * would wait for it until the cluster recovers.
+   */
+  whenApplied(version: number, deadlineMs: number): Promise<void> {
+    const lateMs = this.version < this.#acknowledgedVersion
+      ? -Infinity
+      : this.timers.now() + MAX_APPLY_WAIT_MS;
+    return new Promise((resolve, reject) =>
+      this.#add(this.#conditions, {
+        limits: { deadlineMs },
+        isReady: () =>
+          this.version >= version || (this.node.view.leader !== 0 && this.timers.now() >= lateMs),
+        resume: () =>
+          resolve(void (this.#acknowledgedVersion = Math.max(this.#acknowledgedVersion, version))),
+        fail: () =>
+          reject(new OutcomeUnknownError("the write took effect, but this node has not received it")),
+      })
+    );
+  }
+
+  /** Fails everything that is waiting. */
+  close(): void {
+    this.#cancelSweep?.();
+    this.#expire(Infinity, clientClosed);
+  }
+
+  #startBarrier(): void {
+    this.#barrier = this.#nextReads.size === 0 ? "idle" : "running";
+    if (this.#barrier === "idle") return;
+    this.timers.soon(() => {
+      [this.#barrierReads, this.#nextReads] = [this.#nextReads, this.#barrierReads];
+      this.node.request(
+        IN_PROCESS,
+        BARRIER,
+        (response) => this.timers.soon(() => this.#endBarrier("results" in response)),
+      );
+    });
+  }
+
+  #endBarrier(isConfirmed: boolean): void {
+    const reads = this.#barrierReads;
+    this.#barrierReads = new Set();
+    if (isConfirmed) {
+      this.#startBarrier();
+      for (const read of reads) read.resume?.();
+    } else {
+      this.#nextReads = reads.union(this.#nextReads);
+      this.#barrier = "rejected";
+    }
+  }
+
+  readonly #checkConditions = (): void => {
+    for (const wait of this.#conditions) {
+      if (wait.isReady?.() && this.#conditions.delete(wait)) wait.resume?.();
+    }
+  };
+
+  #add(waits: Set<Wait>, wait: Wait): void {
+    waits.add(wait);
+    this.#cancelSweep ??= this.timers.after(SWEEP_MS, this.#sweep);
+  }
+
+  readonly #sweep = (): void => {
+    this.#cancelSweep = undefined;
+    this.#checkConditions();
+    const pendingCount = this.#expire(
+      this.timers.now(),
+      () =>
+        this.node.view.leader === 0
+          ? new NoLeaderError(
+            "no leader: a majority of the nodes must be running and able to reach each other",
+          )
+          : new TimeoutError("the read timed out: this node could not confirm that its state is current"),
+    );
+    if (this.#barrier === "rejected") this.#startBarrier();
+    if (pendingCount > 0) this.#cancelSweep ??= this.timers.after(SWEEP_MS, this.#sweep);
+  };
+
+  /** Returns how many waits remain. */
+  #expire(nowMs: number, createError: () => Error): number {
+    let error: Error | undefined;
+    return [this.#barrierReads, this.#nextReads, this.#proposals, this.#conditions].reduce((count, waits) => {
+      for (const wait of waits) {
+        const { deadlineMs, signal } = wait.limits;
+        if ((nowMs >= deadlineMs || signal?.aborted) && waits.delete(wait)) {
+          wait.fail(error ??= createError());
+        }
+      }
+      return count + waits.size;
+    }, 0);
+  }
+}
+
+function runInBudget<Result>(
+  budget: LoopBudget,
+  work: () => Result,
+  resolve: (result: Result) => void,
+  reject: (error: unknown) => void,
+): void {
+  if (!budget.hasCapacity) return budget.whenAvailable(() => runInBudget(budget, work, resolve, reject));
+  try {
+    budget.measure(() => resolve(work()));
+  } catch (error) {
+    reject(error);
+  }
+}

@@ -1,0 +1,14 @@
+/**
+ * Typed reads, writes and watches, served by the local node on behalf of an identity. The HTTP APIs parse requests,
+ * call this and encode the results (docs/internals/design/serving.md).
+ *
+ * @module
+ */
+export { copyEntries, type EntryEncoder, type EtcdOptions, EtcdService } from "./etcd/service.ts";
+export type * from "./etcd/requests.ts";
+export { FlatTransaction } from "./etcd/transaction.ts";
+export { type WatchMessage, WatchSession } from "./etcd/watch_session.ts";
+export { LocalReplica, REQUEST_TIMEOUT_MS } from "./local_replica.ts";
+export { claimMessage } from "./queue_claims.ts";
+export { ScanPermit, StoreService } from "./store_service.ts";
+export { EventCache, type WatchCursor } from "./watch_cursor.ts";

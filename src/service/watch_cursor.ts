@@ -1,0 +1,95 @@
+/**
+ * Watches by version. A cursor is a position in the node's watch history, so one that is not read buffers nothing.
+ *
+ * @module
+ */
+import { type ClientResponse, type Watch, WATCH_EVENTS } from "../../packraft/mod.ts";
+import type { Identity } from "../auth/mod.ts";
+import {
+  clientClosed,
+  decodeResult,
+  encodeQuery,
+  ForbiddenError,
+  NoLeaderError,
+  RequestError,
+  type WatchResponse,
+} from "../client/mod.ts";
+import type { WatchStream } from "../replica/mod.ts";
+import type { LocalReplica } from "./local_replica.ts";
+
+const CACHE_BYTES = 4 * 1024 * 1024;
+const CACHE_ENTRY_BYTES = 256;
+
+export class WatchCursor {
+  readonly #replica: LocalReplica;
+  readonly #stream: WatchStream;
+  #wake = () => {};
+
+  constructor(replica: LocalReplica, identity: Identity, watch: Watch) {
+    let result = undefined as ClientResponse | WatchStream | undefined;
+    const request = { type: "SubscribeRequest", query: encodeQuery("watch", watch) } as const;
+    replica.node.request(identity, request, (response) => result = response);
+    if (result === undefined || "type" in result) throw toError(result);
+    const { onClose } = this.#stream = result;
+    this.#replica = replica;
+    replica.node.watchCount++;
+    result.onEvents = () => this.#wake();
+    result.onClose = () => {
+      onClose();
+      replica.node.watchCount--;
+      this.#wake();
+    };
+  }
+
+  /**
+   * Waits for events, or reports progress after `maxWaitMs`. The first call does not wait. Resolves to undefined once
+   * the cursor is closed, and rejects if the node is cut off from its cluster.
+   */
+  async next(maxWaitMs?: number): Promise<WatchResponse | undefined> {
+    const stream = this.#stream;
+    if (!stream.hasEvents && !stream.isClosed) {
+      const cancelTimer = maxWaitMs === undefined
+        ? undefined
+        : this.#replica.timers.after(maxWaitMs, () => this.#wake());
+      await new Promise<void>((wake) => this.#wake = wake);
+      cancelTimer?.();
+    }
+    return this.#replica.runSlice("large", () => {
+      if (stream.isClosed) return undefined;
+      const response = stream.take();
+      if (response.type !== "SubscribeResponse") throw toError(response);
+      const events = response.events.map((event) => decodeResult(WATCH_EVENTS, event));
+      return { events, progressVersion: response.progressVersion };
+    });
+  }
+
+  close(): void {
+    this.#stream.close();
+  }
+}
+
+function toError(response: ClientResponse | undefined): Error {
+  if (response?.type !== "ErrorResponse") return clientClosed();
+  if (response.code === "forbidden") return new ForbiddenError(response.message);
+  return new (response.code === "badRequest" ? RequestError : NoLeaderError)(response.message);
+}
+
+/** Recently encoded events, for the other watchers that get the same bytes. */
+export class EventCache<Event extends { readonly length: number }> {
+  readonly #events = new Map<number | string, Event>();
+  #sizeBytes = 0;
+
+  get(id: number | string): Event | undefined {
+    return this.#events.get(id);
+  }
+
+  add(id: number | string, event: Event): Event {
+    if (this.#sizeBytes > CACHE_BYTES) {
+      this.#events.clear();
+      this.#sizeBytes = 0;
+    }
+    this.#sizeBytes += CACHE_ENTRY_BYTES + `${id}`.length + event.length;
+    this.#events.set(id, event);
+    return event;
+  }
+}

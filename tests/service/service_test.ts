@@ -1,0 +1,86 @@
+/** Deadlines, queues and sharing. The simulator checks the service's consistency. */
+import { assertEquals } from "@std/assert";
+import { setImmediate } from "node:timers/promises";
+import { EtcdService, EventCache, ScanPermit, WatchSession } from "../../src/service/mod.ts";
+import { FakeTime } from "../client/fake_time.ts";
+import { bytes } from "../kv/commands.ts";
+import { atomic, mutation } from "../kv/store_commands.ts";
+import { FakeNode } from "./fake_node.ts";
+
+function createNode() {
+  const time = new FakeTime();
+  const node = new FakeNode(time);
+  const outcomes: string[] = [];
+  const track = (name: string, call: Promise<unknown>) =>
+    void call.then(() => outcomes.push(name), ({ code }) => outcomes.push(`${name} ${code}`));
+  /** Resolves to the calls that ended meanwhile. */
+  const pass = (ms: number) => time.pass(ms).then(() => setImmediate()).then(() => outcomes.splice(0));
+  const put = (key: string, value = "") =>
+    node.apply(atomic([mutation("set", key, value)], { database: "etcd" }));
+  return { node, store: node.createService(), track, pass, put };
+}
+
+Deno.test("reads share a barrier, and time out after 20 s whether they are queued or in flight", async () => {
+  const { node, store, track, pass } = createNode();
+  let barrierCount = 0;
+  node.onBarrier = () => barrierCount++;
+  for (let i = 0; i < 5; i++) track("read", store.runScan((signal) => store.version({ signal })));
+  assertEquals([await pass(19_000), barrierCount], [[], 1]);
+  assertEquals(await pass(1_100), Array(5).fill("read timeout"));
+});
+
+Deno.test("a lagging node acknowledges a write only if it has a leader, and stale reads then wait for it", async () => {
+  const { node, track, pass, put } = createNode();
+  const read = () => track("read", node.replica.read({ stale: true }, () => {}));
+  Object.assign(node.view, { role: "follower", leader: 0 });
+  track("short", node.replica.whenApplied(1, 1_000));
+  track("long", node.replica.whenApplied(1, Infinity));
+  assertEquals(await pass(2_000), ["short outcomeUnknown"]);
+  read();
+  node.view.leader = 2;
+  assertEquals(await pass(100), ["read", "long"]);
+  read();
+  assertEquals(await pass(100), []);
+  put("k");
+  assertEquals(await pass(0), ["read"]);
+});
+
+Deno.test("a large range waits for a permit and is encoded once, and a small one overtakes it", async () => {
+  const { store, track, pass, put } = createNode();
+  for (let i = 0; i < 10; i++) put(`k${i}`, "x".repeat(50_000));
+  let encodedCount = 0;
+  const etcd = new EtcdService(store, ({ length }) => [encodedCount += length], 1e6);
+  const release = store.pools.scans.tryAcquire(2)!;
+  for (const [name, end] of [["cancelled", "l"], ["large", "l"], ["small", "k1"]] as const) {
+    const permit = new ScanPermit(store, store.pools.scans, { isClosed: name === "cancelled" });
+    track(name, etcd.range({ key: bytes("k"), rangeEnd: bytes(end) }, { permit }));
+  }
+  assertEquals(await pass(0), ["small"]);
+  release();
+  assertEquals([(await pass(0)).sort(), encodedCount], [["cancelled timeout", "large"], 11]);
+});
+
+Deno.test("an event is encoded once for 100 watches, and their progress request takes one barrier", async () => {
+  const { node, store, put } = createNode();
+  const counts = { encoded: 0, barriers: 0 };
+  const session = new WatchSession(store, {
+    cache: new EventCache(),
+    encode: () => [counts.encoded++],
+    wake() {},
+    tryCharge: () => true,
+  });
+  const takeAll = async (_request: Promise<void>) => {
+    await setImmediate();
+    const ids = [];
+    for (let next = session.take(); next; next = session.take()) {
+      if (next !== "paused") ids.push(next.watchId);
+    }
+    return ids;
+  };
+  for (let i = 0; i < 100; i++) await takeAll(session.create({ key: bytes("k") }));
+  node.onBarrier = (confirm) => (counts.barriers++, confirm());
+  put("k");
+  assertEquals((await takeAll(session.requestProgress())).indexOf(-1n), 100);
+  session.close();
+  assertEquals([counts, node.watchCount], [{ encoded: 1, barriers: 1 }, 0]);
+});
