@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { StoreCommands, StoreQueries, Watch } from "../../packraft/mod.ts";
+import { ETCD_DATABASE, type StoreCommands, type StoreQueries, type Watch } from "../../packraft/mod.ts";
 import type { Identity } from "../auth/mod.ts";
 import {
   type CallOptions,
@@ -66,7 +66,13 @@ export class StoreService extends StoreCalls {
     this.clientOptions = clientOptions;
   }
 
-  /** Must precede any direct use of `replica.machine`. @throws ClientError */
+  /** Throws if the identity has been revoked since a read was authorized. */
+  get machine(): LocalReplica["machine"] {
+    this.closed.throwIfAborted();
+    return this.replica.machine;
+  }
+
+  /** Must precede any direct use of `machine`. @throws ClientError */
   authorize<Name extends keyof StoreQueries>(name: Name, fields: StoreQueries[Name]): QueryRequest<Name> {
     this.closed.throwIfAborted();
     const request = new QueryRequest(name, fields);
@@ -80,6 +86,8 @@ export class StoreService extends StoreCalls {
     fields: StoreCommands[Name],
     options?: CallOptions & { readonly urgent?: boolean },
   ) {
+    // Only etcd's API has stale reads, so other databases need not wait for a node that lags or is cut off.
+    if ("database" in fields && fields.database !== ETCD_DATABASE) return super.submit(name, fields, options);
     const { replica } = this;
     const deadlineMs = replica.timers.now() + (options?.timeoutMs ?? REQUEST_TIMEOUT_MS);
     replica.node.countObservers(1);
@@ -97,7 +105,7 @@ export class StoreService extends StoreCalls {
     fields: StoreQueries[Name],
     options: ReadOptions = {},
   ): Promise<QueryResult> {
-    const started = await this.#start(this.authorize(name, fields).query, options);
+    const started = await this.#start(this.authorize(name, fields), options);
     if ("results" in started) return started;
     const pages = await this.pools.queries.run(1, () => Array.fromAsync(started));
     return { ...pages[0]!, results: pages.flatMap(({ results }) => results) };
@@ -108,7 +116,7 @@ export class StoreService extends StoreCalls {
     fields: StoreQueries[Name],
     options: CallOptions = {},
   ): AsyncGenerator<QueryResult, void> {
-    const started = await this.#start(this.authorize(name, fields).query, options);
+    const started = await this.#start(this.authorize(name, fields), options);
     yield* "results" in started ? [started] : started;
   }
 
@@ -144,9 +152,14 @@ export class StoreService extends StoreCalls {
   }
 
   /** The state machine returns a small result as an array, and otherwise has not read anything yet. */
-  #start(query: Uint8Array, options: ReadOptions): Promise<QueryResult | AsyncGenerator<QueryResult, void>> {
+  #start(
+    request: QueryRequest<keyof StoreQueries>,
+    options: ReadOptions,
+  ): Promise<QueryResult | AsyncGenerator<QueryResult, void>> {
+    this.replica.node.audit(this.identity, request);
+    const { query } = request;
     return this.replica.read(options, () => {
-      const results = this.replica.machine.query(query);
+      const results = this.machine.query(query);
       if (!Array.isArray(results)) return this.#paginate(results[Symbol.iterator](), options);
       return { results, appliedIndex: this.replica.version, ageMs: undefined };
     });
@@ -157,6 +170,7 @@ export class StoreService extends StoreCalls {
     let isDone = false;
     const readPage = () => {
       signal?.throwIfAborted();
+      this.closed.throwIfAborted();
       const results: Uint8Array[] = [];
       for (let sizeBytes = 0; sizeBytes < PAGE_BYTES && results.length < PAGE_RESULTS;) {
         const { done = false, value } = source.next();

@@ -83,5 +83,7 @@ export class FakeNode implements LocalNode {
     }
   }
 
+  audit(): void {}
+
   countObservers(): void {}
 }

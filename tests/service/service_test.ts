@@ -84,3 +84,34 @@ Deno.test("an event is encoded once for 100 watches, and their progress request 
   session.close();
   assertEquals([counts, node.watchCount], [{ encoded: 1, barriers: 1 }, 0]);
 });
+
+Deno.test("a read that was waiting when its token was revoked returns nothing", async () => {
+  const { node, store, track, pass, put } = createNode();
+  node.onBarrier = (confirm) => (store.close(), put("k", "secret"), confirm());
+  track("range", new EtcdService(store, () => [], 1e6).range({ key: bytes("k") }));
+  track("query", store.version());
+  assertEquals((await pass(0)).sort(), ["query clientClosed", "range clientClosed"]);
+});
+
+Deno.test("only a write to etcd's database waits for a node that is cut off", async () => {
+  const { node, store, track, pass } = createNode();
+  Object.assign(node.view, { role: "follower", leader: 0 });
+  node.store.versionAt = () => 0;
+  for (const database of ["etcd", "default"]) {
+    track(database, store.write({ database, checks: [], mutations: [mutation("set", "k", "v")] }));
+  }
+  assertEquals(await pass(100), ["default"]);
+});
+
+Deno.test("an urgent task skips the queue, and a task that is dequeued close to its deadline does not start", async () => {
+  const { store, track, pass } = createNode();
+  const { scans } = store.pools;
+  const release = scans.tryAcquire(2)!;
+  const enqueue = (name: string) =>
+    track(name, store.limit(scans, 2, () => Promise.resolve(), name === "urgent"));
+  enqueue("old");
+  await pass(15_001);
+  ["new", "urgent"].forEach(enqueue);
+  release();
+  assertEquals(await pass(0), ["urgent", "old timeout", "new"]);
+});

@@ -134,8 +134,11 @@ export class ChangeStream implements EventStream {
     if (this.#lastStart === undefined) return this.#convert([{ position: this.#lastStart = this.#position }]);
     try {
       if (isRetry) this.#rewind(this.#lastStart);
-      const start = this.#lastStart = this.#position;
+      const previous = this.#position;
       return await this.#take().then((events) => {
+        // While this watch was idle, changes to other keys may have pushed its previous position out of the history.
+        const version = (events[0]?.position.version ?? 0) - 1;
+        const start = this.#lastStart = version > previous.version ? { version, count: Infinity } : previous;
         if (countBytes(events) <= SMALL_INPUT_BYTES) return this.#convert(events);
         const release = this.#converter.watchBacklog.tryAcquire(1);
         return release ? this.#convert(events).finally(release) : this.#readLater(start);

@@ -64,8 +64,8 @@ export const MAINTENANCE_METHODS = [
     paths: ["maintenance/status"],
     input: pb.EmptyRequestSchema,
     output: pb.StatusResponseSchema,
-    async handle(_, { etcd, member }) {
-      const header = member.createHeader(await etcd.readRevision({ stale: true }));
+    handle(_, { etcd, member }) {
+      const header = member.createHeader(etcd.localRevision);
       const { report } = member;
       const dbSize = report.usedBytes || 1; // clients divide by it
       return {
@@ -92,14 +92,14 @@ export const MAINTENANCE_METHODS = [
     paths: ["maintenance/alarm"],
     input: pb.AlarmRequestSchema,
     output: pb.AlarmResponseSchema,
-    async handle({ action, alarm }, { etcd, member }) {
+    handle({ action, alarm }, { etcd, member }) {
       if (action === pb.AlarmRequest_Action.ACTIVATE) {
         throw new GrpcError(
           "Unimplemented",
           "alarms are raised and cleared automatically; see drafty explain",
         );
       }
-      const header = member.createHeader(await etcd.readRevision({ stale: true }));
+      const header = member.createHeader(etcd.localRevision);
       const isListed = action === pb.AlarmRequest_Action.GET && alarm !== pb.Alarm_Type.CORRUPT &&
         isOutOfSpace(member.report);
       return {

@@ -3,19 +3,20 @@
  *
  * @module
  */
+import type { DescField } from "@bufbuild/protobuf";
 import { ETCD_DATABASE, type KeyRange, prefixEnd } from "../../../packraft/mod.ts";
 import type { Identity } from "../../auth/mod.ts";
 import type { LeaseResponse } from "../../service/mod.ts";
 import { etcdError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import type { LocalMember } from "./local_member.ts";
-import { defineMethod } from "./method.ts";
+import { type Call, defineMethod } from "./method.ts";
 import type { Init } from "./protocol.ts";
 
 /** No further requests are read from a stream with this many pending renewals. */
 const MAX_RENEWALS = 32;
 const RENEWAL_BYTES = 1_024;
-const KEYS_PER_SLICE = 128;
+const ITEMS_PER_SLICE = 128;
 
 export const LEASE_METHODS = [
   defineMethod({
@@ -67,18 +68,11 @@ export const LEASE_METHODS = [
     input: pb.LeaseTimeToLiveRequestSchema,
     output: pb.LeaseTimeToLiveResponseSchema,
     readOnly: true,
-    async handle({ ID, keys }, { etcd, member, principal, protocol }, options) {
+    async handle({ ID, keys }, call, options) {
+      const { etcd, member, principal } = call;
       if (keys) await options.permit.acquire();
       const lease = await etcd.timeToLive(ID, keys && findReadableRanges(principal.identity), options);
-      const encoded = [];
-      for (let at = 0; at < lease.keys.length; at += KEYS_PER_SLICE) {
-        const encode = () =>
-          protocol.encodeItems(
-            pb.LeaseTimeToLiveResponseSchema.field.keys,
-            lease.keys.slice(at, at + KEYS_PER_SLICE),
-          );
-        encoded.push(await principal.store.replica.runSlice("large", encode));
-      }
+      const encoded = await encodeInSlices(call, pb.LeaseTimeToLiveResponseSchema.field.keys, lease.keys);
       return { ...toLeaseResponse(lease, member), grantedTTL: lease.grantedTtlSeconds, keys: encoded };
     },
   }),
@@ -88,13 +82,27 @@ export const LEASE_METHODS = [
     input: pb.EmptyRequestSchema,
     output: pb.LeaseLeasesResponseSchema,
     readOnly: true,
-    async handle(_, { etcd, member }, options) {
+    async handle(_, call, options) {
       await options.permit.acquire();
-      const { revision, ids } = await etcd.leases(options);
-      return { header: member.createHeader(revision), leases: ids.map((ID) => ({ ID })) };
+      const { revision, ids } = await call.etcd.leases(options);
+      const leases = await encodeInSlices(
+        call,
+        pb.LeaseLeasesResponseSchema.field.leases,
+        ids.map((ID) => ({ ID })),
+      );
+      return { header: call.member.createHeader(revision), leases };
     },
   }),
 ];
+
+async function encodeInSlices({ principal, protocol }: Call, field: DescField, items: readonly unknown[]) {
+  const encoded = [];
+  for (let at = 0; at < items.length; at += ITEMS_PER_SLICE) {
+    const encode = () => protocol.encodeItems(field, items.slice(at, at + ITEMS_PER_SLICE));
+    encoded.push(await principal.store.replica.runSlice("large", encode));
+  }
+  return encoded;
+}
 
 function toLeaseResponse({ revision, id, ttlSeconds }: LeaseResponse, member: LocalMember) {
   return { header: member.createHeader(revision), ID: id, TTL: ttlSeconds };

@@ -39,7 +39,11 @@ export interface UnaryMethod<
 > extends Signature<Input, Output> {
   /** Whether it may run again if there is no memory for its response. */
   readonly readOnly?: boolean;
-  handle(request: MessageShape<Input>, call: Call, options: Required<EtcdOptions>): Promise<Response<Output>>;
+  handle(
+    request: MessageShape<Input>,
+    call: Call,
+    options: Required<EtcdOptions>,
+  ): Response<Output> | Promise<Response<Output>>;
 }
 
 export interface StreamMethod<

@@ -32,6 +32,8 @@ export interface LocalNode {
   onFlush: () => void;
   /** Checks and counts a request that the caller will serve from `store`. Returns the rejection, if any. */
   authorize(identity: Identity, request: ClientRequest): ErrorResponse | undefined;
+  /** Logs such a request if it requires the admin role. Separate, because it needs the request's bytes. */
+  audit(identity: Identity, request: ClientRequest): void;
   /** Authorizes a request and passes it to the replica. A subscription gets its result before this returns. */
   request(identity: Identity, request: ClientRequest, respond: LocalRequester["respond"]): void;
   /** See `Replica.countObservers`. */
@@ -88,6 +90,10 @@ export class LocalRequests implements LocalNode {
     listener.rejections.add(rejection.code);
     audit?.onRejected({ identity, principal: undefined }, request, rejection);
     return rejection;
+  }
+
+  audit(identity: Identity, request: ClientRequest): void {
+    this.#options.audit?.onAccepted({ identity, principal: undefined }, request);
   }
 
   request(identity: Identity, request: ClientRequest, respond: LocalRequester["respond"]): void {

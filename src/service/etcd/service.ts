@@ -80,6 +80,12 @@ export class EtcdService<Kv> {
     this.#maxResponseBytes = maxResponseBytes;
   }
 
+  /** Never waits, so that a node that lags or rejoins can still report its status. */
+  get localRevision(): number {
+    this.#store.authorize("historyStatus", { database });
+    return this.#store.machine.histories.get(database)!.revision;
+  }
+
   async readRevision(options?: ReadOptions): Promise<number> {
     return (await this.history.status(options))?.revision ?? 0;
   }
@@ -192,7 +198,7 @@ export class EtcdService<Kv> {
     const scan = new RangeRead(read);
     const kvs: Item[] = [];
     const step = () => {
-      const page = scan.next(replica.machine.histories.get(database));
+      const page = scan.next(this.#store.machine.histories.get(database));
       const isLarge = !scan.done || state.sizeBytes + scan.returnedBytes > SMALL_RESPONSE_BYTES;
       if (isLarge && state.permit?.tryAcquire() === false) return undefined;
       if (page.entries.length > 0) kvs.push(...encode(page.entries));

@@ -226,6 +226,8 @@ testOnLoopback("roles and scopes apply, and denials are audited without the key"
   }]);
   assert(cluster.log.count({ text: /shop .*GET \/v1\/kv\/{key}/ }) > 0);
   assertEquals(cluster.log.count({ text: /hidden/ }), 0);
+  await cluster.json("GET /v1/leases");
+  assertEquals(cluster.log.count({ text: /administrative action: admin .*leases/ }), 1);
 
   const watch = await cluster.send("GET /v1/watch?prefix=shop/", { as: "shop" });
   await writeTokens(cluster.tokensFile, TOKENS.slice(0, 1));

@@ -9,6 +9,8 @@ import type { Principal } from "../../../src/http/gateway/principals.ts";
 import { formatRawValue, previewValue } from "../../../src/formats/values.ts";
 import { ChangeStream } from "../../../src/http/api/watch.ts";
 import { Converters } from "../../../src/http/limits/slicing.ts";
+import { KeyValueMachine } from "../../../src/kv/mod.ts";
+import { bytes } from "../../kv/commands.ts";
 import { atomic, mutation } from "../../kv/store_commands.ts";
 import { FakeNode } from "../../service/fake_node.ts";
 import { TestRequest } from "../test_request.ts";
@@ -98,3 +100,25 @@ Deno.test("a token runs two lists at a time, and a failed list lets the next one
   ]);
   store.close();
 });
+
+for (const cause of ["the backlog", "the response pool"]) {
+  Deno.test(`a watch that waits for ${cause} is not compacted by earlier changes to other keys`, async () => {
+    const node = new FakeNode();
+    node.store.machine = new KeyValueMachine(1, 4 * 1024 * 1024);
+    const put = (key: string) => node.apply(atomic([mutation("set", key, "x".repeat(50_000))]));
+    put("other");
+    const converter = new Converters().forRequest(new TestRequest());
+    const watch = { database: "", keys: [bytes("k")], ranges: [] };
+    const stream = new ChangeStream(node.createService(), converter, watch, { version: 1, count: Infinity });
+    for (let i = 0; i < 2; i++) await stream.read(false);
+    const { watchBacklog } = converter;
+    const release = watchBacklog.tryAcquire(cause === "the backlog" ? watchBacklog.capacity : 0)!;
+    let reading = stream.read(false);
+    for (let i = 0; i < 100; i++) put("other");
+    put("k");
+    await setImmediate().then(release);
+    if (cause === "the response pool") reading = reading.then(() => stream.read(true));
+    const [event] = parseEvents(new TextDecoder().decode(await reading));
+    assertEquals([event?.type, event?.data.key], ["message", "k"]);
+  });
+}
