@@ -222,7 +222,7 @@ export class EntryStore {
     if (record < 0) {
       record = this.#records.add(entry, digest, epoch);
       this.#index.add(hash, record);
-      this.#order.add(record, entry, keyStart, keyLength);
+      this.#order.add(record, entry, keyStart, keyLength, version);
       this.#orderChanges++;
       this.#size++;
     } else {
@@ -331,7 +331,7 @@ export class EntryStore {
     }
     const record = this.#records.add(bytes.subarray(offset, offset + sizeBytes), 0, 0);
     this.#index.add(this.#index.hashOf(bytes, keyStart, keyLength), record);
-    this.#order.append(record);
+    this.#order.append(record, version);
     this.#setMetadata(record, version, encoding, expiry);
     if (sizeBytes > MAX_UNDIGESTED_BYTES) this.#records.digestOf(record);
     this.#lastLoaded = record;
@@ -352,6 +352,12 @@ export class EntryStore {
 
   recordsIn({ from, before, isReverse }: ScanRange, limit: number): number[] {
     return this.#order.firstIn(this.#order.spanOf(from, before), limit, isReverse);
+  }
+
+  /** The first keys of a range that were added at `version` or later, in a store that never overwrites a key. */
+  keysAddedSince(version: number, { from, before, isReverse }: ScanRange, limit: number): Uint8Array[] {
+    return this.#order.firstAddedSince(version, this.#order.spanOf(from, before), limit, isReverse)
+      .map((record) => this.#records.keyOf(record));
   }
 
   /** The first entries of a range, valid until the next write; undefined if they exceed `maxBytes`. */

@@ -22,6 +22,8 @@ interface Leaf {
   count: number;
   /** The epoch in which `records` was allocated. */
   epoch: number;
+  /** No record was added with a later version. */
+  maxAddedVersion: number;
 }
 
 /** The record numbers of one leaf, in key order. */
@@ -37,6 +39,7 @@ export interface Span {
 
 /** The slice `[start, end)` of a run. */
 interface RunSlice {
+  readonly number: number;
   readonly records: Uint32Array;
   readonly start: number;
   readonly end: number;
@@ -51,7 +54,7 @@ export function* sliceRuns(runs: readonly RecordRun[], span: Span, isReverse = f
     const { records, count } = runs[number] ?? NO_RUN;
     const start = number === firstRun ? firstOffset : 0;
     const end = number === lastRun ? lastOffset : count;
-    yield { records, start, end };
+    yield { number, records, start, end };
   }
 }
 
@@ -89,6 +92,20 @@ export class KeyOrder {
     return found;
   }
 
+  /** Like `firstIn`, among the records added at `version` or later. It skips the leaves that have none. */
+  firstAddedSince(version: number, span: Span, limit: number, isReverse = false): number[] {
+    const found: number[] = [];
+    for (const { number, records, start, end } of sliceRuns(this.#leaves, span, isReverse)) {
+      if (this.#leaves[number]!.maxAddedVersion < version) continue;
+      for (let i = 0; i < end - start; i++) {
+        if (found.length === limit) return found;
+        const record = records[isReverse ? end - 1 - i : start + i] ?? 0;
+        if (this.#records.versionOf(record) >= version) found.push(record);
+      }
+    }
+    return found;
+  }
+
   /** Locates a half-open key range; an empty bound means unbounded. Valid until a key is added or removed. */
   spanOf(from: Uint8Array, before: Uint8Array): Span {
     const firstRun = this.#findLeaf(from, 0, from.length);
@@ -111,22 +128,23 @@ export class KeyOrder {
   }
 
   /** Adds a record whose key comes after all others. */
-  append(record: number): void {
+  append(record: number, version = 0): void {
     const last = this.#leaves.at(-1);
     const leaf = last !== undefined && last.count < LEAF_RECORDS
       ? last
       : this.#addLeaf(this.#leaves.length, record);
     this.#mutableRecords(leaf)[leaf.count++] = record;
+    leaf.maxAddedVersion = Math.max(leaf.maxAddedVersion, version);
   }
 
-  add(record: number, bytes: Uint8Array, start: number, length: number): void {
+  add(record: number, bytes: Uint8Array, start: number, length: number, version = 0): void {
     const number = this.#findLeaf(bytes, start, length);
     let leaf = this.#leaves[number];
-    if (leaf === undefined) return this.append(record);
+    if (leaf === undefined) return this.append(record, version);
     let offset = this.#lowerBound(leaf, bytes, start, length);
     if (leaf.count === LEAF_RECORDS) {
       // For sequential inserts, start a new leaf. Splitting would leave every leaf half empty.
-      if (number === this.#leaves.length - 1 && offset === leaf.count) return this.append(record);
+      if (number === this.#leaves.length - 1 && offset === leaf.count) return this.append(record, version);
       const next = this.#split(number, leaf, LEAF_RECORDS / 2);
       if (offset > leaf.count) {
         offset -= leaf.count;
@@ -137,6 +155,7 @@ export class KeyOrder {
     records.copyWithin(offset + 1, offset, leaf.count);
     records[offset] = record;
     leaf.count++;
+    leaf.maxAddedVersion = Math.max(leaf.maxAddedVersion, version);
   }
 
   remove(record: number, bytes: Uint8Array, start: number, length: number): void {
@@ -160,6 +179,7 @@ export class KeyOrder {
     if (leaf === undefined || next === undefined || leaf.count + next.count > MERGED_RECORDS) return false;
     this.#mutableRecords(leaf).set(next.records.subarray(0, next.count), leaf.count);
     leaf.count += next.count;
+    leaf.maxAddedVersion = Math.max(leaf.maxAddedVersion, next.maxAddedVersion);
     this.#leaves.splice(number + 1, 1);
     return true;
   }
@@ -169,6 +189,7 @@ export class KeyOrder {
     const next = this.#addLeaf(number + 1, leaf.records[count] ?? 0);
     next.records.set(leaf.records.subarray(count, leaf.count));
     next.count = leaf.count - count;
+    next.maxAddedVersion = leaf.maxAddedVersion;
     leaf.count = count;
     return next;
   }
@@ -176,7 +197,13 @@ export class KeyOrder {
   /** Adds an empty leaf whose separator is the key of record `first`. */
   #addLeaf(number: number, first: number): Leaf {
     const bound = this.#records.keyOf(first).slice();
-    const leaf = { bound, records: new Uint32Array(LEAF_RECORDS), count: 0, epoch: this.#epoch };
+    const leaf = {
+      bound,
+      records: new Uint32Array(LEAF_RECORDS),
+      count: 0,
+      epoch: this.#epoch,
+      maxAddedVersion: 0,
+    };
     if (number === this.#leaves.length) this.#leaves.push(leaf);
     else this.#leaves.splice(number, 0, leaf);
     return leaf;

@@ -178,7 +178,10 @@ export class History implements WriteObserver {
     const records = entries?.recordsIn(range, limit) ?? [];
     // The two stores have the same order, unless some keys are older than the history.
     const aligned = entries?.size === metadata.size ? metadata.recordsIn(range, limit) : undefined;
-    const deleted = this.log.listDeleted(range, position, limit).reverse();
+    // Otherwise every slice would search the tombstones of all later slices.
+    const last = records.length === limit && entryKey(entries!.entryAt(records.at(-1)!).bytes);
+    const slice = last ? { ...range, [range.isReverse ? "from" : "before"]: last } : range;
+    const deleted = this.log.tombstones.keysAddedSince(position, slice, limit).reverse();
     for (let at = 0, count = 0; count < limit; count++) {
       const current = at < records.length ? entries?.entryAt(records[at]!) : undefined;
       const key = current && entryKey(current.bytes);

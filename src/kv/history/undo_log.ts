@@ -12,17 +12,9 @@
  *
  * @module
  */
-import {
-  ByteReader,
-  ByteWriter,
-  compareBytes,
-  HISTORY_ENTRY,
-  type HistoryEntry,
-  isBetween,
-} from "../../../packraft/mod.ts";
+import { ByteReader, ByteWriter, HISTORY_ENTRY, type HistoryEntry } from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
-import { entryKey } from "../engine/entry_records.ts";
-import type { EntryStore, EntryView, ScanRange } from "../engine/entry_store.ts";
+import type { EntryStore, EntryView } from "../engine/entry_store.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import { SET } from "../watch/change_log.ts";
 
@@ -33,8 +25,6 @@ const POSITION_BYTES = 8;
 const CHUNK_POSITIONS = 1_024;
 /** The words of a position: its record, the distances of its two links, and how many changes the long one skips. */
 const RECORD = 0, PREVIOUS = 1, JUMP = 2, JUMP_COUNT = 3, WORDS = 4;
-/** About a millisecond of work. */
-const MAX_RECENT_CHANGES = 2_048;
 
 /** When a change happened. No field ever decreases along the log. */
 export interface ChangeTime {
@@ -147,23 +137,6 @@ export class UndoLog {
   /** The same key's previous change, or 0 if the log has none. */
   findPrevious(position: number): number {
     return this.#follow(position, PREVIOUS);
-  }
-
-  /**
-   * The first deleted keys of a range. Those deleted before `position` may be left out, so that a read of a recent
-   * revision does not pay for old deletions.
-   */
-  listDeleted(range: ScanRange, position: number, limit: number): Uint8Array[] {
-    const { tombstones, end } = this;
-    if (end - position > Math.min(MAX_RECENT_CHANGES, tombstones.countIn(range))) {
-      return tombstones.recordsIn(range, limit).map((record) => entryKey(tombstones.entryAt(record).bytes));
-    }
-    const keys: Uint8Array[] = [];
-    for (let at = position; at < end; at++) {
-      const key = this.#findTombstone(at);
-      if (key !== undefined && isBetween(key, range.from, range.before)) keys.push(key);
-    }
-    return keys.sort((a, b) => range.isReverse ? compareBytes(b, a) : compareBytes(a, b));
   }
 
   /** The position of the first change after a revision or version. */

@@ -333,3 +333,29 @@ Deno.test("a page at a recent revision examines no older history, and a hot key 
     assertEquals((await etcd.range({ key, revision: first + count })).kvs[0]?.writeCount, count);
   }
 });
+
+Deno.test("a page skips older deletions however many changes follow it, and finds all later ones", async () => {
+  const store = new Harness();
+  const { etcd } = store;
+  await fill(store, 3_000);
+  await etcd.deleteRange(ALL);
+  const keys = Array.from({ length: 8 }, (_, i) => bytes(`${numbered(i * 400)}x`));
+  const { revision } = await etcd.txn({ success: keys.map((key) => ({ put: { key } })) });
+  await etcd.deleteRange(ALL);
+  const overwrites = Array.from({ length: 100 }, (_, i) => ({ put: { key: bytes(`z${i}`) } }));
+  for (let i = 0; i < 25; i++) await etcd.txn({ success: overwrites });
+  const check = async () => {
+    for (const [sortOrder, expected] of [["ascend", keys], ["descend", keys.toReversed()]] as const) {
+      let sliceCount = 0;
+      store.interleave = () => sliceCount++;
+      const { kvs } = await etcd.range({ ...ALL, revision, sortOrder });
+      assertEquals([kvs.map(({ key }) => key), sliceCount], [expected, 1]);
+    }
+  };
+  await check();
+  store.installSnapshot();
+  await check();
+  await etcd.history.compact(revision);
+  store.pass(2_000);
+  await check();
+});
