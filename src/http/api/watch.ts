@@ -6,7 +6,13 @@
  *
  * @module
  */
-import { crc32, formatVersionstamp, parseVersionstamp, type Watch } from "../../../packraft/mod.ts";
+import {
+  compareBytes,
+  crc32,
+  formatVersionstamp,
+  parseVersionstamp,
+  type Watch,
+} from "../../../packraft/mod.ts";
 import { CompactedError, type WatchResponse } from "../../client/mod.ts";
 import type { Sliced } from "../../encodings/mod.ts";
 import { formatWithValue, jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
@@ -223,12 +229,13 @@ export class ChangeStream implements EventStream {
     const { kind, key, value, encoding } = change;
     const [{ database }, { events }] = [this.#watch, this.#converter];
     const previewLength = kind === "set" ? this.#previewLength : 0;
-    // One version can set a key twice.
+    // One version can set a key twice, even to values with the same checksum.
     const id = [version, kind, key.toHex(), encoding, crc32(value), previewLength, database].join();
     const cached = events.get(id);
-    if (cached !== undefined) return cached;
+    if (cached !== undefined && compareBytes(cached.value, value) === 0) return cached.text;
     const fields = { kind, key: keyToLosslessJson(database, key), version: formatVersionstamp(version) };
-    return events.add(id, yield* formatWithValue(fields, change, previewLength));
+    const text = yield* formatWithValue(fields, change, previewLength);
+    return events.add(id, { text, value: value.slice(), length: text.length + value.length }).text;
   }
 }
 

@@ -30,6 +30,13 @@ async function runSliced<Result>(
   }
 }
 
+/** A formatted change and its stored value. `length` is their combined size. */
+interface JsonEvent {
+  readonly text: string;
+  readonly value: Uint8Array;
+  readonly length: number;
+}
+
 /** Converts between JSON and stored data on behalf of one request. */
 export interface Converter {
   /**
@@ -40,14 +47,14 @@ export interface Converter {
   run<Result>(inputBytes: number, work: Sliced<Result>): Promise<Result>;
   /** That limit for all watches together, in responses. */
   readonly watchBacklog: Semaphore;
-  readonly events: EventCache<string>;
+  readonly events: EventCache<JsonEvent>;
 }
 
 /** Large conversions run one at a time, because each can hold many times the size of its input. */
 export class Converters {
   readonly #large = new Semaphore(1);
   readonly #watchBacklog = new Semaphore(MAX_WATCH_BACKLOG);
-  readonly #events = new EventCache<string>();
+  readonly #events = new EventCache<JsonEvent>();
 
   forRequest(request: Pick<HttpRequest, "connection" | "isClosed">): Converter {
     const unlessClosed = <Result>(step: () => Result) => () => {

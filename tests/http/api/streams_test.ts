@@ -1,5 +1,6 @@
 /** Bounds on what the API holds in memory for a watch, a list or a preview. */
 import { assertEquals, assertMatch } from "@std/assert";
+import { crc32 } from "../../../packraft/mod.ts";
 import { runToEnd } from "../../../src/encodings/mod.ts";
 import { serialize } from "node:v8";
 import { setImmediate } from "node:timers/promises";
@@ -38,6 +39,25 @@ Deno.test("a watch delivers each change once although reads are discarded", asyn
     received.map(({ data }) => `${parseInt(data.version, 16) >> 16}${data.key}`),
     versions.flatMap((version) => [..."abc"].map((key) => version + key)),
   );
+});
+
+Deno.test("watches tell apart two values of a key that have the same version and checksum", async () => {
+  const values = ["plumless", "buckeroo"] as const;
+  assertEquals(crc32(bytes(values[0])), crc32(bytes(values[1])));
+  const node = new FakeNode();
+  for (const value of values) {
+    node.store.lastApplied = 1; // the puts of a PutManyRequest share a log entry
+    node.apply(atomic([mutation("set", "k", value)]));
+  }
+  const converter = new Converters().forRequest(new TestRequest());
+  const watch = { database: "", keys: [], ranges: [] };
+  for (const _ of [1, 2]) {
+    const stream = new ChangeStream(node.createService(), converter, watch, { version: 1, count: Infinity });
+    await stream.read(false);
+    const events = parseEvents(new TextDecoder().decode(await stream.read(false)));
+    assertEquals(events.map(({ data }) => data.value), [...values]);
+    stream.close();
+  }
 });
 
 Deno.test("values that expand through references are truncated or returned as stored", () => {
