@@ -5,10 +5,9 @@
  */
 import {
   ByteReader,
+  ETCD_DATABASE,
   HISTORY_EVENT,
-  type HistoryRead,
   STORE_COMMANDS,
-  STORE_QUERIES,
   type Transaction,
 } from "../../../packraft/mod.ts";
 import { History } from "../../kv/history/history.ts";
@@ -93,10 +92,18 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     summary: "a read below the compaction point succeeds until its changes are trimmed",
     origin: "confusing logical and physical compaction",
     ...inject((machine) => {
-      const { number, schema } = STORE_QUERIES.readHistory;
-      const query = machine.query.bind(machine);
-      const exempt = (read: HistoryRead) => read.revision > 0 ? { ...read, position: 1 } : read;
-      machine.query = (bytes) => query(changed(bytes, number, schema, exempt));
+      const apply = machine.apply.bind(machine);
+      // After each command, because enabling history and restoring a snapshot both create the object.
+      machine.apply = (command, context) => {
+        const result = apply(command, context);
+        const history = machine.histories.get(ETCD_DATABASE);
+        if (history === undefined) return result;
+        history.checkRevision = (revision) => {
+          const problem = History.prototype.checkRevision.call(history, revision);
+          return problem === "compacted" && revision >= history.trimmed.revision ? undefined : problem;
+        };
+        return result;
+      };
     }),
   },
   {
