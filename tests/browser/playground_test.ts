@@ -5,6 +5,7 @@ import { findMutant } from "../../src/sim/mutants/mod.ts";
 import { findScenario, runScenario } from "../../src/sim/scenarios/mod.ts";
 import { startPlayground } from "../../tools/playground_server.ts";
 import { assertAccessible, browserTest, openPage, saveScreenshot } from "./browser.ts";
+import { eventually } from "../chaos/waiting.ts";
 
 async function checkScreens(page: Page, name: string): Promise<void> {
   for (const [width, colorScheme] of [[375, "dark"], [1280, "light"]] as const) {
@@ -68,6 +69,12 @@ browserTest(
     await see("h1", "Sandbox");
     assertEquals(await read(), before);
 
+    const heartbeat = page.getByRole("button", { name: /^AppendEntries 1/ });
+    for (let steps = 0; steps < 20 && await heartbeat.count() === 0; steps++) {
+      const previous = `${await read()}`;
+      await page.keyboard.press("ArrowRight");
+      await eventually("the next step", 30_000, async () => `${await read()}` !== previous);
+    }
     await press(/^AppendEntries 1/);
     assertEquals(await page.locator(".inspector dt").allTextContents(), [
       "term",

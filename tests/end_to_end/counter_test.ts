@@ -144,13 +144,8 @@ testOnProcesses(
     await assertRejects(() => submit("no number"), RequestError);
     {
       await using store = await connect(`127.0.0.1:${example.clientPorts[0]}`);
-      for (const call of [() => store.atomic().set("k", "v").commit(), () => store.get("k")]) {
-        await assertRejects(
-          call,
-          RequestError,
-          '"key-value"',
-        );
-      }
+      await assertRejects(() => store.atomic().set("k", "v").commit(), RequestError, '"key-value"');
+      golden("get", (await assertRejects(() => store.get("k"), RequestError)).message);
     }
 
     const { leader } = await client.ping();

@@ -23,8 +23,10 @@ import { openKv } from "../../src/client/mod.ts";
 const KILLS = 3;
 const SECONDS_BETWEEN_KILLS = 2;
 const SUITE_RUNS = await countFromEnvironment("DRAFTY_ROUNDS", 1);
-/** Long enough to trigger an election. */
+/** Long enough to trigger an election, until the election timeout has adapted to it. */
 const PAUSE_MS = 1_000;
+/** Between faults. Once a leader outlasts its pause, it would otherwise be killed before it could serve anything. */
+const HEALTHY_MS = 150;
 
 let installed: Promise<string> | undefined;
 
@@ -185,6 +187,7 @@ testOnProcesses(
             victim.resume();
           }
           await cluster.waitUntilFollows(victim.id);
+          await sleep(HEALTHY_MS);
         }
       })();
       const startMs = performance.now();
