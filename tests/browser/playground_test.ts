@@ -33,6 +33,13 @@ browserTest(
       page.getByRole("button", { name, exact: true }).first().press("Enter");
     const see = (panel: string, text: string) => page.locator(panel, { hasText: text }).first().waitFor();
     const read = () => page.locator(".logs, .step, .clock").allTextContents();
+    const stepUntil = async (message: { count(): Promise<number> }) => {
+      for (let steps = 0; steps < 20 && await message.count() === 0; steps++) {
+        const previous = `${await read()}`;
+        await page.keyboard.press("ArrowRight");
+        await eventually("the next step", 30_000, async () => `${await read()}` !== previous);
+      }
+    };
 
     // The printed link opens the simulator's run at its failure.
     await page.goto(server.url);
@@ -69,12 +76,7 @@ browserTest(
     await see("h1", "Sandbox");
     assertEquals(await read(), before);
 
-    const heartbeat = page.getByRole("button", { name: /^AppendEntries 1/ });
-    for (let steps = 0; steps < 20 && await heartbeat.count() === 0; steps++) {
-      const previous = `${await read()}`;
-      await page.keyboard.press("ArrowRight");
-      await eventually("the next step", 30_000, async () => `${await read()}` !== previous);
-    }
+    await stepUntil(page.getByRole("button", { name: /^AppendEntries 1/ }));
     await press(/^AppendEntries 1/);
     assertEquals(await page.locator(".inspector dt").allTextContents(), [
       "term",
@@ -121,6 +123,7 @@ browserTest(
     await press("Go back to the cause");
     await see(".alarm", "isUpToDate returned true instead of false");
     assertEquals(await page.locator(".violated").count(), 0);
+    await stepUntil(page.locator(".diagram .message.reply")); // the vote leaves after its fsync
     await page.locator(".diagram .message.reply").last().click();
     await see(".inspector", "voteGranted");
     await press("Replay without the bug");

@@ -93,13 +93,18 @@ await testWithStrace("a silently lost disk write is detected on restart", async 
     assert(follower !== undefined);
     using client = cluster.client();
     await client.put("key", "before");
-    // 40 bytes of one batch never reach the file; what follows does.
-    const trace = await SystemCallTrace.attach(cluster, follower.id, { call: "write", returns: 40, when: 1 });
-    await client.put("key", "damaged");
     await cluster.waitForEqualApplied();
+    // The first bytes of one batch, two for each thread that writes it, never reach the file; what follows does.
+    const trace = await SystemCallTrace.attach(cluster, follower.id, { call: "write", returns: 2, when: 1 });
+    await client.put("key", "damaged");
+    await eventually(
+      "the rest of the batch to be written",
+      WRITABLE_LIMIT_MS,
+      () => trace.calls().some(({ text }) => text.startsWith("fdatasync")),
+    );
     await trace[Symbol.asyncDispose]();
     await client.put("key", "after");
-    await cluster.waitForEqualApplied();
+    await cluster.waitUntilFollows(follower.id); // it stops writing once it notices the file's size
     await follower.kill();
     const path = `${cluster.dataDirectory}/${follower.id}/${segmentName(1)}`;
     const damaged = Deno.readFileSync(path);
