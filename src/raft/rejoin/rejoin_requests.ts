@@ -9,7 +9,7 @@
  */
 import { findMember } from "../membership/configurations.ts";
 import { supportsClusterLevel } from "../membership/feature_levels.ts";
-import { isRecentlyActive, resetProgress } from "../replication/followers.ts";
+import { resetProgress } from "../replication/followers.ts";
 import { appendMembers, checkChangeAllowed } from "../membership/membership.ts";
 import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
@@ -96,5 +96,8 @@ export function isDuplicate(state: ServerState, node: NodeId, round: number): bo
   const member = findMember(state.configuration, node);
   if (member === undefined || member.admission === round) return false;
   const hasJoined = member.admission > 0 || member.incarnation === 0;
-  return hasJoined && isRecentlyActive(state, state.role, node);
+  // Not the adaptive timeout: the requester exits if its dead predecessor appears active for ten configured ones.
+  const { max } = state.options.electionTimeoutMs;
+  const { lastContactMs = -Infinity, roundTripMs = 0 } = state.role.progress.get(node) ?? {};
+  return hasJoined && state.nowMs - lastContactMs <= max + Math.min(roundTripMs, 2 * max);
 }

@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { ElectionTimeout } from "../../../src/raft/time/election_timeout.ts";
 import { acknowledge, createSettledLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../harness.ts";
-import { appendRequest, findEvents } from "../messages.ts";
+import { appendRequest, findEvents, findSent } from "../messages.ts";
 
 const VOTERS = [1, 2, 3];
 const GRANTED = { requestTerm: 1, voteGranted: true, rejection: "none", configurationIndex: 0 } as const;
@@ -75,4 +75,21 @@ Deno.test("a steady stream of reads does not keep a transfer from timing out", (
     acknowledge(leader, 2);
   }
   assert(hasFailed);
+});
+
+Deno.test("a leader's lengthened timeout does not make a rejoining node look like a duplicate", () => {
+  const leader = createSettledLeader(VOTERS, 1, []);
+  for (let count = 0; count < 4; count++) {
+    leader.step({ kind: "time", nowMs: leader.nowMs, stalledMs: 5_000 });
+  }
+  assertEquals(scale(leader), 16);
+  leader.wait(4 * ELECTION_MAX_MS);
+  const ready = leader.receiveDurably(3, {
+    type: "RejoinRequest",
+    term: 0,
+    round: 7,
+    responseTerm: 0,
+    readRound: 0,
+  });
+  assertEquals(findSent(ready, "RejoinResponse").map(({ message }) => message.isDuplicate), [false]);
 });
