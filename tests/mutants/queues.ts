@@ -31,7 +31,7 @@ export default [
   {
     name: "blocking handlers start without a break",
     file: CONSUMER,
-    test: MODEL,
+    test: UNIT,
     find: "if (this.#lastStartMs < endMs) continue;",
     replace: "continue;",
   },

@@ -473,6 +473,21 @@ queueTest(
   },
 );
 
+queueTest(
+  "a blocking handler is acknowledged before the next one starts",
+  async ({ store, client, wait }) => {
+    for (let n = 0; n < 4; n++) await client.queue().enqueue(n);
+    const worker = new VirtualHost(store);
+    const now = worker.now.bind(worker);
+    const claimedCounts: unknown[] = [];
+    worker.now = () => now() + 120 * claimedCounts.length;
+    void worker.client.queue().listen(() => claimedCounts.push(store.machine.reportQueues()[0]?.claimed));
+    await wait(5_000);
+    assertEquals(claimedCounts, [4, 3, 2, 1]);
+    await worker.client.close();
+  },
+);
+
 /** Restarts a worker whenever a "poison" message kills it, until the queues are drained. Resolves to the failed messages. */
 async function superviseWorker({ store, client, wait }: Context, names: string[], jobMs: number) {
   let worker: VirtualHost | undefined;
