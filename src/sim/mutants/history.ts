@@ -8,6 +8,7 @@ import {
   ETCD_DATABASE,
   HISTORY_EVENT,
   STORE_COMMANDS,
+  STORE_QUERIES,
   type Transaction,
 } from "../../../packraft/mod.ts";
 import { History } from "../../kv/history/history.ts";
