@@ -120,7 +120,8 @@ class Bench {
     const { servers, connectTimeoutMs, credentials } = this.#target;
     using client = new RpcClient(
       { ...credentials, servers, timeoutMs: connectTimeoutMs },
-      this.#options.isJson ? undefined : createWaitNotice(this.#io),
+      // A temporary cluster is just starting, and `explain` would not find it.
+      this.#options.isJson || this.#target.directory !== undefined ? undefined : createWaitNotice(this.#io),
     );
     await client.get(benchKey(0));
   }
