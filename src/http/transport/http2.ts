@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { equals } from "@std/bytes";
 import { ByteWriter } from "../../../packraft/mod.ts";
 import type { Fields, HttpResponse, RequestHead } from "../message.ts";
 import { Exchange, type Session, type SessionHost, WRITE_BYTES } from "./exchange.ts";
@@ -47,6 +48,13 @@ const MAX_OVERHEAD_FRAMES_PER_SECOND = 1_000;
 /** How many streams to remember after closing them early, since their frames may still be in flight (5.1). */
 const MAX_IGNORED_STREAMS = 256;
 const MAX_REMEMBERED_BYTES = 2 * 1024;
+/**
+ * The payload with which grpc-go estimates the bandwidth-delay product. It sends one after any DATA frame unless one is
+ * outstanding, which doubles the system calls of a small response on both sides, and it sets no deadline for the answer.
+ */
+const BDP_PING = new Uint8Array([2, 4, 16, 16, 9, 14, 7, 7]);
+/** That PING is acknowledged once per this much data. A sample widens no window until it is nearly three times as large. */
+const BDP_SAMPLE_BYTES = 16 * 1024;
 
 const OWN_SETTINGS = [
   [SETTING.maxConcurrentStreams, MAX_STREAMS],
@@ -105,6 +113,8 @@ export class Http2Session implements Session {
   #hasWindowGrown = false;
   #reserveBytes = 0;
   #unacknowledgedBytes = 0;
+  #isBdpPingPending = false;
+  #bdpSampleBytes = 0;
   #overheadCount = 0;
   #overheadResetMs = -Infinity;
 
@@ -189,8 +199,10 @@ export class Http2Session implements Session {
         if (payload.length > 0) throw new ConnectionFailure("frameSizeError", "SETTINGS ACK with a payload");
         return;
       case FRAME.ping:
-        if (!isAck) this.#startFrame(FRAME.ping, FLAG.ack, 0, payload.length).raw(payload);
-        return;
+        if (isAck) return;
+        if (!equals(payload, BDP_PING)) return this.#sendPingAck(payload);
+        this.#isBdpPingPending = true;
+        return this.#extendBdpSample(0);
       case FRAME.priority:
         if (payload.length !== PRIORITY_BYTES) this.#failStream(streamId, "frameSizeError");
         else if ((readU32(payload, 0) & MAX_U31) === streamId) this.#failStream(streamId, "protocolError");
@@ -457,6 +469,7 @@ export class Http2Session implements Session {
       stream.sendWindowBytes -= byteCount;
       this.#sendWindowBytes -= byteCount;
       this.#overheadCount--;
+      this.#extendBdpSample(byteCount);
     }
     if (isLast) {
       if (trailers !== undefined) this.#sendFields(id, trailers, true);
@@ -501,6 +514,18 @@ export class Http2Session implements Session {
       const flags = (start === 0 && endsStream ? FLAG.endStream : 0) | (end === length ? FLAG.endHeaders : 0);
       this.#startFrame(type, flags, streamId, end - start).raw(outgoingBlock.view(start, end));
     }
+  }
+
+  #extendBdpSample(byteCount: number): void {
+    this.#bdpSampleBytes += byteCount;
+    if (!this.#isBdpPingPending || this.#bdpSampleBytes < BDP_SAMPLE_BYTES) return;
+    this.#isBdpPingPending = false;
+    this.#bdpSampleBytes = 0;
+    this.#sendPingAck(BDP_PING);
+  }
+
+  #sendPingAck(payload: Uint8Array): void {
+    this.#startFrame(FRAME.ping, FLAG.ack, 0, payload.length).raw(payload);
   }
 
   #sendWindowUpdate(streamId: number, increment: number): void {
