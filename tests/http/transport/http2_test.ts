@@ -51,6 +51,18 @@ Deno.test("a PING per DATA frame, as gRPC clients send, is not a flood", async (
   assertEquals([client.takeFrames().filter((text) => text === "ping").length, server.warnings], [1_200, []]);
 });
 
+Deno.test("grpc-go's bandwidth probe is acknowledged once per 16 KiB sent, and delays no other PING", async () => {
+  const payload = "02041010090e0707";
+  const probe = frame(FRAME.ping, 0, 0, Uint8Array.fromHex(payload));
+  const client = await createStreamingEcho().connect().send(PREFACE, OPEN);
+  const exchange = async (...frames: Uint8Array[]) =>
+    (await client.send(...frames)).takeFrames().filter((text) => text.startsWith("ping"));
+  assertEquals(await exchange(data(16_383), probe, PING_FRAME), ["ping"]);
+  assertEquals(await exchange(data(1)), [`ping ${payload}`]);
+  assertEquals(await exchange(data(16_384)), []);
+  assertEquals(await exchange(probe), [`ping ${payload}`]);
+});
+
 Deno.test("the stream window opens only as the handler reads, and exceeding it cancels the request", async () => {
   const received = Promise.withResolvers<HttpRequest>();
   const server = new VirtualServer((request) => (received.resolve(request), new Promise(() => {})));
