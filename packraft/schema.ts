@@ -242,8 +242,8 @@ export function record<F extends Fields>(fields: F): RecordSchema<RecordOf<F>> {
 export type WithOptional<T, Name extends keyof T> = Omit<T, Name> & { readonly [N in Name]?: T[N] };
 
 /**
- * Makes bytes, text, list or varint fields optional. An absent field is encoded as empty (or 0), and an empty
- * one is decoded as absent.
+ * Makes bytes, text, list, bool or varint fields optional. An absent field is encoded as empty (or 0), and an
+ * empty one is decoded as absent.
  */
 export function withOptional<T, Name extends keyof T & string>(
   whole: RecordSchema<T>,
@@ -300,12 +300,12 @@ function createRecord<T>(fields: Fields, optional: readonly string[]): RecordSch
 const EMPTY = new Uint8Array();
 
 function emptyValue(kind: Shape["kind"]): unknown {
-  return kind === "text" ? "" : kind === "varint" ? 0 : EMPTY;
+  return kind === "text" ? "" : kind === "varint" ? 0 : kind === "bool" ? false : EMPTY;
 }
 
 /** Whether an optional field is empty. */
 export function isEmpty(value: unknown): boolean {
-  return typeof value === "number" ? value === 0 : (value as ArrayLike<unknown>).length === 0;
+  return !value || (value as ArrayLike<unknown>).length === 0;
 }
 
 /**

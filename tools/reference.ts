@@ -94,7 +94,7 @@ function readDefaults(): Record<string, unknown> {
     "cluster.linger_ms": config.lingerMs,
     "cluster.read_from": config.readFrom,
     "cluster.kv_failover": config.kvFailover,
-    "cluster.watch_history_bytes": config.watchHistoryBytes,
+    "cluster.watch_buffer_bytes": config.watchBufferBytes,
     "cluster.console": config.consoleEnabled,
     "cluster.log_messages": config.logMessages,
     "cluster.polite": config.polite,

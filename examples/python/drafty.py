@@ -231,7 +231,8 @@ HOST = {
     "freeBytes": INTEGER,
 }
 SESSION = {"clientId": 16, "sequence": INTEGER, "acknowledgedUpTo": INTEGER}
-METADATA = {"encoding": ("bytes", "v8", "u64"), **integers("version expiresAtMs ttlMs lease")}
+METADATA = {"encoding": ("bytes", "v8", "u64"), **integers("version expiresAtMs ttlMs lease"),
+            **integers("createRevision modRevision writeCount")}
 AGE = {"appliedIndex": INTEGER, "isAgeKnown": BOOL, "ageMs": INTEGER}
 CLUSTER = {"clusterId": Bytes(range(65), is_text=True), "clusterUid": Bytes(range(33), is_text=True)}
 MACHINE = {"machine": Bytes(range(65), is_text=True), "machineVersion": Bytes(range(65), is_text=True)}

@@ -1,12 +1,18 @@
 import { type Client, connect } from "@drafty/drafty/client";
 
-/** Yields the settings under `prefix` as they load and whenever one changes. */
-export async function* watchConfig<T>(client: Client, prefix: string) {
+/** Yields all settings under `prefix` once they have loaded, and again after each change. */
+export async function* watchConfig<T>(client: Client, prefix: string, onError = console.error) {
   const config = new Map<string, T>();
-  using events = client.watch<T>({ prefix }, { initial: true });
-  for await (const event of events) {
-    if (event.kind === "set") config.set(event.keyText, event.json());
-    else config.delete(event.keyText);
+  using watcher = client.watch<T>({ prefix }, { initial: true });
+  for await (const { events } of watcher.batches()) {
+    for (const event of events) {
+      try {
+        if (event.kind === "set") config.set(event.keyText, event.json());
+        else config.delete(event.keyText);
+      } catch (error) {
+        onError(error); // a malformed setting keeps its last valid value
+      }
+    }
     yield Object.fromEntries(config);
   }
 }

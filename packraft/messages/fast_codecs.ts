@@ -114,6 +114,9 @@ const GET_RESPONSE: Codec<ClientResponseOf<"GetResponse">> = {
     writer.varint(message.expiresAtMs);
     writer.varint(message.ttlMs);
     writer.varint(message.lease);
+    writer.varint(message.createRevision);
+    writer.varint(message.modRevision);
+    writer.varint(message.writeCount);
     writer.varint(message.appliedIndex);
     bool.write(writer, message.isAgeKnown);
     writer.varint(message.ageMs);
@@ -127,6 +130,9 @@ const GET_RESPONSE: Codec<ClientResponseOf<"GetResponse">> = {
     expiresAtMs: reader.varint(),
     ttlMs: reader.varint(),
     lease: reader.varint(),
+    createRevision: reader.varint(),
+    modRevision: reader.varint(),
+    writeCount: reader.varint(),
     appliedIndex: reader.varint(),
     isAgeKnown: bool.read(reader),
     ageMs: reader.varint(),

@@ -15,6 +15,7 @@ import {
   varint,
   varintUpTo,
   withFastPath,
+  withOptional,
 } from "../schema.ts";
 import { KEY, VALUE } from "./records.ts";
 import { BOUND, DATABASE_NAME, ENCODING, type Encoding, KEY_RANGE, type KeyRange } from "./store_fields.ts";
@@ -169,7 +170,7 @@ export const HISTORY_ENTRY: Schema<HistoryEntry> = {
   }),
 };
 
-/** Reads a range at `revision`, or else at `position`, or else now. 0 turns a limit or filter off. */
+/** Reads a range at `version`, or else at `revision`, or else at `position`, or else now. 0 turns a limit or filter off. */
 export type HistoryRead = KeyRange & {
   readonly database: string;
   readonly revision: number;
@@ -184,23 +185,32 @@ export type HistoryRead = KeyRange & {
   readonly maxModRevision: number;
   readonly minCreateRevision: number;
   readonly maxCreateRevision: number;
+  readonly version?: number;
+  /** Stops at `limit` without counting the rest, which takes time for every later change. */
+  readonly skipCount?: boolean;
 };
 /** Schema for {@linkcode HistoryRead}. */
-export const HISTORY_READ: Schema<HistoryRead> = record({
-  database: DATABASE_NAME,
-  from: BOUND,
-  before: BOUND,
-  revision: varint,
-  position: varint,
-  limit: varint,
-  maxBytes: varint,
-  reverse: bool,
-  select: oneOf("entries", "keys", "count"),
-  minModRevision: varint,
-  maxModRevision: varint,
-  minCreateRevision: varint,
-  maxCreateRevision: varint,
-});
+export const HISTORY_READ: Schema<HistoryRead> = withOptional(
+  record({
+    database: DATABASE_NAME,
+    from: BOUND,
+    before: BOUND,
+    revision: varint,
+    position: varint,
+    limit: varint,
+    maxBytes: varint,
+    reverse: bool,
+    select: oneOf("entries", "keys", "count"),
+    minModRevision: varint,
+    maxModRevision: varint,
+    minCreateRevision: varint,
+    maxCreateRevision: varint,
+    version: varint,
+    skipCount: bool,
+  }),
+  "version",
+  "skipCount",
+);
 
 /** A page of entries. The other fields are final on the last page. */
 export type HistoryPage = {
@@ -211,15 +221,24 @@ export type HistoryPage = {
   /** The number of keys in the range, regardless of the limit and filters. */
   readonly count: number;
   readonly hasMore: boolean;
+  readonly compactedRevision?: number;
+  /** The version of the database's first change after the state that was read, if there is one. */
+  readonly nextVersion?: number;
 };
 /** Schema for {@linkcode HistoryPage}. */
-export const HISTORY_PAGE: Schema<HistoryPage> = record({
-  status: oneOf("ok", "noHistory", "compacted", "futureRevision", "responseTooLarge"),
-  revision: varint,
-  entries: list(HISTORY_ENTRY, { max: 65_536 }),
-  count: varint,
-  hasMore: bool,
-});
+export const HISTORY_PAGE: Schema<HistoryPage> = withOptional(
+  record({
+    status: oneOf("ok", "noHistory", "compacted", "futureRevision", "responseTooLarge"),
+    revision: varint,
+    entries: list(HISTORY_ENTRY, { max: 65_536 }),
+    count: varint,
+    hasMore: bool,
+    compactedRevision: varint,
+    nextVersion: varint,
+  }),
+  "compactedRevision",
+  "nextVersion",
+);
 
 /** The state of a database's history. */
 export type HistoryReport = {
@@ -236,47 +255,6 @@ export const HISTORY_REPORT: Schema<HistoryReport> = record({
   compactedRevision: varint,
   usedBytes: varint,
   retention: RETENTION,
-});
-
-/** Watches a range from a revision on. */
-export type HistoryWatch = KeyRange & {
-  readonly database: string;
-  readonly afterRevision: number;
-  readonly includePrevious: boolean;
-};
-/** Schema for {@linkcode HistoryWatch}. */
-export const HISTORY_WATCH: Schema<HistoryWatch> = record({
-  database: DATABASE_NAME,
-  from: BOUND,
-  before: BOUND,
-  afterRevision: varint,
-  includePrevious: bool,
-});
-
-/** One record of a {@linkcode HistoryWatch}. */
-export type HistoryEvent = {
-  readonly kind:
-    | "set"
-    | "deleted"
-    | "expired"
-    /** The entry that the next record replaces. Together they could exceed the size of a record. */
-    | "previous"
-    /** Everything up to `revision` has been delivered. */
-    | "progress"
-    /** The watch has ended. `revision` is the oldest from which a new one can start. */
-    | "compacted";
-  readonly revision: number;
-  /** Empty for `progress` and `compacted`. */
-  readonly entries: readonly HistoryEntry[];
-  /** Whether more records of this revision follow. */
-  readonly more: boolean;
-};
-/** Schema for {@linkcode HistoryEvent}. */
-export const HISTORY_EVENT: Schema<HistoryEvent> = record({
-  kind: oneOf("set", "deleted", "expired", "previous", "progress", "compacted"),
-  revision: varint,
-  entries: list(HISTORY_ENTRY, { max: 1 }),
-  more: bool,
 });
 
 /** A command on a lease with an alias, which is a nonzero id that its client chose. */

@@ -12,7 +12,7 @@ export const DATABASE_NAME: Schema<string> = text({ max: MAX_DATABASE_NAME_BYTES
 export const DEFAULT_DATABASE = "default";
 /** The key-value state machine's name, recorded in every file of its data directory. */
 export const KEY_VALUE_NAME = "key-value";
-/** The database that stores locks. The first part of each key is the lock name. */
+/** The database that stores locks. Each key starts with the lock's database and name. */
 export const LOCK_DATABASE = "drafty.locks";
 /** The database that etcd's API serves. It always has history. */
 export const ETCD_DATABASE = "etcd";

@@ -31,16 +31,17 @@ import {
   varint,
   withFastPath,
   withFastRead,
+  withOptional,
 } from "../schema.ts";
 import {
   ALIAS_QUERY,
   ALIASED_LEASE,
   type AliasedLease,
   type AliasQuery,
+  HISTORY_ENTRY,
   HISTORY_READ,
-  HISTORY_WATCH,
+  type HistoryEntry,
   type HistoryRead,
-  type HistoryWatch,
   RETENTION,
   type Retention,
   TRANSACTION,
@@ -63,16 +64,33 @@ const EXPIRY_FIELDS = {
   lease: varint,
 };
 
+/** As in a HistoryEntry. All are 0 in a database without history. */
+export type RevisionFields = Pick<HistoryEntry, "createRevision" | "modRevision" | "writeCount">;
+const REVISION_FIELDS = { createRevision: varint, modRevision: varint, writeCount: varint };
+/** The revisions of a key in a database without history. */
+export const NO_REVISIONS: RevisionFields = { createRevision: 0, modRevision: 0, writeCount: 0 };
+
 /** What the store records about a key besides its value. */
-export type KeyMetadata = { readonly encoding: Encoding; readonly version: number } & ExpiryFields;
+export type KeyMetadata =
+  & { readonly encoding: Encoding; readonly version: number }
+  & ExpiryFields
+  & RevisionFields;
 /** The fields of {@linkcode KeyMetadata}. */
 export const METADATA_FIELDS: { readonly [Name in keyof KeyMetadata]: Schema<KeyMetadata[Name]> } = {
   encoding: ENCODING,
   version: varint,
   ...EXPIRY_FIELDS,
+  ...REVISION_FIELDS,
 };
 /** The metadata of a key that does not exist. */
-export const NO_METADATA: KeyMetadata = { encoding: "bytes", version: 0, expiresAtMs: 0, ttlMs: 0, lease: 0 };
+export const NO_METADATA: KeyMetadata = {
+  encoding: "bytes",
+  version: 0,
+  expiresAtMs: 0,
+  ttlMs: 0,
+  lease: 0,
+  ...NO_REVISIONS,
+};
 
 /** A key with its value and metadata. */
 export type StoredEntry = { readonly key: Uint8Array; readonly value: Uint8Array } & KeyMetadata;
@@ -87,6 +105,9 @@ export const STORED_ENTRY: Schema<StoredEntry> = withFastRead(
     expiresAtMs: reader.varint(),
     ttlMs: reader.varint(),
     lease: reader.varint(),
+    createRevision: reader.varint(),
+    modRevision: reader.varint(),
+    writeCount: reader.varint(),
   }),
 );
 
@@ -127,7 +148,9 @@ export type Mutation = {
     /** Adds the `QueueMessage` in `value` to the queue named by `key`. It is due after `ttlMs` or at `expiresAtMs`. */
     | "enqueue"
     /** Signed addition that rejects overflow and returns its result. An existing expiry takes precedence. */
-    | "increment";
+    | "increment"
+    /** Sets an existing key to its current value with a new expiry. Must be the only mutation. */
+    | "touch";
   readonly key: Uint8Array;
   readonly before: Uint8Array;
   readonly value: Uint8Array;
@@ -162,6 +185,7 @@ const MUTATION_KIND = oneOf(
   "setVersionstamped",
   "enqueue",
   "increment",
+  "touch",
 );
 /** Schema for {@linkcode Mutation}. */
 export const MUTATION: Schema<Mutation> = withFastRead(
@@ -439,7 +463,6 @@ export type LeaseReport = {
   /** The identity that created it; "" if it needed no credentials. */
   readonly owner: string;
   readonly ttlMs: number;
-  /** The remaining TTL as of the cluster's most recent write. */
   readonly remainingMs: number;
   readonly keyCount: number;
 };
@@ -462,28 +485,38 @@ export type Watch = {
     readonly from: Uint8Array;
     readonly before: Uint8Array;
   }[];
-  /** Delivers changes after this version, or from now on if 0. */
+  /** Delivers changes after this version, or from now on if this and `minRevision` are 0. */
   readonly afterVersion: number;
+  /** Omits the changes of earlier revisions. Needs history. */
+  readonly minRevision?: number;
+  /** Also delivers the entries that changes replace. Needs history. */
+  readonly previous?: boolean;
 };
 /** Schema for {@linkcode Watch}. */
-export const WATCH: Schema<Watch> = record({
-  database: DATABASE_NAME,
-  keys: list(KEY, { max: MAX_WATCHED }),
-  ranges: list(KEY_RANGE, { max: MAX_WATCHED }),
-  afterVersion: varint,
-});
+export const WATCH: Schema<Watch> = withOptional(
+  record({
+    database: DATABASE_NAME,
+    keys: list(KEY, { max: MAX_WATCHED }),
+    ranges: list(KEY_RANGE, { max: MAX_WATCHED }),
+    afterVersion: varint,
+    minRevision: varint,
+    previous: bool,
+  }),
+  "minRevision",
+  "previous",
+);
 
 /** The changes that one log entry made to watched keys. Large change sets span several records. */
 export type WatchEvents = {
   readonly version: number;
-  readonly changes: readonly {
+  readonly changes: readonly (RevisionFields & {
     /** `expired` covers both TTLs and leases. */
     readonly kind: "set" | "deleted" | "expired";
     readonly key: Uint8Array;
     /** Empty unless `kind` is `set`. */
     readonly value: Uint8Array;
     readonly encoding: Encoding;
-  }[];
+  })[];
   /** Whether more changes of the same entry follow. */
   readonly more: boolean;
   /**
@@ -491,21 +524,34 @@ export type WatchEvents = {
    * keys and watch from the version of that read.
    */
   readonly compactedVersion: number;
+  /** The entry that the next record's only change replaces. Together they could exceed the size of a record. */
+  readonly previous?: readonly HistoryEntry[];
 };
+const CHANGE_KIND = oneOf("set", "deleted", "expired");
 /** Schema for a change to one key. */
-export const CHANGE: Schema<WatchEvents["changes"][number]> = record({
-  kind: oneOf("set", "deleted", "expired"),
-  key: KEY,
-  value: VALUE,
-  encoding: ENCODING,
-});
+export const CHANGE: Schema<WatchEvents["changes"][number]> = withFastRead<WatchEvents["changes"][number]>(
+  record({ kind: CHANGE_KIND, key: KEY, value: VALUE, encoding: ENCODING, ...REVISION_FIELDS }),
+  (reader) => ({
+    kind: CHANGE_KIND.read(reader),
+    key: KEY.read(reader),
+    value: VALUE.read(reader),
+    encoding: ENCODING.read(reader),
+    createRevision: reader.varint(),
+    modRevision: reader.varint(),
+    writeCount: reader.varint(),
+  }),
+);
 /** Schema for {@linkcode WatchEvents}. */
-export const WATCH_EVENTS: Schema<WatchEvents> = record({
-  version: varint,
-  changes: list(CHANGE, { max: 65_536 }),
-  more: bool,
-  compactedVersion: varint,
-});
+export const WATCH_EVENTS: Schema<WatchEvents> = withOptional(
+  record({
+    version: varint,
+    changes: list(CHANGE, { max: 65_536 }),
+    more: bool,
+    compactedVersion: varint,
+    previous: list(HISTORY_ENTRY, { max: 1 }),
+  }),
+  "previous",
+);
 
 // --------------------------------------------------------------------------------------- query table
 
@@ -534,8 +580,6 @@ export type StoreQueries = {
   };
   /** Evaluates a transaction without writes, and returns what the command would. */
   readonly transaction: Transaction;
-  /** For a SubscribeRequest. Streams HistoryEvents. */
-  readonly watchHistory: HistoryWatch;
   /** Returns a HistoryReport and then AliasReports. */
   readonly aliasedLeases: AliasQuery;
 };
@@ -554,6 +598,5 @@ export const STORE_QUERIES: Numbered<StoreQueries> = {
     schema: record({ database: DATABASE_NAME, key: KEY, upToRevision: varint, limit: varint }),
   },
   transaction: { number: 9, schema: TRANSACTION },
-  watchHistory: { number: 10, schema: HISTORY_WATCH },
-  aliasedLeases: { number: 11, schema: ALIAS_QUERY },
+  aliasedLeases: { number: 10, schema: ALIAS_QUERY },
 };

@@ -197,12 +197,6 @@ function coversQuery(identity: Identity, query: Uint8Array): boolean {
         STORE_QUERIES.readHistory.schema,
         (read) => coversRange(identity, read.database, read),
       );
-    case STORE_QUERIES.watchHistory.number:
-      return decodeAndCheck(
-        reader,
-        STORE_QUERIES.watchHistory.schema,
-        (watch) => coversRange(identity, watch.database, watch),
-      );
     case STORE_QUERIES.keyHistory.number:
       return decodeAndCheck(
         reader,

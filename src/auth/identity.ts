@@ -103,25 +103,21 @@ function scopeEnd(database: string, prefix: Uint8Array): Uint8Array {
 export const ALL_KEYS: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
 
 /** The prefix that a scope grants in a database; undefined if it grants nothing there. */
-function grantedPrefix({ database, prefix }: Scope, wanted: string): Uint8Array | undefined {
-  if (database === wanted) return prefix;
-  // Access to a key includes the queue of the same name.
-  if (wanted === QUEUE_DATABASE) return queueKeyPrefix(database, prefix);
-  // Access to a plain key includes the lock of the same name.
-  if (database !== "" || wanted !== LOCK_DATABASE) return undefined;
-  if (!lockPrefixes.has(prefix)) lockPrefixes.set(prefix, encodeStringPrefix(prefix));
-  return lockPrefixes.get(prefix);
+function grantedPrefix(scope: Scope, wanted: string): Uint8Array | undefined {
+  if (scope.database === wanted) return scope.prefix;
+  // Access to a key includes the queue and the lock of the same name.
+  return wanted === QUEUE_DATABASE || wanted === LOCK_DATABASE ? getInternalPrefix(scope) : undefined;
 }
 
 /** Cached, because a request needs them for each of its keys. */
-const lockPrefixes = new WeakMap<Uint8Array, Uint8Array>();
+const internalPrefixes = new WeakMap<Scope, Uint8Array>();
 
-const TEXT = 0x02, ESCAPED = 0xff;
-
-/** The encoded prefix of all tuples whose first part is a string starting with `prefix`. */
-function encodeStringPrefix(prefix: Uint8Array): Uint8Array {
-  return Uint8Array.from([TEXT, ...Array.from(prefix).flatMap((byte) => byte === 0 ? [0, ESCAPED] : [byte])]);
+function getInternalPrefix(scope: Scope): Uint8Array | undefined {
+  if (!internalPrefixes.has(scope)) internalPrefixes.set(scope, queueKeyPrefix(scope.database, scope.prefix));
+  return internalPrefixes.get(scope);
 }
+
+const ESCAPED = 0xff;
 
 /**
  * Whether a prefix ends on a tuple part boundary. If `ESCAPED` follows it in a key, that part continues:

@@ -97,7 +97,6 @@ export function errorHint(error: DraftyError): string | undefined {
     case "removed":
       return `to add it again, run drafty member add ${hinted.node} HOST:PEER:CLIENT`;
     case "rejected":
-      if (hinted.reason === "noHistory") return "see drafty help history enable";
       return hinted.reason === "notU64" ? "u64 values are written with drafty put K N --as u64" : undefined;
     case "outcomeUnknown":
       return `if the write had a --guid, it is safe to retry with the same one; ${EXPLAIN_HINT}`;

@@ -118,7 +118,8 @@ const EQUIVALENT_OPTIONS: ReadonlyMap<string, string> = new Map([
   ["cacert", "use --ca FILE"],
   ["endpoints", "use --server HOST:PORT"],
   ["keys-only", "use drafty list --keys"],
-  ["rev", "use --revision with get and list, or --after-revision with watch"],
+  ["rev", "use --at with get and list, or --after with watch"],
+  ["revision", "use --at with get and list, or --after with watch"],
   ["write-out", "use --json"],
 ]);
 

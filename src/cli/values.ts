@@ -5,7 +5,7 @@
  */
 import { MAX_NODE_ID } from "../../packraft/limits.ts";
 import type { MemberAddress, ServerAddress } from "../client/mod.ts";
-import { durationToMs, MAX_TTL_MS } from "../formats/input.ts";
+import { durationToMs, MAX_TTL_MS, parsePointText } from "../formats/input.ts";
 import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
 
@@ -138,8 +138,13 @@ export function parseRevision(text: string, min = 1): number {
 
 export function validateVersion(option: string, text: string): string {
   if (/^[0-9a-f]{20}$/.test(text)) return text;
-  const hint = option === "--after" ? "; for a revision, use --after-revision" : "";
   throw new UsageError(
-    `${option}: invalid version ${text}; expected 20 hex digits, as printed by get --print-version${hint}`,
+    `${option}: invalid version ${text}; expected 20 hex digits, as printed by get --print-version`,
   );
+}
+
+/** The version or revision of `--at` or `--after`, if present. */
+export function parsePointOption({ values }: Pick<Arguments, "values">, option: "at" | "after") {
+  const text = values.get(option);
+  return text === undefined ? undefined : parsePointText(`--${option}`, text);
 }

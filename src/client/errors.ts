@@ -289,20 +289,21 @@ export class CompactedError extends ClientError {
   override readonly code = "compacted";
   /** Who is responsible for the error. */
   override readonly fault = "caller";
-  /** From an ordinary watch: the newest compacted version. */
+  /** From a watch that cannot continue: the newest compacted version. */
   readonly version: string | undefined;
-  /** From `client.history`: the oldest readable revision. */
+  /** From a read or the start of a watch in history: the oldest readable revision. */
   readonly revision: number | undefined;
 
-  /** `point` is a version or a revision. Pass `currentVersion` if the watch is ahead of the cluster. */
-  constructor(point: string | number, currentVersion?: string) {
-    const problem = currentVersion === undefined
-      ? `watch history up to version ${point} has been compacted`
-      : `watch version ${point} is ahead of the cluster's version ${currentVersion} (was a backup restored?)`;
+  /** `point` becomes `version` or `revision`. `problem` replaces the first half of the message. */
+  constructor(point: string | number, problem?: string) {
     super(
       typeof point === "number"
-        ? `the history before revision ${point} has been compacted; read that revision or a later one`
-        : `${problem}; re-read the keys and watch from the version of that read`,
+        ? `${
+          problem ?? `the history before revision ${point} has been compacted`
+        }; read that revision or a later one`
+        : `${
+          problem ?? `the changes up to version ${point} have been compacted`
+        }; re-read the keys and watch from the version of that read`,
     );
     if (typeof point === "number") this.revision = point;
     else this.version = point;

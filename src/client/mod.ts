@@ -26,7 +26,7 @@ export { checkedDatabase, encodedValue, keyBounds, keyBytes, selectorBounds } fr
 export { toRejectedError } from "./store/rejections.ts";
 export { encodeValue as encodeKvValue } from "./deno_kv/entries.ts";
 export { MAX_VALUE_BYTES } from "./deno_kv/limits.ts";
-export { decodeContender } from "./store/lock.ts";
+export { decodeContender, decodeLockKey } from "./store/lock.ts";
 export { createEnqueue, createQueueCalls } from "./store/queue.ts";
 export {
   checkedQueueState,
@@ -39,7 +39,7 @@ export {
   QueueCalls,
 } from "./store/queue_calls.ts";
 export { pause } from "./store/pause.ts";
-export { versionToCheck } from "./store/atomic_operation.ts";
+export { commitIncrement, versionToCheck } from "./store/atomic_operation.ts";
 export { RetryPolicy } from "./routing/retry_policy.ts";
 export type { EventPlatform } from "./transport/event_platform.ts";
 export { Caller } from "./routing/caller.ts";
@@ -50,3 +50,13 @@ export * from "./history/requests.ts";
 export { clientClosed } from "./errors.ts";
 export type { Outcome } from "./transport/connection.ts";
 export { WaitMonitor } from "./routing/wait_monitor.ts";
+export {
+  aheadError,
+  decodePastPages,
+  findWatchStart,
+  parsePoint,
+  readPast,
+  toPastRead,
+} from "./history/reads.ts";
+export { ResumableWatch } from "./store/watch.ts";
+export type { WatchChange } from "./store/watched_contents.ts";

@@ -19,7 +19,7 @@ const SYNONYMS: readonly (readonly [pattern: RegExp, options: readonly string[]]
   [/^(ttl|expir|[ep]x$|maxage|lease)/, ["ttlMs", "expireIn"]],
   [/^(start|from|gte)/, ["start", "after"]],
   [/^(before|to|lt)$/, ["end"]],
-  [/^(since|version)/, ["after", "ifVersion"]],
+  [/^(since|version)/, ["after", "at", "ifVersion"]],
   [/^(nx|ifnotexists)$/, ["ifAbsent"]],
   [/^(deadline|wait)/, ["timeoutMs"]],
   [/^(ssl|secure|ca)$/, ["tls"]],
@@ -55,7 +55,10 @@ export function validateOptions(call: string, options: unknown, schema: OptionSc
 export function suggestOption(name: string, known: readonly string[]): string | undefined {
   const given = name.toLowerCase().replaceAll(/[-_]/g, "");
   if (/revision|^rev$/.test(given) && !known.some((option) => /revision/i.test(option))) {
-    return "revisions are only for get(), list() and watch() of client.history";
+    const option = known.find((option) => option === "at" || option === "after");
+    return option
+      ? `use { ${option}: { revision } }`
+      : "only get(), list(), count() and watch() take a revision";
   }
   const synonyms = SYNONYMS.flatMap(([pattern, options]) => pattern.test(given) ? options : []);
   // A guess must never advise turning off a safeguard.

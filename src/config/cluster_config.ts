@@ -66,8 +66,8 @@ export interface ClusterConfig {
   readonly tokensFile: string | undefined;
   /** Connection, memory and request limits. */
   readonly limits: Limits;
-  /** The size of each node's in-memory watch history, from which interrupted watches resume. */
-  readonly watchHistoryBytes: number;
+  /** The size of each node's in-memory watch buffer, from which interrupted watches resume. */
+  readonly watchBufferBytes: number;
   /** Node N stores its data in `storageDirectory/N`. */
   readonly storageDirectory: string;
   /** The approximate size of a write-ahead log segment. */

@@ -25,7 +25,7 @@ export interface ClusterSettings {
     readonly lingerMs?: number;
     readonly readFrom?: "leader" | "any";
     readonly kvFailover?: "auto" | "always" | "never";
-    readonly watchHistoryBytes?: number;
+    readonly watchBufferBytes?: number;
     readonly console?: boolean;
     readonly logMessages?: boolean;
     readonly polite?: boolean;

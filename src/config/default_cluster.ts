@@ -37,8 +37,8 @@ read_from = "leader"
 # "auto" if the URL is the advertised address.
 kv_failover = "auto"
 
-# Size of each node's watch history. Lets a watcher resume on another node without missing events.
-# The default holds about 30,000 changes of 256 bytes: watch_history_bytes = 8388608
+# Size of each node's watch buffer. Lets a watcher resume on another node without missing events.
+# The default holds about 30,000 changes of 256 bytes: watch_buffer_bytes = 8388608
 
 # Enables "drafty console" from the node's own host. The console shows client data and can make a leader step down.
 console = false

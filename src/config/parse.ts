@@ -48,8 +48,8 @@ const QUOTA_BYTES = { min: 1_024, max: 2 ** 40, typeName: "an integer number of 
 /** Smaller segments mean too many files; larger ones delay reclaiming disk space. */
 const SEGMENT_BYTES = { min: 4_096, max: 1024 * MIB, typeName: "an integer number of bytes" };
 const SNAPSHOT_AFTER_BYTES = { min: 4_096, max: 1024 * 1024 * MIB, typeName: "an integer number of bytes" };
-const DEFAULT_WATCH_HISTORY_BYTES = 8 * MIB;
-const WATCH_HISTORY_BYTES = { min: MIB, max: 1024 * MIB, typeName: "an integer number of bytes" };
+const DEFAULT_WATCH_BUFFER_BYTES = 8 * MIB;
+const WATCH_BUFFER_BYTES = { min: MIB, max: 1024 * MIB, typeName: "an integer number of bytes" };
 const PORT = { min: 1, max: 65_535, typeName: "a port" };
 
 /**
@@ -112,9 +112,9 @@ export function parseRoot(root: Table, source: string): ClusterConfig {
     insecure: cluster.has("insecure") && cluster.flag("insecure"),
     tokensFile: access.has("tokens") ? access.text("tokens", MAX_PATH_BYTES) : undefined,
     limits: parseLimits(root.table("limits")),
-    watchHistoryBytes: cluster.has("watch_history_bytes")
-      ? cluster.integer("watch_history_bytes", WATCH_HISTORY_BYTES)
-      : DEFAULT_WATCH_HISTORY_BYTES,
+    watchBufferBytes: cluster.has("watch_buffer_bytes")
+      ? cluster.integer("watch_buffer_bytes", WATCH_BUFFER_BYTES)
+      : DEFAULT_WATCH_BUFFER_BYTES,
     storageDirectory: storage.has("directory") ? parseDirectory(storage) : "data",
     segmentBytes: storage.has("segment_bytes")
       ? storage.integer("segment_bytes", SEGMENT_BYTES)

@@ -20,8 +20,8 @@ export const SETTINGS = {
     read_from: 'Where clients send reads: `"leader"` or `"any"` node. Both are linearizable.',
     kv_failover:
       'Direct `Deno.openKv(url)` to another node, so that it survives the failure of either: `"always"`, `"never"`, or `"auto"` if the URL is the advertised address.',
-    watch_history_bytes:
-      "Size of each node's watch history. Lets a watcher resume on another node without missing events.",
+    watch_buffer_bytes:
+      "Size of each node's watch buffer. Lets a watcher resume on another node without missing events.",
     console: "Allow console connections from the node's own host.",
     log_messages: "Log every message.",
     polite: "Use the courteous classroom wording.",

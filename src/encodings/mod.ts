@@ -12,6 +12,7 @@ export {
   type TupleKey,
   tuplePrefixRange,
 } from "./tuple_key.ts";
+export { checkKeySize, formatKeyText, keyPartsFromJson, keyPartToJson, parseKeyText } from "./key_text.ts";
 export { runToEnd, type Sliced } from "./sliced.ts";
 export { decodeU64, encodeU64, MAX_U64 } from "./u64.ts";
 export { decodeV8Number, encodeV8Number } from "./v8_numbers.ts";

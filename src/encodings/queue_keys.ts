@@ -50,7 +50,7 @@ export function encodeQueueName(database: string, name: string): Uint8Array {
   return hasPlainKeys(database) ? new TextEncoder().encode(name) : encodeTupleKey([name]);
 }
 
-/** The common prefix of the keys of all queues whose encoded name starts with `prefix`. */
+/** The common prefix of the keys of all queues, or of all locks, whose encoded name starts with `prefix`. */
 export function queueKeyPrefix(database: string, prefix: Uint8Array = new Uint8Array()): Uint8Array {
   return encodeTupleKey([database, prefix]).slice(0, -1);
 }

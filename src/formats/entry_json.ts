@@ -16,16 +16,19 @@
  *
  * @module
  */
-import { compareBytes, hasPlainKeys, MAX_KEY_BYTES } from "../../packraft/mod.ts";
+import { compareBytes, DEFAULT_DATABASE, hasPlainKeys } from "../../packraft/mod.ts";
 import type { EncodedValue, Entry, ExpiryOptions } from "../client/mod.ts";
 import { bytesToJson, tryDecodeUtf8 } from "../diagnostics/explain/json.ts";
 import {
+  checkKeySize,
   encodeJsonAsV8,
   encodeTupleKey,
   encodeU64,
   encodeV8,
-  type KeyPart,
+  keyPartsFromJson,
+  keyPartToJson,
   MAX_V8_DEPTH,
+  parseKeyText,
   type Sliced,
   tryDecodeTupleKey,
 } from "../encodings/mod.ts";
@@ -80,12 +83,12 @@ function valueToLosslessJson(entry: Entry): JsonObject {
  */
 export function keyFromJson(key: unknown, database: string, location: string): ParsedKey {
   if (Array.isArray(key)) {
-    const parts = keyPartsFromJson(key, location);
+    const parts = asUsageError(() => keyPartsFromJson(key, location));
     return { database, bytes: encodeAt(location, encodeTupleKey, parts) };
   }
   if (typeof key === "object" && key !== null && "tuple" in key) {
     const bytes = bytesFromHex(key.tuple, `${location}: tuple`);
-    checkKeySize(bytes.length, location);
+    asUsageError(() => checkKeySize(bytes.length, location));
     if (tryDecodeTupleKey(bytes) !== undefined) return { database, bytes };
     throw new UsageError(`${location}: key ${key.tuple} is not a valid encoded tuple`);
   }
@@ -93,6 +96,13 @@ export function keyFromJson(key: unknown, database: string, location: string): P
     return { database, bytes: bytesFromHex(key.invalid_tuple, `${location}: invalid_tuple`) };
   }
   return { database: hasPlainKeys(database) ? database : "", bytes: bytesFromJson(key, `${location}: key`) };
+}
+
+/** Like `keyFromJson`, but a string is a key of the database that the request selects, if it selects one. */
+export function requestKeyFromJson(key: unknown, database: string | undefined, location: string): ParsedKey {
+  return typeof key === "string" && database && !hasPlainKeys(database)
+    ? { database, bytes: encodeKeyText(key) }
+    : keyFromJson(key, database || DEFAULT_DATABASE, location);
 }
 
 export function* valueFromJson(entry: JsonObject, location: string): Sliced<EncodedValue> {
@@ -217,66 +227,17 @@ function addLocation(error: unknown, location: string): unknown {
     : error;
 }
 
-/** Parts that JSON cannot represent become tagged objects, such as `{"bigint":"7"}`. */
-export function keyPartToJson(part: KeyPart): unknown {
-  if (typeof part === "bigint") return { bigint: `${part}` };
-  if (part instanceof Uint8Array) return { hex: part.toHex() };
-  const isJsonSafe = typeof part !== "number" || (Number.isFinite(part) && !Object.is(part, -0));
-  return isJsonSafe ? part : { number: Object.is(part, -0) ? "-0" : `${part}` };
+/** Encodes a tuple key that is written as a path or a JSON array. `hint` is appended to a syntax error. */
+export function encodeKeyText(text: string, hint = ""): Uint8Array {
+  return encodeAt(truncate(text), encodeTupleKey, asUsageError(() => parseKeyText(text, hint)));
 }
 
-/** @param word starts with `[` @param hint appended to the message of a syntax error */
-export function parseTuple(word: string, hint = ""): KeyPart[] {
-  let parts: unknown;
+function asUsageError<Result>(parse: () => Result): Result {
   try {
-    parts = JSON.parse(word);
-  } catch {
-    throw new UsageError(
-      `tuple key ${word} is not valid JSON; use the form '["users",1]'${hint}`,
-    );
+    return parse();
+  } catch (error) {
+    throw error instanceof TypeError ? new UsageError(error.message) : error;
   }
-  const tuple = keyPartsFromJson(parts as unknown[], truncate(word));
-  const literals = new Set(word.match(/-?\d+(\.\d+e\+\d+|e\+\d+)?/g));
-  const rounded = tuple.find((part) =>
-    Number.isInteger(part) && !Number.isSafeInteger(part) && !literals.has(`${part}`)
-  );
-  if (rounded === undefined) return tuple;
-  throw new UsageError(`${word} contains a number that would be rounded to ${rounded}; use {"bigint":"..."}`);
-}
-
-/** Stops as soon as the key is certain to be too long. `location` is used in error messages. */
-export function keyPartsFromJson(parts: readonly unknown[], location: string): KeyPart[] {
-  let minBytes = 0;
-  return parts.map((json) => {
-    const part = keyPartFromJson(json, location);
-    if (typeof part === "bigint") minBytes += part.toString(16).length - 1 >> 1;
-    else if (typeof part === "number") minBytes += 8;
-    else if (typeof part !== "boolean") minBytes += part.length;
-    checkKeySize(++minBytes, location);
-    return part;
-  });
-}
-
-function checkKeySize(minBytes: number, location: string): void {
-  if (minBytes <= MAX_KEY_BYTES) return;
-  throw new UsageError(
-    `${location}: a key can be at most ${MAX_KEY_BYTES} bytes, got at least ${minBytes}; shorten it`,
-  );
-}
-
-function keyPartFromJson(part: unknown, location: string): KeyPart {
-  if (typeof part === "string" || typeof part === "number" || typeof part === "boolean") return part;
-  const name = ["bigint", "hex", "number"].find((name) => Object.hasOwn(part ?? {}, name));
-  const value = name && (part as JsonObject)[name];
-  if (typeof value === "string" && Object.keys(part as JsonObject).length === 1) {
-    if (name === "bigint" && /^-?\d{1,10000}$/.test(value)) return BigInt(value);
-    if (name === "hex" && HEX.test(value)) return Uint8Array.fromHex(value);
-    if (name === "number" && /^(-0|NaN|-?Infinity)$/.test(value)) return Number(value);
-  }
-  throw new UsageError(
-    `${location}: invalid key part ${jsonExcerpt(part)}; expected a string, number, boolean, ` +
-      '{"bigint":"7"} or {"hex":"00ff"}',
-  );
 }
 
 /** A string, `{"hex":...}` or an array. Tolerates malformed tuples, so that one key cannot abort a backup. */
@@ -318,6 +279,12 @@ export function parseJson(text: string): unknown {
 export function parseAmount(text: string): bigint {
   if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
   throw new UsageError(`invalid amount ${text}: expected a 64-bit integer, such as 5 or -1`);
+}
+
+/** In a database, the amount's type becomes that of a new counter, and applications expect a number. */
+export function parseIncrement(database: string, text: string): number | bigint {
+  const amount = parseAmount(text);
+  return !hasPlainKeys(database) && Number.isSafeInteger(Number(amount)) ? Number(amount) : amount;
 }
 
 /** 8 bytes, little-endian. */

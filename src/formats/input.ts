@@ -4,6 +4,9 @@
  * @module
  */
 import { DraftyError } from "../../packraft/drafty_error.ts";
+import { jsonExcerpt, truncate } from "../encodings/excerpts.ts";
+
+export { jsonExcerpt, truncate };
 
 const UNITS_MS: Readonly<Record<string, number>> = {
   ms: 1,
@@ -13,7 +16,6 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 export const MAX_TTL_MS = 3_650 * 86_400_000;
-const EXCERPT_CHARACTERS = 80;
 
 /** Invalid arguments or input. */
 export class UsageError extends DraftyError {
@@ -28,16 +30,11 @@ export function durationToMs(text: string): number {
   return Number(amount) * (UNITS_MS[unit ?? ""] ?? NaN);
 }
 
-/** The start of some input, for error messages. */
-export function truncate(text: string): string {
-  return text.length > EXCERPT_CHARACTERS ? `${text.slice(0, EXCERPT_CHARACTERS)}…` : text;
-}
-
-/** The start of a parsed JSON value, for error messages. */
-export function jsonExcerpt(value: unknown): string {
-  try {
-    return truncate(`${JSON.stringify(value)}`);
-  } catch {
-    return "a deeply nested value"; // JSON.parse accepts more levels than JSON.stringify
-  }
+/** Parses a version or a revision. They cannot be confused, because no revision has 20 digits. */
+export function parsePointText(option: string, text: string): string | { revision: number } {
+  if (/^[0-9a-f]{16}0000$/.test(text)) return text;
+  if (/^\d{1,15}$/.test(text)) return { revision: Number(text) };
+  throw new UsageError(
+    `${option} must be a version (20 hex digits) or a revision such as 42, got ${jsonExcerpt(text)}`,
+  );
 }

@@ -12,12 +12,13 @@ import {
 } from "../../packraft/mod.ts";
 import {
   decodeContender,
+  decodeLockKey,
   describeMessage,
   type MessageRecord,
   QueueCalls,
   type StoreCalls,
 } from "../client/mod.ts";
-import { QueueKeys, type QueueState, type Sliced, tryDecodeTupleKey } from "../encodings/mod.ts";
+import { QueueKeys, type QueueState, type Sliced } from "../encodings/mod.ts";
 import { formatWithValue } from "./values.ts";
 
 const UNBOUNDED: Uint8Array = new Uint8Array();
@@ -29,15 +30,16 @@ export function leaseToJson({ id, owner, ttlMs, remainingMs, keyCount }: LeaseRe
 /** @param entries of the lock database, in key order */
 export function locksToJson(entries: readonly StoredEntry[], leases: readonly LeaseReport[]) {
   const owners = new Map(leases.map(({ id, owner }) => [id, owner]));
-  const entriesByName = Map.groupBy(entries, ({ key }) => String(tryDecodeTupleKey(key)?.[0]));
-  return [...entriesByName].flatMap(([name, queue]) => {
+  const entriesByName = Map.groupBy(entries, ({ key }) => JSON.stringify(decodeLockKey(key)));
+  return [...entriesByName.values()].flatMap((queue) => {
+    const { database, name } = decodeLockKey(queue[0]!.key);
     const [holder, ...waiters] = queue.map(({ lease, version, value }) => ({
       lease,
       owner: owners.get(lease) ?? null,
       ...decodeContender(value),
       fencing_token: formatVersionstamp(version),
     }));
-    return holder === undefined ? [] : [{ name, holder, waiters }];
+    return holder === undefined ? [] : [{ db: database || null, name, holder, waiters }];
   });
 }
 

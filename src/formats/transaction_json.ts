@@ -9,15 +9,14 @@
  *
  * @module
  */
-import { DEFAULT_DATABASE } from "../../packraft/mod.ts";
 import type { AtomicOperation, EncodedValue, ExpiryOptions } from "../client/mod.ts";
 import type { Sliced } from "../encodings/mod.ts";
 import {
   expiryFromJson,
   type JsonObject,
-  keyFromJson,
   parseAmount,
   type ParsedKey,
+  requestKeyFromJson,
   u64Bytes,
   u64TextFromJson,
   valueFromJson,
@@ -30,7 +29,7 @@ export type Step =
   & (
     | { readonly kind: "check"; /** null: the key must not exist. */ readonly version: string | null }
     | { readonly kind: "set"; readonly value: EncodedValue; readonly expiry: ExpiryOptions }
-    | { readonly kind: "delete" | "deletePrefix" }
+    | { readonly kind: "delete" | "deletePrefix" | "deleteAll" }
     | { readonly kind: "sum" | "min" | "max"; readonly number: bigint }
   );
 
@@ -70,10 +69,12 @@ function parseJsonCheck(check: unknown, db: string | undefined, location: string
 
 function* parseJsonStep(step: unknown, db: string | undefined, location: string): Sliced<Step> {
   const write = requireStepObject(step, location);
-  const kind = (["set", "delete", "delete_prefix", ...NUMBER_STEPS] as const).find((name) => name in write);
+  const kind = (["set", "delete", "delete_prefix", "delete_all", ...NUMBER_STEPS] as const).find((name) =>
+    name in write
+  );
   if (kind === undefined) {
     throw new UsageError(
-      `${location}: missing operation; expected set, delete, delete_prefix, sum, min or max, with a key`,
+      `${location}: missing operation; expected set, delete, delete_prefix, delete_all, sum, min or max, with a key`,
     );
   }
   // Ignoring unknown fields would silently drop an intended expiry ("ttl") or condition ("version").
@@ -83,6 +84,10 @@ function* parseJsonStep(step: unknown, db: string | undefined, location: string)
     throw new UsageError(
       `${location}: unknown field ${other} for ${kind}; valid fields: ${known.join(", ")}`,
     );
+  }
+  if (kind === "delete_all") {
+    if (write[kind] === true) return deleteAllStep(db);
+    throw new UsageError(`${location}: delete_all must be true, got ${jsonExcerpt(write[kind])}`);
   }
   const key = parseStepKey(db, write[kind], location);
   if (kind === "set") {
@@ -94,8 +99,22 @@ function* parseJsonStep(step: unknown, db: string | undefined, location: string)
     };
   }
   if (kind === "delete") return { kind, key };
-  if (kind === "delete_prefix") return { kind: "deletePrefix", key };
+  if (kind === "delete_prefix") {
+    return { kind: "deletePrefix", key: requirePrefix(key, '{"delete_all":true}') };
+  }
   return { kind, key, number: parseOperand(kind, u64TextFromJson(write.u64, location)) };
+}
+
+export function deleteAllStep(database = ""): Step {
+  return { kind: "deleteAll", key: { database, bytes: new Uint8Array() } };
+}
+
+/** An empty prefix is probably an unset variable. @param option how the user asks to delete every key */
+export function requirePrefix(prefix: ParsedKey, option: string): ParsedKey {
+  if (prefix.bytes.length > 0) return prefix;
+  throw new UsageError(
+    `an empty prefix matches every key; specify a prefix, or ${option} if that is intended`,
+  );
 }
 
 /** Rejects `db`, which exported lines contain: ignoring it would write to the wrong database. */
@@ -108,7 +127,7 @@ function requireStepObject(step: unknown, location: string): JsonObject {
 }
 
 function parseStepKey(db: string | undefined, key: unknown, location: string): ParsedKey {
-  const parsed = keyFromJson(key, db ?? DEFAULT_DATABASE, location);
+  const parsed = requestKeyFromJson(key, db, location);
   if (db === undefined || parsed.database === db) return parsed;
   const text = jsonExcerpt(key);
   throw new UsageError(
@@ -132,6 +151,8 @@ export function addStep(operation: AtomicOperation, step: Step): void {
       return void operation.delete(key);
     case "deletePrefix":
       return void operation.deleteRange({ prefix: key });
+    case "deleteAll":
+      return void operation.deleteRange({ all: true });
     case "sum":
     case "min":
     case "max":

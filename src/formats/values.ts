@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { formatVersionstamp, type HistoryEntry, type StoredEntry } from "../../packraft/mod.ts";
+import { type HistoryEntry, type StoredEntry } from "../../packraft/mod.ts";
 import { type EncodedValue, Entry } from "../client/mod.ts";
 import { bytesToJson, tryDecodeUtf8 } from "../diagnostics/mod.ts";
 import {
@@ -27,25 +27,30 @@ export function* formatEntry(
   stored: StoredEntry | HistoryEntry,
   previewLength?: number,
 ): Sliced<string> {
-  if ("modRevision" in stored) {
-    const fields = {
-      key: keyToLosslessJson(database, stored.key),
-      version: formatVersionstamp(stored.version),
-      revision: stored.modRevision,
-    };
-    return stored.writeCount === 0
-      ? JSON.stringify({ ...fields, deleted: true })
-      : yield* formatWithValue(fields, stored, previewLength);
-  }
-  const { key, version, ttlMs, expiresAt } = new Entry(stored);
-  const fields = {
-    key: keyToLosslessJson(database, key),
-    version,
-    ttl_ms: ttlMs,
-    expires_at: expiresAt,
-    lease: stored.lease || undefined,
-  };
+  const entry = new Entry(stored);
+  const fields = { key: keyToLosslessJson(database, entry.key), ...metadataToJson(entry) };
+  if (entry.writeCount === 0) return JSON.stringify({ ...fields, deleted: true });
   return yield* formatWithValue(fields, stored, previewLength);
+}
+
+/** The fields of every change, whatever its database. Those that do not apply are null. */
+export function versionsToJson(entry: Entry | undefined) {
+  return {
+    version: entry?.version ?? null,
+    create_revision: entry?.createRevision ?? null,
+    mod_revision: entry?.modRevision ?? null,
+    write_count: entry?.writeCount ?? null,
+  };
+}
+
+/** The fields of every entry that is read. */
+export function metadataToJson(entry: Entry | undefined) {
+  return {
+    ...versionsToJson(entry),
+    ttl_ms: entry?.ttlMs ?? null,
+    expires_at: entry?.expiresAt?.toISOString() ?? null,
+    lease: entry?.leaseId ?? null,
+  };
 }
 
 /** Returns `fields` as JSON text, with the field that a transaction would use to set the value. */

@@ -62,8 +62,10 @@ export function failedChecks(
 }
 
 /** A mutation needs a key unless it deletes a range, and a write may specify at most one kind of expiry. */
-export function isValidMutation(mutation: Mutation): boolean {
+export function isValidMutation(mutation: Mutation, mutationCount = 1): boolean {
   const { kind, key } = mutation;
+  // Otherwise a small command could copy a thousand large values.
+  if (kind === "touch" && mutationCount > 1) return false;
   if (kind === "enqueue" && !isValidEnqueue(mutation)) return false;
   return kind === "deleteRange" ||
     (key.length > 0 && (kind === "delete" || !hasConflictingExpiries(mutation)));
@@ -87,6 +89,7 @@ export class AtomicPlan {
   readonly #now: StoreTime;
   /** The identity that submitted the operation. */
   readonly #owner: string;
+  readonly #mutationCount: number;
   readonly #steps: Step[] = [];
   /** The index of each key's last step. Omitted for a single mutation. */
   readonly #lastStepByKey: KeyMap<number> | undefined;
@@ -101,6 +104,7 @@ export class AtomicPlan {
     owner: string,
   ) {
     this.#owner = owner;
+    this.#mutationCount = mutations.length;
     this.#entries = entries;
     this.#leases = leases;
     this.#now = now;
@@ -202,12 +206,16 @@ export class AtomicPlan {
 
   #planStep(mutation: Mutation): Step | MutationRejection {
     const { kind, key, before } = mutation;
-    if (!isValidMutation(mutation)) return "invalidCommand";
+    if (!isValidMutation(mutation, this.#mutationCount)) return "invalidCommand";
     if (kind === "deleteRange") return this.#deleteRange({ from: key, before });
     if (key.length > MAX_KEY_BYTES) return "keyTooLong";
     if (kind === "delete") return { kind, key };
     const expiry = this.#resolveExpiry(mutation);
     if (typeof expiry === "string") return expiry;
+    if (kind === "touch") {
+      const value = this.#currentValue(key);
+      return value === undefined ? "keyNotFound" : { kind: "put", key, value, expiry };
+    }
     if (kind === "increment") return this.#increment(mutation, expiry);
     if (isCalculation(mutation)) return this.#calculate(mutation, expiry);
     if (mutation.encoding === "u64" && mutation.value.length !== 8) return "operandNotU64";

@@ -100,7 +100,8 @@ function formatTransaction({ database, comparisons, operations }: Transaction, f
 function formatMutation({ kind, key, before, value }: Mutation, format: FormatBytes): string {
   switch (kind) {
     case "delete":
-      return `delete ${format(key)}`;
+    case "touch":
+      return `${kind} ${format(key)}`;
     case "deleteRange":
       return `delete ${formatRange(key, before, format)}`;
     case "setVersionstamped":

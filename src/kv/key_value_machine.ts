@@ -16,7 +16,6 @@ import {
   ByteArena,
   ByteReader,
   CONSUME,
-  type HistoryWatch,
   KEY,
   KEY_VALUE_NAME,
   type KeyValue,
@@ -68,7 +67,7 @@ import {
 import { listAliasedLeases, listKeyHistory, queryTransaction, reportHistory } from "./history/queries.ts";
 import { readRange } from "./history/range_read.ts";
 import { isValidTransaction } from "./history/transaction.ts";
-import { type HistoryWatcher, HistoryWatches } from "./history/watches.ts";
+import { type HistoryWatch, type HistoryWatcher, HistoryWatches } from "./history/watches.ts";
 import {
   computeEntryBytes,
   DATABASE_OVERHEAD_BYTES,
@@ -103,7 +102,8 @@ const UNKNOWN = Infinity;
 /** The type forces every command to be listed. Invalid field values stay reserved for later versions. */
 const LEVELS: { readonly [Name in keyof StoreCommands]: (fields: StoreCommands[Name]) => number } = {
   delete: () => FIRST_VERSION,
-  atomic: ({ mutations }) => mutations.every(isValidMutation) ? FIRST_VERSION : UNKNOWN,
+  atomic: ({ mutations }) =>
+    mutations.every((each) => isValidMutation(each, mutations.length)) ? FIRST_VERSION : UNKNOWN,
   grantLease: ({ ttlMs }) => ttlMs > 0 ? FIRST_VERSION : UNKNOWN,
   renewLease: () => FIRST_VERSION,
   revokeLease: () => FIRST_VERSION,
@@ -129,6 +129,8 @@ export class KeyValueMachine implements StateMachine {
   readonly name = KEY_VALUE_NAME;
   /** Must be the same on every node at each log index. */
   quota: { readonly effectiveBytes: number } = { effectiveBytes: Infinity };
+  /** See `ReplicatedState.estimateElapsedMs`. */
+  estimateElapsedMs: () => number = () => 0;
   readonly #watches: Watches;
   readonly #historyWatches: HistoryWatches;
   readonly #retainedData = new RetainedData<EntryStore>();
@@ -138,7 +140,7 @@ export class KeyValueMachine implements StateMachine {
 
   /**
    * @param hashSeed must be secret from clients, to prevent hash flooding. It may differ between nodes.
-   * @param changeLogBytes the size of the watch history
+   * @param changeLogBytes the size of the watch buffer
    */
   constructor(hashSeed = 0, changeLogBytes = CHANGE_LOG_BYTES) {
     this.#watches = new Watches(changeLogBytes, hashSeed, () => this.#state.now);
@@ -152,6 +154,7 @@ export class KeyValueMachine implements StateMachine {
       watches: this.#watches,
       historyWatches: this.#historyWatches,
       retainedData: this.#retainedData,
+      estimateElapsedMs: () => this.estimateElapsedMs(),
       getQuotaBytes: () => this.quota.effectiveBytes,
     });
   }
@@ -555,15 +558,11 @@ export class KeyValueMachine implements StateMachine {
   }
 
   subscribe(query: Uint8Array, changed: () => void): Subscription {
-    const { watch, watchHistory } = STORE_QUERIES;
+    const { watch } = STORE_QUERIES;
     if (query[0] === OPCODE_MARKER && query[1] === watch.number) {
       const fields = read(watch.schema, query);
-      const isOld = fields.afterVersion > 0 && fields.afterVersion < this.#watches.log.compactedVersion;
-      const fromHistory = isOld ? this.#historyWatches.trySubscribeByVersion(fields, changed) : undefined;
-      return fromHistory ?? this.#watches.subscribe(fields, changed);
-    }
-    if (query[0] === OPCODE_MARKER && query[1] === watchHistory.number) {
-      return this.watchHistory(read(watchHistory.schema, query), changed);
+      return this.#historyWatches.trySubscribe(fields, this.#watches.log.compactedVersion, changed) ??
+        this.#watches.subscribe(fields, changed);
     }
     throw new RangeError("invalid subscription: expected a watch query");
   }

@@ -82,7 +82,8 @@ export class KeyValueRequests implements NativeRequests {
     entry: StoredEntry | undefined,
     { appliedIndex, isAgeKnown, ageMs }: ReadFreshness,
   ): ClientResponse {
-    const { encoding, version, expiresAtMs, ttlMs, lease } = entry ?? NO_METADATA;
+    const { encoding, version, expiresAtMs, ttlMs, lease, createRevision, modRevision, writeCount } = entry ??
+      NO_METADATA;
     return {
       type: "GetResponse",
       found: entry !== undefined,
@@ -92,6 +93,9 @@ export class KeyValueRequests implements NativeRequests {
       expiresAtMs,
       ttlMs,
       lease,
+      createRevision,
+      modRevision,
+      writeCount,
       appliedIndex,
       isAgeKnown,
       ageMs,
@@ -137,8 +141,8 @@ function weighCommand(command: Uint8Array): number {
     case STORE_COMMANDS.atomic.number: {
       if (command.length > MAX_WEIGHED_BYTES) return MAX_DELETED_KEYS;
       const { checks, mutations } = ATOMIC.read(new ByteReader(command, 2));
-      const hasRange = mutations.some(({ kind }) => kind === "deleteRange");
-      return Math.max(1, checks.length, hasRange ? MAX_DELETED_KEYS : mutations.length);
+      const isHeavy = mutations.some(({ kind }) => kind === "deleteRange" || kind === "touch");
+      return Math.max(1, checks.length, isHeavy ? MAX_DELETED_KEYS : mutations.length);
     }
     case STORE_COMMANDS.aliasedLease.number:
       return ALIASED_LEASE.read(new ByteReader(command, 2)).action === "revoke" ? MAX_DELETED_KEYS : 1;

@@ -7,7 +7,7 @@ export { type Command, decodeCommand, encodeCommand, isSingleWrite } from "./com
 export { formatStoreCommand } from "./command_text.ts";
 export { RangeRead } from "./history/range_read.ts";
 export { type Change, isDeletion } from "./history/undo_log.ts";
-export type { HistoryWatcher } from "./history/watches.ts";
+export type { HistoryWatch, HistoryWatcher } from "./history/watches.ts";
 export { KeyValueMachine } from "./key_value_machine.ts";
 export type { QueueReport } from "./queues.ts";
 export { Store } from "./store.ts";

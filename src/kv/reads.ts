@@ -6,7 +6,9 @@
  */
 import {
   ByteArena,
+  ByteReader,
   ByteWriter,
+  compareBytes,
   DATABASE_REPORT,
   type DatabaseReport,
   isSingleKey,
@@ -23,17 +25,19 @@ import {
 import { MAX_SMALL_RESPONSE_BYTES, PAUSE } from "../state_machine/mod.ts";
 import type { StoreTime } from "./expiry/leases.ts";
 import { ELAPSED, WALL_CLOCK } from "./expiry/key_expiry.ts";
-import { keyLengthAt, keyPrefixBytes } from "./engine/entry_records.ts";
+import { entryKey, keyLengthAt, keyPrefixBytes } from "./engine/entry_records.ts";
 import {
   ENCODINGS,
   type EntryStore,
   entryValue,
   type EntryView,
   type ScanRange,
+  splitEntry,
 } from "./engine/entry_store.ts";
 import { quickCount, slowCount, withPauses } from "./engine/live_entries.ts";
-import { encodeRecord } from "./results.ts";
+import { encodeRecord, writeRevisions } from "./results.ts";
 import type { KeyValueState } from "./state.ts";
+import { type History, INITIAL_METADATA } from "./history/history.ts";
 
 /** Target size of one result page. */
 const PAGE_BYTES = 64 * 1024;
@@ -65,13 +69,15 @@ function readEagerly(
   const entries = state.databases.get(database)?.entries;
   if (entries === undefined) return emptyResults(ranges);
   const results: Uint8Array[] = [];
+  const history = entries.observer && state.histories.get(database);
   let left = MAX_EAGER_ENTRIES;
   let leftBytes = maxBytes;
   for (const [number, range] of ranges.entries()) {
     const found = isSingleKey(range)
       ? findOne(entries, range, state.now)
       : findSome(entries, range, state, left, leftBytes);
-    const result = found && encodeRangeResult(number, range, found, state.now, leftBytes);
+    const result = found &&
+      encodeRangeResult(number, range, found, history, state.currentElapsedMs, leftBytes);
     if (found === undefined || result === undefined) return undefined;
     left -= found.entries.length;
     leftBytes -= result.length;
@@ -126,7 +132,8 @@ function encodeRangeResult(
   number: number,
   range: Range,
   { entries, total }: Found,
-  now: StoreTime,
+  history: History | undefined,
+  elapsedMs: number,
   maxBytes: number,
 ): Uint8Array | undefined {
   const includeValue = range.select === "entries";
@@ -135,7 +142,8 @@ function encodeRangeResult(
   shared.varint(entries.length);
   for (const entry of entries) {
     if (shared.length + (includeValue ? entry.bytes.length : 0) > maxBytes) return undefined;
-    writeEntry(shared, entry, includeValue, now);
+    writeEntry(shared, entry, includeValue, elapsedMs);
+    writeRevisions(shared, history?.getRevisions(entryKey(entry.bytes)));
   }
   const count = applyLimit(range, total);
   shared.varint(count);
@@ -148,12 +156,15 @@ function encodeRangeResult(
 function* readLazily(read: Read, getState: () => KeyValueState): Generator<Uint8Array> {
   const source = startRead(read, getState);
   if (Array.isArray(source)) return yield* source;
-  const { entries, now } = source;
+  const { entries, metadata, now, elapsedMs } = source;
   const { ranges } = read;
   const scans = ranges.map((range) => {
     const count = range.select === "count" ? quickCount(entries, toScanRange(range), now) : undefined;
     return count ?? entries.scan(toScanRange(range));
   });
+  const revisionScans = ranges.map((range) =>
+    range.select === "count" ? undefined : metadata?.scan(toScanRange(range))
+  );
   try {
     for (const [number, range] of ranges.entries()) {
       const scan = scans[number] ?? 0;
@@ -162,10 +173,31 @@ function* readLazily(read: Read, getState: () => KeyValueState): Generator<Uint8
         for (const count of slowCount(scan, now)) {
           yield count === undefined ? PAUSE : encodeCountResult(number, range, count);
         }
-      } else for (const make of new RangePaginator(number, range, now).pages(scan)) yield make();
+      } else {
+        const revisions = revisionScans[number];
+        const paginator = new RangePaginator(number, range, now, elapsedMs);
+        for (const make of paginator.pages(revisions ? joinRevisions(scan, revisions) : scan)) yield make();
+      }
     }
   } finally {
     for (const scan of scans) if (typeof scan !== "number") scan.return(undefined);
+    for (const scan of revisionScans) scan?.return(undefined);
+  }
+}
+
+type ScannedEntry = EntryView & { readonly revisions?: Uint8Array };
+
+/** @param metadata has the same keys in the same order, except for those that are older than the history */
+function* joinRevisions(scan: Iterable<EntryView>, metadata: Iterator<EntryView>): Generator<ScannedEntry> {
+  const copyNext = () => {
+    const { done, value } = metadata.next();
+    return done ? undefined : splitEntry(value.bytes.slice());
+  };
+  let next = copyNext();
+  for (const entry of scan) {
+    const own = next && compareBytes(next.key, entryKey(entry.bytes)) === 0 ? next.value : undefined;
+    yield { ...entry, revisions: own ?? INITIAL_METADATA };
+    if (own !== undefined) next = copyNext();
   }
 }
 
@@ -176,11 +208,18 @@ function* readLazily(read: Read, getState: () => KeyValueState): Generator<Uint8
 function startRead(
   read: Read,
   getState: () => KeyValueState,
-): Uint8Array[] | { entries: EntryStore; now: StoreTime } {
+): Uint8Array[] | {
+  entries: EntryStore;
+  metadata: EntryStore | undefined;
+  now: StoreTime;
+  elapsedMs: number;
+} {
   const state = getState();
   const entries = state.databases.get(read.database)?.entries;
   if (entries === undefined) return emptyResults(read.ranges);
-  return readEagerly(read, state, PAGE_BYTES) ?? { entries, now: state.now };
+  const metadata = state.histories.get(read.database)?.metadata;
+  return readEagerly(read, state, PAGE_BYTES) ??
+    { entries, metadata, now: state.now, elapsedMs: state.currentElapsedMs };
 }
 
 function toScanRange({ from, before, reverse }: Range): ScanRange {
@@ -203,19 +242,21 @@ class RangePaginator {
   readonly #number: number;
   readonly #range: Range;
   readonly #now: StoreTime;
+  readonly #elapsedMs: number;
   #entries = new ByteWriter(INITIAL_BUFFER_BYTES);
   /** The number of entries in the current page, and in the range so far. */
   #written = 0;
   #count = 0;
 
-  constructor(number: number, range: Range, now: StoreTime) {
+  constructor(number: number, range: Range, now: StoreTime, elapsedMs: number) {
     this.#number = number;
     this.#range = range;
     this.#now = now;
+    this.#elapsedMs = elapsedMs;
   }
 
   /** Yields thunks, because the caller's loop would retain a yielded page (see `response_pages.ts`). */
-  *pages(scan: Iterable<EntryView>): Generator<() => Uint8Array> {
+  *pages(scan: Iterable<ScannedEntry>): Generator<() => Uint8Array> {
     const { limit, select } = this.#range;
     const finishPage = () => this.#finish(false, false);
     let hasMore = false;
@@ -233,7 +274,8 @@ class RangePaginator {
         this.#entries = new ByteWriter(PAGE_BYTES + INITIAL_BUFFER_BYTES); // avoids repeated growth
       }
       this.#written++;
-      writeEntry(this.#entries, entry, select === "entries", this.#now);
+      writeEntry(this.#entries, entry, select === "entries", this.#elapsedMs);
+      writeRevisions(this.#entries, entry.revisions);
     }
     yield () => this.#finish(true, hasMore);
   }
@@ -262,12 +304,12 @@ class RangePaginator {
   }
 }
 
-/** Writes a packraft STORED_ENTRY. The key and value are already stored in wire format. */
+/** Writes a packraft STORED_ENTRY up to its revisions. The key and value are already stored in wire format. */
 function writeEntry(
   writer: ByteWriter,
   { bytes, version, encoding, expiry }: EntryView,
   includeValue: boolean,
-  now: StoreTime,
+  elapsedMs: number,
 ): void {
   if (includeValue) writer.raw(bytes);
   else {
@@ -278,7 +320,7 @@ function writeEntry(
   writer.u8(encoding);
   writer.varint(version);
   writer.varint(getExpiresAtMs(expiry));
-  writer.varint(getTtlMs(expiry, now));
+  writer.varint(getTtlMs(expiry, elapsedMs));
   writer.varint(expiry?.lease?.id ?? 0);
 }
 
@@ -286,25 +328,32 @@ function getExpiresAtMs(expiry: EntryView["expiry"]): number {
   return expiry?.kind === WALL_CLOCK ? expiry.atMs : 0;
 }
 
-function getTtlMs(expiry: EntryView["expiry"], { elapsedMs }: StoreTime): number {
+function getTtlMs(expiry: EntryView["expiry"], elapsedMs: number): number {
   return expiry?.kind === ELAPSED ? Math.max(1, expiry.atMs - elapsedMs) : 0;
 }
 
 /** Reads one key. The value is a view, valid until the next write. */
 export function readKey(
-  { databases, now }: KeyValueState,
+  state: KeyValueState,
   database: string,
   key: Uint8Array,
 ): StoredEntry | undefined {
-  const entry = databases.get(database)?.entries.getEntry(key, now);
-  return entry && {
+  const entries = state.findEntries(database);
+  const entry = entries?.getEntry(key, state.now);
+  if (entry === undefined) return undefined;
+  const history = entries?.observer && state.histories.get(database);
+  const revisions = history && new ByteReader(history.getRevisions(key));
+  return {
     key,
     value: entryValue(entry.bytes, key.length),
     encoding: ENCODINGS[entry.encoding] ?? "bytes",
     version: entry.version,
     expiresAtMs: getExpiresAtMs(entry.expiry),
-    ttlMs: getTtlMs(entry.expiry, now),
+    ttlMs: entry.expiry === undefined ? 0 : getTtlMs(entry.expiry, state.currentElapsedMs),
     lease: entry.expiry?.lease?.id ?? 0,
+    createRevision: revisions?.varint() ?? 0,
+    modRevision: revisions?.varint() ?? 0,
+    writeCount: revisions?.varint() ?? 0,
   };
 }
 
@@ -338,13 +387,13 @@ export function* listLeases(getState: () => KeyValueState): Generator<Uint8Array
   for (const report of createLeaseReports(getState())) yield encodeRecord(LEASE_REPORT, report);
 }
 
-function createLeaseReports({ leases, now }: KeyValueState): LeaseReport[] {
+function createLeaseReports({ leases, now, currentElapsedMs }: KeyValueState): LeaseReport[] {
   return leases.all().filter((lease) => !lease.isExpired(now)).map(
     ({ id, owner, ttlMs, expiresAtMs, keyCount }) => ({
       id,
       owner,
       ttlMs,
-      remainingMs: expiresAtMs - now.elapsedMs,
+      remainingMs: Math.max(1, expiresAtMs - currentElapsedMs),
       keyCount,
     }),
   );

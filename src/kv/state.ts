@@ -30,6 +30,7 @@ export interface StateContext {
   readonly historyWatches: HistoryWatches;
   readonly retainedData: RetainedData<EntryStore>;
   readonly getQuotaBytes: () => number;
+  readonly estimateElapsedMs: () => number;
 }
 
 export class KeyValueState implements HistoryHost {
@@ -86,6 +87,11 @@ export class KeyValueState implements HistoryHost {
       index: this.#index,
       cutoffs: this.#cutoffs,
     };
+  }
+
+  /** Only for reporting remaining TTLs: unlike `now`, it advances between log entries and differs between nodes. */
+  get currentElapsedMs(): number {
+    return Math.max(this.#elapsedMs, this.#context.estimateElapsedMs());
   }
 
   get digest(): number {

@@ -17,6 +17,7 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     const machine = new KeyValueMachine(hashSeed, changeLogBytes);
     super(machine, sessions, new KeyValueRequests(machine));
     machine.quota = this.quotas;
+    machine.estimateElapsedMs = () => this.estimateElapsedMs();
   }
 
   override get usedBytes(): number {

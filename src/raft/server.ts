@@ -251,6 +251,12 @@ export class RaftServer {
     return currentTimestamp(this.#state);
   }
 
+  /** For how long the cluster is known to have had a leader since the log's last timestamp. */
+  get unloggedMs(): number {
+    const { runningMs, ledUpToMs, stampedMs } = this.#state.clocks;
+    return Math.max(0, Math.floor((this.isLeader ? runningMs : ledUpToMs) - stampedMs));
+  }
+
   get lastLogIndex(): number {
     return this.#state.log.lastIndex;
   }

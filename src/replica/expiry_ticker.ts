@@ -30,14 +30,24 @@ export class ExpiryTicker {
   #loggedMs = -Infinity;
   #leaderSinceMs = Infinity;
   #clockCheckedMs = -Infinity;
+  #estimatedMs = 0;
 
   constructor(raft: RaftServer, store: ReplicatedState) {
     this.#raft = raft;
     this.#store = store;
+    store.estimateElapsedMs = () => this.#updateEstimate();
+  }
+
+  /** A timestamp that is logged but not yet applied is in neither term, so the last estimate stands until then. */
+  #updateEstimate(): number {
+    const { time, lastApplied } = this.#store;
+    const minMs = lastApplied < this.#raft.lastLogIndex ? this.#estimatedMs : 0;
+    return this.#estimatedMs = Math.max(minMs, time.elapsedMs + this.#raft.unloggedMs);
   }
 
   /** Appends a time entry if one is due, or to carry a new storage quota. */
   maybeLog(nowMs: number, quotas?: { readonly isEntryDue: boolean }): void {
+    this.#updateEstimate();
     this.#leaderSinceMs = this.#raft.isLeader ? Math.min(this.#leaderSinceMs, nowMs) : Infinity;
     const isQuotaDue = this.#raft.isLeader && this.#store.lastApplied === this.#raft.lastLogIndex &&
       nowMs >= this.#loggedMs + MIN_INTERVAL_MS && quotas?.isEntryDue;

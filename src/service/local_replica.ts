@@ -24,13 +24,19 @@ export const REQUEST_TIMEOUT_MS = 20_000;
 const SWEEP_MS = 20;
 const WORK_MS_PER_ITERATION = 4;
 /** A node that lags by more than this, because of its disk for example, acknowledges writes before it applies them. */
-const MAX_APPLY_WAIT_MS = 500;
+const MAX_APPLY_WAIT_MS = { etcd: 500, other: 40 };
 /** It reads nothing. Once it succeeds, the local state has every write that was committed before it started. */
 const BARRIER = {
   type: "QueryRequest",
   mode: "any",
   query: encodeQuery("read", { database: "", ranges: [] }),
 } as const;
+
+/**
+ * When a node that is cut off forwards a write, either the write or later stale reads must wait. etcd's clients rely on
+ * stale reads, and Deno KV's, which cannot choose another node, on writes. Leases count as "etcd".
+ */
+export type Keyspace = "etcd" | "other";
 
 interface Wait {
   readonly limits: { readonly deadlineMs: number; readonly signal?: AbortSignal | undefined };
@@ -52,7 +58,7 @@ export class LocalReplica {
   /** Checked after every flush. */
   readonly #conditions = new Set<Wait>();
   /** The newest write that was acknowledged before it was applied here. */
-  #acknowledgedVersion = 0;
+  readonly #acknowledgedVersions = { etcd: 0, other: 0 };
   #cancelSweep: (() => void) | undefined;
 
   constructor(node: LocalNode, timers: Timers) {
@@ -79,12 +85,13 @@ export class LocalReplica {
   read<Result>(
     { stale, signal, timeoutMs = REQUEST_TIMEOUT_MS }: ReadOptions,
     work: () => Result,
+    keyspace: Keyspace = "etcd",
   ): Promise<Result> {
     return new Promise((resolve, fail) => {
       const limits = { deadlineMs: this.timers.now() + timeoutMs, signal };
       const resume = () => runInBudget(this.#budgets.small, work, resolve, fail);
       if (stale) {
-        const version = this.#acknowledgedVersion;
+        const version = Math.max(this.#acknowledgedVersions.etcd, this.#acknowledgedVersions[keyspace]);
         // A rejoining node may have lost data.
         const isReady = () => this.version >= version && this.node.view.role !== "rejoining";
         return isReady() ? resume() : this.#add(this.#conditions, { limits, fail, resume, isReady });
@@ -118,20 +125,24 @@ export class LocalReplica {
   }
 
   /**
-   * Resolves when a forwarded write may be acknowledged. Without a leader it must be applied first: otherwise stale reads
-   * would wait for it until the cluster recovers.
+   * Resolves when a forwarded write may be acknowledged. If it has not been applied by then, stale reads wait for it,
+   * and without a quorum they would wait until the cluster recovers.
    */
-  whenApplied(version: number, deadlineMs: number): Promise<void> {
-    const lateMs = this.version < this.#acknowledgedVersion
+  whenApplied(version: number, deadlineMs: number, keyspace: Keyspace = "etcd"): Promise<void> {
+    const acknowledged = this.#acknowledgedVersions;
+    const lateMs = this.version < acknowledged[keyspace]
       ? -Infinity
-      : this.timers.now() + MAX_APPLY_WAIT_MS;
+      : this.timers.now() + MAX_APPLY_WAIT_MS[keyspace];
+    const isReady = () =>
+      this.version >= version ||
+      (this.node.view.leader === 0 ? keyspace === "other" : this.timers.now() >= lateMs);
+    const acknowledge = () => void (acknowledged[keyspace] = Math.max(acknowledged[keyspace], version));
+    if (isReady()) return Promise.resolve(acknowledge());
     return new Promise((resolve, reject) =>
       this.#add(this.#conditions, {
         limits: { deadlineMs },
-        isReady: () =>
-          this.version >= version || (this.node.view.leader !== 0 && this.timers.now() >= lateMs),
-        resume: () =>
-          resolve(void (this.#acknowledgedVersion = Math.max(this.#acknowledgedVersion, version))),
+        isReady,
+        resume: () => resolve(acknowledge()),
         fail: () =>
           reject(new OutcomeUnknownError("the write took effect, but this node has not received it")),
       })

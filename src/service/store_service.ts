@@ -22,7 +22,7 @@ import {
 } from "../client/mod.ts";
 import { Semaphore } from "../node/mod.ts";
 import { PAUSE } from "../state_machine/mod.ts";
-import { type LocalReplica, REQUEST_TIMEOUT_MS } from "./local_replica.ts";
+import { type Keyspace, type LocalReplica, REQUEST_TIMEOUT_MS } from "./local_replica.ts";
 import { WatchCursor } from "./watch_cursor.ts";
 
 /** Work that is queued for longer is shed. It would probably time out, and under overload all work would be wasted. */
@@ -86,14 +86,14 @@ export class StoreService extends StoreCalls {
     fields: StoreCommands[Name],
     options?: CallOptions & { readonly urgent?: boolean },
   ) {
-    // Only etcd's API has stale reads, so other databases need not wait for a node that lags or is cut off.
-    if ("database" in fields && fields.database !== ETCD_DATABASE) return super.submit(name, fields, options);
     const { replica } = this;
     const deadlineMs = replica.timers.now() + (options?.timeoutMs ?? REQUEST_TIMEOUT_MS);
     replica.node.countObservers(1);
     try {
       const written = await super.submit(name, fields, options);
-      if (replica.version < written.index) await replica.whenApplied(written.index, deadlineMs);
+      if (replica.version < written.index) {
+        await replica.whenApplied(written.index, deadlineMs, findKeyspace(fields));
+      }
       return written;
     } finally {
       replica.node.countObservers(-1);
@@ -114,7 +114,7 @@ export class StoreService extends StoreCalls {
   override async *queryStream<Name extends keyof StoreQueries>(
     name: Name,
     fields: StoreQueries[Name],
-    options: CallOptions = {},
+    options: ReadOptions = {},
   ): AsyncGenerator<QueryResult, void> {
     const started = await this.#start(this.authorize(name, fields), options);
     yield* "results" in started ? [started] : started;
@@ -162,7 +162,7 @@ export class StoreService extends StoreCalls {
       const results = this.machine.query(query);
       if (!Array.isArray(results)) return this.#paginate(results[Symbol.iterator](), options);
       return { results, appliedIndex: this.replica.version, ageMs: undefined };
-    });
+    }, findKeyspace(request.fields));
   }
 
   async *#paginate(source: Iterator<Uint8Array>, { signal }: CallOptions): AsyncGenerator<QueryResult, void> {
@@ -186,6 +186,10 @@ export class StoreService extends StoreCalls {
       source.return?.(); // closes its read view
     }
   }
+}
+
+function findKeyspace(fields: object): Keyspace {
+  return "database" in fields && fields.database !== ETCD_DATABASE ? "other" : "etcd";
 }
 
 /** Encoded on demand, since authorizing an admin does not need its bytes. */

@@ -1,5 +1,5 @@
 /**
- * Watches by version. A cursor is a position in the node's watch history, so one that is not read buffers nothing.
+ * Watches by version. A cursor is a position in the node's watch buffer, so one that is not read buffers nothing.
  *
  * @module
  */

@@ -56,6 +56,8 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   readonly nativeRequests: NativeRequests | undefined;
   /** The feature levels that this build supports. The node stops if the log requires a higher one. */
   levels: readonly string[] = [];
+  /** The elapsed time including what has not been logged yet. It is local, so no command may depend on it. */
+  estimateElapsedMs: () => number = () => this.#time.elapsedMs;
   readonly quotas = new MemberQuotas();
   protected readonly sessions: Sessions;
   /** Avoids allocating a closure per write. */

@@ -34,7 +34,7 @@ heartbeat_ms = 50
 election_timeout_ms = [300, 500]
 linger_ms = 0
 insecure = true
-watch_history_bytes = 2000000
+watch_buffer_bytes = 2000000
 [access]
 tokens = "/etc/tokens.toml"
 [tls]
@@ -81,7 +81,7 @@ http_port = 80
       clientConnections: 100,
       idleTimeoutMs: 5_000,
     },
-    watchHistoryBytes: 2_000_000,
+    watchBufferBytes: 2_000_000,
     storageDirectory: "/var/lib/drafty",
     segmentBytes: 65_536,
     snapshotAfterBytes: 1_000_000,

@@ -45,9 +45,9 @@ export class Traffic {
     for (const [api, watch] of Object.entries(WATCHES)) this.#addWatches(api, watch);
   }
 
-  /** Fills the watch history first, because its growth would look like a leak. */
+  /** Fills the watch buffer first, because its growth would look like a leak. */
   async start(rate: number): Promise<void> {
-    for (let bytes = 0; bytes < this.#cluster.config.watchHistoryBytes; bytes += KEY_COUNT * VALUE.length) {
+    for (let bytes = 0; bytes < this.#cluster.config.watchBufferBytes; bytes += KEY_COUNT * VALUE.length) {
       await Promise.all(Array.from({ length: KEY_COUNT }, (_, i) => this.#client.put(`keys/${i}`, VALUE)));
     }
     void this.#client.queue<string>("jobs").listen((id) => {

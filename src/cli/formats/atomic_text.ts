@@ -16,7 +16,15 @@
  *
  * @module
  */
-import { NUMBER_STEPS, parseJsonObject, parseJsonSteps, parseOperand, type Step } from "../../formats/mod.ts";
+import {
+  deleteAllStep,
+  NUMBER_STEPS,
+  parseJsonObject,
+  parseJsonSteps,
+  parseOperand,
+  requirePrefix,
+  type Step,
+} from "../../formats/mod.ts";
 import { runToEnd } from "../../encodings/mod.ts";
 import { type Arguments, type Option, parseArguments } from "../arguments.ts";
 import { UsageError } from "../errors.ts";
@@ -33,7 +41,7 @@ const LINE_OPTIONS: readonly Option[] = [
   { name: "prefix", value: "P", summary: "" },
 ];
 const FORMS =
-  "check K VERSION, check K absent, set K V [--ttl TIME] [--as KIND], delete K, delete --prefix P, or sum, min, max K N";
+  "check K VERSION, check K absent, set K V [--ttl TIME] [--as KIND], delete K, delete --prefix P, delete --all, or sum, min, max K N";
 
 /** @param args selects the database for tuple keys and the syntax of plain keys */
 export async function parseSteps(text: string, args: OptionArgs): Promise<Step[]> {
@@ -54,13 +62,16 @@ export async function parseSteps(text: string, args: OptionArgs): Promise<Step[]
 }
 
 async function parseLineStep(line: readonly string[], args: OptionArgs): Promise<Step> {
+  if (line.length === 2 && line[0] === "delete" && line[1] === "--all") {
+    return deleteAllStep(args.values.get("db"));
+  }
   const { positionals, values } = await parseArguments(line, LINE_OPTIONS);
   const [kind = "", word = "", operand = "", ...more] = positionals;
   const count = positionals.length;
   const others = [...values.keys()].filter((name) => kind !== "set" || name === "prefix");
   const prefix = values.get("prefix");
   if (kind === "delete" && count === 1 && prefix !== undefined && others.length === 1) {
-    return { kind: "deletePrefix", key: parseKey(args, prefix) };
+    return { kind: "deletePrefix", key: requirePrefix(parseKey(args, prefix), "--all") };
   }
   if (more.length === 0 && others.length === 0) {
     const key = parseKey(args, word);

@@ -1,15 +1,15 @@
 /**
  * Parses and formats keys. A key that starts with `[` is a Deno KV tuple key, written as JSON. Any other key
- * is a plain key, encoded as UTF-8.
+ * is a path of strings in the database `--db`, or else a plain key, encoded as UTF-8.
  *
  * @module
  */
 import { DEFAULT_DATABASE, hasPlainKeys } from "../../../packraft/mod.ts";
-import { encodeTupleKey } from "../../encodings/mod.ts";
 import type { Arguments } from "../arguments.ts";
 import { UsageError } from "../errors.ts";
-import { keyToJson, type ParsedKey, parseTuple } from "../../formats/mod.ts";
+import { encodeKeyText, keyToJson, type ParsedKey } from "../../formats/mod.ts";
 import { escapeBytes, jsonText, unescapeBytes } from "./render.ts";
+import { checkedDatabase } from "../../client/mod.ts";
 
 type OptionArgs = Pick<Arguments, "flags" | "values">;
 
@@ -33,11 +33,14 @@ export function parseKey(args: OptionArgs, word: string): ParsedKey {
   if (isTuple) {
     return {
       database: dbOption ?? DEFAULT_DATABASE,
-      bytes: encodeTupleKey(parseTuple(word, ", or --native for a plain key")),
+      bytes: encodeKeyText(word, ", or --native for a plain key"),
     };
   }
   if (dbOption === undefined) return { database: "", bytes: parseBytes(args, word) };
-  throw new UsageError(`invalid key ${word}: database ${dbOption} requires a tuple, such as '["${word}"]'`);
+  if (!flags.has("escaped")) return { database: checkedDatabase(dbOption), bytes: encodeKeyText(word) };
+  throw new UsageError(
+    `--escaped is for plain keys; in database ${dbOption}, write bytes as '[{"hex":"00ff"}]'`,
+  );
 }
 
 /** The keys must be all plain or all tuples. */

@@ -7,7 +7,7 @@
 import { hasPlainKeys } from "../../../packraft/mod.ts";
 import type { EncodedValue, Entry } from "../../client/mod.ts";
 import { formatV8AsJson, previewV8, runToEnd } from "../../encodings/mod.ts";
-import { encodeValueAs } from "../../formats/mod.ts";
+import { encodeValueAs, keyToJson, metadataToJson } from "../../formats/mod.ts";
 import type { Arguments } from "../arguments.ts";
 import { bytesToJson } from "./json.ts";
 import { escapeBytes, escapeJson, printable } from "./render.ts";
@@ -51,6 +51,14 @@ export function valueToJson(entry: Entry): unknown {
   if (entry.encoding === "u64") return { u64: `${entry.data}` };
   const json = formatAsJson(entry);
   return json === undefined ? { v8: entry.value.toHex() } : JSON.parse(json);
+}
+
+export function readEntryToJson(database: string, entry: Entry, isKeysOnly = false): Record<string, unknown> {
+  return {
+    key: keyToJson(database, entry.key),
+    ...!isKeysOnly && { value: valueToJson(entry) },
+    ...metadataToJson(entry),
+  };
 }
 
 function formatAsJson({ value }: Entry): string | undefined {

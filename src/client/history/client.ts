@@ -8,7 +8,6 @@ import {
   type Codec,
   DEFAULT_RETENTION,
   ETCD_DATABASE,
-  HISTORY_PAGE,
   HISTORY_REPORT,
   HISTORY_RESULT,
   type HistoryReport,
@@ -17,19 +16,9 @@ import {
 } from "../../../packraft/mod.ts";
 import type { CallOptions, ReadOptions } from "../options.ts";
 import { decodeResult, type StoreCalls } from "../store/calls.ts";
-import { Reconnector } from "../store/watch.ts";
-import { historyError, retryIfCompacted } from "./errors.ts";
-import {
-  checkKey,
-  EMPTY,
-  type RangeRequest,
-  type RangeResponse,
-  toHistoryRead,
-  toUnsigned,
-  toWatchedRange,
-  type WatchRequest,
-} from "./requests.ts";
-import { RevisionWatch } from "./watch.ts";
+import { historyError } from "./errors.ts";
+import { checkKey, type RangeRequest, type RangeResponse, toUnsigned } from "./requests.ts";
+import { decodePastPages } from "./reads.ts";
 
 const RESULT: Pick<Codec<HistoryResult>, "read"> = {
   read(reader) {
@@ -47,12 +36,10 @@ const RESULT: Pick<Codec<HistoryResult>, "read"> = {
 export class HistoryClient {
   readonly #calls: StoreCalls;
   readonly #database: string;
-  readonly #reconnector: Reconnector;
 
   constructor(calls: StoreCalls, database: string = ETCD_DATABASE) {
     this.#calls = calls;
     this.#database = database;
-    this.#reconnector = new Reconnector(calls.platform);
   }
 
   /** Undefined if the database has no history. */
@@ -76,28 +63,21 @@ export class HistoryClient {
     if (result.status !== "done") throw historyError(result.rejection);
   }
 
-  range(
-    request: Omit<RangeRequest, "sortTarget" | "serializable">,
-    options?: CallOptions,
-  ): Promise<RangeResponse> {
-    return retryIfCompacted(async () => {
-      const read = toHistoryRead(this.#database, request, 0, 0);
-      return decodePages((await this.#calls.query("readHistory", read, options)).results);
-    });
-  }
-
   /** The retained states of a key, newest first. A deletion has a `writeCount` of 0. */
   async keyHistory(
     { key, revision, limit }: Pick<RangeRequest, "key" | "revision" | "limit">,
     options?: ReadOptions,
-  ): Promise<RangeResponse> {
+  ): Promise<Pick<RangeResponse, "kvs" | "more">> {
     const query = {
       database: this.#database,
       key: checkKey(key),
       upToRevision: toUnsigned(revision),
       limit: toUnsigned(limit),
     };
-    return decodePages((await this.#calls.query("keyHistory", query, options)).results);
+    const { entries, hasMore } = decodePastPages(await this.#calls.query("keyHistory", query, options), {
+      revision,
+    });
+    return { kvs: entries, more: hasMore };
   }
 
   /** Makes the revisions before `revision` unreadable. Resolves to the current revision. */
@@ -109,29 +89,6 @@ export class HistoryClient {
     }, options);
     return { revision: decodeResult(RESULT, result).revision };
   }
-
-  /** Resolves once the range is authorized and the start revision is fixed. `options.signal` also ends the watch. */
-  async watch(request: WatchRequest, options?: CallOptions): Promise<RevisionWatch> {
-    const { revision } = await this.range(
-      { ...request, key: toWatchedRange(request).from, countOnly: true },
-      options,
-    );
-    return new RevisionWatch(
-      this.#calls,
-      this.#reconnector,
-      this.#database,
-      request,
-      revision,
-      options?.signal,
-    );
-  }
-}
-
-function decodePages(results: readonly Uint8Array[]): RangeResponse {
-  const pages = results.map((page) => decodeResult(HISTORY_PAGE, page));
-  const { status, revision, count, hasMore } = pages.at(-1) ?? decodeResult(HISTORY_PAGE, EMPTY);
-  if (status !== "ok") throw historyError(status);
-  return { revision, kvs: pages.flatMap(({ entries }) => entries), more: hasMore, count };
 }
 
 /** @throws RejectedError if the store rejected the command */

@@ -56,15 +56,6 @@ export interface RevisionEvent {
   readonly prevKv: HistoryEntry | undefined;
 }
 
-export interface RevisionBatch {
-  /** Every event up to this revision has been delivered. */
-  readonly revision: number;
-  /** Whole revisions, oldest first. Empty in a progress notification. */
-  readonly events: readonly RevisionEvent[];
-  /** Set in the last batch of a watch whose history was compacted: the oldest revision that a watch can start from. */
-  readonly compactRevision?: number;
-}
-
 export function checkKey(key: Uint8Array, maxBytes = MAX_KEY_BYTES): Uint8Array {
   if (key.length === 0) throw historyError("emptyKey");
   if (key.length > maxBytes) throw historyError("keyTooLong", key.length);

@@ -19,8 +19,8 @@ import { decodeV8Number, encodeU64, encodeV8Number } from "../../encodings/mod.t
 import { ProtocolError, RequestError } from "../errors.ts";
 import { CALL_OPTIONS, type CallOptions, pickCallOptions } from "../options.ts";
 import { describeType, type OptionSchema, validateOptions } from "../validation.ts";
-import type { StoreCalls } from "./calls.ts";
-import { boundsToDelete, encodedValue, type Key, keyBytes, type Selector, type Value } from "./keys.ts";
+import { type StoreCalls, type WriteResult } from "./calls.ts";
+import { boundsToDelete, type DeleteSelector, encodedValue, type Key, keyBytes, type Value } from "./keys.ts";
 import { Lease } from "./lease.ts";
 import { toRejectedError } from "./rejections.ts";
 import { createEnqueue, encodePayload, ENQUEUE_OPTIONS, type EnqueueOptions } from "./queue.ts";
@@ -78,14 +78,9 @@ export class AtomicOperation {
 
   /** Makes the commit conditional on the key's version. `null` requires that the key does not exist. */
   check(key: Key, version: string | null): this {
-    if (version !== null && !/^[0-9a-f]{20}$/.test(version)) {
-      throw new RequestError(
-        `check(): version must be 20 hex digits or null, got ${JSON.stringify(version)}`,
-      );
-    }
     this.#checks.push({
       key: keyBytes(this.#database, key),
-      version: versionToCheck(version),
+      version: parseExpectedVersion(version),
     });
     this.#checkedKeys.push(key);
     return this;
@@ -114,7 +109,7 @@ export class AtomicOperation {
   }
 
   /** Deletes a range atomically. For large ranges, which the store rejects, use `client.deleteRange()`. */
-  deleteRange(selector: Selector, options?: never): this {
+  deleteRange(selector: DeleteSelector, options?: never): this {
     validateOptions("deleteRange()", options, {});
     const { from, before } = boundsToDelete(this.#database, selector);
     return this.#add({ kind: "deleteRange", key: from, before });
@@ -165,19 +160,11 @@ export class AtomicOperation {
    */
   async commit(options?: CallOptions): Promise<CommitResult> {
     validateOptions("commit()", options, CALL_OPTIONS);
-    const { version, result } = await this.#calls.write(
+    const written = await this.#calls.write(
       { database: this.#database, checks: this.#checks, mutations: this.#mutations },
       options,
     );
-    if (result.status === "rejected") throw toRejectedError(result, this.#mutations.length);
-    if (result.status === "done") {
-      return { ok: true, version: formatVersionstamp(version), sums: result.sums.map(decodeSum) };
-    }
-    const failed = result.failed.map(({ check, version }) => ({
-      key: this.#checkedKeys[check] ?? new Uint8Array(),
-      version: version === 0 ? null : formatVersionstamp(version),
-    }));
-    return { ok: false, failed };
+    return toCommitResult(written, this.#checkedKeys, this.#mutations.length);
   }
 
   #set(kind: "set" | "setVersionstamped", key: Key, value: Value, expiry: ExpiryOptions): this {
@@ -211,6 +198,31 @@ export class AtomicOperation {
     this.#mutations.push({ ...MUTATION_DEFAULTS, ...mutation });
     return this;
   }
+}
+
+function toCommitResult(
+  { version, result }: WriteResult,
+  checkedKeys: readonly Key[],
+  mutationCount: number,
+): CommitResult {
+  if (result.status === "rejected") throw toRejectedError(result, mutationCount);
+  if (result.status === "done") {
+    return { ok: true, version: formatVersionstamp(version), sums: result.sums.map(decodeSum) };
+  }
+  const failed = result.failed.map(({ check, version }) => ({
+    key: checkedKeys[check] ?? new Uint8Array(),
+    version: version === 0 ? null : formatVersionstamp(version),
+  }));
+  return { ok: false, failed };
+}
+
+function parseExpectedVersion(version: string | null): number {
+  if (version !== null && !/^[0-9a-f]{20}$/.test(version)) {
+    throw new RequestError(
+      `check(): version must be 20 hex digits or null, got ${JSON.stringify(version)}`,
+    );
+  }
+  return versionToCheck(version);
 }
 
 /**
@@ -261,12 +273,12 @@ const SAFE_INTEGER_BOUNDS = {
 
 /** See `Client.increment`. */
 export async function commitIncrement(
-  calls: StoreCalls,
+  calls: Pick<StoreCalls, "write">,
   database: string,
   key: Key,
   by: number | bigint,
   options: ExpiryOptions & CallOptions,
-): Promise<number | bigint> {
+): Promise<{ readonly value: number | bigint; readonly version: string }> {
   const isBigint = typeof by === "bigint";
   if (isBigint ? by !== BigInt.asIntN(64, by) : !Number.isSafeInteger(by)) {
     const given = isBigint || typeof by === "number" ? by : describeType(by);
@@ -284,11 +296,39 @@ export async function commitIncrement(
     ...encodeExpiry(options),
     ...(!isBigint && SAFE_INTEGER_BOUNDS),
   };
-  const { result } = await calls.write(
+  const { result, version } = await calls.write(
     { database, checks: [], mutations: [mutation] },
     pickCallOptions(options),
   );
   if (result.status !== "done") throw toRejectedError(result);
   const sum = decodeSum(result.sums[0]);
-  return isBigint ? sum : Number(sum);
+  return { value: isBigint ? sum : Number(sum), version: formatVersionstamp(version) };
+}
+
+/** See `Client.touch`. */
+export async function commitTouch(
+  calls: StoreCalls,
+  database: string,
+  key: Key,
+  expected: string | null | undefined,
+  options: ExpiryOptions & CallOptions,
+): Promise<CommitResult> {
+  if (EXPIRY_NAMES.every((name) => options?.[name] === undefined)) {
+    throw new RequestError("touch(): specify ttlMs, expiresAt or lease", "invalidOption");
+  }
+  const mutation: Mutation = {
+    ...MUTATION_DEFAULTS,
+    kind: "touch",
+    key: keyBytes(database, key),
+    ...encodeExpiry(options),
+  };
+  const check = {
+    key: mutation.key,
+    version: expected === undefined ? ANY_VERSION : parseExpectedVersion(expected),
+  };
+  return toCommitResult(
+    await calls.write({ database, checks: [check], mutations: [mutation] }, pickCallOptions(options)),
+    [key],
+    1,
+  );
 }

@@ -174,7 +174,7 @@ export class StoreCalls {
   queryStream<Name extends keyof StoreQueries>(
     name: Name,
     fields: StoreQueries[Name],
-    options?: CallOptions,
+    options?: ReadOptions,
   ): AsyncGenerator<QueryResult, void> {
     return this.client.queryStream(encodeQuery(name, fields), forStore(options));
   }
@@ -218,7 +218,7 @@ export class StoreCalls {
   /** Like `read()`, but yields pages as they arrive. Throws if the node fails before the last one. */
   async *readStream(
     read: Read,
-    options?: CallOptions,
+    options?: ReadOptions,
   ): AsyncGenerator<RangePage & { readonly version: number }, void> {
     for await (const { results, appliedIndex } of this.queryStream("read", read, options)) {
       for (const result of results) {
@@ -245,7 +245,7 @@ export class StoreCalls {
   }
 
   /** Returns the current store version. Every later write has a greater one. */
-  async version(options?: CallOptions): Promise<number> {
+  async version(options?: ReadOptions): Promise<number> {
     const { version } = await this.read({ database: "", ranges: [] }, options);
     return version;
   }

@@ -3,11 +3,18 @@
  *
  * @module
  */
-import { type Encoding, formatVersionstamp, type StoredEntry } from "../../../packraft/mod.ts";
+import {
+  type Encoding,
+  formatVersionstamp,
+  hasPlainKeys,
+  type RevisionFields,
+  type StoredEntry,
+} from "../../../packraft/mod.ts";
 import {
   decodeTupleKey,
   decodeU64,
   decodeV8,
+  formatKeyText,
   type KeyPart,
   previewV8,
   tryDecodeTupleKey,
@@ -18,6 +25,14 @@ const PREVIEW_LENGTH = 1_000;
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 /** The maximum `Date`. The store accepts later expiry times, and an invalid `Date` would break exports. */
 export const MAX_DATE_MS = 8_640_000_000_000_000;
+
+/** An entry from any source. Only current reads have an expiry, and only they identify a lease by its id. */
+export type EntryFields = Pick<StoredEntry, "key" | "value" | "encoding"> & RevisionFields & {
+  readonly version?: number;
+  readonly expiresAtMs?: number;
+  readonly ttlMs?: number;
+  readonly lease?: number | bigint;
+};
 
 /**
  * A key with its value, version and expiry. `T` is the type that `json()` returns.
@@ -40,22 +55,39 @@ export class Entry<T = unknown> {
   readonly version: string;
   /** The wall-clock expiry time, if any. */
   readonly expiresAt: Date | undefined;
-  /** The remaining TTL as of the store's latest write to any key, if the key has one. */
+  /** The remaining TTL when the key was read, if it has one. */
   readonly ttlMs: number | undefined;
+  /** The id of the lease that the key is attached to, if any. */
+  readonly leaseId: number | undefined;
+  /** The revision that created the key; 0 for a deletion. Undefined without history, like the next two. */
+  readonly createRevision: number | undefined;
+  /** The revision of this write or deletion. */
+  readonly modRevision: number | undefined;
+  /** The number of writes since the key was created; 0 for a deletion. etcd calls this the key's version. */
+  readonly writeCount: number | undefined;
+  readonly #database: string;
 
   /** @ignore Entries come from reads and watches. */
-  constructor({ key, value, encoding, version, expiresAtMs, ttlMs }: StoredEntry) {
+  constructor(fields: EntryFields, database = "", version: number = fields.version ?? 0) {
+    const { key, value, encoding, expiresAtMs = 0, ttlMs = 0, lease, modRevision } = fields;
+    this.#database = database;
     this.key = key;
     this.value = value;
     this.encoding = encoding;
     this.version = formatVersionstamp(version);
     this.expiresAt = expiresAtMs === 0 ? undefined : new Date(Math.min(expiresAtMs, MAX_DATE_MS));
     this.ttlMs = ttlMs === 0 ? undefined : ttlMs;
+    this.leaseId = typeof lease === "number" && lease > 0 ? lease : undefined;
+    if (modRevision === 0) return;
+    this.createRevision = fields.createRevision;
+    this.modRevision = modRevision;
+    this.writeCount = fields.writeCount;
   }
 
-  /** The key decoded as UTF-8. */
+  /** The key decoded as UTF-8. In a database, a path such as `users/ada`, or else a JSON array. */
   get keyText(): string {
-    return decoder.decode(this.key);
+    const tuple = hasPlainKeys(this.#database) ? undefined : tryDecodeTupleKey(this.key);
+    return tuple === undefined ? decoder.decode(this.key) : formatKeyText(tuple);
   }
 
   /** The key decoded as a tuple, for entries of a database. Throws a `TypeError` if it is not one. */

@@ -1,38 +1,21 @@
 /**
- * The public API of databases with history. It is the only part of the client that takes or returns revisions.
+ * Manages a database's history. The past is read with the ordinary calls.
  *
  * @module
  */
-import {
-  compareBytes,
-  DEFAULT_RETENTION,
-  ETCD_DATABASE,
-  type HistoryEntry,
-  type KeyRange,
-  LOCK_DATABASE,
-  QUEUE_DATABASE,
-} from "../../../packraft/mod.ts";
-import { onAbort } from "../abort_listeners.ts";
-import { CompactedError, RejectedError, RequestError } from "../errors.ts";
+import { DEFAULT_RETENTION, ETCD_DATABASE, LOCK_DATABASE, QUEUE_DATABASE } from "../../../packraft/mod.ts";
+import { RequestError } from "../errors.ts";
 import { HistoryClient } from "../history/client.ts";
 import { historyError, isRejection } from "../history/errors.ts";
-import type { KeySpan } from "../history/requests.ts";
-import { interruptible } from "../interruptible.ts";
 import { CALL_OPTIONS, type CallOptions, checkInteger, pickCallOptions } from "../options.ts";
 import { type OptionSchema, validateOptions } from "../validation.ts";
 import type { StoreCalls } from "./calls.ts";
-import { Entry } from "./entry.ts";
-import { type Key, keyBytes, nextKey, type Selector, SELECTOR_OPTIONS, selectorBounds } from "./keys.ts";
+import { type Key, keyBytes } from "./keys.ts";
+import { futureError } from "../history/reads.ts";
+import { toWatchEvent, type WatchEvent } from "./watch.ts";
 
 /** Even a page of the largest values stays within the size limit of a response. */
 const PAGE_SIZE = 256;
-const GET_OPTIONS: OptionSchema<RevisionOptions> = { revision: "any", ...CALL_OPTIONS };
-const LIST_OPTIONS: OptionSchema<RevisionListOptions> = {
-  limit: "any",
-  reverse: "boolean",
-  keysOnly: "boolean",
-  ...GET_OPTIONS,
-};
 const ENABLE_OPTIONS: OptionSchema<HistoryRetention & CallOptions> = {
   maxAgeMs: "any",
   maxRevisions: "any",
@@ -62,53 +45,16 @@ export interface HistoryStatus {
   readonly retention: HistoryRetention;
 }
 
-/** An entry as of some revision. History records no expiry, so `ttlMs` and `expiresAt` are undefined. */
-export interface RevisionEntry<T = unknown> extends Entry<T> {
-  /** The revision that created the key; 0 for a deletion. */
-  readonly createRevision: number;
-  /** The revision of this write or deletion. */
-  readonly modRevision: number;
-  /** The number of writes since the key was created; 0 for a deletion. etcd calls this the key's version. */
-  readonly writeCount: number;
-}
-
-/** A write or deletion of a key. The value is empty unless `kind` is "set". */
-export interface RevisionChange<T = unknown> extends RevisionEntry<T> {
-  /** Only `watch()` reports "expired"; elsewhere an expiry counts as "deleted". */
-  readonly kind: "set" | "deleted" | "expired";
-  /** Only from `watch()`: the key as of the preceding revision, if it existed. */
-  readonly previous?: RevisionEntry<T> | undefined;
-}
-
-/** Options for `history.get()`. */
-export interface RevisionOptions extends CallOptions {
-  /** The revision to read. Default: the current one. */
-  readonly revision?: number | undefined;
-}
-
-/** Options for `history.list()`. */
-export interface RevisionListOptions extends RevisionOptions {
-  /** The maximum number of entries. Default: unlimited. */
-  readonly limit?: number | undefined;
-  /** Lists in descending key order. */
-  readonly reverse?: boolean | undefined;
-  /** Returns entries with empty values. */
-  readonly keysOnly?: boolean | undefined;
-}
-
 /**
- * The past states of a database, as `client.history`. They are numbered by **revision**, an integer that grows by one
- * with each transaction that changes this database. It is unrelated to a **version**, the string that other calls take.
- *
- * Reading a compacted revision throws `CompactedError`. Reading a future one, or a database without history, throws a
- * `RejectedError` with the reason "futureRevision" or "noHistory".
+ * The history of a database, as `client.history`. Its states are numbered by **revision**, an integer that grows by one
+ * with each transaction that changes this database. To read them, pass `at` to `get()` or `list()`, or `after` to `watch()`.
  *
  * @example Undo a write
  * ```ts ignore
  * await client.put("color", "green");
  * const { revision } = await client.history.enable();
  * await client.put("color", "red");
- * const old = await client.history.get("color", { revision });
+ * const old = await client.get("color", { at: { revision } });
  * if (old) await client.put("color", old);
  * console.log((await client.get("color"))?.text); // green
  * ```
@@ -190,76 +136,17 @@ export class DatabaseHistory {
    */
   async compact(revision: number, options?: CallOptions): Promise<void> {
     validateOptions("history.compact()", options, CALL_OPTIONS);
-    checkRevision("revision", revision);
-    await this.#client.compact(revision, options).catch((error) => {
-      if (!isRejection(error, "compacted")) return this.#rethrow(error, revision, options);
+    checkInteger("revision", revision, 1);
+    await this.#client.compact(revision, options).catch(async (error) => {
+      if (isRejection(error, "futureRevision")) {
+        throw futureError("revision", revision, (await this.#requireStatus(options)).revision);
+      }
+      if (!isRejection(error, "compacted")) throw error;
     });
   }
 
   /**
-   * Returns a key as of a revision, or undefined if it did not exist then.
-   *
-   * @example
-   * ```ts ignore
-   * const { revision } = await client.history.enable();
-   * await client.put("color", "green");
-   * console.log(await client.history.get("color", { revision })); // undefined
-   * ```
-   */
-  async get<T = unknown>(key: Key, options: RevisionOptions = {}): Promise<RevisionEntry<T> | undefined> {
-    validateOptions("history.get()", options, GET_OPTIONS);
-    const { revision, ...call } = options;
-    if (revision !== undefined) checkRevision("revision", revision);
-    const { kvs: [entry] } = await this.#client.range({ key: keyBytes(this.#database, key), revision }, call)
-      .catch((error) => this.#rethrow(error, revision, call));
-    return entry && toEntry(entry);
-  }
-
-  /**
-   * Lists a range in key order. Every page is read at the same revision.
-   *
-   * @example
-   * ```ts ignore
-   * await client.put("users/1", "Ada");
-   * const { revision } = await client.history.enable();
-   * await client.delete("users/1");
-   * for await (const user of client.history.list({ prefix: "users/" }, { revision })) {
-   *   console.log(user.text); // Ada
-   * }
-   * ```
-   */
-  async *list<T = unknown>(
-    selector: Selector = {},
-    options: RevisionListOptions = {},
-  ): AsyncGenerator<RevisionEntry<T>, void> {
-    validateOptions("history.list()", options, LIST_OPTIONS);
-    const { reverse, keysOnly } = options;
-    const call = pickCallOptions(options);
-    const range = { ...selectorBounds(this.#database, selector) };
-    let { revision } = options;
-    if (revision !== undefined) checkRevision("revision", revision);
-    for (const limit of splitIntoPages(options.limit)) {
-      const request = {
-        ...toSpan(range),
-        revision,
-        limit,
-        keysOnly,
-        sortOrder: reverse ? "descend" : "ascend",
-      } as const;
-      const page = await this.#client.range(request, call).catch((error) =>
-        this.#rethrow(error, revision, call)
-      );
-      revision ??= page.revision;
-      const lastKey = page.kvs.at(-1)?.key.slice(); // the consumer may modify the key
-      yield* page.kvs.map(toEntry<T>);
-      if (!page.more || lastKey === undefined) return;
-      if (reverse) range.before = lastKey;
-      else range.from = nextKey(lastKey);
-    }
-  }
-
-  /**
-   * Lists the retained writes and deletions of a key, newest first.
+   * Lists the retained writes and deletions of a key, newest first. An expiry counts as "deleted".
    *
    * @example
    * ```ts ignore
@@ -274,7 +161,7 @@ export class DatabaseHistory {
   async *changes<T = unknown>(
     key: Key,
     options: CallOptions & { readonly limit?: number | undefined } = {},
-  ): AsyncGenerator<RevisionChange<T>, void> {
+  ): AsyncGenerator<WatchEvent<T>, void> {
     validateOptions("history.changes()", options, { limit: "any", ...CALL_OPTIONS });
     const call = pickCallOptions(options);
     let revision: number | undefined;
@@ -282,79 +169,12 @@ export class DatabaseHistory {
       const page = await this.#client.keyHistory(
         { key: keyBytes(this.#database, key), revision, limit },
         call,
-      )
-        .catch((error) => this.#rethrow(error, revision, call));
+      );
       for (const entry of page.kvs) {
         revision = entry.modRevision - 1;
-        yield Object.assign(toEntry<T>(entry), { kind: entry.writeCount > 0 ? "set" : "deleted" } as const);
+        yield toWatchEvent<T>({ ...entry, kind: entry.writeCount > 0 ? "set" : "deleted" }, this.#database);
       }
       if (!page.more) return;
-    }
-  }
-
-  /**
-   * Yields each later revision that changes a key or range, with previous values, in order and exactly once across
-   * failovers. To resume, pass the last `revision` as `afterRevision`. Aborting `signal` ends it without an error.
-   *
-   * @example
-   * ```ts ignore
-   * await client.put("color", "green");
-   * const { revision } = await client.history.enable();
-   * await client.put("color", "red");
-   * for await (const { changes } of client.history.watch({ key: "color" }, { afterRevision: revision })) {
-   *   console.log(changes[0]?.previous?.text, changes[0]?.text); // green red
-   *   break;
-   * }
-   * ```
-   */
-  watch<T = unknown>(
-    watched: Selector | { readonly key: Key },
-    options: { readonly afterRevision: number; readonly signal?: AbortSignal | undefined },
-  ): AsyncGenerator<{ readonly revision: number; readonly changes: readonly RevisionChange<T>[] }, void> {
-    validateOptions("history.watch()", options, { afterRevision: "any", signal: "AbortSignal" });
-    validateOptions("history.watch()", watched ?? null, { key: "any", ...SELECTOR_OPTIONS });
-    checkRevision("afterRevision", options?.afterRevision, 0);
-    if ("key" in watched && Object.keys(watched).length > 1) {
-      throw new RequestError("history.watch(): pass either a key or a range", "invalidOption");
-    }
-    const span = "key" in watched
-      ? { key: keyBytes(this.#database, watched.key) }
-      : toSpan(selectorBounds(this.#database, watched));
-    const stop = new AbortController();
-    return interruptible(
-      this.#watch<T>(span, options.afterRevision, stop, options.signal),
-      () => stop.abort(),
-    );
-  }
-
-  async *#watch<T>(span: KeySpan, afterRevision: number, stop: AbortController, external?: AbortSignal) {
-    if (external?.aborted) return;
-    const { signal } = stop;
-    const removeListener = onAbort(external, () => stop.abort());
-    try {
-      await this.#requireRevision(afterRevision, { signal });
-      const request = { ...span, startRevision: afterRevision + 1, prevKv: true };
-      for await (const { events, compactRevision } of await this.#client.watch(request, { signal })) {
-        if (compactRevision !== undefined) {
-          throw new CompactedError((await this.#requireStatus({ signal })).compactedRevision);
-        }
-        let changes: RevisionChange<T>[] = [];
-        for (const [i, { kind, kv, prevKv }] of events.entries()) {
-          // A watch that reconnects exactly at the compacted revision receives no previous values for it.
-          if (!prevKv && kv.createRevision !== kv.modRevision) {
-            await this.#requireRevision(kv.modRevision - 1, { signal });
-          }
-          changes.push(Object.assign(toEntry<T>(kv), { kind, previous: prevKv && toEntry<T>(prevKv) }));
-          if (events[i + 1]?.kv.modRevision === kv.modRevision) continue;
-          if (signal.aborted) return;
-          yield { revision: kv.modRevision, changes };
-          changes = [];
-        }
-      }
-    } catch (error) {
-      if (!signal.aborted) throw error;
-    } finally {
-      removeListener();
     }
   }
 
@@ -363,51 +183,9 @@ export class DatabaseHistory {
     if (status === undefined) throw historyError("noHistory");
     return status;
   }
-
-  async #requireRevision(wanted: number, options?: CallOptions): Promise<void> {
-    const { revision, compactedRevision } = await this.#requireStatus(options);
-    if (wanted < compactedRevision) throw new CompactedError(compactedRevision);
-    if (wanted <= revision) return;
-    throw new RejectedError(
-      `revision ${wanted} does not exist yet; the current revision is ${revision}`,
-      "futureRevision",
-    );
-  }
-
-  /** Adds the readable revisions to a rejection, which does not report them. */
-  async #rethrow(error: unknown, revision = 0, options?: CallOptions): Promise<never> {
-    if (isRejection(error, "compacted", "futureRevision")) await this.#requireRevision(revision, options);
-    throw error;
-  }
-}
-
-function checkRevision(name: string, revision: number, min = 1): void {
-  if (typeof revision !== "string") return checkInteger(name, revision, min);
-  throw new RequestError(
-    `${name} must be an integer, got a string; a version is not a revision, so use one from history.status() or modRevision`,
-    "invalidOption",
-  );
 }
 
 function* splitIntoPages(limit = Number.MAX_SAFE_INTEGER): Generator<number> {
   checkInteger("limit", limit, 1);
   for (let left = limit; left > 0; left -= PAGE_SIZE) yield Math.min(left, PAGE_SIZE);
-}
-
-/** In a span, a single zero byte means unbounded, so an empty range must not end with one. */
-function toSpan({ from, before }: KeyRange): KeySpan {
-  const key = from.length > 0 ? from : Uint8Array.of(0);
-  if (before.length === 0) return { key, rangeEnd: Uint8Array.of(0) };
-  return compareBytes(key, before) < 0
-    ? { key, rangeEnd: before }
-    : { key: nextKey(key), rangeEnd: nextKey(key) };
-}
-
-function toEntry<T>(entry: HistoryEntry): RevisionEntry<T> {
-  const { createRevision, modRevision, writeCount } = entry;
-  return Object.assign(new Entry<T>({ ...entry, expiresAtMs: 0, ttlMs: 0, lease: 0 }), {
-    createRevision,
-    modRevision,
-    writeCount,
-  });
 }

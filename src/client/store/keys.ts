@@ -1,7 +1,6 @@
 /**
- * Validates and encodes keys, values and ranges. Plain keys are bytes or strings; database keys are tuples.
- * Mixing them is rejected: a tuple would be hard to find among plain keys, and a plain key in a database
- * would fail every Deno KV read that includes it.
+ * Validates and encodes keys, values and ranges. Plain keys are bytes or strings; database keys are tuples, which
+ * may be written as text. Other bytes in a database would fail every Deno KV read that includes them.
  *
  * @module
  */
@@ -20,6 +19,7 @@ import {
   decodeTupleKey,
   encodeTupleKey,
   encodeV8,
+  parseKeyText,
   type TupleKey,
   tuplePrefixRange,
 } from "../../encodings/mod.ts";
@@ -29,7 +29,10 @@ import { describeKind } from "../options.ts";
 import { describeType, type OptionSchema, validateOptions } from "../validation.ts";
 import { Entry } from "./entry.ts";
 
-/** A string or bytes. In a database: a tuple, or its encoded bytes. */
+/**
+ * A string or bytes. In a database: a tuple, its encoded bytes, or its text as in the CLI and the JSON API. There,
+ * `"users/1"` means `["users", "1"]`, and `'["users",1]'` means `["users", 1]`.
+ */
 export type Key = string | Uint8Array | TupleKey;
 
 /** A value with an explicit encoding. */
@@ -56,6 +59,9 @@ export interface Selector {
   readonly end?: Key | undefined;
 }
 
+/** The keys to delete. A range without bounds is rejected: deleting every key takes `{ all: true }`. */
+export type DeleteSelector = Selector | { readonly all: true };
+
 export const SELECTOR_OPTIONS: OptionSchema<Selector> = { prefix: "any", start: "any", end: "any" };
 const EMPTY = new Uint8Array();
 
@@ -76,12 +82,8 @@ function boundBytes(database: string, key: Key): Uint8Array {
       "key must be a string or Uint8Array, got an array; use client.database() for tuple keys",
     );
   }
-  if (typeof key === "string") {
-    throw new RequestError(
-      `database keys must be tuples, got a string; use [${JSON.stringify(key)}]`,
-    );
-  }
   try {
+    if (typeof key === "string") return encodeTupleKey(parseKeyText(key));
     if (Array.isArray(key)) return encodeTupleKey(key as TupleKey);
     decodeTupleKey(key as Uint8Array);
     return key as Uint8Array;
@@ -183,12 +185,21 @@ function requireSelector(selector: Selector): void {
   validateOptions("range selector", selector, SELECTOR_OPTIONS);
 }
 
-/** Rejects explicitly undefined bounds, so that a mistake cannot delete everything. */
-export function boundsToDelete(database: string, selector: Selector): Pick<Range, "from" | "before"> {
-  const bounds = selectorBounds(database, selector);
+/** Rejects undefined and empty bounds, so that an unset variable cannot delete everything. */
+export function boundsToDelete(database: string, selector: DeleteSelector): Pick<Range, "from" | "before"> {
+  if (describeKind(selector) === "an object" && "all" in selector) {
+    if (selector.all === true && Object.keys(selector).length === 1) return { from: EMPTY, before: EMPTY };
+    throw new RequestError("deleteRange(): pass either { all: true } or a range", "invalidOption");
+  }
+  const bounds = selectorBounds(database, selector as Selector);
   const missing = Object.entries(selector).find(([, bound]) => bound === undefined);
-  if (missing === undefined) return bounds;
-  throw new RequestError(`deleteRange(): ${missing[0]} must be a key, got undefined`);
+  if (missing !== undefined) {
+    throw new RequestError(`deleteRange(): ${missing[0]} must be a key, got undefined`);
+  }
+  if (Object.values(selector).some((bound) => boundBytes(database, bound).length > 0)) return bounds;
+  throw new RequestError(
+    "deleteRange(): this range has every key; specify a prefix, or { all: true } if that is intended",
+  );
 }
 
 export { nextKey };

@@ -3,14 +3,15 @@
  *
  * @module
  */
-import { formatVersionstamp, type Range, type StoredEntry } from "../../../packraft/mod.ts";
-import { checkInteger, pickReadOptions, type ReadOptions } from "../options.ts";
+import { formatVersionstamp, type Range } from "../../../packraft/mod.ts";
+import { checkInteger, pickReadOptions } from "../options.ts";
 import type { StoreCalls } from "./calls.ts";
-import { Entry } from "./entry.ts";
+import { Entry, type EntryFields } from "./entry.ts";
 import { nextKey, type Selector, selectorBounds } from "./keys.ts";
+import { type GetOptions, type ParsedPoint, parsePoint, readPast } from "../history/reads.ts";
 
 /** Options for `client.list()`. */
-export interface ListOptions extends ReadOptions {
+export interface ListOptions extends GetOptions {
   /** The maximum number of entries. Default: unlimited. */
   readonly limit?: number | undefined;
   /** Lists in descending key order. */
@@ -21,7 +22,7 @@ export interface ListOptions extends ReadOptions {
   readonly pageSize?: number | undefined;
   /**
    * Reads the whole range at a single point in time, on a dedicated connection and without failover. By
-   * default, each page is a separate read.
+   * default, each page is a separate read. A list with `at` is always consistent.
    */
   readonly consistent?: boolean | undefined;
 }
@@ -47,6 +48,7 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
   readonly #database: string;
   readonly #selector: Selector;
   readonly #options: ListOptions;
+  readonly #at: ParsedPoint | undefined;
   #version = Infinity;
 
   /** Use `client.list()`. */
@@ -58,11 +60,12 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
     this.#database = database;
     this.#selector = selector;
     this.#options = options;
+    this.#at = options.at === undefined ? undefined : parsePoint("at", options.at);
   }
 
   /**
-   * The store version of the first page. A watch from this version misses nothing, but may repeat changes
-   * that later pages already reflect.
+   * The store version of the first page, or of `at`. A watch from this version misses nothing, but may repeat
+   * changes that later pages already reflect.
    */
   get version(): string {
     return formatVersionstamp(this.#version === Infinity ? 0 : this.#version);
@@ -78,10 +81,10 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
       select: keysOnly ? "keys" : "entries",
     };
     this.#version = Infinity;
-    for await (const entries of consistent ? this.#stream(range) : this.#pages(range)) {
+    for await (const entries of consistent && !this.#at ? this.#stream(range) : this.#pages(range)) {
       for (const entry of entries) {
         this.#options.signal?.throwIfAborted();
-        yield new Entry(entry);
+        yield new Entry(entry, this.#database);
       }
     }
   }
@@ -93,7 +96,7 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
     return entries;
   }
 
-  async *#stream(range: Range): AsyncGenerator<readonly StoredEntry[], void> {
+  async *#stream(range: Range): AsyncGenerator<readonly EntryFields[], void> {
     const read = { database: this.#database, ranges: [range] };
     for await (const { entries, version } of this.#calls.readStream(read, pickReadOptions(this.#options))) {
       this.#version = version;
@@ -101,17 +104,23 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
     }
   }
 
-  async *#pages(range: Range): AsyncGenerator<readonly StoredEntry[], void> {
+  async #readPage(range: Range) {
+    const options = pickReadOptions(this.#options);
+    if (this.#at) return await readPast(this.#calls, this.#database, range, this.#at, options);
+    const { version, ranges } = await this.#calls.read(
+      { database: this.#database, ranges: [range] },
+      options,
+    );
+    return { version, ...ranges[0] };
+  }
+
+  async *#pages(range: Range): AsyncGenerator<readonly EntryFields[], void> {
     const { pageSize = DEFAULT_PAGE_SIZE } = this.#options;
     let { from, before } = range;
     let left = range.limit === 0 ? Infinity : range.limit;
     for (;;) {
       const page = { ...range, from, before, limit: Math.min(left, pageSize) };
-      const { version, ranges } = await this.#calls.read(
-        { database: this.#database, ranges: [page] },
-        pickReadOptions(this.#options),
-      );
-      const { entries = [], hasMore = false } = ranges[0] ?? {};
+      const { version, entries = [], hasMore } = await this.#readPage(page);
       // Keep the oldest version, or a watch would miss changes to earlier pages. A stale page can be older
       // than the first.
       this.#version = Math.min(this.#version, version);

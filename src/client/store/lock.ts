@@ -3,19 +3,21 @@
  * lease. The first key holds the lock, and its version is the fencing token.
  *
  * Each contender watches only its predecessor, which avoids a thundering herd. The queues have their own
- * database, which keeps them out of key listings.
+ * database, which keeps them out of key listings. A key there is `[database, name, versionstamp]`. The name is encoded
+ * as a key of the lock's own database, so that a token's scopes apply to it.
  *
  * @module
  */
 import {
   compareBytes,
   formatVersionstamp,
+  hasPlainKeys,
   LOCK_DATABASE,
   type Range,
   type StoredEntry,
   type Watch,
 } from "../../../packraft/mod.ts";
-import { encodeTupleKey, tuplePrefixRange } from "../../encodings/mod.ts";
+import { encodeTupleKey, tryDecodeTupleKey, tuplePrefixRange } from "../../encodings/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import {
   CompactedError,
@@ -126,8 +128,10 @@ interface LockGrant {
 
 export class Locks {
   readonly #calls: StoreCalls;
+  readonly #database: string;
 
-  constructor(calls: StoreCalls) {
+  constructor(calls: StoreCalls, database: string) {
+    this.#database = database;
     this.#calls = calls;
   }
 
@@ -168,13 +172,16 @@ export class Locks {
   }
 
   async holder(name: string, options?: CallOptions): Promise<LockHolder | undefined> {
-    const { entries: [first] } = await this.#readQueue(queuePrefix(name), {}, options);
+    const { entries: [first] } = await this.#readQueue(queuePrefix(this.#database, name), {}, options);
     return first && toHolder(first);
   }
 
   observe(name: string, signal: AbortSignal | undefined): AsyncGenerator<LockHolder | undefined, void> {
     const stopped = new AbortController();
-    return interruptible(this.#observe(queuePrefix(name), [signal, stopped.signal]), () => stopped.abort());
+    return interruptible(
+      this.#observe(queuePrefix(this.#database, name), [signal, stopped.signal]),
+      () => stopped.abort(),
+    );
   }
 
   async *#observe(
@@ -202,7 +209,7 @@ export class Locks {
 
   /** Returns undefined only if the lock is held. An outage is an error. */
   async #tryAcquire(name: string, options: LockOptions): Promise<LockGrant | undefined> {
-    const prefix = queuePrefix(name);
+    const prefix = queuePrefix(this.#database, name);
     const callOptions = pickCallOptions(options);
     if (await this.holder(name, callOptions) !== undefined) return undefined;
     const lease = await Lease.grant(this.#calls, options, false);
@@ -245,7 +252,7 @@ export class Locks {
       if (grant === undefined) throw new LockBusyError(`lock ${name} is held; retry later, or wait for it`);
       return grant;
     }
-    const prefix = queuePrefix(name);
+    const prefix = queuePrefix(this.#database, name);
     const limit = new AbortController();
     const fail = (afterMs: number, detail = "") =>
       limit.abort(new LockBusyError(`timed out after ${afterMs} ms waiting for lock ${name}${detail}`));
@@ -425,14 +432,23 @@ function isLeaseMissing(error: unknown): boolean {
   return error instanceof RejectedError && error.reason === "noSuchLease";
 }
 
-function queuePrefix(name: string): Uint8Array {
+function queuePrefix(database: string, name: string): Uint8Array {
   if (typeof name !== "string") {
     throw new RequestError(`lock name must be a string, got ${describeKind(name)}`);
   }
-  const key = encodeTupleKey([name]);
-  const bytes = key.length - encodeTupleKey([""]).length;
-  if (bytes >= 1 && bytes <= MAX_NAME_BYTES) return key;
-  throw new RequestError(`lock name must be 1 to ${MAX_NAME_BYTES} bytes, got ${bytes}`);
+  const bytes = hasPlainKeys(database) ? new TextEncoder().encode(name) : encodeTupleKey(name.split("/"));
+  const key = encodeTupleKey([database, bytes]);
+  const length = name === "" ? 0 : key.length - encodeTupleKey([database, ""]).length;
+  if (length >= 1 && length <= MAX_NAME_BYTES) return key;
+  throw new RequestError(`lock name must be 1 to ${MAX_NAME_BYTES} bytes, got ${length}`);
+}
+
+/** The lock that a queue entry belongs to. Any writer can store other keys there, whose name is returned as text. */
+export function decodeLockKey(key: Uint8Array): { database: string; name: string } {
+  const [database = "", name] = tryDecodeTupleKey(key) ?? [];
+  const bytes = name instanceof Uint8Array ? name : key;
+  const parts = hasPlainKeys(`${database}`) ? undefined : tryDecodeTupleKey(bytes);
+  return { database: `${database}`, name: parts?.join("/") ?? new TextDecoder().decode(bytes) };
 }
 
 /** The queue key created by the write with this version. */

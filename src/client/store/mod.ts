@@ -6,16 +6,8 @@
 export { AtomicOperation, type CommitResult, type ExpiryOptions } from "./atomic_operation.ts";
 export { connect } from "./connect.ts";
 export { Entry } from "./entry.ts";
-export {
-  DatabaseHistory,
-  type HistoryRetention,
-  type HistoryStatus,
-  type RevisionChange,
-  type RevisionEntry,
-  type RevisionListOptions,
-  type RevisionOptions,
-} from "./history.ts";
-export type { EncodedValue, Key, Selector, Value } from "./keys.ts";
+export { DatabaseHistory, type HistoryRetention, type HistoryStatus } from "./history.ts";
+export type { DeleteSelector, EncodedValue, Key, Selector, Value } from "./keys.ts";
 export { Lease, type LeaseOptions } from "./lease.ts";
 export { EntryList, type ListOptions } from "./list.ts";
 export { Lock, type LockHolder, type LockOptions } from "./lock.ts";
@@ -31,4 +23,5 @@ export {
   type WatchSelector,
   type WriteCondition,
 } from "./store.ts";
-export { Watcher, type WatchEvent, type WatchOptions, type WatchStatus } from "./watch.ts";
+export { type WatchBatch, Watcher, type WatchEvent, type WatchOptions, type WatchStatus } from "./watch.ts";
+export type { GetOptions, PointInTime } from "../history/reads.ts";

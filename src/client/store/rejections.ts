@@ -31,7 +31,8 @@ export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], stri
     `too many leases: the limit is ${MAX_LEASES_PER_OWNER} per token and ${MAX_NON_ADMIN_LEASES} in total ` +
     `(${MAX_LEASES} for admins); reuse leases, or find their owners with drafty lease list`,
   notLeaseOwner: "the lease belongs to another identity; use a lease created under the same token name",
-  noHistory: "the database does not keep history; enable it first",
+  noHistory:
+    "the database does not keep history; enable it with drafty history enable [--db NAME] or client.history.enable()",
   tooManyHistories: `at most ${MAX_HISTORIES} databases can keep history`,
   compacted: "the revision has been compacted; use a later one",
   futureRevision: "the revision does not exist yet",

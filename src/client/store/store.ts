@@ -9,6 +9,7 @@ import {
   formatVersionstamp,
   LOCK_DATABASE,
   QUEUE_DATABASE,
+  type Range,
   type StoreCommands,
 } from "../../../packraft/mod.ts";
 import { Cluster } from "../cluster.ts";
@@ -19,6 +20,7 @@ import {
   type CallOptions,
   describeKind,
   pickCallOptions,
+  pickReadOptions,
   type ReadOptions,
 } from "../options.ts";
 import { type OptionSchema, validateOptions } from "../validation.ts";
@@ -26,6 +28,7 @@ import {
   AtomicOperation,
   commitIncrement,
   type CommitResult,
+  commitTouch,
   EXPIRY_OPTIONS,
   type ExpiryOptions,
 } from "./atomic_operation.ts";
@@ -35,6 +38,7 @@ import { DatabaseHistory } from "./history.ts";
 import {
   boundsToDelete,
   checkedDatabase,
+  type DeleteSelector,
   encodedValue,
   encodeJson,
   type Key,
@@ -52,9 +56,11 @@ import { toRejectedError } from "./rejections.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../encodings/mod.ts";
 import { Queue } from "./queue.ts";
 import { WatchedContents } from "./watched_contents.ts";
-import { backOff, parseAfterVersion, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
+import { backOff, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
+import { type GetOptions, parsePoint, type PointInTime, readPast } from "../history/reads.ts";
 
-const GET_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", ...CALL_OPTIONS };
+const READ_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", ...CALL_OPTIONS };
+const GET_OPTIONS: OptionSchema<GetOptions> = { at: "any", ...READ_OPTIONS };
 const WRITE_OPTIONS: OptionSchema<ExpiryOptions & CallOptions> = { ...EXPIRY_OPTIONS, ...CALL_OPTIONS };
 const CONDITIONS: OptionSchema<WriteCondition> = { ifAbsent: "boolean", ifVersion: "any" };
 const PUT_OPTIONS: OptionSchema<PutOptions & WriteCondition> = {
@@ -73,7 +79,8 @@ const LIST_OPTIONS: OptionSchema<ListOptions> = {
 };
 const WATCHED_OPTIONS: OptionSchema<WatchSelector> = { keys: "any", ...SELECTOR_OPTIONS };
 const WATCH_OPTIONS: OptionSchema<WatchOptions> = {
-  after: "string",
+  after: "any",
+  previous: "boolean",
   initial: "boolean",
   resync: "boolean",
   signal: "AbortSignal",
@@ -164,14 +171,14 @@ export class Client implements AsyncDisposable {
     };
   }
 
-  /** The past states of this handle's keys, by revision. */
+  /** Enables, inspects and compacts the history of this handle's keys. */
   get history(): DatabaseHistory {
     return this.#history ??= new DatabaseHistory(this.#calls, this.databaseName);
   }
 
   /**
    * Returns a handle to a database, sharing this client's connections. Its keys are tuples, and `openKv` and
-   * `Deno.openKv` see the same data.
+   * `Deno.openKv` see the same data. It has its own locks, elections, queues and history.
    *
    * @example
    * ```ts ignore
@@ -235,7 +242,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Returns the entry, or undefined if the key does not exist. Linearizable unless `stale` is set.
+   * Returns the entry, or undefined if the key does not exist. Linearizable unless `stale` is set. With history, `at`
+   * reads the past.
    *
    * @example
    * ```ts ignore
@@ -243,16 +251,33 @@ export class Client implements AsyncDisposable {
    * console.log(entry?.text ?? "not set"); // not set
    * ```
    */
-  async get<T = unknown>(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined> {
+  async get<T = unknown>(key: Key, options?: GetOptions): Promise<Entry<T> | undefined> {
     validateOptions("get()", options, GET_OPTIONS);
     const checked = keyBytes(this.databaseName, key);
     const bytes = checked === key ? new Uint8Array(checked) : checked; // the caller may reuse its buffer
-    const { found, value, encoding, version, expiresAtMs, ttlMs, lease } = await this.#calls.client.readKey(
+    if (options?.at !== undefined) {
+      const range = { ...keyBounds(bytes), limit: 1, reverse: false, select: "entries" } as const;
+      const { entries: [entry] } = await this.#readPast(range, options.at, options);
+      return entry && new Entry(entry, this.databaseName);
+    }
+    const {
+      found,
+      value,
+      encoding,
+      version,
+      expiresAtMs,
+      ttlMs,
+      lease,
+      createRevision,
+      modRevision,
+      writeCount,
+    } = await this.#calls.client.readKey(this.databaseName, bytes, options);
+    if (!found) return undefined;
+    return new Entry(
+      { key: bytes, value, encoding, expiresAtMs, ttlMs, lease, createRevision, modRevision, writeCount },
       this.databaseName,
-      bytes,
-      options,
+      version,
     );
-    return found ? new Entry({ key: bytes, value, encoding, version, expiresAtMs, ttlMs, lease }) : undefined;
   }
 
   /**
@@ -267,13 +292,13 @@ export class Client implements AsyncDisposable {
    * ```
    */
   async getMany<T = unknown>(keys: readonly Key[], options?: ReadOptions): Promise<(Entry<T> | undefined)[]> {
-    validateOptions("getMany()", options, GET_OPTIONS);
+    validateOptions("getMany()", options, READ_OPTIONS);
     if (!Array.isArray(keys)) {
       throw new RequestError(`getMany(): keys must be an array, got ${describeKind(keys)}`);
     }
     const bounds = keys.map((key) => keyBounds(keyBytes(this.databaseName, key)));
     const { ranges } = await this.#calls.readMany(this.databaseName, bounds, options);
-    return ranges.map(({ entries: [entry] }) => entry && new Entry<T>(entry));
+    return ranges.map(({ entries: [entry] }) => entry && new Entry<T>(entry, this.databaseName));
   }
 
   /**
@@ -424,12 +449,32 @@ export class Client implements AsyncDisposable {
     options: ExpiryOptions & CallOptions = {},
   ): Promise<number | bigint> {
     validateOptions("increment()", options, WRITE_OPTIONS);
-    return await commitIncrement(this.#calls, this.databaseName, key, by, options);
+    return (await commitIncrement(this.#calls, this.databaseName, key, by, options)).value;
+  }
+
+  /**
+   * Replaces a key's expiry without resending its value. It is a write: the key gets a new version, and watchers see a
+   * "set". Resolves to `{ ok: false }` if the key does not exist, or does not have the version `ifVersion`.
+   *
+   * @throws {RequestError} unless exactly one of `ttlMs`, `expiresAt` and `lease` is set
+   *
+   * @example
+   * ```ts ignore
+   * await client.put("sessions/abc", "ada", { ttlMs: 60_000 });
+   * console.log((await client.touch("sessions/abc", { ttlMs: 3_600_000 })).ok); // true
+   * ```
+   */
+  async touch(
+    key: Key,
+    options: ExpiryOptions & CallOptions & { readonly ifVersion?: string },
+  ): Promise<CommitResult> {
+    validateOptions("touch()", options, { ...WRITE_OPTIONS, ifVersion: "any" });
+    return await commitTouch(this.#calls, this.databaseName, key, parseCondition(options), options);
   }
 
   /**
    * Deletes a range in batches, so readers may see it partly deleted. Resolves to the number of deleted keys.
-   * `timeoutMs` applies per batch.
+   * `timeoutMs` applies per batch. Deleting every key takes `{ all: true }`.
    *
    * @throws {OutcomeUnknownError} if it fails after deleting some keys
    *
@@ -439,7 +484,7 @@ export class Client implements AsyncDisposable {
    * console.log(await client.deleteRange({ prefix: "cache/" })); // 2
    * ```
    */
-  async deleteRange(selector: Selector, options?: CallOptions): Promise<number> {
+  async deleteRange(selector: DeleteSelector, options?: CallOptions): Promise<number> {
     validateOptions("deleteRange()", options, CALL_OPTIONS);
     const range = { database: this.databaseName, ...boundsToDelete(this.databaseName, selector) };
     return await this.#deleteInBatches(range, options);
@@ -505,7 +550,7 @@ export class Client implements AsyncDisposable {
    * console.log(await client.count({ start: "a", end: "c" })); // 2
    * ```
    */
-  async count(selector: Selector = {}, options?: ReadOptions): Promise<number> {
+  async count(selector: Selector = {}, options?: GetOptions): Promise<number> {
     validateOptions("count()", options, GET_OPTIONS);
     const range = {
       ...selectorBounds(this.databaseName, selector),
@@ -513,6 +558,7 @@ export class Client implements AsyncDisposable {
       reverse: false,
       select: "count",
     } as const;
+    if (options?.at !== undefined) return (await this.#readPast(range, options.at, options)).count;
     const { ranges } = await this.#calls.read({ database: this.databaseName, ranges: [range] }, options);
     return ranges[0]?.count ?? 0;
   }
@@ -528,7 +574,7 @@ export class Client implements AsyncDisposable {
    * ```
    */
   async getRanges(selectors: readonly Selector[], options?: ReadOptions): Promise<RangesResult> {
-    validateOptions("getRanges()", options, GET_OPTIONS);
+    validateOptions("getRanges()", options, READ_OPTIONS);
     const ranges = selectors.map((selector) => {
       return {
         ...selectorBounds(this.databaseName, selector),
@@ -540,15 +586,16 @@ export class Client implements AsyncDisposable {
     const read = await this.#calls.read({ database: this.databaseName, ranges }, options);
     return {
       version: formatVersionstamp(read.version),
-      ranges: read.ranges.map(({ entries }) => entries.map((entry) => new Entry(entry))),
+      ranges: read.ranges.map(({ entries }) => entries.map((entry) => new Entry(entry, this.databaseName))),
     };
   }
 
   /**
-   * Streams changes from now on, or after the version `after`. Events arrive in order and exactly once, even
+   * Streams changes from now on, or `after` a version or revision. Events arrive in order and exactly once, even
    * across node failures. With `initial`, the current contents come first.
    *
    * @throws {CompactedError} during iteration, if the next event is no longer in any node's history
+   * @throws {RejectedError} during iteration, with reason "noHistory", if a revision or `previous` needs history
    *
    * @example
    * ```ts ignore
@@ -583,11 +630,14 @@ export class Client implements AsyncDisposable {
     if (watched.keys?.length === 0 && !isRange) {
       throw new RequestError("watch(): keys must not be empty; omit it to watch all keys");
     }
+    const { version = 0, revision } = after === undefined ? {} : parsePoint("after", after);
     const watch = {
       database: this.databaseName,
       keys: keys.map((key) => keyBytes(this.databaseName, key)),
       ranges: isRange ? [selectorBounds(this.databaseName, selector)] : [],
-      afterVersion: parseAfterVersion(after),
+      afterVersion: version,
+      minRevision: revision && revision + 1,
+      previous: options.previous,
     };
     const contents = initial ? new WatchedContents(this.#calls, resync ?? true) : undefined;
     return new Watcher(new ResumableWatch(this.#calls, watch, signal, onStatus, contents));
@@ -624,8 +674,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Acquires a distributed lock, waiting in FIFO order and through outages. It is held until released or
-   * lost.
+   * Acquires a distributed lock of this database, waiting in FIFO order and through outages. It is held until
+   * released or lost.
    *
    * @throws {LockBusyError} if `timeoutMs` elapses first; by default there is no timeout
    *
@@ -726,7 +776,11 @@ export class Client implements AsyncDisposable {
   }
 
   get #locks(): Locks {
-    return new Locks(this.#calls);
+    return new Locks(this.#calls, this.databaseName);
+  }
+
+  #readPast(range: Range, at: PointInTime, options: ReadOptions) {
+    return readPast(this.#calls, this.databaseName, range, parsePoint("at", at), pickReadOptions(options));
   }
 
   #atomicIf(key: Key, expected: string | null | undefined): AtomicOperation {

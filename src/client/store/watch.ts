@@ -4,26 +4,16 @@
  *
  * @module
  */
-import {
-  formatVersionstamp,
-  parseVersionstamp,
-  type Watch,
-  type WatchEvents,
-} from "../../../packraft/mod.ts";
+import { formatVersionstamp, type Watch } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import {
-  ClientError,
-  CompactedError,
-  FailedPreconditionError,
-  RequestError,
-  SlowConsumerError,
-} from "../errors.ts";
+import { ClientError, CompactedError, FailedPreconditionError, SlowConsumerError } from "../errors.ts";
 import { interruptible } from "../interruptible.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
 import type { StoreCalls, WatchResponse } from "./calls.ts";
 import { Entry } from "./entry.ts";
 import { pause } from "./pause.ts";
-import type { WatchedContents } from "./watched_contents.ts";
+import { type WatchChange, type WatchedContents } from "./watched_contents.ts";
+import { aheadError, findWatchStart, type PointInTime } from "../history/reads.ts";
 
 const FIRST_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 1_000;
@@ -35,6 +25,20 @@ const MAX_BACKOFF_MS = 1_000;
 export interface WatchEvent<T = unknown> extends Entry<T> {
   /** "expired" also covers keys whose lease expired or was revoked. */
   readonly kind: "set" | "deleted" | "expired";
+  /** With the `previous` option: the key before this revision, if it existed. Initial contents have none. */
+  readonly previous: Entry<T> | undefined;
+}
+
+/** Events that belong together, from `watcher.batches()`. */
+export interface WatchBatch<T = unknown> {
+  /** Whether these are the complete initial contents, or all differences after a resync. Only then can they be empty. */
+  readonly initial: boolean;
+  /** The version of the changes, or of the read of the contents. */
+  readonly version: string;
+  /** The revision of the changes. Undefined without history, and for initial contents. */
+  readonly revision: number | undefined;
+  /** In order. */
+  readonly events: readonly WatchEvent<T>[];
 }
 
 /** The connection state of a watch. */
@@ -48,11 +52,16 @@ export interface WatchStatus {
 /** Options for `client.watch()`. */
 export interface WatchOptions {
   /**
-   * Delivers changes after this version, taken from an entry, list or commit. By default the watch starts at
-   * the current version, and sees every write that this client issues after creating it.
+   * Delivers changes after this version (from an entry, list or commit) or, with history, after this revision. By default
+   * the watch starts at the current version, and sees every write that this client issues after creating it.
    */
-  readonly after?: string | undefined;
-  /** Starts with a "set" event for each existing key, then continues without a gap. Excludes `after`. */
+  readonly after?: PointInTime | undefined;
+  /** Sets `previous` in events. Needs history. */
+  readonly previous?: boolean | undefined;
+  /**
+   * Starts with a "set" event for each existing key, then continues without a gap. `batches()` yields them together,
+   * even if there are none. Excludes `after`.
+   */
   readonly initial?: boolean | undefined;
   /**
    * After compaction, re-reads the keys and delivers the differences instead of throwing `CompactedError`. Implies
@@ -73,12 +82,16 @@ const STABLE_MS = 1_000;
  */
 const SUBSCRIBE_GRACE_MS = 100;
 
-export type WatchSource = Pick<StoreCalls, "platform" | "serverCount" | "version" | "subscribe"> & {
+export type WatchSource = Pick<StoreCalls, "platform" | "serverCount" | "version" | "query" | "subscribe"> & {
   readonly client: Pick<StoreCalls["client"], "holdWrites">;
 };
 
-/** Some or all of the changes of one version. */
-type WatchPart = Pick<WatchEvents, "version" | "changes" | "more">;
+/** All changes of one version, or the contents as of that version. */
+interface WatchPart {
+  readonly version: number;
+  readonly changes: readonly WatchChange[];
+  readonly initial: boolean;
+}
 
 /** One subscription at one node. */
 interface Attempt {
@@ -86,8 +99,9 @@ interface Attempt {
   readonly report: (result: AttemptResult) => void;
   /** Infinity until the node has accepted the subscription. */
   connectedAtMs: number;
-  /** How many changes of the next version this node has sent. */
-  receivedCount: number;
+  /** What this node has sent of the next version. */
+  received: WatchChange[];
+  previous: WatchChange["previous"];
   /** Whether the cluster is known to have reached the watch's version. */
   isReached: boolean;
   isCompacted: boolean;
@@ -114,8 +128,10 @@ export class ResumableWatch {
   #connected: boolean | undefined;
   /** The consumer has processed everything up to this version. */
   #version: number;
-  /** How many changes of the next version have been delivered. */
-  #delivered = { version: 0, count: 0 };
+  /** Ahead of `#version` while the consumer processes a version. */
+  #deliveredVersion = 0;
+  /** Whether the start version is known and, if the watch needs history, checked against it. */
+  #hasStarted: boolean;
   /**
    * Consecutive attempts without progress (the first goes to the leader), and how many of them hit
    * compaction.
@@ -134,6 +150,7 @@ export class ResumableWatch {
     this.#calls = calls;
     this.#watch = watch;
     this.#version = afterVersion;
+    this.#hasStarted = afterVersion > 0 && !watch.previous && !watch.minRevision;
     this.signal = signal;
     this.#onStatus = onStatus;
     this.#reconnector = reconnectors.get(calls.client) ?? new Reconnector(calls.platform);
@@ -142,6 +159,10 @@ export class ResumableWatch {
 
   get connected(): boolean {
     return this.#connected === true;
+  }
+
+  get database(): string {
+    return this.#watch.database;
   }
 
   get version(): number {
@@ -174,7 +195,7 @@ export class ResumableWatch {
     };
     try {
       if (this.#contents !== undefined) yield* this.#synchronize(signal, onStarted);
-      else if (this.#version === 0) await this.#readStartVersion(signal);
+      else if (!this.#hasStarted) await this.#readStartVersion(signal);
       if (holdWrites) cancelGrace = this.#calls.platform.after(SUBSCRIBE_GRACE_MS, onStarted);
       while (!signal?.aborted && this.#failedAttempts < maxFailedAttempts) {
         const attempt = this.#createAttempt(await this.#reconnector.acquire(signal));
@@ -205,7 +226,17 @@ export class ResumableWatch {
 
   /** Without a start version, a connection that breaks before its first response would leave a gap. */
   async #readStartVersion(signal: AbortSignal | undefined): Promise<void> {
-    this.#version = await this.#retryRead(signal, () => this.#calls.version({ signal })) ?? 0;
+    const { minRevision, previous } = this.#watch;
+    const after = minRevision ? { revision: minRevision - 1 } : { version: this.#version || undefined };
+    const version = await this.#retryRead(
+      signal,
+      () =>
+        minRevision || previous
+          ? findWatchStart(this.#calls, this.#watch, after, { signal })
+          : this.#calls.version({ signal }),
+    );
+    this.#hasStarted = version !== undefined;
+    this.#version = version ?? this.#version;
   }
 
   /** Delivers the current contents if the watch is new or its history was compacted. */
@@ -215,15 +246,18 @@ export class ResumableWatch {
   ): AsyncGenerator<WatchPart, void> {
     const contents = this.#contents;
     if (!contents?.needsRead) return;
-    const read = await this.#retryRead(signal, () => contents.read(this.#watch, signal));
+    const read = await this.#retryRead(signal, async () => {
+      if (this.#watch.previous) await findWatchStart(this.#calls, this.#watch, {}, { signal });
+      return await contents.read(this.#watch, signal);
+    });
     if (read === undefined) return;
     // The application may await a write or `ready` before it consumes these events.
     onRead();
     this.#setStatus({ connected: true });
     this.onConnected?.();
-    yield* contents.reconcile(read.entries, read.version);
-    this.#version = read.version;
-    this.#delivered = { version: 0, count: 0 };
+    yield { version: read.version, changes: contents.reconcile(read.entries, read.version), initial: true };
+    contents.needsRead = false;
+    this.#version = this.#deliveredVersion = read.version;
     this.#failedAttempts = this.#compactedAttempts = 0;
   }
 
@@ -248,7 +282,8 @@ export class ResumableWatch {
       startVersion: this.#version,
       report,
       connectedAtMs: Infinity,
-      receivedCount: 0,
+      received: [],
+      previous: undefined,
       isReached: false,
       isCompacted: false,
     };
@@ -303,22 +338,23 @@ export class ResumableWatch {
       this.#setStatus({ connected: true });
       this.onConnected?.();
     }
-    for (const { version, changes, more, compactedVersion } of events) {
+    for (const { version, changes, more, compactedVersion, previous } of events) {
       attempt.isCompacted = compactedVersion > 0;
       if (attempt.isCompacted) return this.#onCompacted(compactedVersion);
       if (version <= this.#version) continue; // a duplicate from a lagging node
-      const known = version === this.#delivered.version
-        ? Math.max(0, this.#delivered.count - attempt.receivedCount)
-        : 0;
-      const fresh = known === 0 ? changes : changes.slice(known);
-      attempt.receivedCount += changes.length;
-      if (fresh.length > 0) {
-        this.#delivered = { version, count: attempt.receivedCount };
-        yield { version, changes: this.#contents?.record(fresh, version) ?? fresh, more };
+      for (const change of changes) {
+        attempt.received.push(attempt.previous ? { ...change, previous: attempt.previous } : change);
       }
+      attempt.previous = previous?.[0];
       if (more) continue;
+      const { received } = attempt;
+      attempt.received = [];
+      if (version > this.#deliveredVersion) {
+        this.#deliveredVersion = version;
+        const fresh = this.#contents?.record(received, version) ?? received;
+        if (fresh.length > 0) yield { version, changes: fresh, initial: false };
+      }
       this.#version = version;
-      attempt.receivedCount = 0;
     }
     if (progressVersion > this.#version) this.#version = progressVersion;
   }
@@ -330,7 +366,7 @@ export class ResumableWatch {
   async #requireReached(signal: AbortSignal | undefined): Promise<void> {
     const current = await this.#calls.version({ signal });
     if (current >= this.#version) return;
-    throw new CompactedError(formatVersionstamp(this.#version), formatVersionstamp(current));
+    throw aheadError(this.#version, current);
   }
 }
 
@@ -362,8 +398,9 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
   readonly #source: ResumableWatch;
   #resolveReady: () => void = () => {};
   #rejectReady: (error: unknown) => void = () => {};
-  /** Changes that no iterator has taken yet, in reverse order. */
-  #buffered: WatchEvent<T>[] = [];
+  /** Set until the iterators have taken all its changes. */
+  #part: WatchPart | undefined;
+  #takenCount = 0;
   /** Thrown by the next iterator that needs a change. */
   #failure: { readonly error: unknown } | undefined;
   /** Shared by all iterators, so that each change is delivered once. */
@@ -411,13 +448,44 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
    * unsubscribes.
    */
   [Symbol.asyncIterator](): AsyncGenerator<WatchEvent<T>, void> {
+    return this.#open(({ changes, version }) => {
+      const change = changes[this.#takenCount++];
+      return change && toWatchEvent<T>(change, this.#source.database, version);
+    });
+  }
+
+  /**
+   * Like iterating the watcher, but yields whole revisions (without history, whole versions), so that the loop never sees
+   * half a transaction. With `initial`, the first batch has the complete contents, even if there are none.
+   *
+   * @example
+   * ```ts ignore
+   * for await (const { initial, events } of client.watch({ prefix: "config/" }, { initial: true }).batches()) {
+   *   console.log(initial, events.length); // true 0
+   *   break;
+   * }
+   * ```
+   */
+  batches(): AsyncGenerator<WatchBatch<T>, void> {
+    return this.#open(({ changes, version, initial }) => {
+      const rest = changes.slice(this.#takenCount);
+      // Expiry starts its own revision within a version.
+      const revision = initial ? undefined : rest[0]?.modRevision || undefined;
+      const events = rest.filter(({ modRevision }) => revision === undefined || modRevision === revision)
+        .map((change) => toWatchEvent<T>(change, this.#source.database, version));
+      this.#takenCount += events.length;
+      return { initial, version: formatVersionstamp(version), revision, events };
+    });
+  }
+
+  #open<Item extends object>(take: (part: WatchPart) => Item | undefined): AsyncGenerator<Item, void> {
     const iterator: { wake?: () => void } = {};
     this.#iterators.add(iterator);
     const finish = () => {
       if (this.#iterators.delete(iterator) && this.#iterators.size === 0) this.#unsubscribe();
       iterator.wake?.();
     };
-    return interruptible(this.#iterate(iterator, finish), finish);
+    return interruptible(this.#iterate(iterator, finish, take), finish);
   }
 
   /** Stops the watch and all loops over it, without an error. */
@@ -432,17 +500,22 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
     this.close();
   }
 
-  async *#iterate(iterator: { wake?: () => void }, finish: () => void): AsyncGenerator<WatchEvent<T>, void> {
+  async *#iterate<Item extends object>(
+    iterator: { wake?: () => void },
+    finish: () => void,
+    take: (part: WatchPart) => Item | undefined,
+  ): AsyncGenerator<Item, void> {
     try {
       while (this.#iterators.has(iterator) && !this.#isClosed && !this.#source.isAborted) {
-        const change = this.#buffered.pop();
-        this.#resumeVersion = change && this.#source.version;
+        const item = this.#part && take(this.#part);
+        if (this.#part && this.#takenCount >= this.#part.changes.length) this.#part = undefined;
+        this.#resumeVersion = item && this.#source.version;
         const failure = this.#failure;
         this.#failure = undefined;
         if (failure !== undefined) throw failure.error;
         // Prefetch, so that the watch reconnects and reports its status while the application is busy.
-        if (this.#buffered.length === 0 && !this.#isFetching) void this.#fetch();
-        if (change !== undefined) yield change;
+        if (this.#part === undefined && !this.#isFetching) void this.#fetch();
+        if (item !== undefined) yield item;
         else await new Promise<void>((resolve) => iterator.wake = resolve);
       }
     } finally {
@@ -455,13 +528,8 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
     try {
       const { done, value: part } = await (this.#subscription ??= this.#subscribe()).parts.next();
       if (done) return;
-      const { version } = part;
-      this.#buffered = part.changes.map(({ kind, key, value, encoding }) => {
-        return Object.assign(
-          new Entry<T>({ key, value, encoding, version, expiresAtMs: 0, ttlMs: 0, lease: 0 }),
-          { kind },
-        );
-      }).reverse();
+      this.#part = part;
+      this.#takenCount = 0;
     } catch (error) {
       this.#failure = { error };
       this.#rejectReady(error);
@@ -490,12 +558,12 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
   }
 }
 
-/** Converts the `after` option to its wire value. */
-export function parseAfterVersion(after: string | undefined): number {
-  if (after === undefined) return 0;
-  // On the wire, 0 means "from now on". The first log entry changes no key, so 1 also precedes all changes.
-  if (/^[0-9a-f]{16}0000$/.test(after)) return Math.max(1, parseVersionstamp(after));
-  throw new RequestError(`watch(): after must be a version (20 hex digits), got ${JSON.stringify(after)}`);
+export function toWatchEvent<T>(change: WatchChange, database: string, version?: number): WatchEvent<T> {
+  const previous = change.previous && new Entry<T>(change.previous, database);
+  return Object.assign(new Entry<T>(change, database, change.version ?? version), {
+    kind: change.kind,
+    previous,
+  });
 }
 
 /** How a connection attempt ended. A rejection by a working node counts as "responded". */
@@ -511,7 +579,7 @@ export function backOff(platform: ClientPlatform, failures: number, signal?: Abo
  * Lets the watches of one client share their connection attempts. One watch probes the cluster while the others wait.
  * When a node responds they all subscribe; otherwise the next watch probes, with exponential backoff.
  */
-export class Reconnector {
+class Reconnector {
   readonly #platform: ClientPlatform;
   readonly #waiters = new Set<(isProbe: boolean) => void>();
   #isProbing = false;

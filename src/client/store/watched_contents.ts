@@ -3,11 +3,21 @@
  *
  * @module
  */
-import type { StoredEntry, Watch, WatchEvents } from "../../../packraft/mod.ts";
+import {
+  type HistoryEntry,
+  NO_METADATA,
+  type StoredEntry,
+  type Watch,
+  type WatchEvents,
+} from "../../../packraft/mod.ts";
 import type { StoreCalls } from "./calls.ts";
 import { keyBounds } from "./keys.ts";
 
-type Change = WatchEvents["changes"][number];
+/** A change with the entry that it replaced. One that comes from a read has its own version. */
+export type WatchChange = WatchEvents["changes"][number] & {
+  readonly version?: number;
+  readonly previous?: HistoryEntry | undefined;
+};
 
 const EMPTY = new Uint8Array();
 
@@ -47,35 +57,29 @@ export class WatchedContents {
     return { version: read.version, entries: [...unique.values()].sort((a, b) => a.version - b.version) };
   }
 
-  /** Yields the differences between a read and what has been delivered. */
-  *reconcile(
-    entries: readonly StoredEntry[],
-    readVersion: number,
-  ): Generator<Pick<WatchEvents, "version" | "changes" | "more">, void> {
+  /** Returns the differences between a read and what has been delivered. */
+  reconcile(entries: readonly StoredEntry[], readVersion: number): WatchChange[] {
+    const changes: WatchChange[] = [];
     const missing = new Set(this.#versions.keys());
     this.#readAhead.clear();
-    for (const { key, value, encoding, version } of entries) {
+    for (const { key, value, encoding, version, createRevision, modRevision, writeCount } of entries) {
       const id = toId(key);
       missing.delete(id);
       if (version > readVersion) this.#readAhead.set(id, version);
       if (this.#versions.get(id) === version) continue;
       this.#versions.set(id, version);
-      yield { version, changes: [{ kind: "set", key, value, encoding }], more: false };
+      changes.push({ kind: "set", key, value, encoding, version, createRevision, modRevision, writeCount });
     }
     for (const id of missing) {
       this.#versions.delete(id);
       const key = Uint8Array.from(id, (character) => character.charCodeAt(0));
-      yield {
-        version: readVersion,
-        changes: [{ kind: "deleted", key, value: EMPTY, encoding: "bytes" }],
-        more: false,
-      };
+      changes.push({ ...NO_METADATA, kind: "deleted", key, value: EMPTY, version: readVersion });
     }
-    this.needsRead = false;
+    return changes;
   }
 
   /** Records streamed changes, and returns those that the read did not already reflect. */
-  record(changes: readonly Change[], version: number): Change[] {
+  record(changes: readonly WatchChange[], version: number): WatchChange[] {
     return changes.filter(({ kind, key }) => {
       const id = toId(key);
       // Not compared with the delivered version: one command can write a dead-letter key several times.

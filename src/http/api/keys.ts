@@ -22,6 +22,8 @@ import {
 } from "../../../packraft/mod.ts";
 import {
   AtomicOperation,
+  Client,
+  commitIncrement,
   type EncodedValue,
   keyBounds,
   keyBytes,
@@ -39,7 +41,9 @@ import {
   jsonExcerpt,
   keyToLosslessJson,
   MAX_TTL_MS,
+  parseIncrement,
   parseJsonSteps,
+  requirePrefix,
   UsageError,
 } from "../../formats/mod.ts";
 import { HttpError } from "../http_error.ts";
@@ -48,7 +52,7 @@ import { HISTORY_STATUSES, readRange, streamHistory } from "./history.ts";
 import { PAGE_BYTES } from "./list.ts";
 import { jsonContent, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";
-import { array, BOOLEAN, object, PARAMETERS, ref, STRING, VERSION } from "./schemas.ts";
+import { array, BOOLEAN, INTEGER, object, PARAMETERS, ref, STRING, VERSION } from "./schemas.ts";
 
 /** Memory per parsed check or mutation, besides its key and value. */
 const ITEM_BYTES = 640;
@@ -65,7 +69,7 @@ export const KEY_OPERATIONS: readonly Operation[] = [{
   path: "/v1/kv/{key}",
   summary: "Read a value",
   role: "read",
-  parameters: [...KEY_PARAMETERS, "format", "preview", "revision"],
+  parameters: [...KEY_PARAMETERS, "format", "preview", "at", "stale"],
   response: { ...RAW_VALUE, "application/vnd.drafty.entry+json": ref("Entry") },
   responseHeaders: ["ETag", "Drafty-Value-Type", "Drafty-TTL-Ms"],
   statuses: {
@@ -113,6 +117,40 @@ export const KEY_OPERATIONS: readonly Operation[] = [{
   statuses: WRITE_STATUSES,
   handle: (request) => writeKey(request, { kind: "delete" }),
 }, {
+  id: "deleteRange",
+  method: "DELETE",
+  path: "/v1/kv",
+  summary: "Delete the keys with a prefix, or all keys, in batches",
+  role: "write",
+  parameters: ["db", "prefix", "all", "key_encoding"],
+  response: jsonContent(object({ deleted: INTEGER })),
+  handle: deleteRange,
+}, {
+  id: "incrementKey",
+  method: "POST",
+  path: "/v1/increment/{key}",
+  summary: "Add to a counter. A TTL applies only if the key has no expiry",
+  role: "write",
+  parameters: ["key", "db", "key_encoding", "by", "ttl", "Idempotency-Key"],
+  response: jsonContent(object({ version: VERSION, value: STRING })),
+  statuses: { 409: "The value is not an integer, or the sum is out of range.", 422: WRITE_STATUSES[422] },
+  handle: incrementKey,
+}, {
+  id: "touchKey",
+  method: "POST",
+  path: "/v1/touch/{key}",
+  summary: "Give a key a new TTL and keep its value",
+  role: "write",
+  parameters: ["key", "db", "key_encoding", "ttl", "If-Match", "Idempotency-Key"],
+  response: jsonContent(object({ version: VERSION })),
+  responseHeaders: ["ETag"],
+  statuses: { ...WRITE_STATUSES, 404: "The key does not exist." },
+  handle(request) {
+    const ttlMs = parseTtlMs(request);
+    if (ttlMs === 0) throw new UsageError("the parameter ttl is missing; add one such as ttl=30s");
+    return writeKey(request, { kind: "touch", ttlMs });
+  },
+}, {
   id: "commitTransaction",
   method: "POST",
   path: "/v1/txn",
@@ -126,19 +164,15 @@ export const KEY_OPERATIONS: readonly Operation[] = [{
 }];
 
 function getKey(request: ApiRequest): Promise<Reply> {
-  const { database, principal: { store } } = request;
+  const { store } = request.principal;
   const format = request.choice("format");
   const range = { ...keyBounds(parseKey(request)), limit: 1, reverse: false, select: "entries" } as const;
-  const respond = (entry: StoredEntry | HistoryEntry | undefined) => {
+  return store.limit(store.pools.values, 1, async (options) => {
+    if (request.isCancelled()) throw new HttpError("notDone", "the request was cancelled");
+    const { entries: [entry] } = await readRange(request, range, options);
     if (entry === undefined) throw new HttpError("notFound", "key not found");
     return request.converter.run(entry.value.length, formatKeyReply(request, entry, format));
-  };
-  return request.integer("revision") === undefined
-    ? store.limit(store.pools.values, 1, async (options) => {
-      if (request.isCancelled()) throw new HttpError("notDone", "the request was cancelled");
-      return respond((await store.read({ database, ranges: [range] }, options)).ranges[0]?.entries[0]);
-    })
-    : store.runScan(async (signal) => respond((await readRange(request, range, signal)).entries[0]));
+  });
 }
 
 function* formatKeyReply(
@@ -207,12 +241,40 @@ async function writeKey(
     checks: parseConditions(request, key),
     mutations: [{ ...MUTATION_DEFAULTS, ...mutation, key }],
   });
+  if (result.rejection === "keyNotFound") throw new HttpError("notFound", "key not found");
   if (result.status === "rejected") throw toRejectedError(result);
   if (result.status === "checkFailed") return conditionFailed(result.failed[0]?.version ?? 0);
   const version = formatVersionstamp(index);
-  return mutation.kind === "set"
+  return mutation.kind !== "delete"
     ? jsonReply({ version }, { etag: `"${version}"` })
     : jsonReply({ version, deleted: result.deletedCount > 0 });
+}
+
+async function deleteRange(request: ApiRequest): Promise<Reply> {
+  const { database, principal: { store } } = request;
+  const bytes = request.key("prefix");
+  if (request.flag("all") === (bytes !== undefined)) {
+    throw new UsageError("specify either prefix or all=true");
+  }
+  const selector = bytes
+    ? { prefix: requirePrefix({ database, bytes }, "all=true").bytes }
+    : { all: true } as const;
+  return jsonReply({ deleted: await new Client(store, database).deleteRange(selector) });
+}
+
+async function incrementKey(request: ApiRequest): Promise<Reply> {
+  const { database } = request;
+  if (request.body.length > 0) {
+    throw new UsageError("increment takes no body; put the amount in the URL, such as by=5");
+  }
+  const { version, value } = await commitIncrement(
+    { write: (atomic) => write(request, atomic) },
+    database,
+    parseKey(request),
+    parseIncrement(database, request.text("by") ?? "1"),
+    { ttlMs: parseTtlMs(request) || undefined },
+  );
+  return jsonReply({ version, value: `${value}` });
 }
 
 async function commitTransaction(request: ApiRequest): Promise<Reply> {

@@ -48,11 +48,15 @@ export const LIST_OPERATION: Operation = {
     "preview",
     "delimiter",
     "search",
-    "revision",
+    "at",
+    "stale",
   ],
   statuses: HISTORY_STATUSES,
   response: jsonContent(
-    object({ entries: array(ref("Entry")), cursor: nullable(STRING), version: VERSION }, {
+    object({
+      entries: array(ref("Entry")),
+      cursor: nullable(STRING),
+      version: VERSION,
       folders: array(ref("Key")),
     }),
   ),
@@ -112,10 +116,11 @@ class Page {
   async read(signal: AbortSignal): Promise<Reply> {
     await (this.#delimiter ?? this.#search ? this.#scanKeys(signal) : this.#streamEntries(signal));
     const fields = JSON.stringify({
-      folders: this.#delimiter && this.#folders,
+      folders: this.#folders,
       cursor: (this.#reverse ? this.#rest?.before : this.#rest?.from)?.toHex() ?? null,
       version: formatVersionstamp(
-        this.#version || await this.#request.principal.store.version({ signal }),
+        this.#version ||
+          await this.#request.principal.store.version({ signal, stale: this.#request.flag("stale") }),
       ),
     });
     return jsonTextReply(`{"entries":[${this.#entries.join()}],${fields.slice(1)}`);
@@ -131,7 +136,7 @@ class Page {
     const select = this.#previewLength === 0 ? "keys" : "entries";
     const range = { ...this.#rest, limit: this.#limit, reverse: this.#reverse, select } as const;
     for await (const { entries, version, hasMore } of streamRange(this.#request, range, signal)) {
-      this.#version = version;
+      this.#version ||= version;
       for (const entry of entries) {
         if (this.#isFull) return;
         await this.#request.converter.run(entry.value.length, this.#addEntry(entry, this.#previewLength));
@@ -145,7 +150,7 @@ class Page {
   async #scanKeys(signal: AbortSignal): Promise<void> {
     for (let reads = 0; reads < MAX_SCAN_READS && this.#rest !== undefined; reads++) {
       const range = { ...this.#rest, limit: SCAN_KEYS, reverse: this.#reverse, select: "keys" } as const;
-      const { version, entries, hasMore } = await readRange(this.#request, range, signal);
+      const { version, entries, hasMore } = await readRange(this.#request, range, { signal });
       this.#version ||= version;
       for (const entry of entries) {
         if (!contains(this.#rest, entry.key)) continue;

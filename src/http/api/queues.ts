@@ -6,7 +6,6 @@
 import {
   type ClaimUpdate,
   compareBytes,
-  DEFAULT_DATABASE,
   MAX_BACKOFF_INTERVAL_MS,
   MAX_BACKOFF_INTERVALS,
   MAX_QUEUE_DELAY_MS,
@@ -33,8 +32,8 @@ import {
   formatWithValue,
   jsonExcerpt,
   type JsonObject,
-  keyFromJson,
   readQueueJson,
+  requestKeyFromJson,
   UsageError,
   valueFromJson,
 } from "../../formats/mod.ts";
@@ -225,7 +224,7 @@ function* parseEnqueue(request: ApiRequest): Sliced<Mutation> {
       (ms, name) => requireInteger(name, ms, MAX_BACKOFF_INTERVAL_MS, 0),
     ),
     keysIfUndelivered: parseList("keys_if_undelivered", MAX_UNDELIVERED_KEYS, (key, name) => {
-      const parsed = keyFromJson(key, database || DEFAULT_DATABASE, name);
+      const parsed = requestKeyFromJson(key, database, name);
       if (parsed.database === database) return parsed.bytes;
       throw new UsageError(
         `${name} must be ${database ? "a tuple" : "a plain key"}, got ${jsonExcerpt(key)}`,

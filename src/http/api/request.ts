@@ -4,16 +4,14 @@
  * @module
  */
 import { CLIENT_ID_BYTES, hasPlainKeys } from "../../../packraft/mod.ts";
-import { checkedDatabase } from "../../client/mod.ts";
+import { checkedDatabase, parsePoint } from "../../client/mod.ts";
 import { tryDecodeUtf8 } from "../../diagnostics/mod.ts";
-import { encodeTupleKey } from "../../encodings/mod.ts";
 import {
-  encodeAt,
+  encodeKeyText,
   jsonExcerpt,
   type JsonObject,
-  keyPartsFromJson,
   parseJsonObject,
-  parseTuple,
+  parsePointText,
   UsageError,
 } from "../../formats/mod.ts";
 import type { Principal } from "../gateway/principals.ts";
@@ -122,11 +120,13 @@ export class ApiRequest {
     if (this.choice("key_encoding") === "hex") return this.hex(name);
     const encoded = this.#values.get(name);
     if (hasPlainKeys(this.database) || !encoded) return this.bytes(name);
-    const text = this.text(name) ?? "";
-    const parts = text.startsWith("[")
-      ? parseTuple(text)
-      : keyPartsFromJson(text.replace(/\/$/, "").split("/"), name);
-    return encodeAt(name, encodeTupleKey, parts);
+    return encodeKeyText(this.text(name) ?? "");
+  }
+
+  /** The version or revision to read; undefined for the current state. */
+  get at(): ReturnType<typeof parsePoint> | undefined {
+    const text = this.text("at");
+    return text === undefined ? undefined : parsePoint("at", parsePointText("at", text));
   }
 
   /** The body as a JSON object with no other fields than `fields`. An empty body counts as `{}`. */

@@ -80,10 +80,23 @@ export const PARAMETERS = {
   revision: parameter(
     "query",
     upTo(Number.MAX_SAFE_INTEGER),
-    "Reads a database with history as of this revision.",
+    "The newest revision to list.",
   ),
-  after: parameter("query", STRING, "A version or an event id. Default: the current version."),
-  "Last-Event-ID": parameter("header", STRING, "Resumes after this event. Overrides after."),
+  at: parameter("query", STRING, "Reads as of this version or revision. Needs history."),
+  stale: parameter(
+    "query",
+    BOOLEAN,
+    "Reads this node's state without a quorum. It has the writes that this node acknowledged.",
+  ),
+  all: parameter("query", BOOLEAN, "Deletes every key of the database."),
+  by: parameter("query", { ...INTEGER, default: 1 }, "The amount, a signed 64-bit integer."),
+  previous: parameter("query", BOOLEAN, "Adds the entry that each change replaced. Needs history."),
+  after: parameter(
+    "query",
+    STRING,
+    "A version, an event id or, with history, a revision. Default: the current version.",
+  ),
+  "Last-Event-ID": parameter("header", STRING, "Resumes a watch with the same URL after this event."),
   "If-Match": parameter("header", STRING, "The ETag that the key must have, or * if it must exist."),
   "If-None-Match": parameter(
     "header",
@@ -103,7 +116,7 @@ export const RESPONSE_HEADERS = {
     schema: PARAMETERS.as.schema,
     description: "The value of `as` that stores this body again.",
   },
-  "Drafty-TTL-Ms": { schema: INTEGER, description: "The remaining TTL as of the cluster's latest write." },
+  "Drafty-TTL-Ms": { schema: INTEGER, description: "The remaining TTL." },
 };
 
 const KEY = ref("Key");
@@ -117,6 +130,12 @@ export const VALUE = {
 };
 const PREVIEW = { preview: STRING, bytes: INTEGER };
 const EXPIRY = { ttl_ms: INTEGER, expires_at: described(STRING, "An RFC 3339 timestamp.") };
+const REVISIONS = each(
+  described(nullable(INTEGER), "Null without history."),
+  "create_revision",
+  "mod_revision",
+  "write_count",
+);
 
 export const SCHEMAS: Fields = {
   Error: object({
@@ -138,18 +157,24 @@ export const SCHEMAS: Fields = {
     object({ tuple: HEX }),
     object({ invalid_tuple: HEX }),
   ),
-  Entry: object({ key: KEY, version: VERSION }, {
+  Entry: object({
+    key: KEY,
+    version: VERSION,
+    ...REVISIONS,
+    ...each(nullable(INTEGER), "ttl_ms", "lease"),
+    expires_at: nullable(EXPIRY.expires_at),
+  }, {
     ...VALUE,
     ...PREVIEW,
-    ...EXPIRY,
-    lease: INTEGER,
-    revision: described(
-      INTEGER,
-      "The revision that wrote it. Only in reads of history, which omit the expiry.",
-    ),
     deleted: described(BOOLEAN, "Marks a deletion or expiry in a key's history."),
   }),
-  Change: object({ kind: choice("set", "deleted", "expired"), key: KEY, version: VERSION }, {
+  Change: object({
+    kind: choice("set", "deleted", "expired"),
+    key: KEY,
+    version: VERSION,
+    ...REVISIONS,
+    previous: nullable(ref("Entry")),
+  }, {
     ...VALUE,
     ...PREVIEW,
   }),
@@ -165,6 +190,7 @@ export const SCHEMAS: Fields = {
     object({ set: KEY }, { ...VALUE, ...EXPIRY }),
     object({ delete: KEY }),
     object({ delete_prefix: KEY }),
+    object({ delete_all: { const: true } }),
     ...["sum", "min", "max"].map((kind) => object({ [kind]: KEY, u64: VALUE.u64 })),
   ),
   Identity: object({
@@ -183,7 +209,7 @@ export const SCHEMAS: Fields = {
     ),
   }),
   Lease: object({ owner: STRING, ...each(INTEGER, "id", "ttl_ms", "remaining_ms", "keys") }),
-  Lock: object({ name: STRING, holder: ref("Contender"), waiters: array(ref("Contender")) }),
+  Lock: object({ db: DB, name: STRING, holder: ref("Contender"), waiters: array(ref("Contender")) }),
   Contender: object({
     lease: INTEGER,
     value: STRING,

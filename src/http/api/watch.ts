@@ -13,9 +13,16 @@ import {
   parseVersionstamp,
   type Watch,
 } from "../../../packraft/mod.ts";
-import { CompactedError, type WatchResponse } from "../../client/mod.ts";
+import { aheadError, CompactedError, Entry, findWatchStart, type WatchChange } from "../../client/mod.ts";
 import type { Sliced } from "../../encodings/mod.ts";
-import { formatWithValue, jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
+import {
+  formatEntry,
+  formatWithValue,
+  jsonExcerpt,
+  keyToLosslessJson,
+  UsageError,
+  versionsToJson,
+} from "../../formats/mod.ts";
 import type { StoreService, WatchCursor } from "../../service/mod.ts";
 import { type Converter, SMALL_INPUT_BYTES } from "../limits/slicing.ts";
 import { errorReply } from "./errors.ts";
@@ -24,6 +31,7 @@ import { parseBounds } from "./list.ts";
 import type { EventStream, Operation } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";
 import { ref } from "./schemas.ts";
+import { HISTORY_STATUSES } from "./history.ts";
 
 /** Progress events also keep proxies from closing an idle stream. */
 const PROGRESS_MS = 4_000;
@@ -35,9 +43,12 @@ const COMMON = {
   method: "GET",
   role: "read",
   response: { "text/event-stream": ref("EventData") },
-  statuses: { 410: "The history has been compacted. List the keys again and watch after that version." },
+  statuses: {
+    ...HISTORY_STATUSES,
+    410: "The history has been compacted. List the keys again and watch after that version.",
+  },
 } as const;
-const PARAMETERS = ["db", "key_encoding", "after", "preview", "Last-Event-ID"] as const;
+const PARAMETERS = ["db", "key_encoding", "after", "previous", "preview", "Last-Event-ID"] as const;
 
 export const WATCH_OPERATIONS: readonly Operation[] = [{
   ...COMMON,
@@ -64,7 +75,7 @@ interface Position {
 /** A change, or else a progress event. */
 interface StreamEvent {
   readonly position: Position;
-  readonly change?: WatchResponse["events"][number]["changes"][number];
+  readonly change?: WatchChange;
 }
 
 async function openWatch(
@@ -72,17 +83,25 @@ async function openWatch(
   selector: Pick<Watch, "keys" | "ranges">,
 ): Promise<EventStream> {
   const { database, principal: { store } } = request;
+  const text = request.text("after");
+  const revision = /^\d{1,15}$/.test(text ?? "") ? Math.max(1, Number(text)) : undefined;
+  const watch = {
+    database,
+    ...selector,
+    minRevision: revision && revision + 1,
+    previous: request.flag("previous"),
+  };
   // EventSource reconnects with the original URL, so the header takes precedence.
-  const id = request.header("last-event-id") || request.text("after");
+  const id = request.header("last-event-id") || (revision ? undefined : text);
   const after = id === undefined ? undefined : parseEventId(id);
-  const version = await store.version();
-  if (after !== undefined && after.version > version) {
-    throw new CompactedError(formatVersionstamp(after.version), formatVersionstamp(version));
-  }
+  const version = revision || watch.previous
+    ? await findWatchStart(store, watch, after ? {} : { revision })
+    : await store.version();
+  if (after !== undefined && after.version > version) throw aheadError(after.version, version);
   const stream = new ChangeStream(
     store,
     request.converter,
-    { database, ...selector },
+    watch,
     after ?? { version, count: Infinity },
     request.integer("preview"),
   );
@@ -93,7 +112,11 @@ async function openWatch(
 function parseEventId(id: string): Position {
   const [, version, count = Infinity] = /^([0-9a-f]{16}0000)(?:-(\d{1,9}))?$/.exec(id) ?? [];
   if (version !== undefined) return { version: parseVersionstamp(version), count: Number(count) };
-  throw new UsageError(`after and Last-Event-ID must be a version or an event id, got ${jsonExcerpt(id)}`);
+  throw new UsageError(
+    `after must be a version, a revision or an event id, and Last-Event-ID an event id; got ${
+      jsonExcerpt(id)
+    }`,
+  );
 }
 
 function formatEventId({ version, count }: Position): string {
@@ -112,6 +135,8 @@ export class ChangeStream implements EventStream {
   #position: Position;
   /** How many changes of its current version the cursor has returned. */
   #changeCount = 0;
+  /** What the cursor's next change replaced. */
+  #previous: WatchChange["previous"];
 
   constructor(
     store: Pick<StoreService, "watch">,
@@ -178,6 +203,7 @@ export class ChangeStream implements EventStream {
   #rewind(position: Position): void {
     this.#position = position;
     this.#changeCount = 0;
+    this.#previous = undefined;
     this.#cursor?.close();
     this.#cursor &&= this.#open();
   }
@@ -188,7 +214,7 @@ export class ChangeStream implements EventStream {
     while (taken.length === 0) {
       const response = await this.#cursor?.next(PROGRESS_MS);
       if (response === undefined) break;
-      for (const { version, changes, more, compactedVersion } of response.events) {
+      for (const { version, changes, more, compactedVersion, previous } of response.events) {
         if (compactedVersion > 0) {
           if (taken.length === 0) throw new CompactedError(formatVersionstamp(compactedVersion));
           this.#rewind(this.#position); // the next read fails
@@ -200,8 +226,12 @@ export class ChangeStream implements EventStream {
             version,
             count: !more && change === changes.at(-1) ? Infinity : this.#changeCount,
           };
-          taken.push({ position: this.#position, change });
+          taken.push({
+            position: this.#position,
+            change: this.#previous ? { ...change, previous: this.#previous } : change,
+          });
         }
+        this.#previous = previous?.[0];
         if (!more) this.#changeCount = 0;
       }
       if (response.progressVersion < this.#position.version) continue;
@@ -225,23 +255,44 @@ export class ChangeStream implements EventStream {
     return encoder.encode(text);
   }
 
-  *#formatChange(version: number, change: Required<StreamEvent>["change"]): Sliced<string> {
-    const { kind, key, value, encoding } = change;
+  *#formatChange(version: number, change: WatchChange): Sliced<string> {
+    const { kind, key, value, encoding, modRevision, writeCount, previous } = change;
     const [{ database }, { events }] = [this.#watch, this.#converter];
-    const previewLength = kind === "set" ? this.#previewLength : 0;
+    const previewLength = this.#previewLength;
     // One version can set a key twice, even to values with the same checksum.
-    const id = [version, kind, key.toHex(), encoding, crc32(value), previewLength, database].join();
+    const id = [
+      version,
+      kind,
+      key.toHex(),
+      encoding,
+      crc32(value),
+      modRevision,
+      writeCount,
+      !previous,
+      previewLength,
+      database,
+    ].join();
     const cached = events.get(id);
     if (cached !== undefined && compareBytes(cached.value, value) === 0) return cached.text;
-    const fields = { kind, key: keyToLosslessJson(database, key), version: formatVersionstamp(version) };
-    const text = yield* formatWithValue(fields, change, previewLength);
+    const fields = {
+      kind,
+      key: keyToLosslessJson(database, key),
+      ...versionsToJson(new Entry(change, database, version)),
+    };
+    const own = yield* formatWithValue(fields, change, kind === "set" ? previewLength : 0);
+    const replaced = previous ? yield* formatEntry(database, previous, previewLength) : "null";
+    const text = `${own.slice(0, -1)},"previous":${replaced}}`;
     return events.add(id, { text, value: value.slice(), length: text.length + value.length }).text;
   }
 }
 
 function countBytes(events: readonly StreamEvent[]): number {
   return events.reduce(
-    (sum, { change }) => sum + (change ? EVENT_BYTES + change.key.length + change.value.length : 0),
+    (sum, { change }) =>
+      sum +
+      (change
+        ? EVENT_BYTES + change.key.length + change.value.length + (change.previous?.value.length ?? 0)
+        : 0),
     0,
   );
 }

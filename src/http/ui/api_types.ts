@@ -54,10 +54,10 @@ export interface Entry {
   u64?: string;
   v8?: string;
   preview?: string;
-  ttl_ms?: number;
-  expires_at?: string;
-  lease?: number;
-  revision?: number;
+  ttl_ms: number | null;
+  expires_at: string | null;
+  lease: number | null;
+  mod_revision: number | null;
   deleted?: boolean;
 }
 

@@ -49,6 +49,8 @@ export interface ScanRange {
 }
 
 export interface WriteObserver {
+  /** The encoded RevisionFields of the write in progress. */
+  readonly writtenRevisions: Uint8Array;
   /** @param entry starts with the length-prefixed key */
   beforeWrite(kind: number, hash: number, entry: Uint8Array, old: EntryView | undefined): void;
 }
@@ -243,7 +245,7 @@ export class EntryStore {
     this.#setMetadata(record, version, encoding, expiry);
     this.#digest = (this.#digest + digest) | 0;
     this.#contentBytes += contentBytesOf(entry.length, keyLength);
-    this.#changes?.add(SET, encoding, version, hash, entry);
+    this.#changes?.add(SET, encoding, version, hash, entry, this.observer?.writtenRevisions);
     return record;
   }
 

@@ -33,7 +33,10 @@ export function* slowCount(scan: Iterable<EntryView>, now: StoreTime): Generator
 }
 
 /** Yields live entries, and undefined after every {@linkcode MAX_SKIPPED} expired ones. */
-export function* withPauses(scan: Iterable<EntryView>, now: StoreTime): Generator<EntryView | undefined> {
+export function* withPauses<Entry extends EntryView>(
+  scan: Iterable<Entry>,
+  now: StoreTime,
+): Generator<Entry | undefined> {
   let scanned = 0;
   for (const entry of scan) {
     if (entry.expiry?.isExpired(now) !== true) yield entry;

@@ -38,7 +38,7 @@ export const HOLD_MS = 10_000;
 /** A change is retained for this long even if it is compacted, so that connected watchers still receive it. */
 const GRACE_MS = 1_000;
 /** The revisions of a key that was written before history was enabled. */
-const INITIAL_METADATA = Uint8Array.of(1, 1, 1);
+export const INITIAL_METADATA: Uint8Array = Uint8Array.of(1, 1, 1);
 const MAX_SEEK_KEYS = 32;
 
 /** What a history needs from the rest of the store. */
@@ -63,6 +63,7 @@ export class History implements WriteObserver {
   log: UndoLog;
   /** For each current key: varint create revision, modification revision, write count. The version is the position. */
   metadata: EntryStore;
+  writtenRevisions: Uint8Array = NO_BYTES;
   readonly #host: HistoryHost;
   /** Each keeps the log from `position` on. Sorted by time, with at most one per second. */
   #holds: { readonly untilMs: number; position: number }[] = [];
@@ -125,6 +126,19 @@ export class History implements WriteObserver {
   checkRevision(revision: number): "compacted" | "futureRevision" | undefined {
     if (revision > this.revision) return "futureRevision";
     return revision > 0 && revision < this.compactedRevision ? "compacted" : undefined;
+  }
+
+  /** The revision after all changes up to a version, or 0 if the log does not reach back that far. */
+  findRevision(version: number): number {
+    if (version < this.trimmed.version) return 0;
+    const position = this.log.positionAfter("version", version);
+    return position < this.log.end ? this.log.at(position).revision - 1 : this.revision;
+  }
+
+  /** The encoded RevisionFields of a key that exists. Valid until the next write. */
+  getRevisions(key: Uint8Array): Uint8Array {
+    const metadata = this.metadata.peek(key);
+    return metadata === undefined ? INITIAL_METADATA : entryValue(metadata.bytes, key.length);
   }
 
   /** The key just before the change at `position`. Valid until the next write. */
@@ -225,18 +239,19 @@ export class History implements WriteObserver {
     const metadata = this.metadata.peek(key);
     const previous = old && toHistoryEntry(key, old, metadata);
     this.log.append(old ? kind : CREATED, key, this.revision, now, this.#findLast(key, metadata), previous);
-    if (kind === SET) this.#putMetadata(key, position, previous);
+    this.writtenRevisions = this.#encodeRevisions(kind === SET, previous);
+    if (kind === SET) putEntry(this.metadata, key, this.writtenRevisions, position);
     else this.metadata.delete(key, now);
     this.#host.findWatchers(this.name)?.notify(hash, entry, position);
     this.trim(1); // so that fast writers cannot outpace compaction
   }
 
-  #putMetadata(key: Uint8Array, position: number, previous: HistoryEntry | undefined): void {
+  #encodeRevisions(exists: boolean, previous: HistoryEntry | undefined): Uint8Array {
     writer.reset();
-    writer.varint(previous?.createRevision ?? this.revision);
+    writer.varint(exists ? previous?.createRevision ?? this.revision : 0);
     writer.varint(this.revision);
-    writer.varint((previous?.writeCount ?? 0) + 1);
-    putEntry(this.metadata, key, writer.view(), position);
+    writer.varint(exists ? (previous?.writeCount ?? 0) + 1 : 0);
+    return writer.view();
   }
 
   /** Makes the next change start a new revision, even within the same log entry. */

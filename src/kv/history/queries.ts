@@ -59,15 +59,15 @@ export function* listKeyHistory(
 ): Generator<Uint8Array> {
   let [revision, count, hasMore] = [0, 0, true];
   let next = upToRevision;
-  const readPage = (): Pick<HistoryPage, "status" | "entries"> => {
+  const readPage = (): Pick<HistoryPage, "status" | "entries" | "compactedRevision"> => {
     const history = getState().histories.get(database);
     const problem = history?.checkRevision(next);
     hasMore = false;
+    revision ||= history?.revision ?? 0;
     if (history === undefined || problem !== undefined) {
-      return { status: problem ?? "noHistory", entries: [] };
+      return { status: problem ?? "noHistory", entries: [], compactedRevision: history?.compactedRevision };
     }
     const { log, compactedRevision } = history;
-    revision ||= history.revision;
     const start = log.positionAfter("revision", compactedRevision);
     const last = history.findLastBefore(key, log.positionAfter("revision", next || revision));
     const entry = last < start ? history.get(key, start) : history.getWritten(log.at(last));

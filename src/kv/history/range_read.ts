@@ -29,7 +29,7 @@ const PAGE_BYTES = 256 * 1024;
 /** @param findHistory called for every slice, because a snapshot may have replaced the state */
 export function readRange(read: HistoryRead, findHistory: () => History | undefined): Iterable<Uint8Array> {
   if (isSingleKey(read)) {
-    const page = new RangeRead(read).next(findHistory());
+    const page = new RangeRead(read).nextForClient(findHistory());
     if ((page.entries[0]?.value.length ?? 0) < MAX_SMALL_RESPONSE_BYTES) {
       return [encodeRecord(HISTORY_PAGE, page)];
     }
@@ -38,7 +38,7 @@ export function readRange(read: HistoryRead, findHistory: () => History | undefi
 }
 
 function* readSlices(read: RangeRead, findHistory: () => History | undefined): Generator<Uint8Array> {
-  const encodePage = () => encodeRecord(HISTORY_PAGE, read.next(findHistory()));
+  const encodePage = () => encodeRecord(HISTORY_PAGE, read.nextForClient(findHistory()));
   yield encodePage();
   while (!read.done) {
     yield PAUSE;
@@ -80,11 +80,22 @@ export class RangeRead {
     };
   }
 
+  /** Adds what a client needs to watch from the state that it has read, or to explain a rejection. */
+  nextForClient(history: History | undefined): HistoryPage {
+    const page = this.next(history);
+    if (history === undefined) return page;
+    const { log, compactedRevision } = history;
+    const hasChanged = page.status === "ok" && this.#position < log.end;
+    return { ...page, compactedRevision, nextVersion: hasChanged ? log.at(this.#position).version : 0 };
+  }
+
   #step(history: History, page: HistoryEntry[]): HistoryPage["status"] {
     const { log } = history;
-    const { revision, position, select, maxBytes } = this.#read;
+    const { version, position, select, maxBytes, skipCount } = this.#read;
     if (this.#revision === 0) {
       this.#revision = history.revision;
+      const revision = version ? history.findRevision(version) : this.#read.revision;
+      if (version && revision === 0) return "compacted";
       const problem = history.checkRevision(revision);
       const isRetained = problem === "compacted" && position > 0 && revision >= history.trimmed.revision;
       if (problem !== undefined && !isRetained) return problem;
@@ -94,7 +105,8 @@ export class RangeRead {
     if ((this.#countPosition ?? this.#position) > log.end) return "futureRevision";
     const onlyCounts = select === "count" && !isSingleKey(this.#read);
     if (!onlyCounts && !this.#hasMore) this.#list(history, page);
-    if (onlyCounts || this.#hasMore) this.#countBackwards(history);
+    if (this.#hasMore && skipCount) this.done = true;
+    else if (onlyCounts || this.#hasMore) this.#countBackwards(history);
     return maxBytes > 0 && this.returnedBytes > maxBytes ? "responseTooLarge" : "ok";
   }
 

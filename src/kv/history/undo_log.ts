@@ -18,7 +18,7 @@ import type { EntryStore, EntryView } from "../engine/entry_store.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import { SET } from "../watch/change_log.ts";
 
-/** A kind of change, besides the watch history's `SET` (here an overwrite), `DELETED` and `EXPIRED`. */
+/** A kind of change, besides the watch buffer's `SET` (here an overwrite), `DELETED` and `EXPIRED`. */
 export const CREATED = 3;
 export const NO_BYTES: Uint8Array = new Uint8Array();
 const POSITION_BYTES = 8;

@@ -4,15 +4,7 @@
  *
  * @module
  */
-import {
-  HISTORY_EVENT,
-  type HistoryEvent,
-  type HistoryWatch,
-  isSingleKey,
-  nextKey,
-  type Watch,
-  WATCH_EVENTS,
-} from "../../../packraft/mod.ts";
+import { isSingleKey, type KeyRange, nextKey, type Watch, WATCH_EVENTS } from "../../../packraft/mod.ts";
 import type { Subscription } from "../../state_machine/mod.ts";
 import { encodeRecord } from "../results.ts";
 import { KeyFilter, WatchIndex } from "../watch/watch_index.ts";
@@ -28,11 +20,17 @@ const RANGE_BYTES = 1_536;
 /** By kind of change. */
 const EVENT_KINDS = ["set", "deleted", "expired", "set"] as const;
 
+/** One of etcd's watches. */
+export interface HistoryWatch extends KeyRange {
+  readonly database: string;
+  readonly afterRevision: number;
+  readonly includePrevious: boolean;
+}
+
 interface WatchSpec extends Omit<Watch, "afterVersion"> {
-  /** What `after` and the events count in. A watch by version produces WatchEvents instead of HistoryEvents. */
+  /** What `after` counts in: revisions for etcd's watches, and versions for a watch query. */
   readonly clock: "revision" | "version";
   readonly after: number;
-  readonly includePrevious: boolean;
 }
 
 export class HistoryWatches {
@@ -57,14 +55,21 @@ export class HistoryWatches {
   ): HistoryWatcher {
     const range = { from, before };
     const watched = isSingleKey(range) ? { keys: [from], ranges: [] } : { keys: [], ranges: [range] };
-    return this.#add({ database, ...watched, clock: "revision", after, includePrevious }, changed);
+    return this.#add({ database, ...watched, clock: "revision", after, previous: includePrevious }, changed);
   }
 
-  /** Serves an ordinary watch, if its database's history reaches back far enough. */
-  trySubscribeByVersion(watch: Watch, changed: () => void): Subscription | undefined {
-    const after = watch.afterVersion;
-    if (after < (this.#findHistory(watch.database)?.trimmed.version ?? Infinity)) return undefined;
-    return this.#add({ ...watch, clock: "version", after, includePrevious: false }, changed);
+  /** Serves a watch query that needs history, or that starts before the watch buffer and within the history. */
+  trySubscribe(watch: Watch, bufferedAfterVersion: number, changed: () => void): Subscription | undefined {
+    const history = this.#findHistory(watch.database);
+    let after = watch.afterVersion;
+    const isOnlyInHistory = after > 0 && after < bufferedAfterVersion &&
+      after >= (history?.trimmed.version ?? Infinity);
+    if (!watch.minRevision && !watch.previous && !isOnlyInHistory) return undefined;
+    if (after === 0 && !watch.minRevision && history !== undefined) {
+      const { log, trimmed } = history;
+      after = Math.max(trimmed.version, log.oldest ? log.at(log.end - 1).version : 0);
+    }
+    return this.#add({ ...watch, clock: "version", after }, changed);
   }
 
   /** Triggers progress notifications, so that idle watchers can resume after a compaction. */
@@ -117,7 +122,6 @@ export class HistoryWatcher implements Watcher, Subscription {
   readonly #compactedRevision: number;
   /** Everything up to this revision or version has been delivered. */
   #after: number;
-  #reportedRevision = 0;
   /** The positions of the first and last change that may be pending. `#from` is Infinity if there is none. */
   #from: number;
   #upTo: number;
@@ -156,9 +160,9 @@ export class HistoryWatcher implements Watcher, Subscription {
     const history = this.#findHistory();
     if (history === undefined || this.#after + 1 < this.#compactedRevision) return "compacted";
     const { log } = history;
-    const { clock } = this.#spec;
+    const { clock, minRevision = 0 } = this.#spec;
     if (this.#from < log.start) {
-      if (this.#after < history.trimmed[clock]) return "compacted";
+      if (this.#after < history.trimmed[clock] && minRevision <= history.trimmed.revision) return "compacted";
       // After a failover thousands of watches resume, and this spares most of them a scan of the log.
       const start = log.positionAfter(clock, this.#after);
       this.#from = Math.min(...this.#filter.ranges.map((range) => history.seek(range, start)));
@@ -172,7 +176,8 @@ export class HistoryWatcher implements Watcher, Subscription {
         return "paused";
       }
       const change = log.at(this.#from);
-      if (change[clock] > this.#after && this.#filter.isInRanges(change.key)) return change;
+      const isNew = change[clock] > this.#after && change.revision >= minRevision;
+      if (isNew && this.#filter.isInRanges(change.key)) return change;
     }
     this.#from = Infinity;
     this.#examinedCount = 0;
@@ -201,7 +206,7 @@ export class HistoryWatcher implements Watcher, Subscription {
 
   /** As in etcd, an event has the key as of the preceding revision only if that is readable. */
   includesPrevious({ kind, revision }: Change): boolean {
-    return this.#spec.includePrevious && kind !== CREATED && revision > this.#compactedRevision;
+    return this.#spec.previous === true && kind !== CREATED && revision > this.#compactedRevision;
   }
 
   /** Valid until the next write. */
@@ -225,10 +230,7 @@ export class HistoryWatcher implements Watcher, Subscription {
     const change = this.peek();
     if (change === "compacted") return this.#closeCompacted();
     if (change === "paused") return NO_BYTES;
-    if (change !== "idle") return this.#encodeChange(change);
-    const { revision } = this.#findHistory()!;
-    if (this.#spec.clock === "version" || this.#reportedRevision === revision) return undefined;
-    return this.#encodeEvent({ kind: "progress", revision, entries: [], more: false });
+    return change === "idle" ? undefined : this.#encodeChange(change);
   }
 
   #hasPending(log: UndoLog): boolean {
@@ -236,34 +238,25 @@ export class HistoryWatcher implements Watcher, Subscription {
   }
 
   #encodeChange(change: Change): Uint8Array {
-    const { revision, version } = change;
+    const { version } = change;
     const { kind, kv, prevKv } = this.readEvent(change);
     this.#hasSentPrevious = prevKv !== undefined && !this.#hasSentPrevious;
     if (prevKv && this.#hasSentPrevious) {
-      return this.#encodeEvent({ kind: "previous", revision, entries: [prevKv], more: true });
+      return encodeRecord(WATCH_EVENTS, {
+        version,
+        changes: [],
+        more: true,
+        compactedVersion: 0,
+        previous: [prevKv],
+      });
     }
     const more = this.advance(change);
-    return this.#spec.clock === "revision"
-      ? this.#encodeEvent({ kind, revision, entries: [kv], more })
-      : encodeRecord(WATCH_EVENTS, { version, changes: [{ ...kv, kind }], more, compactedVersion: 0 });
-  }
-
-  #encodeEvent(event: HistoryEvent): Uint8Array {
-    this.#reportedRevision = event.revision;
-    return encodeRecord(HISTORY_EVENT, event);
+    return encodeRecord(WATCH_EVENTS, { version, changes: [{ ...kv, kind }], more, compactedVersion: 0 });
   }
 
   #closeCompacted(): Uint8Array {
     this.done = true;
-    if (this.#spec.clock === "revision") {
-      return this.#encodeEvent({
-        kind: "compacted",
-        revision: this.oldestRevision,
-        entries: [],
-        more: false,
-      });
-    }
-    const version = this.#findHistory()?.trimmed.version ?? this.#after;
+    const version = Math.max(1, this.#findHistory()?.trimmed.version ?? this.#after);
     return encodeRecord(WATCH_EVENTS, { version, changes: [], more: false, compactedVersion: version });
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The watch history: a size-limited log of recent changes. A watcher is just a position in it, so slow
+ * The watch buffer: a size-limited log of recent changes. A watcher is just a position in it, so slow
  * watchers need no queues of their own, and a watch can resume on any node.
  *
  * Changes are packed into chunks, and the oldest chunk is recycled at the limit. Writes can arrive faster
@@ -8,11 +8,12 @@
  *
  * ```
  * word 0  payload length (low 24 bits), encoding (4 bits), change kind (4 bits)
- *      1  length of the database name
+ *      1  length of the database name (low 8 bits) and of the revisions
  *      2  key hash
  *      3  low 32 bits of the version
  *      4  high bits of the version
- * payload: the database name, the length-prefixed key and, for SET, the length-prefixed value
+ * payload: the database name, the length-prefixed key, for SET the length-prefixed value, and with history the
+ *          RevisionFields
  * ```
  *
  * @module
@@ -21,14 +22,15 @@
 /** Change kinds, numbered as in packraft's watch events. `DROPPED` applies to a whole database. */
 export const SET = 0, DELETED = 1, EXPIRED = 2, DROPPED = 3;
 
-/** The default size of the watch history. */
+/** The default size of the watch buffer. */
 export const CHANGE_LOG_BYTES = 8 * 1024 * 1024;
 /** The backlog may exceed the limit by this multiple of it, and by no more than `MAX_BACKLOG_BYTES`. */
 const BACKLOG_FACTOR = 8;
 const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
 const CHUNK_BYTES = 256 * 1024;
 const HEADER_WORDS = 5;
-const SIZE_BITS = 24, ENCODING_BITS = 4;
+const SIZE_BITS = 24, ENCODING_BITS = 4, NAME_BITS = 8;
+const NAME_MASK = (1 << NAME_BITS) - 1;
 
 interface Chunk {
   readonly words: Uint32Array;
@@ -46,6 +48,8 @@ export interface Change {
   readonly version: number;
   /** The encoded key and, for `SET`, the value. Valid until the next write. */
   readonly entry: Uint8Array;
+  /** Encoded. Undefined in a database without history. */
+  readonly revisions: Uint8Array | undefined;
   /** The position of the next change. */
   readonly next: number;
 }
@@ -100,20 +104,23 @@ export class ChangeLog {
     hash: number,
     version: number,
     entry: Uint8Array,
+    revisions?: Uint8Array,
   ): number {
-    const sizeBytes = database.length + entry.length;
+    const revisionBytes = revisions?.length ?? 0;
+    const sizeBytes = database.length + entry.length + revisionBytes;
     const sizeWords = HEADER_WORDS + ((sizeBytes + 3) >>> 2);
     let chunk = this.#last;
     if (chunk === undefined || chunk.used + sizeWords > chunk.words.length) chunk = this.#addChunk(sizeWords);
     const { words, used } = chunk;
     words[used] = sizeBytes | (encoding << SIZE_BITS) | (kind << (SIZE_BITS + ENCODING_BITS));
-    words[used + 1] = database.length;
+    words[used + 1] = database.length | (revisionBytes << NAME_BITS);
     words[used + 2] = hash;
     words[used + 3] = version;
     words[used + 4] = version <= 0xffffffff ? 0 : Math.floor(version / 2 ** 32);
     const first = 4 * (used + HEADER_WORDS);
     if (database.length > 0) chunk.bytes.set(database, first);
     chunk.bytes.set(entry, first + database.length);
+    if (revisions !== undefined) chunk.bytes.set(revisions, first + sizeBytes - revisionBytes);
     chunk.used += sizeWords;
     chunk.version = version;
     const position = this.#end;
@@ -130,12 +137,15 @@ export class ChangeLog {
     const header = words[at] ?? 0;
     const sizeBytes = header & ((1 << SIZE_BITS) - 1);
     const first = 4 * (at + HEADER_WORDS);
-    const entryStart = first + (words[at + 1] ?? 0);
+    const lengths = words[at + 1] ?? 0;
+    const end = first + sizeBytes;
+    const entryEnd = end - (lengths >>> NAME_BITS);
     return {
       kind: header >>> (SIZE_BITS + ENCODING_BITS),
       encoding: (header >>> SIZE_BITS) & ((1 << ENCODING_BITS) - 1),
       version: versionAt(words, at),
-      entry: bytes.subarray(entryStart, first + sizeBytes),
+      entry: bytes.subarray(first + (lengths & NAME_MASK), entryEnd),
+      revisions: entryEnd < end ? bytes.subarray(entryEnd, end) : undefined,
       next: position + HEADER_WORDS + ((sizeBytes + 3) >>> 2),
     };
   }
@@ -154,7 +164,7 @@ export class ChangeLog {
     for (; at < end && count < limit; count++) {
       const header = words[at] ?? 0;
       const first = 4 * (at + HEADER_WORDS);
-      const nameBytes = words[at + 1] ?? 0;
+      const nameBytes = (words[at + 1] ?? 0) & NAME_MASK;
       const isDropped = header >>> (SIZE_BITS + ENCODING_BITS) === DROPPED;
       const matches = (isDropped || filter.hasKey(words[at + 2] ?? 0, bytes, first + nameBytes)) &&
         filter.hasDatabase(bytes, first, nameBytes) && versionAt(words, at) > filter.afterVersion;

@@ -11,6 +11,7 @@ import { type Change, ChangeLog, DROPPED, EXPIRED, SET } from "./change_log.ts";
 import { KeyFilter, WatchIndex } from "./watch_index.ts";
 import { WatchedKeys } from "./watched_keys.ts";
 import type { Watcher, WatcherSet } from "./watcher_set.ts";
+import { writeRevisions } from "../results.ts";
 
 /** Target size of one event message. */
 const MESSAGE_BYTES = 64 * 1024;
@@ -44,8 +45,15 @@ export class DatabaseChanges {
   }
 
   /** @param entry the encoded key and, for `SET`, the value */
-  add(kind: number, encoding: number, version: number, hash: number, entry: Uint8Array): void {
-    const position = this.#watches.log.add(kind, encoding, this.#nameBytes, hash, version, entry);
+  add(
+    kind: number,
+    encoding: number,
+    version: number,
+    hash: number,
+    entry: Uint8Array,
+    revisions?: Uint8Array,
+  ): void {
+    const position = this.#watches.log.add(kind, encoding, this.#nameBytes, hash, version, entry, revisions);
     if (this.#generation !== this.#watches.generation) this.#findIndex();
     if (this.#index !== undefined) this.#index.notify(hash, entry, position);
     this.#watches.maybeWakeAll();
@@ -79,7 +87,7 @@ export class Watches {
   readonly #watchers = new Set<StoreWatcher>();
   readonly #filter = new KeyFilter();
   #log: ChangeLog;
-  /** Versions that imports skipped, within the watch history. Both bounds are exclusive. */
+  /** Versions that imports skipped, within the watch buffer. Both bounds are exclusive. */
   #gaps: { readonly after: number; readonly before: number }[] = [];
   /** Incremented when a database gains its first watcher or loses its last. */
   #generation = 0;
@@ -87,7 +95,7 @@ export class Watches {
   #wokenAtBytes = 0;
 
   /**
-   * @param maxBytes the size of the watch history
+   * @param maxBytes the size of the watch buffer
    * @param hashSeed must equal the store's seed
    */
   constructor(maxBytes: number, hashSeed: number, now: () => StoreTime) {
@@ -331,11 +339,12 @@ class EventWriter {
     return this.#count === 0 || changes.length + entry.length <= MESSAGE_BYTES;
   }
 
-  add({ kind, encoding, entry }: Change): void {
+  add({ kind, encoding, entry, revisions }: Change): void {
     changes.u8(kind);
     changes.raw(entry);
     if (kind !== SET) changes.varint(0); // no value
     changes.u8(encoding);
+    writeRevisions(changes, revisions);
     this.#count++;
   }
 
@@ -346,6 +355,7 @@ class EventWriter {
     message.raw(changes.view());
     message.u8(isMore ? 1 : 0);
     message.varint(compactedVersion);
+    message.varint(0); // no previous entry
     return arena.copy(message.view());
   }
 }

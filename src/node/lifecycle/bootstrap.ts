@@ -81,7 +81,7 @@ export function createReplicatedState(
   platform: Pick<Platform, "random">,
 ): ReplicatedState {
   const store = machine === undefined
-    ? new Store(new Sessions(), Math.floor(platform.random() * 2 ** 32), config?.watchHistoryBytes)
+    ? new Store(new Sessions(), Math.floor(platform.random() * 2 ** 32), config?.watchBufferBytes)
     : new ReplicatedState(machine);
   const levels = configuredLevels ?? store.levels;
   requireName("machine.name", store.machineName, MAX_MACHINE_NAME_BYTES);

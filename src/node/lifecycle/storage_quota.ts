@@ -6,7 +6,7 @@
  */
 
 const MB = 1_000_000;
-/** The runtime, the code, the watch history and uncollected garbage under load. */
+/** The runtime, the code, the watch buffer and uncollected garbage under load. */
 const BASE_BYTES = 200 * MB;
 /** The HTTP port's buffers and garbage under load. */
 const HTTP_BYTES = 80 * MB;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { ETCD_DATABASE, Fifo, type HistoryWatch } from "../../../packraft/mod.ts";
+import { ETCD_DATABASE, Fifo } from "../../../packraft/mod.ts";
 import {
   RejectedError,
   type RevisionEvent,
@@ -12,7 +12,7 @@ import {
   toWatchedRange,
   type WatchRequest,
 } from "../../client/mod.ts";
-import { type HistoryWatcher, isDeletion } from "../../kv/mod.ts";
+import { type HistoryWatch, type HistoryWatcher, isDeletion } from "../../kv/mod.ts";
 import type { StoreService } from "../store_service.ts";
 import type { EventCache } from "../watch_cursor.ts";
 
@@ -100,7 +100,7 @@ export class WatchSession<Event extends { readonly length: number }> {
       afterRevision: toUnsigned((request.startRevision ?? 0) - 1),
       includePrevious: request.prevKv === true,
     };
-    this.#store.authorize("watchHistory", spec);
+    this.#store.authorize("watch", { database: ETCD_DATABASE, keys: [], ranges: [spec], afterVersion: 0 });
     await replica.read({}, () => this.#isClosed ? undefined : this.#add(request, spec));
   }
 

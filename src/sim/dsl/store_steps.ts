@@ -9,7 +9,6 @@ import {
   type ClientResponse,
   ETCD_DATABASE,
   FEATURE_LEVELS,
-  HISTORY_EVENT,
   HISTORY_PAGE,
   type HistoryPage,
   type Mutation,
@@ -158,17 +157,18 @@ export class StoreSteps {
 
   /** Watches the database `etcd` from its start until the watch has caught up. Returns each event's revision. */
   watchRevisions({ at }: { readonly at: NodeId }): number[] {
-    const watch = { database: ETCD_DATABASE, ...ALL_KEYS, afterRevision: 0, includePrevious: false };
+    const watch = { database: ETCD_DATABASE, keys: [], ranges: [], afterVersion: 0, minRevision: 1 };
     const revisions: number[] = [];
     let hasCaughtUp = false;
     this.#log(`watches all revisions on node ${at}`);
     const connection = this.#world.watch(
       this.#client.id,
       at,
-      encodeQuery("watchHistory", watch),
+      encodeQuery("watch", watch),
       (response) => {
         if (response === "refused" || response.type !== "SubscribeResponse") return;
-        revisions.push(...response.events.map((event) => HISTORY_EVENT.read(new ByteReader(event)).revision));
+        const changes = response.events.flatMap((event) => WATCH_EVENTS.read(new ByteReader(event)).changes);
+        revisions.push(...changes.map(({ modRevision }) => modRevision));
         hasCaughtUp = response.progressVersion > 0;
       },
     );

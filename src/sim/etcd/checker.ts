@@ -11,7 +11,7 @@ import {
   ETCD_DATABASE,
   HISTORY_REPORT,
 } from "../../../packraft/mod.ts";
-import { type ClientError, encodeQuery, type RevisionBatch, type WatchRequest } from "../../client/mod.ts";
+import { type ClientError, encodeQuery, type RevisionEvent, type WatchRequest } from "../../client/mod.ts";
 import type { Store } from "../../kv/mod.ts";
 import { LoggedCommand, type WriteResult } from "../../state_machine/mod.ts";
 import { Violation } from "../checkers/violation.ts";
@@ -22,6 +22,15 @@ import { HistoryModel } from "./model.ts";
 const HOLD_MS = 10_000;
 /** A hold, and deadlines that are rounded to seconds. */
 const MAX_COMPACTION_DELAY_MS = HOLD_MS + 2_000;
+
+export interface RevisionBatch {
+  /** Every event up to this revision has been delivered. */
+  readonly revision: number;
+  /** Whole revisions, oldest first. Empty in a progress notification. */
+  readonly events: readonly RevisionEvent[];
+  /** Set in the last batch of a watch whose history was compacted: the oldest revision that a watch can start from. */
+  readonly compactRevision?: number;
+}
 
 export interface Invocation {
   readonly client: number;
@@ -132,11 +141,22 @@ export class EtcdChecker {
     }
   }
 
-  /** Returns a function that checks each batch of a watch. */
+  /** The revision after a log entry. */
+  revisionAt(index: number): number {
+    return this.#states[index]?.view.revision ??
+      fail(`a watch reached entry ${index}, which no node has applied`);
+  }
+
+  /**
+   * Returns a function that checks each batch of a watch.
+   *
+   * @param hasLeases false for the library's watch, whose changes have no such field
+   */
   watch(
     client: number,
     request: WatchRequest,
     createdRevision: number,
+    hasLeases = true,
   ): (batch: RevisionBatch) => void {
     let after = (request.startRevision || createdRevision + 1) - 1;
     let minProgress = createdRevision;
@@ -163,7 +183,7 @@ export class EtcdChecker {
         event.kv.modRevision <= model.compactedRevision && !events[at]?.prevKv
           ? { ...event, prevKv: undefined }
           : event
-      );
+      ).map((event) => hasLeases ? event : { ...event, kv: { ...event.kv, lease: 0n } });
       expect(format(events) === format(expected), `the events ${format(expected)}`);
       after = Math.max(after, revision);
       minProgress = Math.max(minProgress, revision);

@@ -7,13 +7,16 @@
 import { ANONYMOUS } from "../../auth/mod.ts";
 import {
   ClientError,
-  HistoryClient,
+  CompactedError,
   OutcomeUnknownError,
   pause,
   ProtocolError,
   RequestError,
+  ResumableWatch,
   RpcClient,
   StoreCalls,
+  toWatchedRange,
+  type WatchRequest,
 } from "../../client/mod.ts";
 import { Random } from "../../platform/virtual/mod.ts";
 import { copyEntries, EtcdService, StoreService } from "../../service/mod.ts";
@@ -24,11 +27,13 @@ import { ALL_KEYS, type Call, CallGenerator, type Etcd, rangeCall, runCall } fro
 import { describe, format } from "./checker.ts";
 import type { HostService } from "./host_service.ts";
 import { WatchStream } from "./watch_stream.ts";
+import { ETCD_DATABASE, isSingleKey } from "../../../packraft/mod.ts";
 
 const RETRY_DELAY_MS = 200;
 /** Upper bounds on the time between a stream's requests, and between decisions to close the library's watch. */
 const MAX_REQUEST_INTERVAL_MS = 1_000;
 const MAX_CLOSE_INTERVAL_MS = 6_000;
+const PROGRESS_CHECK_MS = 400;
 const TIMEOUTS = { timeoutMs: 4_000, attemptTimeoutMs: 400 };
 
 interface Session extends Disposable {
@@ -182,22 +187,54 @@ export class EtcdClient {
       readFrom: this.#random.pick(["leader", "any"] as const),
       platform: this.platform,
     });
-    const request = this.#generator.watch();
-    const watch = await new HistoryClient(new StoreCalls(rpc, this.platform)).watch(request);
-    const check = this.#world.checker.etcd.watch(this.#id, request, watch.createdRevision);
+    const closing = new AbortController();
     const schedule = (): () => void =>
       this.platform.after(this.#random.next() * MAX_CLOSE_INTERVAL_MS, () => {
         cancel = schedule();
         const haveNodesMoved = format(configuration) !== format(this.#world.clientConfiguration());
-        if (haveNodesMoved || (!this.isStopping && this.#random.chance(0.25))) watch.close();
+        if (haveNodesMoved || (!this.isStopping && this.#random.chance(0.25))) closing.abort();
       });
     let cancel = schedule();
     try {
-      for await (const batch of watch) {
-        this.platform.hasPendingEvents = true; // further batches may be buffered
-        check(batch);
-        this.#watchedRevision = batch.revision;
+      const request = { ...this.#generator.watch(), noPut: false, noDelete: false };
+      await this.#checkWatch(new StoreCalls(rpc, this.platform), request, closing.signal);
+    } finally {
+      cancel();
+    }
+  }
+
+  async #checkWatch(calls: StoreCalls, request: WatchRequest, signal: AbortSignal): Promise<void> {
+    const { etcd } = this.#world.checker;
+    const range = toWatchedRange(request);
+    const watch = new ResumableWatch(calls, {
+      database: ETCD_DATABASE,
+      ...isSingleKey(range) ? { keys: [range.from], ranges: [] } : { keys: [], ranges: [range] },
+      afterVersion: 0,
+      minRevision: request.startRevision && Math.max(2, request.startRevision),
+      previous: request.prevKv,
+    }, signal);
+    let check: ReturnType<typeof etcd.watch> | undefined;
+    // The watch's version stays at its start until it has connected.
+    const getCheck = watch.onConnected = () =>
+      check ??= etcd.watch(this.#id, request, etcd.revisionAt(watch.version), false);
+    const checkProgress = () => {
+      cancel = this.platform.after(PROGRESS_CHECK_MS, checkProgress);
+      check?.({ revision: this.#watchedRevision = etcd.revisionAt(watch.version), events: [] });
+    };
+    let cancel = this.platform.after(PROGRESS_CHECK_MS, checkProgress);
+    try {
+      for await (const { version, changes } of watch.iterate()) {
+        this.platform.hasPendingEvents = true; // further versions may be buffered
+        const events = changes.map(({ kind, previous, ...kv }) => ({
+          kind,
+          kv: { ...kv, version, lease: 0n },
+          prevKv: previous,
+        }));
+        getCheck()({ revision: etcd.revisionAt(version), events });
       }
+    } catch (error) {
+      if (!(error instanceof CompactedError)) throw error;
+      getCheck()({ revision: 0, events: [], compactRevision: etcd.model.compactedRevision + 1 });
     } finally {
       cancel();
     }

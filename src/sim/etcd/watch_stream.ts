@@ -3,11 +3,11 @@
  *
  * @module
  */
-import type { RevisionBatch, RevisionEvent, WatchRequest } from "../../client/mod.ts";
+import type { RevisionEvent, WatchRequest } from "../../client/mod.ts";
 import type { Random } from "../../platform/virtual/mod.ts";
 import { copyEntries, type StoreService, type WatchMessage, WatchSession } from "../../service/mod.ts";
 import { Violation } from "../checkers/violation.ts";
-import { type EtcdChecker, format } from "./checker.ts";
+import { type EtcdChecker, format, type RevisionBatch } from "./checker.ts";
 import type { HostService } from "./host_service.ts";
 
 const MAX_WATCHES = 3;

@@ -6,10 +6,9 @@
 import {
   ByteReader,
   ETCD_DATABASE,
-  HISTORY_EVENT,
   STORE_COMMANDS,
-  STORE_QUERIES,
   type Transaction,
+  WATCH_EVENTS,
 } from "../../../packraft/mod.ts";
 import { History } from "../../kv/history/history.ts";
 import type { HistoryWatcher, KeyValueMachine } from "../../kv/mod.ts";
@@ -77,12 +76,12 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
       const subscribe = machine.subscribe.bind(machine);
       machine.subscribe = (query, listener) => {
         const subscription = subscribe(query, listener);
-        if (query[1] !== STORE_QUERIES.watchHistory.number) return subscription;
+        if (!("peek" in subscription)) return subscription;
         const next = subscription.next.bind(subscription);
         subscription.next = () => {
           const record = next();
-          const event = record?.length ? HISTORY_EVENT.read(new ByteReader(record)) : undefined;
-          return event?.more && event.kind !== "previous" ? subscription.next() : record;
+          const event = record?.length ? WATCH_EVENTS.read(new ByteReader(record)) : undefined;
+          return event?.more && !event.previous ? subscription.next() : record;
         };
         return subscription;
       };

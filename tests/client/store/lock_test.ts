@@ -187,7 +187,7 @@ lockTest("a waiter keeps its queue position while there is no leader", async (cl
   await other.close();
 });
 
-lockTest("waiting for a lock survives watch history compaction", async (cluster, newClient) => {
+lockTest("waiting for a lock survives watch buffer compaction", async (cluster, newClient) => {
   const [client, other] = [await newClient(), await newClient()];
   const lock = await client.lock("deploy");
   const writer = new ByteWriter();

@@ -73,7 +73,7 @@ testOnLoopback("a watch resumes inside a transaction on another node, and ends a
 });
 
 testOnLoopback("large values shorten pages, reach a slow watcher, and leave no memory charged", async () => {
-  await using cluster = await ApiCluster.start(1, "watch_history_bytes = 4194304");
+  await using cluster = await ApiCluster.start(1, "watch_buffer_bytes = 4194304");
   const { version } = await cluster.json("PUT /v1/kv/0");
   const keys = [..."0123456789"];
   const fill = async () => {

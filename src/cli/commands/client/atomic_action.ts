@@ -44,9 +44,9 @@ export async function atomic(context: ActionContext, [path = "-"]: readonly stri
   const committed = await operation.commit();
   if (committed.ok) {
     const { version } = committed;
-    const sums = committed.sums.length > 0 && { sums: committed.sums.map(String) };
+    const sums = committed.sums.map(String);
     io.out(
-      isJson ? jsonLine({ ok: true, index: parseVersionstamp(version), version, ...sums }) : `${version}\n`,
+      isJson ? jsonLine({ ok: true, index: parseVersionstamp(version), version, sums }) : `${version}\n`,
     );
     return EXIT_CODES.success;
   }

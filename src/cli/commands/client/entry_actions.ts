@@ -1,22 +1,38 @@
 /**
- * The variants of `put`, `get` and `delete` that involve versions, conditions, TTLs or databases.
+ * `get`, `increment` and `touch`, and the variants of `put` and `delete` that involve versions, conditions, TTLs or databases.
  *
  * @module
  */
-import { hasPlainKeys, parseVersionstamp } from "../../../../packraft/mod.ts";
-import { type CommitResult, type Entry, type ExpiryOptions } from "../../../client/mod.ts";
+import { formatVersionstamp, MUTATION_DEFAULTS, parseVersionstamp } from "../../../../packraft/mod.ts";
+import {
+  checkedDatabase,
+  commitIncrement,
+  type CommitResult,
+  Entry,
+  type ExpiryOptions,
+  keyBytes,
+  type ReadAge,
+  readAge,
+  toRejectedError,
+  versionToCheck,
+} from "../../../client/mod.ts";
 import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
-import { parseRevisionOption, revisionsToJson } from "./history_actions.ts";
 import { noSuchKey } from "./missing_key.ts";
 import { formatSize } from "../../formats/render.ts";
-import { createStore } from "./store_access.ts";
-import { keyToJson, parseAmount, type ParsedKey } from "../../../formats/mod.ts";
+import { createStore, createStoreCalls, printStaleness } from "./store_access.ts";
+import {
+  keyToJson,
+  metadataToJson,
+  type ParsedKey,
+  parseIncrement,
+  requirePrefix,
+} from "../../../formats/mod.ts";
 import { formatKey, parseKey } from "../../formats/key_syntax.ts";
 import { formatRawValue, parseValue, valueToJson } from "../../formats/value_syntax.ts";
-import { parseTtlMs, validateVersion } from "../../values.ts";
+import { parsePointOption, parseTtlMs, validateVersion } from "../../values.ts";
 
 export async function putEntry(
   context: ActionContext,
@@ -28,7 +44,7 @@ export async function putEntry(
   const version = parseExpectedVersion(args);
   if (version !== undefined) operation.check(key, version);
   const committed = await operation.set(key, parseValue(args, database, input), parseExpiry(args)).commit();
-  const exitCode = reportCommit(context, committed, { database, bytes: key }, "OK");
+  const exitCode = reportCommit(context, committed, { database, bytes: key });
   // Other stores use version 0 to mean that the key does not exist.
   if (!context.isJson && /^0+$/.test(version ?? "")) {
     context.io.err(
@@ -38,45 +54,73 @@ export async function putEntry(
   return exitCode;
 }
 
-export async function deleteEntry(context: ActionContext, key: ParsedKey): Promise<number> {
-  const { args } = context;
-  const store = createStore(context, key.database);
+export async function deleteEntry(context: ActionContext, parsed: ParsedKey): Promise<number> {
+  const { io, isJson, isPolite, args } = context;
+  const { database } = parsed;
+  const key = keyBytes(database, parsed.bytes);
   const expected = parseExpectedVersion(args);
-  if (expected !== undefined) {
-    const committed = await store.atomic().check(key.bytes, expected).delete(key.bytes).commit();
-    return reportCommit(context, committed, key, "deleted");
+  // Unlike the library's result, the store's reports whether the key existed.
+  const { version: index, result } = await createStoreCalls(context).write({
+    database,
+    checks: expected === undefined ? [] : [{ key, version: versionToCheck(expected) }],
+    mutations: [{ ...MUTATION_DEFAULTS, kind: "delete", key }],
+  });
+  if (result.status === "rejected") throw toRejectedError(result);
+  const [failed] = result.failed;
+  if (failed) {
+    return reportConflict(context, parsed, failed.version ? formatVersionstamp(failed.version) : null);
   }
-  // A commit does not report whether the key existed, so use a compare-and-swap loop.
-  for (;;) {
-    const entry = await store.get(key.bytes);
-    if (entry === undefined) {
-      if (context.isJson) context.io.out(jsonLine({ ok: true, found: false }));
-      return noSuchKey(context, key.bytes, key.database);
-    }
-    const committed = await store.atomic().check(key.bytes, entry.version).delete(key.bytes).commit();
-    if (committed.ok) return reportCommit(context, committed, key, "deleted");
-  }
+  const found = result.deletedCount > 0;
+  if (isJson) io.out(jsonLine({ ok: true, index, version: formatVersionstamp(index), found }));
+  else if (found) io.out(isPolite ? `${AYE}\n` : "deleted\n");
+  return found ? EXIT_CODES.success : noSuchKey(context, key, database);
 }
 
-export async function deletePrefix(context: ActionContext, word: string): Promise<number> {
+/** @param word the prefix; undefined for `--all` */
+export async function deleteRange(context: ActionContext, word: string | undefined): Promise<number> {
   const { io, isJson, args } = context;
   if (args.values.has("if-version")) {
-    throw new UsageError("--if-version and --prefix are mutually exclusive");
+    throw new UsageError(
+      `--if-version and --${word === undefined ? "all" : "prefix"} are mutually exclusive`,
+    );
   }
-  const { database, bytes } = parseKey(args, word);
-  const count = await createStore(context, database).deleteRange({ prefix: bytes });
+  const prefix = parseKey(args, word ?? "");
+  const count = await createStore(context, prefix.database).deleteRange(
+    word === undefined ? { all: true } : { prefix: requirePrefix(prefix, "--all").bytes },
+  );
   io.out(isJson ? jsonLine({ ok: true, deleted: count }) : `deleted ${count}\n`);
   return EXIT_CODES.success;
 }
 
-export async function getEntry(context: ActionContext, key: ParsedKey): Promise<number> {
-  const stale = context.args.flags.has("stale");
-  const revision = parseRevisionOption(context.args);
-  const store = createStore(context, key.database);
-  const entry = revision === undefined
-    ? await store.get(key.bytes, { stale })
-    : await store.history.get(key.bytes, { revision });
-  return printEntry(context, key, entry);
+export async function get(context: ActionContext, [word = ""]: readonly string[]): Promise<number> {
+  const { client, isJson, args } = context;
+  const parsed = parseKey(args, word);
+  if (args.flags.has("raw") && (isJson || args.values.has("out"))) {
+    throw new UsageError(`--raw and --${isJson ? "json" : "out"} are mutually exclusive`);
+  }
+  const { database, bytes: key } = parsed;
+  const [at, stale] = [parsePointOption(args, "at"), args.flags.has("stale")];
+  if (at !== undefined) {
+    return printEntry(context, parsed, await createStore(context, database).get(key, { at, stale }));
+  }
+  const response = await client.readKey(database && checkedDatabase(database), keyBytes(database, key), {
+    stale,
+  });
+  return printEntry(
+    context,
+    parsed,
+    response.found ? new Entry({ ...response, key }) : undefined,
+    readAge(response),
+  );
+}
+
+export async function touch(context: ActionContext, [word = ""]: readonly string[]): Promise<number> {
+  const { args } = context;
+  if (!args.values.has("ttl")) throw new UsageError("touch requires --ttl, such as --ttl 30s");
+  const key = parseKey(args, word);
+  const ifVersion = parseExpectedVersion(args);
+  const options = { ...parseExpiry(args), ...ifVersion && { ifVersion } };
+  return reportCommit(context, await createStore(context, key.database).touch(key.bytes, options), key);
 }
 
 export async function increment(
@@ -85,20 +129,23 @@ export async function increment(
 ): Promise<number> {
   const { io, isJson, args } = context;
   const { database, bytes } = parseKey(args, word);
-  const store = createStore(context, database);
-  const by = parseAmount(amount);
-  // In a database the amount's type becomes that of a new counter, and applications expect a number.
-  const value = !hasPlainKeys(database) && Number.isSafeInteger(Number(by))
-    ? await store.increment(bytes, Number(by), parseExpiry(args))
-    : await store.increment(bytes, by, parseExpiry(args));
-  io.out(isJson ? jsonLine({ ok: true, value: String(value) }) : `${value}\n`);
+  const by = parseIncrement(database, amount);
+  const { value, version } = await commitIncrement(
+    createStoreCalls(context),
+    database,
+    bytes,
+    by,
+    parseExpiry(args),
+  );
+  io.out(isJson ? jsonLine({ ok: true, version, value: String(value) }) : `${value}\n`);
   return EXIT_CODES.success;
 }
 
-export function printEntry(
+function printEntry(
   context: ActionContext,
   { database, bytes: key }: ParsedKey,
   entry: Entry | undefined,
+  age?: ReadAge,
 ): number {
   const { io, isJson, args } = context;
   const isVersion = args.flags.has("print-version");
@@ -108,9 +155,13 @@ export function printEntry(
   if (isJson) {
     const content = path === undefined
       ? { value: entry === undefined ? null : valueToJson(entry) }
-      : { file: entry === undefined ? null : path };
-    const version = entry?.version ?? null;
-    const metadata = { found: entry !== undefined, version, ...revisionsToJson(entry) };
+      : { file: entry === undefined ? null : path, bytes: entry ? outputBytes(entry).length : null };
+    const metadata = {
+      found: entry !== undefined,
+      ...metadataToJson(entry),
+      last_applied: age?.appliedIndex ?? null,
+      age_ms: age?.ageMs ?? null,
+    };
     io.out(jsonLine({ key: keyToJson(database, key), ...content, ...metadata }));
   } else if (entry !== undefined) {
     if (isVersion) io.out(`${entry.version}\n`);
@@ -120,6 +171,7 @@ export function printEntry(
       if (!args.flags.has("raw") && out !== "-") io.out("\n");
     }
   }
+  if (age && !isJson && args.flags.has("stale")) printStaleness(io, age);
   return entry === undefined ? noSuchKey(context, key, database) : EXIT_CODES.success;
 }
 
@@ -143,19 +195,25 @@ export function parseExpiry({ values }: ActionContext["args"]): ExpiryOptions {
   return ttl === undefined ? {} : { ttlMs: parseTtlMs("ttl", ttl) };
 }
 
-function reportCommit(
-  { io, isJson, isPolite }: ActionContext,
-  committed: CommitResult,
+function reportCommit(context: ActionContext, committed: CommitResult, key: ParsedKey): number {
+  if (!committed.ok) return reportConflict(context, key, committed.failed[0]?.version ?? null);
+  const { io, isJson, isPolite } = context;
+  const { version } = committed;
+  io.out(
+    isJson
+      ? jsonLine({ ok: true, index: parseVersionstamp(version), version })
+      : isPolite
+      ? `${AYE}\n`
+      : "OK\n",
+  );
+  return EXIT_CODES.success;
+}
+
+function reportConflict(
+  { io, isJson }: ActionContext,
   { database, bytes }: ParsedKey,
-  successMessage: string,
+  version: string | null,
 ): number {
-  if (committed.ok) {
-    const { version } = committed;
-    const result = { ok: true, index: parseVersionstamp(version), version };
-    io.out(isJson ? jsonLine(result) : isPolite ? `${AYE}\n` : `${successMessage}\n`);
-    return EXIT_CODES.success;
-  }
-  const version = committed.failed[0]?.version ?? null;
   if (isJson) io.out(jsonLine({ ok: false, key: keyToJson(database, bytes), version }));
   else {
     const state = version === null ? "does not exist" : `has version ${version}`;

@@ -1,15 +1,15 @@
 /**
- * The `drafty history` commands, and the revision syntax that `get`, `list` and `watch` share with them.
+ * The `drafty history` commands, and the output that `watch` shares with them.
  *
  * @module
  */
-import type { Entry, HistoryStatus, RevisionChange, RevisionEntry } from "../../../client/mod.ts";
-import { keyToJson } from "../../../formats/mod.ts";
-import { EXIT_CODES, UsageError } from "../../errors.ts";
+import { type HistoryStatus, type WatchEvent } from "../../../client/mod.ts";
+import { keyToJson, versionsToJson } from "../../../formats/mod.ts";
+import { EXIT_CODES } from "../../errors.ts";
 import { JsonArray, jsonLine } from "../../formats/json.ts";
 import { formatKey, parseKey, selectedDatabase } from "../../formats/key_syntax.ts";
 import { formatSize, printable } from "../../formats/render.ts";
-import { formatValue, valueToJson } from "../../formats/value_syntax.ts";
+import { formatValue, readEntryToJson, valueToJson } from "../../formats/value_syntax.ts";
 import { table } from "../../terminal/table.ts";
 import { parseIntegerOption, parseRevision, parseTtlMs } from "../../values.ts";
 import type { ActionContext } from "./client_context.ts";
@@ -58,7 +58,11 @@ export async function show(context: ActionContext, [word = ""]: readonly string[
   let isEmpty = true;
   for await (const change of changes) {
     isEmpty = false;
-    await io.print(isJson ? array.item(changeToJson(database, change)) : formatChange(database, change));
+    await io.print(
+      isJson
+        ? array.item(changeToJson(database, change))
+        : `revision ${change.modRevision}: ${formatChange(database, change)}`,
+    );
   }
   if (isJson) await io.print(array.end());
   return isEmpty ? noSuchKey(context, key, database) : EXIT_CODES.success;
@@ -78,49 +82,21 @@ export async function disable(context: ActionContext): Promise<number> {
   return EXIT_CODES.success;
 }
 
-/** The value of `--revision` or `--after-revision`, if present. */
-export function parseRevisionOption(
-  { flags, values }: ActionContext["args"],
-  option = "revision",
-  min = 1,
-): number | undefined {
-  const text = values.get(option);
-  if (text === undefined) return undefined;
-  const other = ["stale", "count", "initial", "after"].find((name) => flags.has(name) || values.has(name));
-  if (other !== undefined) throw new UsageError(`--${option} and --${other} are mutually exclusive`);
-  return parseRevision(text, min);
-}
-
-/** Empty unless the entry was read from history. */
-export function revisionsToJson(entry: Entry | RevisionEntry | undefined): Record<string, number> {
-  if (entry === undefined || !("modRevision" in entry)) return {};
-  return {
-    create_revision: entry.createRevision,
-    mod_revision: entry.modRevision,
-    write_count: entry.writeCount,
-  };
-}
-
-/** A change from history or from an ordinary watch. */
-export type Change = Entry & Pick<RevisionChange, "kind"> & Partial<RevisionChange>;
-
-export function formatChange(database: string, change: Change): string {
-  const { kind, key, version, modRevision, previous } = change;
-  const point = modRevision === undefined ? version : `revision ${modRevision}:`;
+export function formatChange(database: string, change: WatchEvent): string {
+  const { kind, key, previous } = change;
   const value = kind === "set" ? ` = ${formatValue(change)}` : "";
   const old = previous === undefined ? "" : ` (was ${formatValue(previous)})`;
-  return `${point} ${kind} ${formatKey(database, key)}${value}${old}\n`;
+  return `${kind} ${formatKey(database, key)}${value}${old}\n`;
 }
 
-export function changeToJson(database: string, change: Change): Record<string, unknown> {
-  const { kind, key, version, previous } = change;
+export function changeToJson(database: string, change: WatchEvent): Record<string, unknown> {
+  const { kind, key, previous } = change;
   return {
-    version,
     kind,
     key: keyToJson(database, key),
-    ...(kind === "set" && { value: valueToJson(change) }),
-    ...(previous && { previous_value: valueToJson(previous) }),
-    ...revisionsToJson(change),
+    value: kind === "set" ? valueToJson(change) : null,
+    ...versionsToJson(change),
+    previous: previous ? readEntryToJson(database, previous) : null,
   };
 }
 

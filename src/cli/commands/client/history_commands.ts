@@ -3,15 +3,8 @@
  *
  * @module
  */
-import type { Option } from "../../arguments.ts";
 import type { ClientCommand } from "./client_context.ts";
-import { DB, ESCAPED, NATIVE } from "./store_commands.ts";
-
-const DATABASE: Option = {
-  name: "db",
-  value: "NAME",
-  summary: "use this database instead of the plain keys",
-};
+import { DATABASE, DB, ESCAPED, NATIVE } from "./store_commands.ts";
 
 const actions = () => import("./history_actions.ts");
 
@@ -33,8 +26,8 @@ export const HISTORY_COMMANDS: readonly ClientCommand[] = [
     ],
     details: `Omitted limits keep their values, and 0 turns a limit off.
 
-Each transaction that changes the database then gets the next revision, an integer for get --revision, list
---revision and watch --after-revision. It is unrelated to the 20-digit version that --if-version takes.`,
+Each transaction that changes the database then gets the next revision, an integer. get --at, list --at and
+watch --after take a revision or a 20-digit version.`,
     examples: ["drafty history enable", "drafty history enable --db shop --max-age 7d"],
     loadAction: async () => (await actions()).enable,
   },

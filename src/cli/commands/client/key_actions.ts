@@ -1,18 +1,19 @@
 /**
- * The `put`, `set`, `get`, `delete`, `data` and `putrnd` commands.
+ * The `put`, `set`, `delete`, `data` and `putrnd` commands.
  *
  * @module
  */
-import { type KeyValue, MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
-import { checkedKey, Entry, readAge } from "../../../client/mod.ts";
+import { formatVersionstamp, MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
+import { readAge } from "../../../client/mod.ts";
 import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
-import { bytesToJson, JsonArray, jsonLine } from "../../formats/json.ts";
+import { jsonLine } from "../../formats/json.ts";
 import { noSuchKey } from "./missing_key.ts";
-import { escapeBytes, formatSize } from "../../formats/render.ts";
+import { escapeBytes } from "../../formats/render.ts";
 import { parseKey } from "../../formats/key_syntax.ts";
+import { printStaleness } from "./store_access.ts";
 
 const CONSONANTS = "bcdfghjklmnprstvwz";
 const VOWELS = "aeiou";
@@ -49,7 +50,13 @@ async function write(context: ActionContext, key: string, value: Uint8Array | st
     return await (await import("./entry_actions.ts")).putEntry(context, { database, bytes }, value);
   }
   const { index } = await client.put(bytes, value);
-  io.out(isJson ? jsonLine({ ok: true, index }) : isPolite ? `${AYE}\n` : "OK\n");
+  io.out(
+    isJson
+      ? jsonLine({ ok: true, index, version: formatVersionstamp(index) })
+      : isPolite
+      ? `${AYE}\n`
+      : "OK\n",
+  );
   return EXIT_CODES.success;
 }
 
@@ -60,91 +67,46 @@ function readValue(path: string, io: CliIo): Uint8Array {
   throw new UsageError(`${location} exceeds the maximum value size of ${MAX_VALUE_BYTES} B`);
 }
 
-export async function get(context: ActionContext, words: readonly string[]): Promise<number> {
-  const { client, io, isJson, args } = context;
-  const { database, bytes: key } = parseKey(args, words[0] ?? "");
-  const out = args.values.get("out");
-  if (args.flags.has("raw") && (isJson || out !== undefined)) {
-    throw new UsageError(`--raw and --${isJson ? "json" : "out"} are mutually exclusive`);
-  }
-  if (database !== "" || args.flags.has("print-version") || args.values.has("revision")) {
-    return await (await import("./entry_actions.ts")).getEntry(context, { database, bytes: key });
-  }
-  // "-" means standard output.
-  const path = out === "-" ? undefined : out;
-  const isRaw = args.flags.has("raw") || out === "-";
-  const stale = args.flags.has("stale");
-  const response = await client.readKey(database, checkedKey(key), { stale });
-  if (response.encoding !== "bytes") {
-    const entry = new Entry({ ...response, key });
-    return (await import("./entry_actions.ts")).printEntry(context, { database, bytes: key }, entry);
-  }
-  const value = response.found ? response.value : undefined;
-  const age = stale ? readAge(response) : {};
-  if (value !== undefined && path !== undefined) io.save(path, value);
-  if (isJson) {
-    const found = value !== undefined;
-    const content = path === undefined
-      ? { value: found ? bytesToJson(value) : null }
-      : { file: found ? path : null, bytes: value?.length ?? null };
-    io.out(jsonLine({ key: bytesToJson(key), ...content, found, ...stalenessToJson(age) }));
-  } else {
-    if (value !== undefined && path !== undefined) io.out(`${path}: ${formatSize(value.length)}\n`);
-    // Pipes and files get exactly the stored bytes.
-    else if (value !== undefined) io.out(value);
-    if (value !== undefined && path === undefined && !isRaw) io.out("\n");
-    printStaleness(io, age);
-  }
-  return value === undefined ? noSuchKey(context, key) : EXIT_CODES.success;
-}
-
 export async function remove(context: ActionContext, words: readonly string[]): Promise<number> {
   const { client, io, isJson, isPolite, args } = context;
   const [word] = words;
   const prefix = args.values.get("prefix");
-  if ((word === undefined) === (prefix === undefined)) {
-    throw new UsageError(
-      "delete requires either a key or --prefix, but not both",
-    );
+  if ([word !== undefined, prefix !== undefined, args.flags.has("all")].filter(Boolean).length !== 1) {
+    throw new UsageError("delete requires exactly one of a key, --prefix and --all");
   }
   if (word === undefined) {
-    return await (await import("./entry_actions.ts")).deletePrefix(context, prefix ?? "");
+    return await (await import("./entry_actions.ts")).deleteRange(context, prefix);
   }
   const { database, bytes: key } = parseKey(args, word);
   if (database !== "" || args.values.has("if-version")) {
     return await (await import("./entry_actions.ts")).deleteEntry(context, { database, bytes: key });
   }
   const { found, index } = await client.delete(key);
-  if (isJson) io.out(jsonLine({ ok: true, index, found }));
+  if (isJson) io.out(jsonLine({ ok: true, index, version: formatVersionstamp(index), found }));
   else if (found) io.out(isPolite ? `${AYE}\n` : "deleted\n");
   return found ? EXIT_CODES.success : noSuchKey(context, key);
 }
 
 export async function data(context: ActionContext): Promise<number> {
   const { client, io, isJson, args } = context;
-  if (args.values.has("db")) return await (await import("./list_action.ts")).listAll(context);
+  if (isJson || args.values.has("db")) return await (await import("./list_action.ts")).listAll(context);
   const stale = args.flags.has("stale");
   const mode = stale ? "stale" : client.readFrom;
-  const array = new JsonArray();
-  const formatEntry = ({ key, value }: KeyValue) =>
-    isJson
-      ? array.item({ key: bytesToJson(key), value: bytesToJson(value) })
-      : `${escapeBytes(key)} = ${escapeBytes(value)}\n`;
   let isFirst = true;
   let isEmpty = true;
   let chunk = "";
   for await (const page of client.stream({ type: "DataRequest", mode }, "DataResponse")) {
-    if (isFirst && stale && !isJson) printStaleness(io, readAge(page));
+    if (isFirst && stale) printStaleness(io, readAge(page));
     isFirst = false;
     for (const entry of page.entries) {
       isEmpty = false;
-      chunk += formatEntry(entry);
+      chunk += `${escapeBytes(entry.key)} = ${escapeBytes(entry.value)}\n`;
       if (chunk.length < CHUNK_LENGTH) continue;
       await io.print(chunk);
       chunk = "";
     }
   }
-  await io.print(isJson ? chunk + array.end() : chunk);
+  await io.print(chunk);
   if (isEmpty && !stale) await (await import("./list_action.ts")).suggestDatabases(context);
   return EXIT_CODES.success;
 }
@@ -154,22 +116,10 @@ export async function putRandom({ client, io, isJson }: ActionContext): Promise<
   const key = pick(CONSONANTS) + pick(VOWELS) + pick(CONSONANTS);
   const value = `${Math.floor(Math.random() * 1_000)}`;
   const { index } = await client.put(key, value);
-  io.out(isJson ? jsonLine({ ok: true, index, key, value }) : `put ${key}=${value}\n`);
+  io.out(
+    isJson
+      ? jsonLine({ ok: true, index, version: formatVersionstamp(index), key, value })
+      : `put ${key}=${value}\n`,
+  );
   return EXIT_CODES.success;
-}
-
-/** The staleness of a stale read. Empty for a linearizable read. */
-interface ReadAge {
-  readonly appliedIndex?: number;
-  readonly ageMs?: number | undefined;
-}
-
-export function printStaleness(io: CliIo, { appliedIndex, ageMs }: ReadAge): void {
-  if (appliedIndex === undefined) return;
-  const age = ageMs === undefined ? "staleness unknown" : `at most ${ageMs} ms stale`;
-  io.err(`as of log index ${appliedIndex}, ${age}\n`);
-}
-
-function stalenessToJson({ appliedIndex, ageMs }: ReadAge): Record<string, unknown> {
-  return appliedIndex === undefined ? {} : { last_applied: appliedIndex, age_ms: ageMs ?? null };
 }

@@ -9,13 +9,11 @@ import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { JsonArray, jsonLine } from "../../formats/json.ts";
 import { printable } from "../../formats/render.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
-import { parseRevisionOption, revisionsToJson } from "./history_actions.ts";
 import { noSuchKey } from "./missing_key.ts";
 import { createStore, ignoreForbidden } from "./store_access.ts";
-import { keyToJson } from "../../../formats/mod.ts";
 import { formatKey, parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
-import { formatValue, valueToJson } from "../../formats/value_syntax.ts";
-import { parseInteger } from "../../values.ts";
+import { formatValue, readEntryToJson } from "../../formats/value_syntax.ts";
+import { parseInteger, parsePointOption } from "../../values.ts";
 
 const PAGE_SIZE = 1_000;
 /** Approximate size of each write, in characters. */
@@ -25,12 +23,12 @@ export async function list(context: ActionContext, words: readonly string[]): Pr
   const { io, isJson, args: { flags, values } } = context;
   const { database, selector } = parseRange(context.args, words[0]);
   const limit = values.get("limit");
-  const revision = parseRevisionOption(context.args);
+  const read = { at: parsePointOption(context.args, "at"), stale: flags.has("stale") };
   if (flags.has("count")) {
     const other = ["keys", "reverse"].find((name) => flags.has(name)) ??
       (limit === undefined ? undefined : "limit");
     if (other !== undefined) throw new UsageError(`--count and --${other} are mutually exclusive`);
-    const count = await createStore(context, database).count(selector, { stale: flags.has("stale") });
+    const count = await createStore(context, database).count(selector, read);
     io.out(isJson ? jsonLine({ count }) : `${count}\n`);
     return EXIT_CODES.success;
   }
@@ -40,9 +38,7 @@ export async function list(context: ActionContext, words: readonly string[]): Pr
     keysOnly: flags.has("keys"),
     ...(limit === undefined ? {} : { limit: parseInteger("limit", limit, 1, Number.MAX_SAFE_INTEGER) }),
   };
-  const entries = revision === undefined
-    ? store.list(selector, { ...options, pageSize: PAGE_SIZE, stale: flags.has("stale") })
-    : store.history.list(selector, { ...options, revision });
+  const entries = store.list(selector, { ...options, ...read, pageSize: PAGE_SIZE });
   return await print(context, entries, database, flags.has("keys"));
 }
 
@@ -58,7 +54,7 @@ export async function getMany(context: ActionContext, words: readonly string[]):
   return exitCode;
 }
 
-/** `data --db`: prints a consistent view of a whole database. */
+/** `data --db` and `data --json`: prints a consistent view of a whole database. */
 export async function listAll(context: ActionContext): Promise<number> {
   const stale = context.args.flags.has("stale");
   const database = selectedDatabase(context.args);
@@ -79,7 +75,7 @@ async function print(
   const { io, isJson } = context;
   const array = new JsonArray();
   const formatEntry = (entry: Entry) => {
-    if (isJson) return array.item(entryJson(database, entry, isKeysOnly));
+    if (isJson) return array.item(readEntryToJson(database, entry, isKeysOnly));
     const key = formatKey(database, entry.key);
     return isKeysOnly ? `${key}\n` : `${key} = ${formatValue(entry)}\n`;
   };
@@ -111,18 +107,6 @@ export async function suggestDatabases(context: ActionContext): Promise<void> {
   const names = nonEmpty.map(({ name, keyCount }) => `${name} (${keyCount})`).join(", ");
   const advice = `drafty list --db ${shellWord(nonEmpty[0]?.name ?? "")}`;
   context.io.err(`${printable(`no plain keys, but these databases have keys: ${names}; try ${advice}`)}\n`);
-}
-
-function entryJson(database: string, entry: Entry, isKeysOnly: boolean): Record<string, unknown> {
-  const { expiresAt, ttlMs, version } = entry;
-  return {
-    key: keyToJson(database, entry.key),
-    ...(isKeysOnly ? {} : { value: valueToJson(entry) }),
-    version,
-    ...revisionsToJson(entry),
-    ...(expiresAt === undefined ? {} : { expires_at: expiresAt.toISOString() }),
-    ...(ttlMs === undefined ? {} : { ttl_ms: ttlMs }),
-  };
 }
 
 /** The range selected by `PREFIX`, `--start` and `--end`. Defaults to all keys. */

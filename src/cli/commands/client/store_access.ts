@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Client, ForbiddenError, runtimePlatform, StoreCalls } from "../../../client/mod.ts";
+import { Client, ForbiddenError, type ReadAge, runtimePlatform, StoreCalls } from "../../../client/mod.ts";
 import { probeOptions } from "./client_targets.ts";
 import type { ActionContext } from "./client_context.ts";
 
@@ -26,4 +26,9 @@ export async function requireCluster(context: ActionContext): Promise<void> {
 /** For optional requests, such as those behind hints, that a restricted token may not be allowed to make. */
 export function ignoreForbidden(error: unknown): undefined {
   if (!(error instanceof ForbiddenError)) throw error;
+}
+
+export function printStaleness(io: ActionContext["io"], { appliedIndex, ageMs }: ReadAge): void {
+  const age = ageMs === undefined ? "staleness unknown" : `at most ${ageMs} ms stale`;
+  io.err(`as of log index ${appliedIndex}, ${age}\n`);
 }

@@ -24,16 +24,21 @@ const LOCAL_READ: Option = { name: "stale", summary: "read the node's local stat
 export const DB: Option = {
   name: "db",
   value: "NAME",
-  summary: 'database for tuple keys (default: "default")',
+  summary: 'database (default: the plain keys, or "default" for a key that starts with [)',
+};
+export const DATABASE: Option = {
+  name: "db",
+  value: "NAME",
+  summary: "use this database instead of the plain keys",
 };
 export const NATIVE: Option = {
   name: "native",
   summary: "treat the key as a plain key even if it starts with [",
 };
-const REVISION: Option = {
-  name: "revision",
-  value: "REVISION",
-  summary: "read a past state (see drafty help history)",
+const AT: Option = {
+  name: "at",
+  value: "POINT",
+  summary: "read as of a past version or revision (see drafty help history)",
 };
 const AS: Option = {
   name: "as",
@@ -53,7 +58,7 @@ const IF_VERSION: Option = {
 /** Explains the forms of a key argument. */
 const TUPLES =
   `A key that starts with [ is a Deno KV tuple key, written as JSON: '["users",1]'. Use {"bigint":"7"} and
-{"hex":"00ff"} for bigint and binary parts.`;
+{"hex":"00ff"} for bigint and binary parts. With --db, users/1 means '["users","1"]'.`;
 
 const LOCK_OPTIONS: readonly Option[] = [
   {
@@ -67,6 +72,7 @@ const LOCK_OPTIONS: readonly Option[] = [
     value: "TIME",
     summary: "lease TTL: how long others wait if this host fails (default: 10s)",
   },
+  DATABASE,
 ];
 const LOCKS =
   `Exits with the program's exit code, 8 if the wait timed out, or 9 if the lock was lost. When the lock is
@@ -134,9 +140,9 @@ ${TUPLES}`,
       { name: "out", value: "FILE", summary: "write the value to a file" },
       {
         name: "print-version",
-        summary: "print the key's version (20 hex digits) instead of its value; with --json, print both",
+        summary: "print the key's version (20 hex digits) instead of its value",
       },
-      REVISION,
+      AT,
       DB,
       NATIVE,
       ESCAPED,
@@ -151,11 +157,11 @@ ${TUPLES}`,
       "drafty get colour",
       "drafty get photo --out photo.jpg",
       "drafty get colour --stale",
-      "drafty get colour --revision 42",
+      "drafty get colour --at 42",
       "drafty get colour --print-version",
       "drafty get '[\"users\",1]'",
     ],
-    loadAction: async () => (await keys()).get,
+    loadAction: async () => (await entries()).get,
   },
   {
     name: "mget",
@@ -180,6 +186,18 @@ ${TUPLES}`,
 expiry. Overflow or a value that is not an integer is an error, and changes nothing.`,
     examples: ["drafty increment hits --ttl 60s", "drafty increment seats -2"],
     loadAction: async () => (await entries()).increment,
+  },
+  {
+    name: "touch",
+    group: "keys",
+    summary: "give a key a new TTL without resending its value",
+    parameters: ["K"],
+    options: [TTL, IF_VERSION, DB, NATIVE, ESCAPED, GUID],
+    details:
+      `--ttl is required, and replaces any expiry or lease. The key gets a new version. Exits with code 1 if it does
+not exist.`,
+    examples: ["drafty touch sessions/7 --ttl 30m"],
+    loadAction: async () => (await entries()).touch,
   },
   {
     name: "update",
@@ -210,6 +228,7 @@ runs again after a conflict. If it fails, nothing is changed.`,
         value: "P",
         summary: "delete all keys with this prefix, in batches (not atomically)",
       },
+      { name: "all", summary: "delete every key, which an empty --prefix does not" },
       DB,
       NATIVE,
       ESCAPED,
@@ -234,8 +253,8 @@ ${TUPLES}`,
     options: [DB, STALE],
     details:
       `Prints one "key = value" line per key, in key order. Unprintable bytes are shown as \\xNN, a newline as
-\\n and a backslash as \\\\. With --json, prints an array of {"key":...,"value":...}. u64 values appear as
-bytes; list decodes them.`,
+\\n and a backslash as \\\\. u64 values appear as bytes; list decodes them. With --json, prints the same
+entries as list.`,
     examples: ["drafty data", "drafty data --json"],
     loadAction: async () => (await keys()).data,
   },
@@ -252,7 +271,7 @@ bytes; list decodes them.`,
       { name: "reverse", summary: "list in descending order" },
       { name: "keys", summary: "print keys only" },
       { name: "count", summary: "print only the number of keys" },
-      REVISION,
+      AT,
       LOCAL_READ,
       DB,
       NATIVE,
@@ -309,14 +328,10 @@ ${TUPLES}`,
       { name: "initial", summary: "print the current contents first, and resynchronize after compaction" },
       {
         name: "after",
-        value: "VERSION",
-        summary: "resume after this version (default: the current version)",
+        value: "POINT",
+        summary: "start after this version or, with history, revision (default: now)",
       },
-      {
-        name: "after-revision",
-        value: "REVISION",
-        summary: "replay history after this revision, with previous values (one key, --prefix or --all)",
-      },
+      { name: "previous", summary: "also print the value that each change replaced; needs history" },
       { name: "limit", value: "N", summary: "exit after this many events" },
       DB,
       NATIVE,
@@ -324,7 +339,8 @@ ${TUPLES}`,
     ],
     details:
       `Prints one line per event (set, deleted or expired) with its version. Events arrive in order and exactly
-once, even across failovers. Existing values are printed only with --initial.
+once, even across failovers. Existing values are printed only with --initial. Their end is reported on
+standard error, and with --json by a line of the kind "loaded".
 
 To resume, pass a printed version to --after. Events of one transaction share a version, and --limit or
 Ctrl-C can stop between them, so pass the second-to-last version to be sure of missing nothing. Exits with
@@ -335,7 +351,7 @@ ${TUPLES}`,
       "drafty watch colour",
       "drafty watch --prefix config/ --json",
       "drafty watch --all --after 00000000000000070000",
-      "drafty watch --prefix config/ --after-revision 42",
+      "drafty watch --prefix config/ --after 42 --previous",
     ],
     loadAction: async () => (await import("./watch_action.ts")).watch,
   },
@@ -344,7 +360,7 @@ ${TUPLES}`,
     group: "locks",
     summary: "run a program while holding a distributed lock",
     parameters: ["NAME", "COMMAND..."],
-    usage: ["lock NAME [--wait TIME] [--ttl TIME] -- COMMAND..."],
+    usage: ["lock NAME [--wait TIME] [--ttl TIME] [--db NAME] -- COMMAND..."],
     longRunning: true,
     options: LOCK_OPTIONS,
     handlesSignals: true,
@@ -365,7 +381,7 @@ has seen.`,
     group: "locks",
     summary: "campaign in an election and run a program while leader",
     parameters: ["NAME", "COMMAND..."],
-    usage: ["elect NAME [--wait TIME] [--ttl TIME] -- COMMAND..."],
+    usage: ["elect NAME [--wait TIME] [--ttl TIME] [--db NAME] -- COMMAND..."],
     longRunning: true,
     options: LOCK_OPTIONS,
     handlesSignals: true,
@@ -385,7 +401,7 @@ ${LOCKS}`,
     parameters: ["NAME"],
     unavailableInJsonRepl: "it streams events, but --json allows one line per command",
     longRunning: true,
-    options: [{ name: "limit", value: "N", summary: "exit after this many lines" }],
+    options: [{ name: "limit", value: "N", summary: "exit after this many lines" }, DATABASE],
     details: `Prints the leader's fencing token and value, or "no leader". Also works for locks.`,
     examples: ["drafty observe scheduler", "drafty observe scheduler --limit 1 --json"],
     loadAction: async () => (await import("./watch_action.ts")).observe,

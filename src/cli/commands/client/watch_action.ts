@@ -4,75 +4,62 @@
  * @module
  */
 import { formatVersionstamp } from "../../../../packraft/mod.ts";
-import { type WatchSelector, type WatchStatus } from "../../../client/mod.ts";
+import { type PointInTime, type WatchSelector, type WatchStatus } from "../../../client/mod.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { printable } from "../../formats/render.ts";
 import { createStore, createStoreCalls } from "./store_access.ts";
 import { parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
-import { type Change, changeToJson, formatChange, parseRevisionOption } from "./history_actions.ts";
-import { parseIntegerOption, validateVersion } from "../../values.ts";
+import { changeToJson, formatChange } from "./history_actions.ts";
+import { parseIntegerOption, parsePointOption } from "../../values.ts";
 
 export async function watch(context: ActionContext, words: readonly string[]): Promise<number> {
   const { io, isJson } = context;
   const { database, selector } = parseSelector(context.args, words);
   let remaining = parseIntegerOption(context.args, "limit", 1) ?? Infinity;
-  const afterRevision = parseRevisionOption(context.args, "after-revision", 0);
-  const changes = afterRevision === undefined
-    ? await watchByVersion(context, database, selector)
-    : watchByRevision(context, database, selector, afterRevision);
-  for await (const change of changes) {
-    await io.print(isJson ? jsonLine(changeToJson(database, change)) : formatChange(database, change));
-    if (--remaining === 0) break;
+  const [initial, previous] = ["initial", "previous"].map((name) => context.args.flags.has(name));
+  let after = parsePointOption(context.args, "after");
+  if (initial && after !== undefined) throw new UsageError("--initial and --after are mutually exclusive");
+  // The watch itself would retry a wrong address indefinitely.
+  if (typeof after !== "string") {
+    const version = await createStoreCalls(context).version();
+    if (!initial) after ??= formatVersionstamp(version);
   }
-  return EXIT_CODES.success;
-}
-
-async function* watchByRevision(
-  context: ActionContext,
-  database: string,
-  { keys = [], prefix }: WatchSelector,
-  afterRevision: number,
-): AsyncIterable<Change> {
-  if (keys.length > (prefix === undefined ? 1 : 0)) {
-    throw new UsageError("--after-revision takes a single key, --prefix or --all");
-  }
-  const watched = keys[0] === undefined ? { prefix } : { key: keys[0] };
-  for await (const { changes } of createStore(context, database).history.watch(watched, { afterRevision })) {
-    yield* changes;
-  }
-}
-
-async function watchByVersion(
-  context: ActionContext,
-  database: string,
-  selector: WatchSelector,
-): Promise<AsyncIterable<Change>> {
-  const { io, args: { values } } = context;
-  const initial = context.args.flags.has("initial");
-  const afterOption = values.get("after");
-  if (initial && afterOption !== undefined) {
-    throw new UsageError("--initial and --after are mutually exclusive");
-  }
-  const after = afterOption === undefined
-    ? formatVersionstamp(await createStoreCalls(context).version())
-    : validateVersion("--after", afterOption);
   // Readiness signal for scripts: no event after this line is missed.
-  if (!initial) io.err(`watching for changes after version ${after}\n`);
+  const announce = (point: PointInTime) =>
+    io.err(
+      `watching for changes after ${
+        typeof point === "string" ? `version ${point}` : `revision ${point.revision}`
+      }\n`,
+    );
+  if (after !== undefined) announce(after);
   let wasDisconnected = false;
   const onStatus = ({ connected, error }: WatchStatus) => {
     if (!connected) io.err(`watch disconnected (${error?.code}); reconnecting\n`);
     else if (wasDisconnected) io.err("watch reconnected\n");
     wasDisconnected = !connected;
   };
-  const options = initial ? { initial, onStatus } : { after, onStatus };
-  return createStore(context, database).watch(selector, options);
+  using watcher = createStore(context, database).watch(selector, { initial, after, previous, onStatus });
+  for await (const batch of watcher.batches()) {
+    for (const event of batch.events) {
+      await io.print(
+        isJson
+          ? jsonLine(changeToJson(database, event))
+          : `${event.version} ${formatChange(database, event)}`,
+      );
+      if (--remaining === 0) return EXIT_CODES.success;
+    }
+    if (!batch.initial) continue;
+    if (isJson) await io.print(jsonLine({ kind: "loaded", version: batch.version }));
+    announce(batch.version);
+  }
+  return EXIT_CODES.success;
 }
 
 export async function observe(context: ActionContext, [name = ""]: readonly string[]): Promise<number> {
   let remaining = parseIntegerOption(context.args, "limit", 1) ?? Infinity;
-  const store = createStore(context);
+  const store = createStore(context, selectedDatabase(context.args));
   await store.lockHolder(name); // observe() would retry a wrong address indefinitely
   for await (const leader of store.observe(name)) {
     const json = { fencing_token: leader?.fencingToken ?? null, value: leader?.value ?? null };

@@ -74,13 +74,13 @@ export async function listLocks(context: ActionContext): Promise<number> {
   if (isJson) {
     io.out(jsonLine(locks));
   } else {
-    const rows = locks.flatMap(({ name, holder, waiters }) =>
+    const rows = locks.flatMap(({ db, name, holder, waiters }) =>
       [holder, ...waiters].map(({ lease, owner, host, pid, fencing_token }, position) => {
         const state = position === 0 ? "held" : "waiting";
-        return [toCell(name), state, lease, toCell(owner), toCell(host), pid, fencing_token];
+        return [toCell(name), toCell(db), state, lease, toCell(owner), toCell(host), pid, fencing_token];
       })
     );
-    const head = ["lock", "state", "lease", "owner", "host", "pid", "fencing token"];
+    const head = ["lock", "database", "state", "lease", "owner", "host", "pid", "fencing token"];
     io.out(rows.length === 0 ? "no locks\n" : table(head, rows, io));
   }
   return EXIT_CODES.success;

@@ -31,7 +31,7 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
   const [wait, ttl] = [values.get(limit), values.get("ttl")];
   const ttlMs = ttl === undefined ? DEFAULT_TTL_MS : Math.round(parseDurationMs("ttl", ttl));
   const timeoutMs = wait === undefined ? undefined : parseDurationMs(limit, wait, 0);
-  const store = createStore(context);
+  const store = createStore(context, values.get("db"));
   const signals = new SignalRelay();
   try {
     // An unreachable cluster is an error even without --wait, since the address may be wrong.

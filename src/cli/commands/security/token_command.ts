@@ -25,8 +25,9 @@ import { parseTtlMs } from "../../values.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { table } from "../../terminal/table.ts";
-import { keyToJson } from "../../../formats/mod.ts";
+import { encodeKeyText, keyToJson } from "../../../formats/mod.ts";
 import { formatKey } from "../../formats/key_syntax.ts";
+import { parseKeyText } from "../../../encodings/mod.ts";
 
 /** With this much entropy, the hash needs no salt or key stretching. */
 const TOKEN_BYTES = 32;
@@ -340,9 +341,8 @@ function parseScope({ flags, values }: Arguments): ScopeConfig | undefined {
     return { database: database ?? DEFAULT_DATABASE, prefix: parseTuple(prefix) };
   }
   if (database === undefined) return { prefix };
-  throw new UsageError(
-    `invalid --prefix ${prefix}: database ${database} requires a tuple, such as '["${prefix}"]'`,
-  );
+  if (encodeKeyText(prefix).length > 0) return { database, prefix: parseKeyText(prefix) as string[] };
+  throw new UsageError(`--prefix is empty; omit it to grant all of database ${database}`);
 }
 
 function parseTuple(text: string): (string | number | boolean)[] {

@@ -49,6 +49,31 @@ function useConditionalWrite(entry) {
   return { commit, notice, current, clearConflict: () => setConflict(null) };
 }
 
+/** Holds back the first attempt to replace JSON with text that its readers could not parse. @param {Entry | null | undefined} current */
+function useJsonWarning(current) {
+  const [problem, setProblem] = useState("");
+  const wasJson = current?.json !== undefined ||
+    typeof current?.value === "string" && tryParseJson(current.value) !== undefined;
+  /** @param {string} text @returns {boolean} whether it may be saved */
+  const check = (text) => {
+    try {
+      if (wasJson && !problem) JSON.parse(text);
+      return true;
+    } catch (error) {
+      setProblem(/** @type {Error} */ (error).message);
+      return false;
+    }
+  };
+  const warning = problem &&
+    h(
+      "p",
+      { class: "notice", role: "alert" },
+      h("b", null, "Not saved: the stored value is JSON, but this text is not."),
+      ` ${problem}`,
+    );
+  return { check, warning, clear: () => setProblem("") };
+}
+
 /** @param {{ app: App, db: string, entry: Entry }} props */
 export function DeleteDialog({ app, db, entry }) {
   const { key } = entry;
@@ -71,6 +96,7 @@ export function DeleteDialog({ app, db, entry }) {
 /** Edits `entry`, or creates a key if there is none. @param {{ app: App, route: Route, entry?: Entry, loadedMs?: number }} props */
 export function Editor({ app, route, entry, loadedMs }) {
   const { commit, notice, current, clearConflict } = useConditionalWrite(entry);
+  const json = useJsonWarning(current);
   const [db, setDb] = useState(route.db);
   const [initial] = useState(() => {
     const ttlMs = entry && !entry.lease ? computeTtlMs(entry, loadedMs) : Infinity;
@@ -84,6 +110,7 @@ export function Editor({ app, route, entry, loadedMs }) {
       throw new Error(`the key ${name} is not valid JSON; use the form ["users", 1]`);
     }
     if (Array.isArray(tryParseJson(name)) && !hasPlainKeys(db)) parseExactJson(name);
+    if (type === "Text (UTF-8 bytes)" && !json.check(text)) return undefined;
     const key = entry?.key ?? parseKey(db, name);
     // After a conflict, the original expiry time may have passed, and saving it would delete the key.
     const expiry = ttl === initial.ttl && entry?.expires_at && entry.expires_at === current?.expires_at
@@ -96,10 +123,15 @@ export function Editor({ app, route, entry, loadedMs }) {
   const readInput = (/** @type {Event} */ event) => /** @type {HTMLInputElement} */ (event.target).value;
   const onType = (/** @type {Event} */ event) => setType(/** @type {typeof type} */ (readInput(event)));
   const keyHint = hasPlainKeys(db) ? 'Text, or {"hex": "00ff"}' : 'A tuple: ["users", 1] or users/ada';
+  const label = notice
+    ? (json.warning ? "Overwrite anyway" : "Overwrite")
+    : json.warning
+    ? "Save anyway"
+    : "Save";
   const title = entry ? `Edit ${formatKey(entry.key)}` : "New key";
   return h(
     ActionDialog,
-    { app, run, title, label: notice ? "Overwrite" : "Save", destructive: notice !== null },
+    { app, run, title, label, destructive: label !== "Save" },
     !entry && h(
       "div",
       { class: "fields", onInput: clearConflict },
@@ -114,7 +146,13 @@ export function Editor({ app, route, entry, loadedMs }) {
       "label",
       { class: "field" },
       "Value",
-      h("textarea", { name: "text", rows: notice ? 4 : 9, spellcheck: false, defaultValue: initial.text }),
+      h("textarea", {
+        name: "text",
+        rows: notice ? 4 : 9,
+        spellcheck: false,
+        defaultValue: initial.text,
+        onInput: json.clear,
+      }),
     ),
     h(
       "div",
@@ -137,6 +175,7 @@ export function Editor({ app, route, entry, loadedMs }) {
         placeholder: "Never expires",
       }),
     ),
+    json.warning,
     current?.lease && h("p", { class: "notice" }, `Saving detaches this key from lease ${current.lease}.`),
     notice,
   );

@@ -48,8 +48,8 @@ export function Locks(app) {
     "Locks",
     "No locks are held.",
     (/** @type {Lock[]} */ locks) =>
-      table(locks, ({ name }) => name, {
-        Lock: ({ name }) => name,
+      table(locks, ({ db, name }) => JSON.stringify([db, name]), {
+        Lock: ({ db, name }) => db ? detailed(name, `in ${db}`) : name,
         Holder: ({ holder }) =>
           detailed(
             formatContender(holder),

@@ -52,13 +52,13 @@ export function KeyDetails({ app, route, canWrite }) {
     loadingState(app, result),
     entry === null &&
       placeholder(revision ? `This key did not exist at revision ${revision}.` : "This key does not exist."),
-    entry && [metadata(entry, result.loadedMs), h(Value, { entry })],
+    entry && [metadata(entry, result.loadedMs, !revision), h(Value, { entry })],
     history?.entries.length > 0 && historyList(route, history),
   );
 }
 
-/** @param {Entry} entry @param {number | undefined} loadedMs */
-function metadata(entry, loadedMs) {
+/** @param {Entry} entry @param {number | undefined} loadedMs @param {boolean} isCurrent */
+function metadata(entry, loadedMs, isCurrent) {
   const ttlMs = computeTtlMs(entry, loadedMs);
   const expiry = entry.lease
     ? `With lease ${entry.lease}`
@@ -67,7 +67,8 @@ function metadata(entry, loadedMs) {
     : "Never";
   const facts = {
     Version: h("code", null, entry.version),
-    ...entry.revision ? { Revision: entry.revision } : { Expires: expiry },
+    ...entry.mod_revision !== null && { Revision: entry.mod_revision },
+    ...isCurrent && { Expires: expiry },
   };
   return h(
     "dl",
@@ -78,12 +79,13 @@ function metadata(entry, loadedMs) {
 
 /** @param {Route} route @param {{ entries: Entry[], more: boolean }} history */
 function historyList(route, { entries, more }) {
-  const items = entries.map(({ revision, deleted, preview }) => {
+  const items = entries.map(({ mod_revision, deleted, preview }) => {
+    const revision = mod_revision ?? 0;
     const value = deleted ? h("i", null, "deleted") : h("code", null, preview);
     const href = formatLink({ ...route, revision });
     return h("li", { key: revision }, h("a", { href }, h("small", null, `Revision ${revision}`), " ", value));
   });
-  const older = formatLink({ ...route, revision: (entries.at(-1)?.revision ?? 0) - 1 });
+  const older = formatLink({ ...route, revision: (entries.at(-1)?.mod_revision ?? 0) - 1 });
   return [
     h("h3", null, "History"),
     h("ol", { class: "items history", "aria-label": "History" }, items),

@@ -29,7 +29,7 @@ export function parseKey(db, text) {
     return typeof json === "string" ? json.toWellFormed() : isHex(json?.hex) ? json : text;
   }
   if (Array.isArray(json) || isHex(json?.hex ?? json?.tuple ?? json?.invalid_tuple)) return json;
-  return text === "" ? [] : text.split("/");
+  return text === "" ? [] : text.replace(/\/$/, "").split("/");
 }
 
 /** @param {string} text */

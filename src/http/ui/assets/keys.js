@@ -108,7 +108,7 @@ function selectRange({ db, prefix }) {
 /** @param {Route} route @param {AbortSignal} signal */
 async function loadPage(route, signal) {
   const { search, revision } = route;
-  const parameters = { ...selectRange(route), search, revision, delimiter: !search && "/" };
+  const parameters = { ...selectRange(route), search, at: revision, delimiter: !search && "/" };
   /** @type {Page} */
   const page = { entries: [], folders: [], cursor: route.cursor, ...await request("databases", { signal }) };
   for (let requests = 0, limit = PAGE_ITEMS; requests < MAX_REQUESTS_PER_PAGE && limit > 0; requests++) {

@@ -58,7 +58,7 @@ export function toEditable({ value, json, u64, v8 }) {
  */
 export async function readEntry({ db, key, revision }, signal) {
   const read = (preview = 0) =>
-    request(formatKeyPath("kv", key, { db, revision, preview, format: "entry" }), { signal });
+    request(formatKeyPath("kv", key, { db, at: revision, preview, format: "entry" }), { signal });
   try {
     const entry = await read();
     return entry.v8 === undefined ? entry : { ...entry, preview: (await read(PREVIEW_LENGTH)).preview };
@@ -68,11 +68,11 @@ export async function readEntry({ db, key, revision }, signal) {
   }
 }
 
-/** An upper bound, because the cluster reports a TTL as of its latest write. Infinity if there is none. @param {Entry} entry */
-export function computeTtlMs({ ttl_ms = Infinity, expires_at }, loadedMs = Date.now()) {
+/** Infinity if there is none. @param {Entry} entry */
+export function computeTtlMs({ ttl_ms, expires_at }, loadedMs = Date.now()) {
   return Math.max(
     0,
-    Math.min(loadedMs + ttl_ms, expires_at ? Date.parse(expires_at) : Infinity) - Date.now(),
+    Math.min(loadedMs + (ttl_ms ?? Infinity), expires_at ? Date.parse(expires_at) : Infinity) - Date.now(),
   );
 }
 

@@ -1,0 +1,149 @@
+/**
+ * Reads at a point in the past, for the library and the JSON API.
+ *
+ * @module
+ */
+import {
+  formatVersionstamp,
+  HISTORY_PAGE,
+  type HistoryEntry,
+  type HistoryRead,
+  isBeforeEnd,
+  parseVersionstamp,
+  type Range,
+  type Watch,
+} from "../../../packraft/mod.ts";
+import { CompactedError, RejectedError, RequestError } from "../errors.ts";
+import { checkInteger, type ReadOptions } from "../options.ts";
+import type { QueryResult } from "../read_results.ts";
+import { decodeResult, type StoreCalls } from "../store/calls.ts";
+import { describeType, validateOptions } from "../validation.ts";
+import { historyError } from "./errors.ts";
+
+/** A point in the past: a version (20 hex digits), or a revision of a database with history. */
+export type PointInTime = string | { readonly revision: number };
+
+/** Options for `client.get()` and `client.count()`. */
+export interface GetOptions extends ReadOptions {
+  /**
+   * Reads the state just after this version or revision. Throws `CompactedError` if the history does not reach back that
+   * far, and otherwise a `RejectedError` with the reason "noHistory" or "futureRevision". Past entries report no expiry.
+   */
+  readonly at?: PointInTime | undefined;
+}
+
+/** Has at most one field. With none, it means the current state. */
+export interface ParsedPoint {
+  readonly version?: number;
+  readonly revision?: number;
+}
+
+export interface PastPage {
+  /** A watch after this version misses no later change. */
+  readonly version: number;
+  readonly entries: readonly HistoryEntry[];
+  /** Only valid if the range selects the count. */
+  readonly count: number;
+  readonly hasMore: boolean;
+}
+
+const NO_FILTERS = { minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 };
+
+/** On the wire, 0 means "now". Neither version 1 nor revision 1 changes a key, so they stand in for it. */
+export function parsePoint(option: "at" | "after", point: PointInTime): ParsedPoint {
+  if (typeof point === "string" && /^[0-9a-f]{16}0000$/.test(point)) {
+    return { version: Math.max(1, parseVersionstamp(point)) };
+  }
+  if (typeof point !== "object" || typeof point?.revision !== "number") {
+    const given = typeof point === "string" ? JSON.stringify(point) : describeType(point);
+    throw new RequestError(
+      `${option} must be a version (20 hex digits) or { revision: number }, got ${given}`,
+      "invalidOption",
+    );
+  }
+  validateOptions(option, point, { revision: "any" });
+  // etcd's users expect a read at revision 0 to be current.
+  checkInteger("revision", point.revision, option === "at" ? 1 : 0);
+  return { revision: Math.max(1, point.revision) };
+}
+
+export function toPastRead(
+  database: string,
+  range: Range,
+  { version, revision = 0 }: ParsedPoint,
+): HistoryRead {
+  const before = isBeforeEnd(range.from, range.before) ? range.before : range.from;
+  return {
+    ...range,
+    ...NO_FILTERS,
+    database,
+    before,
+    version,
+    revision,
+    position: 0,
+    maxBytes: 0,
+    skipCount: true,
+  };
+}
+
+export async function readPast(
+  calls: Pick<StoreCalls, "query">,
+  database: string,
+  range: Range,
+  at: ParsedPoint,
+  options?: ReadOptions,
+): Promise<PastPage> {
+  return decodePastPages(await calls.query("readHistory", toPastRead(database, range, at), options), at);
+}
+
+/** Joins one or more pages, and throws if the point cannot be read. */
+export function decodePastPages({ results, appliedIndex }: QueryResult, at: ParsedPoint): PastPage {
+  const pages = results.map((page) => decodeResult(HISTORY_PAGE, page));
+  const { status, revision, compactedRevision = 1, nextVersion, count, hasMore } = pages.at(-1) ??
+    decodeResult(HISTORY_PAGE, new Uint8Array());
+  if (status === "compacted") {
+    const problem = at.version === undefined
+      ? undefined
+      : `version ${
+        formatVersionstamp(at.version)
+      } predates an import or the history, which starts at revision ${compactedRevision}`;
+    throw new CompactedError(compactedRevision, problem);
+  }
+  if (status === "futureRevision") throw futureError("revision", at.revision, revision);
+  if (status !== "ok") throw historyError(status);
+  if (at.version !== undefined && at.version > appliedIndex) {
+    throw futureError("version", formatVersionstamp(at.version), formatVersionstamp(appliedIndex));
+  }
+  const version = at.version ?? (nextVersion ? nextVersion - 1 : appliedIndex);
+  return { version, entries: pages.flatMap(({ entries }) => entries), count, hasMore };
+}
+
+export function futureError(clock: "version" | "revision", wanted: unknown, current: unknown): RejectedError {
+  return new RejectedError(
+    `${clock} ${wanted} does not exist yet; the current ${clock} is ${current}`,
+    "futureRevision",
+  );
+}
+
+/** Checks that history can serve a watch after a point, and returns the version to subscribe after. */
+export async function findWatchStart(
+  calls: Pick<StoreCalls, "query">,
+  { database, keys, ranges }: Omit<Watch, "afterVersion">,
+  after: ParsedPoint,
+  options?: ReadOptions,
+): Promise<number> {
+  // An empty range, within the scopes that the watch needs.
+  const first = keys[0] ?? ranges[0]?.from;
+  const from = first?.length ? first : Uint8Array.of(0);
+  const range = { from, before: from, limit: 1, reverse: false, select: "keys" } as const;
+  return (await readPast(calls, database, range, after, options)).version;
+}
+
+/** For a watch that starts after a version that the cluster has not reached. */
+export function aheadError(version: number, currentVersion: number): CompactedError {
+  const [own, current] = [formatVersionstamp(version), formatVersionstamp(currentVersion)];
+  return new CompactedError(
+    own,
+    `watch version ${own} is ahead of the cluster's version ${current} (was a backup restored?)`,
+  );
+}
