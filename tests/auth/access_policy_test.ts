@@ -223,7 +223,7 @@ Deno.test("a scoped token has no access to a custom state machine", () => {
 Deno.test("a scope on plain keys also covers locks with matching names", () => {
   const policy = policyWith(SHOP);
   const codeFor = (name: string, database = LOCK_DATABASE) => {
-    const key = encodeTupleKey([name]);
+    const key = encodeTupleKey(["", bytes(name)]);
     const set = { ...mutation("setVersionstamped", ""), key };
     const before = Uint8Array.of(...key, 0xff);
     return [

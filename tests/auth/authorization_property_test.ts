@@ -38,18 +38,26 @@ const KEYS = [
   "026100026200",
   "026162",
   "0262",
+  // The locks "a" and "ab" of the plain keys, and "a" of db.
+  "02000161",
+  "0200016162",
+  "0264620001026100ff",
 ]
   .flatMap((key) => [key, `${key}00`, `${key}ff`]);
 const DATABASES = ["", "db", "other", LOCK_DATABASE];
 
 /** Each scope and the keys it covers per database, stated independently of the implementation. */
 const SCOPES: { database: string; prefix: string; covers: Record<string, RegExp> }[] = [
-  { database: "", prefix: "", covers: { "": /^/, [LOCK_DATABASE]: /^02/ } },
-  { database: "", prefix: "61", covers: { "": /^61/, [LOCK_DATABASE]: /^0261(?!ff)/ } },
-  { database: "", prefix: "6162", covers: { "": /^6162/, [LOCK_DATABASE]: /^026162(?!ff)/ } },
+  { database: "", prefix: "", covers: { "": /^/, [LOCK_DATABASE]: /^020001(?!ff)/ } },
+  { database: "", prefix: "61", covers: { "": /^61/, [LOCK_DATABASE]: /^02000161(?!ff)/ } },
+  { database: "", prefix: "6162", covers: { "": /^6162/, [LOCK_DATABASE]: /^0200016162(?!ff)/ } },
   { database: "", prefix: "ff", covers: { "": /^ff/ } },
-  { database: "db", prefix: "", covers: { db: /^/ } },
-  { database: "db", prefix: "026100", covers: { db: /^026100(?!ff)/ } },
+  { database: "db", prefix: "", covers: { db: /^/, [LOCK_DATABASE]: /^0264620001(?!ff)/ } },
+  {
+    database: "db",
+    prefix: "026100",
+    covers: { db: /^026100(?!ff)/, [LOCK_DATABASE]: /^0264620001026100ff(?!ff)/ },
+  },
 ];
 
 /** A key or range in a request, and the keys that it reaches. */
@@ -59,7 +67,7 @@ interface Field {
   readonly reaches: readonly string[];
 }
 
-const PROBES = [...KEYS, "03"];
+const PROBES = [...KEYS, "03", "020002", "0264620002"];
 const WHOLE_DATABASE: Field = { from: "", before: "", reaches: PROBES };
 const KEY_FIELDS: Field[] = KEYS.map((key) => ({ from: key, before: "", reaches: [key] }));
 const RANGE_FIELDS: Field[] = ["", ...KEYS].flatMap((from) =>
@@ -297,15 +305,6 @@ const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
         limit: 0,
       }),
     ),
-  watchHistory: (fields) => ({
-    type: "SubscribeRequest",
-    query: encodeStoreQuery("watchHistory", {
-      database: fields.database(),
-      ...fields.range(),
-      afterRevision: 0,
-      includePrevious: true,
-    }),
-  }),
   aliasedLeases(fields) {
     const [database, alias] = [fields.knownDatabase(), fields.pick([0n, 1n])];
     if (alias === 0n) fields.wholeDatabase();
@@ -320,7 +319,13 @@ const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
     if (keys.length + ranges.length === 0) fields.wholeDatabase();
     return {
       type: "SubscribeRequest",
-      query: encodeStoreQuery("watch", { database, keys, ranges, afterVersion: 0 }),
+      query: encodeStoreQuery("watch", {
+        database,
+        keys,
+        ranges,
+        afterVersion: 0,
+        previous: fields.pick([false, true]),
+      }),
     };
   },
 };

@@ -149,6 +149,10 @@ browserTest(
     await client.put("shop/config", "theirs");
     await page.locator(".details").getByText("theirs").waitFor();
     await press(dialog, "Save");
+    await dialog.getByRole("alert").getByText("the stored value is JSON").waitFor();
+    assertEquals(await dialog.locator(":focus").innerText(), "Cancel");
+    await checkScreens(page, "invalid-json");
+    await press(dialog, "Save anyway");
     await dialog.getByText("theirs").waitFor();
     assertEquals(await dialog.locator(":focus").innerText(), "Cancel");
     await checkScreens(page, "edit-conflict");

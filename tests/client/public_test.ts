@@ -22,7 +22,7 @@ Deno.test("a watch event is an entry, and an entry can be written back", async (
     await client.put("k", "v");
     const { value: event } = await watcher[Symbol.asyncIterator]().next();
     assertInstanceOf(event, api.Entry);
-    assertEquals<unknown>({ ...event }, { ...await client.get("k"), kind: "set" });
+    assertEquals<unknown>({ ...event }, { ...await client.get("k"), kind: "set", previous: undefined });
     await client.put("copy", event);
     assertEquals((await client.get("copy"))?.text, "v");
   };

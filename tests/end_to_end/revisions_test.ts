@@ -1,7 +1,13 @@
 /** Databases with history on real nodes with tokens, through every operation that rebuilds a node's state. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { MAX_VALUE_BYTES, RESTORE_VERSION_MARGIN } from "../../packraft/mod.ts";
-import { type Client, CompactedError, connect, ForbiddenError } from "../../src/client/public.ts";
+import {
+  type Client,
+  CompactedError,
+  connect,
+  ForbiddenError,
+  type WatchBatch,
+} from "../../src/client/public.ts";
 import { TestCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
@@ -26,20 +32,24 @@ async function drafty(...args: string[]): Promise<string> {
   return out.trim();
 }
 
+function watchAfter(db: Client, revision: number, key?: string | string[]) {
+  return db.watch(key ? { keys: [key] } : {}, { after: { revision }, previous: true }).batches();
+}
+
 /** Returns [revision, previous value, value] for the next revisions of a watch. */
-async function take(watch: ReturnType<Client["history"]["watch"]>, count: number): Promise<unknown[]> {
+async function take(watch: AsyncIterable<WatchBatch>, count: number): Promise<unknown[]> {
   const seen = [];
-  for await (const { revision, changes: [change] } of watch) {
+  for await (const { revision, events: [change] } of watch) {
     if (seen.push([revision, change?.previous?.text, change?.text]) === count) break;
   }
   return seen;
 }
 
 async function assertRetained(db: Client, key: string | string[]): Promise<void> {
-  assertEquals((await assertRejects(() => db.history.get(key, { revision: 1 }), CompactedError)).revision, 2);
-  assertEquals((await db.history.get(key, { revision: 2 }))?.text, "a");
+  assertEquals((await assertRejects(() => db.get(key, { at: { revision: 1 } }), CompactedError)).revision, 2);
+  assertEquals((await db.get(key, { at: { revision: 2 } }))?.text, "a");
   assertEquals((await Array.fromAsync(db.history.changes(key))).map(({ text }) => text), ["c", "b", "a"]);
-  assertEquals(await take(db.history.watch({ key }, { afterRevision: 2 }), 2), [[3, "a", "b"], [
+  assertEquals(await take(watchAfter(db, 2, key), 2), [[3, "a", "b"], [
     4,
     "b",
     "c",
@@ -58,10 +68,10 @@ async function assertAdvanced(db: Client, key: string | string[], last: number, 
   ]);
   // A client of the old cluster may have seen later revisions too.
   for (const revision of [2, last, last + 1]) {
-    await assertRejects(() => history.get(key, { revision }), CompactedError);
-    await assertRejects(() => history.watch({ key }, { afterRevision: revision }).next(), CompactedError);
+    await assertRejects(() => db.get(key, { at: { revision } }), CompactedError);
+    await assertRejects(() => watchAfter(db, revision, key).next(), CompactedError);
   }
-  const entry = await history.get(key, { revision: first });
+  const entry = await db.get(key, { at: { revision: first } });
   assertEquals([entry?.text, entry?.createRevision, entry?.modRevision, entry?.writeCount], [
     text,
     2,
@@ -70,7 +80,7 @@ async function assertAdvanced(db: Client, key: string | string[], last: number, 
   ]);
   await assertRejects(() => db.watch({}, { after: entry?.version }).ready, CompactedError);
   await db.put(key, "new");
-  assertEquals(await take(history.watch({ key }, { afterRevision: first }), 1), [[first + 1, text, "new"]]);
+  assertEquals(await take(watchAfter(db, first, key), 1), [[first + 1, text, "new"]]);
 }
 
 testOnProcesses("history works with tokens, restarts, snapshots, recover, restore and import", async () => {
@@ -104,20 +114,21 @@ testOnProcesses("history works with tokens, restarts, snapshots, recover, restor
     for (const value of ["a", "b", "c"]) await db.put(key, value);
     await db.history.compact(2);
   });
-  const liveWatch = client.history.watch({}, { afterRevision: 3 });
+  const liveWatch = watchAfter(client, 3);
   assertEquals((await liveWatch.next()).value?.revision, 4);
 
   await using scopedClient = await open(scoped);
   await using readClient = await open(reader);
   await assertRetained(scopedClient.database("etcd"), "app/k");
   await assertRetained(readClient, "app/k");
-  const { history } = scopedClient.database("etcd");
-  assertEquals((await history.list({ prefix: "app/" }, { revision: 3 }).next()).value?.text, "b");
+  const db = scopedClient.database("etcd");
+  const { history } = db;
+  assertEquals((await db.list({ prefix: "app/" }, { at: { revision: 3 } }).toArray())[0]?.text, "b");
   const forbidden = [
-    () => history.get("other", { revision: 2 }),
-    () => history.list({}, { revision: 2 }).next(),
+    () => db.get("other", { at: { revision: 2 } }),
+    () => db.list({}, { at: { revision: 2 } }).toArray(),
     () => history.changes("other").next(),
-    () => history.watch({}, { afterRevision: 2 }).next(),
+    () => watchAfter(db, 2).next(),
     () => history.compact(3),
     () => history.enable({ maxRevisions: 1 }),
     () => scopedClient.history.status(),
@@ -147,7 +158,7 @@ testOnProcesses("history works with tokens, restarts, snapshots, recover, restor
   assertMatch(metrics, /^drafty_history_compacted_revision\{database="shop"\} 2$/m);
   assertEquals((await scrape(scoped)).match(/^drafty_(history_|term)/gm), ["drafty_term"]);
   await forEachDatabase(client, assertRetained);
-  const old = await large.history.get(["k"], { revision: 2 });
+  const old = await large.get(["k"], { at: { revision: 2 } });
   assert(old?.value.length === MAX_VALUE_BYTES && old.value.every((byte) => byte === 1));
   await client.dropDatabase("large");
 
@@ -172,8 +183,8 @@ testOnProcesses("history works with tokens, restarts, snapshots, recover, restor
 
   await cli("import", `${directory}/export`);
   const afterRevision = RESTORE_VERSION_MARGIN + 5;
-  await forEachDatabase(restored, async ({ history }, key) => {
-    assertEquals(await take(history.watch({ key }, { afterRevision }), 1), [[afterRevision + 1, "new", "d"]]);
+  await forEachDatabase(restored, async (db, key) => {
+    assertEquals(await take(watchAfter(db, afterRevision, key), 1), [[afterRevision + 1, "new", "d"]]);
   });
   assertEquals(cluster.unexpectedExits, []);
 });

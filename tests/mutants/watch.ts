@@ -61,8 +61,15 @@ export default [
   {
     name: "watch-resume-repeats-half-a-version",
     file: "src/client/store/watch.ts",
-    find: "changes.slice(known)",
-    replace: "changes",
+    find: "version > this.#deliveredVersion",
+    replace: "true",
+    test: "tests/client/store/watch_test.ts",
+  },
+  {
+    name: "watch-delivers-half-a-version",
+    file: "src/client/store/watch.ts",
+    find: "if (more) continue;",
+    replace: "",
     test: "tests/client/store/watch_test.ts",
   },
 ] satisfies SourceMutant[];

@@ -81,7 +81,7 @@ testOnProcesses("the client's docstring examples run and print the documented ou
   const counter = await startCluster(cleanup, 1, () => new Counter());
   await using admin = await connect(store, { timeoutMs: 30_000 });
   for (const { location, code } of examples) {
-    await admin.deleteRange({});
+    await admin.deleteRange({ all: true });
     for (const { name } of await admin.databases()) await admin.dropDatabase(name);
     await runExample(code, code.includes("client.stateMachine") ? counter : store).catch((cause) => {
       throw new Error(`example at src/client/${location} failed`, { cause });

@@ -93,7 +93,7 @@ Deno.test("a read that was waiting when its token was revoked returns nothing", 
   assertEquals((await pass(0)).sort(), ["query clientClosed", "range clientClosed"]);
 });
 
-Deno.test("only a write to etcd's database waits for a node that is cut off", async () => {
+Deno.test("only a write to etcd's database waits for a node that is cut off; elsewhere stale reads do", async () => {
   const { node, store, track, pass } = createNode();
   Object.assign(node.view, { role: "follower", leader: 0 });
   node.store.versionAt = () => 0;
@@ -101,6 +101,12 @@ Deno.test("only a write to etcd's database waits for a node that is cut off", as
     track(database, store.write({ database, checks: [], mutations: [mutation("set", "k", "v")] }));
   }
   assertEquals(await pass(100), ["default"]);
+  for (const database of ["etcd", "default"]) {
+    track(`read ${database}`, store.read({ database, ranges: [] }, { stale: true }));
+  }
+  assertEquals(await pass(100), ["read etcd"]);
+  node.store.versionAt = (index) => index;
+  assertEquals((await pass(100)).sort(), ["etcd", "read default"]);
 });
 
 Deno.test("an urgent task skips the queue, and a task that is dequeued close to its deadline does not start", async () => {

@@ -579,7 +579,7 @@ export function backOff(platform: ClientPlatform, failures: number, signal?: Abo
  * Lets the watches of one client share their connection attempts. One watch probes the cluster while the others wait.
  * When a node responds they all subscribe; otherwise the next watch probes, with exponential backoff.
  */
-class Reconnector {
+export class Reconnector {
   readonly #platform: ClientPlatform;
   readonly #waiters = new Set<(isProbe: boolean) => void>();
   #isProbing = false;

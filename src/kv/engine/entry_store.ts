@@ -300,6 +300,7 @@ export class EntryStore {
       now.index,
       hash,
       entry.subarray(0, keyStart + keyLength),
+      this.observer?.writtenRevisions,
     );
     this.#untrack(record, keyLength);
     this.#index.remove(hash, record);

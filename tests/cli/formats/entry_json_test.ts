@@ -18,6 +18,7 @@ import {
 } from "../../../src/cli/formats/value_syntax.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/entry_json.golden" with { type: "text" };
+import { NO_REVISIONS } from "../../../packraft/mod.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -28,7 +29,16 @@ function createEntry(
   stored: EncodedValue,
   more: { expiresAtMs?: number; ttlMs?: number } = {},
 ) {
-  return new Entry({ key, ...stored, version: 7, expiresAtMs: 0, ttlMs: 0, lease: 0, ...more });
+  return new Entry({
+    ...NO_REVISIONS,
+    key,
+    ...stored,
+    version: 7,
+    expiresAtMs: 0,
+    ttlMs: 0,
+    lease: 0,
+    ...more,
+  });
 }
 
 function assertInvalid(name: string, parse: () => unknown): void {

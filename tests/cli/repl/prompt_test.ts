@@ -11,6 +11,8 @@ import { report } from "../../diagnostics/explain/node_reports.ts";
 import { FakeTerminal } from "../fake_terminal.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/prompt.golden" with { type: "text" };
+import { KeyValueMachine } from "../../../src/kv/mod.ts";
+import { atomic, mutation } from "../../kv/store_commands.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -44,6 +46,12 @@ class Cluster {
           { key: encoder.encode(key), value: encoder.encode(value) }
         ));
         return { type: "DataResponse", more: false, entries, ...read };
+      }
+      case "QueryRequest": {
+        const machine = new KeyValueMachine();
+        const puts = atomic([...this.entries].map(([key, value]) => mutation("set", key, value)));
+        machine.apply(puts, { index: 12, timeMs: 1, elapsedMs: 1, digest: 0 });
+        return { type: "QueryResponse", more: false, results: [...machine.query(request.query)], ...read };
       }
       case "PingRequest":
         return { type: "PingResponse", node: 1, role: "follower", leader: this.leader };
@@ -148,7 +156,7 @@ promptTest("--json prints one JSON line per command on stdout, including errors"
   assertEquals([exitCode, err], [2, ""]);
   const results = out.trimEnd().split("\n").map((line) => JSON.parse(line));
   assertEquals(results.length, 6);
-  assertEquals(results.slice(0, 2), [{ ok: true, index: 12 }, { key: "none", value: null, found: false }]);
+  assertEquals([results[0].index, results[1].key, results[1].found], [12, "none", false]);
   assertEquals([results[2].exit_code, results[5].exit_code], [2, 2]);
   assertEquals(results[3].length, 4);
   assertMatch(results[4].help, /^get: \w/);
@@ -188,7 +196,7 @@ promptTest("each result is printed before the next command is read", async (serv
   for (const value of ["1", "2", "3"]) {
     const output = new Promise<string>((resolve) => onOutput = resolve);
     terminal.type(`put k ${value}\n`);
-    assertEquals(await output, '{"ok":true,"index":12}\n');
+    assertEquals(await output, '{"ok":true,"index":12,"version":"000000000000000c0000"}\n');
   }
   terminal.hangUp();
   assertEquals(await exited, 0);

@@ -10,6 +10,7 @@ import {
   StoreCalls,
 } from "../../../src/client/mod.ts";
 import { VirtualHost, VirtualStore } from "../virtual_store.ts";
+import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
 
 function virtualTest(
   name: string,
@@ -214,4 +215,50 @@ virtualTest("queued writes time out only if the cluster makes no progress", asyn
   const startMs = host.now();
   assert((await Promise.allSettled(burst())).every(({ status }) => status === "rejected"));
   assert(host.now() - startMs < 400);
+});
+
+virtualTest(
+  "the config recipe loads completely, also when empty, and survives a malformed value",
+  async (client) => {
+    for (const db of [client, client.database()]) {
+      await using empty = watchConfig(db, "c/");
+      assertEquals((await empty.next()).value, {});
+      await db.atomic().set("c/a", 1).set("c/b", 2).commit();
+      assertEquals((await empty.next()).value, { "c/a": 1, "c/b": 2 });
+      await db.put("c/c", 3);
+      const errors: RequestError[] = [];
+      await using configs = watchConfig(db, "c/", (error) => errors.push(error));
+      assertEquals((await configs.next()).value, { "c/a": 1, "c/b": 2, "c/c": 3 });
+      await db.atomic().set("c/a", new TextEncoder().encode("[1,]")).delete("c/b").commit();
+      assertEquals((await configs.next()).value, { "c/a": 1, "c/c": 3 });
+      assertEquals(errors.map(({ reason }) => reason), ["notJson"]);
+    }
+  },
+);
+
+virtualTest("touch() keeps a key past its first TTL, and revives none", async (client, host) => {
+  const pass = (ms: number) => new Promise<void>((resolve) => host.after(ms, resolve));
+  const { version } = await client.put("k", "v", { ttlMs: 200 });
+  assert((await client.touch("k", { ttlMs: 600, ifVersion: version })).ok);
+  assert(!(await client.touch("k", { ttlMs: 9_000, ifVersion: version })).ok);
+  await assertRejects(() => client.touch("k", {}), RequestError);
+  await pass(400);
+  assertEquals((await client.get("k"))?.text, "v");
+  await pass(400);
+  assertEquals(await client.touch("k", { ttlMs: 600 }), { ok: false, failed: [{ key: "k", version: null }] });
+});
+
+virtualTest("a tuple's keyText names the same key", async (client) => {
+  const db = client.database();
+  for (
+    const key of [["a", "1"], ["a", 1], ["a/1"], ["a", ""], ["[1]"], [
+      1n,
+      Uint8Array.of(0, 255),
+      true,
+      -Infinity,
+    ]]
+  ) {
+    await db.put(key, 0);
+    assertEquals((await db.get((await db.get(key))!.keyText))?.keyTuple, key);
+  }
 });

@@ -34,15 +34,15 @@ historyTest("lists and key histories continue across pages at one revision", asy
   const keys = Array.from({ length: 300 }, (_, i) => `${1000 + i}`);
   await Promise.all(keys.map((key) => client.put(key, key)));
   const read = (entries: AsyncIterable<{ text: string }>) => Array.fromAsync(entries, ({ text }) => text);
-  const list = history.list();
+  const list = client.list({}, { at: { revision: 301 } })[Symbol.asyncIterator]();
   await list.next();
-  await client.deleteRange({});
+  await client.deleteRange({ all: true });
   assertEquals(await read(list), keys.slice(1));
   assertEquals(
-    await read(history.list({}, { revision: 301, reverse: true, limit: 290 })),
+    await read(client.list({}, { at: { revision: 301 }, reverse: true, limit: 290 })),
     keys.slice(10).reverse(),
   );
-  assertEquals(await read(history.list({ end: "\0" }, { revision: 301 })), []);
+  assertEquals(await read(client.list({ end: "\0" }, { at: { revision: 301 } })), []);
   await Promise.all(keys.map(() => client.increment("n")));
   assertEquals(await read(history.changes("n")), keys.map((_, i) => `${300 - i}`));
 });
@@ -54,9 +54,9 @@ historyTest(
     await db.atomic().set("a", "1").set("b", "2", { ttlMs: 1 }).commit();
     const stop = new AbortController();
     const start = async (signal?: AbortSignal) => {
-      const watch = db.history.watch({}, { afterRevision: 0, signal });
+      const watch = db.watch({}, { after: { revision: 0 }, previous: true, signal }).batches();
       const next = async () =>
-        (await watch.next()).value?.changes.map(({ kind, previous }) => [kind, previous?.text]);
+        (await watch.next()).value?.events.map(({ kind, previous }) => [kind, previous?.text]);
       assertEquals([await next(), await next()], [[["set", undefined], ["set", undefined]], [[
         "expired",
         "2",
@@ -72,23 +72,26 @@ historyTest(
 );
 
 historyTest("versions and revisions cannot be mixed up", async (client) => {
-  assertEquals((await assertRejects(() => client.history.get("k"), RejectedError)).reason, "noHistory");
+  assertEquals(
+    (await assertRejects(() => client.get("k", { at: { revision: 1 } }), RejectedError)).reason,
+    "noHistory",
+  );
   const { version } = await client.put("k", "v");
   golden(
     "mix-ups",
     [
-      await assertRejects(() => client.history.get("k", { revision: version as never }), RequestError),
+      await assertRejects(() => client.get("k", { at: { revision: version as never } }), RequestError),
       await assertRejects(() => client.get("k", { revision: 1 } as never), RequestError),
       await assertRejects(() => client.put("k", "v", { ifVersion: 1 as never }), RequestError),
       assertThrows(() => client.watch({}, { afterRevision: 1 } as never), RequestError),
-      assertThrows(() => client.history.watch({}, { after: version } as never), RequestError),
+      assertThrows(() => client.watch({}, { after: 1 } as never), RequestError),
     ].map(({ message }) => message),
   );
 });
 
 historyTest("the history commands work in the REPL, with JSON and with mistakes", async (_client, server) => {
   const script = `history status
-get k --revision 1
+get k --at 1
 history enable --max-age 90m --max-revisions 50
 history enable --max-quota-percent 0 --json
 put k a
@@ -96,18 +99,18 @@ put k b
 delete k
 history show k --limit 2 --json
 history show other
-get k --revision 2 --json
-list --revision 3 --json
-watch --all --after-revision 2 --limit 2
-watch k j --after-revision 2
-watch k --after-revision 9
-watch k --after 2
-get k --revision 00000000000000070000
-get k --revision 2 --stale
+get k --at 2 --json
+list --at 3 --json
+watch --all --previous --after 2 --limit 2
+watch k j --after 2 --limit 1 --json
+watch k --after 9
+watch k --after 2x
+get k --at 00000000000000010000
+get k --at 2 --stale
 history compact 9
 history compact 3
 history compact 2
-list --revision 2
+list --at 2
 history disable --db etcd
 history disable`;
   const transcript = [];

@@ -1,7 +1,7 @@
 /** Tests that a watch delivers each change exactly once and in order across node failures. */
 import { assertEquals, assertRejects } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
-import type { Watch, WatchEvents } from "../../../packraft/mod.ts";
+import { NO_REVISIONS, type Watch, type WatchEvents } from "../../../packraft/mod.ts";
 import { CompactedError, TimeoutError, Watcher } from "../../../src/client/mod.ts";
 import type { WatchResponse } from "../../../src/client/store/calls.ts";
 import { ResumableWatch, type WatchSource } from "../../../src/client/store/watch.ts";
@@ -25,7 +25,13 @@ class InstantTime extends FakeTime {
 /** Creates `count` changes to the keys [version, 0], [version, 1] and so on. */
 function createChanges(version: number, count: number): WatchEvents["changes"] {
   return Array.from({ length: count }, (_, i) => {
-    return { kind: "set", key: Uint8Array.of(version, i), value: NO_BYTES, encoding: "bytes" };
+    return {
+      kind: "set",
+      key: Uint8Array.of(version, i),
+      value: NO_BYTES,
+      encoding: "bytes",
+      ...NO_REVISIONS,
+    };
   });
 }
 
@@ -45,6 +51,7 @@ function createSource(log: readonly number[], plans: readonly ConnectionPlan[]):
     platform: new InstantTime(),
     serverCount: 3,
     client: { holdWrites: () => () => {} },
+    query: () => Promise.reject(new Error("these watches need no history")),
     // The log is written after the watch starts.
     version: () => Promise.resolve(plan === 0 ? 1 : log.length),
     async *subscribe({ afterVersion }, options): AsyncGenerator<WatchResponse, void> {

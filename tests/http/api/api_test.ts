@@ -307,16 +307,18 @@ testOnLoopback("reads of history are paged by size and limited to the token's sc
   const body = "x".repeat(300_000);
   for (const key of ["a", "a", "a", "b/1", "c"]) await cluster.json(`PUT /v1/kv/${key}?db=etcd`, { body });
   await cluster.json("DELETE /v1/kv/b/1?db=etcd");
-  assertEquals(await listPages(cluster, "db=etcd&revision=6"), [["a", "b/1"], ["c"]]);
-  assertEquals(await listPages(cluster, "db=etcd&revision=6&reverse&limit=1"), [["c"], ["b/1"], ["a"]]);
-  assertEquals(await listPages(cluster, "db=etcd&revision=5&delimiter=/"), [["a", "b/"]]);
+  assertEquals(await listPages(cluster, "db=etcd&at=6"), [["a", "b/1"], ["c"]]);
+  assertEquals(await listPages(cluster, "db=etcd&at=6&reverse&limit=1"), [["c"], ["b/1"], ["a"]]);
+  assertEquals(await listPages(cluster, "db=etcd&at=5&delimiter=/"), [["a", "b/"]]);
   for (const [revision, expected] of [[7, [4, 3, true]], [2, [2, false]]]) {
     const { entries, more } = await cluster.json(`GET /v1/history/a?db=etcd&revision=${revision}`);
     assertEquals([...entries.map(({ revision }: { revision: number }) => revision), more], expected);
   }
   for (const path of ["history/a", "kv/a", "kv"]) {
     assertEquals(
-      (await cluster.json(`GET /v1/${path}?db=etcd&revision=2`, { as: "shop" })).code,
+      (await cluster.json(`GET /v1/${path}?db=etcd&${path.startsWith("history") ? "revision" : "at"}=2`, {
+        as: "shop",
+      })).code,
       "forbidden",
     );
   }

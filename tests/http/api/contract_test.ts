@@ -154,7 +154,12 @@ testOnLoopback("the server and its OpenAPI document agree", async () => {
       version,
       preview: "x",
       bytes: 1,
+      create_revision: null,
+      mod_revision: null,
+      write_count: null,
+      previous: null,
     });
+    await call(409, `GET ${watch}&previous`);
     await call(410, `GET ${watch}`, { headers: { "Last-Event-ID": "00000000ffffffff0000" } });
   }
   assertEquals((await call(200, `GET /v1/watch?db=d&after=${first}`)).json, { age: 36 });
@@ -216,12 +221,27 @@ testOnLoopback("the server and its OpenAPI document agree", async () => {
     true,
   );
   for (const path of ["kv/a", "kv", "history/a"]) {
-    const found = await call(200, `GET /v1/${path}?db=etcd&revision=3&preview=9`);
+    const at = path === "history/a" ? "revision" : "stale&at";
+    const found = await call(200, `GET /v1/${path}?db=etcd&${at}=3&preview=9`);
     assertEquals((found.entries?.[0] ?? found).preview, "two");
-    await call(410, `GET /v1/${path}?db=etcd&revision=2`);
-    assertEquals((await call(409, `GET /v1/${path}?db=etcd&revision=9`)).reason, "futureRevision");
-    assertEquals((await call(409, `GET /v1/${path}?revision=1`)).reason, "noHistory");
+    await call(410, `GET /v1/${path}?db=etcd&${at}=2`);
+    assertEquals((await call(409, `GET /v1/${path}?db=etcd&${at}=9`)).reason, "futureRevision");
+    assertEquals((await call(409, `GET /v1/${path}?${at}=1`)).reason, "noHistory");
   }
+
+  assertEquals((await call(200, "GET /v1/watch?db=etcd&after=3&previous")).previous.value, "two");
+
+  await call(404, "POST /v1/touch/n?db=etcd&ttl=1h");
+  assertEquals((await call(200, "POST /v1/increment/6e?db=etcd&key_encoding=hex&by=-2&ttl=1h")).value, "-2");
+  await call(409, "POST /v1/increment/a");
+  await call(200, "POST /v1/touch/6e?db=etcd&key_encoding=hex&ttl=1h");
+  await call(412, "POST /v1/touch/a?ttl=1h", { headers: { "If-Match": first } });
+  for (const action of ["touch", "increment"]) await call(422, `POST /v1/${action}/a?ttl=1h`, once);
+  assertEquals(await call(200, "DELETE /v1/kv?db=etcd&key_encoding=hex&prefix=6e"), { deleted: 1 });
+  await call(400, "DELETE /v1/kv?db=d");
+  await call(400, "POST /v1/txn?db=d", { json: { writes: [{ delete_prefix: [] }] } });
+  await call(200, "POST /v1/txn?db=d", { json: { writes: [{ delete_all: true }, { set: "a/b", json: 1 }] } });
+  assertEquals(await call(200, "DELETE /v1/kv?db=d&all"), { deleted: 1 });
 
   assertEquals((await call(200, "GET /v1/whoami", { as: "shop" })).scopes, [{ db: null, prefix: "shop/" }]);
   const node = 3 - (await call(200, "GET /v1/members")).leader;

@@ -8,9 +8,11 @@ import {
   encodeTupleKey,
   encodeV8,
   formatV8AsJson,
+  keyPartToJson,
+  parseKeyText,
   runToEnd,
 } from "../../../src/encodings/mod.ts";
-import { keyFromJson, keyPartToJson, parseJson, parseTuple, UsageError } from "../../../src/formats/mod.ts";
+import { encodeKeyText, keyFromJson, parseJson, UsageError } from "../../../src/formats/mod.ts";
 import { KEY_OPERATIONS } from "../../../src/http/api/keys.ts";
 import { LIST_OPERATION } from "../../../src/http/api/list.ts";
 import { ApiRequest } from "../../../src/http/api/request.ts";
@@ -162,8 +164,8 @@ Deno.test("the longest tuple key is accepted, and a longer one is rejected witho
     assertLessOrEqual(lastIndex, MAX_KEY_BYTES);
   }
   assertThrows(() => keyFromJson({ tuple: "27".repeat(3_000) }, "default", "key"), UsageError);
-  assertThrows(() => parseTuple(`[${Array(10_000).fill(1e30)}]`), UsageError, `${MAX_KEY_BYTES} bytes`);
-  assertEquals(parseTuple("[1e+30,-1.5e+30,9007199254740992]"), [1e30, -1.5e30, 2 ** 53]);
+  assertThrows(() => encodeKeyText(`[${Array(10_000).fill(1e30)}]`), UsageError, `${MAX_KEY_BYTES} bytes`);
+  assertEquals(parseKeyText("[1e+30,-1.5e+30,9007199254740992]"), [1e30, -1.5e30, 2 ** 53]);
 });
 
 Deno.test("KV Connect rejects floods of unknown, grouped and repeated fields", () => {

@@ -1,6 +1,6 @@
 /** The service, wired directly to two replicas of the state machine, one of which is restored at will. */
 import { assertEquals, assertLessOrEqual } from "@std/assert";
-import { ByteReader, HISTORY_EVENT, type HistoryEvent, MAX_RESULT_BYTES } from "../../../packraft/mod.ts";
+import { ByteReader, MAX_RESULT_BYTES, WATCH_EVENTS, type WatchEvents } from "../../../packraft/mod.ts";
 import { Client, type ClientError } from "../../../src/client/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { copyEntries, EtcdService } from "../../../src/service/mod.ts";
@@ -65,21 +65,21 @@ export class Harness {
   watch(
     afterRevision: number,
     range: { from: Uint8Array; before: Uint8Array } = { from: EMPTY, before: EMPTY },
-  ): () => HistoryEvent[] {
-    const query = encodeStoreQuery("watchHistory", {
+  ): () => WatchEvents[] {
+    const query = encodeStoreQuery("watch", {
       database: "etcd",
-      ...range,
-      afterRevision,
-      includePrevious: true,
+      keys: [],
+      ranges: [range],
+      afterVersion: 0,
+      minRevision: afterRevision + 1,
+      previous: true,
     });
     let isAwake = true;
     const subscription = this.machine.subscribe(query, () => isAwake = true);
     return () => {
       const records = isAwake ? drain(subscription) : [];
       isAwake = false;
-      return records.map((record) => HISTORY_EVENT.read(new ByteReader(record))).filter(({ kind }) =>
-        kind !== "progress"
-      );
+      return records.map((record) => WATCH_EVENTS.read(new ByteReader(record)));
     };
   }
 }

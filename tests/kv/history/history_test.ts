@@ -9,6 +9,7 @@ import {
   NO_CONFIGURATION,
   RESTORE_VERSION_MARGIN,
   WATCH_EVENTS,
+  type WatchEvents,
 } from "../../../packraft/mod.ts";
 import { findMissingPermission } from "../../../src/auth/authorization.ts";
 import { toHistoryRead } from "../../../src/client/history/requests.ts";
@@ -18,7 +19,6 @@ import { KeyValueMachine, Store } from "../../../src/kv/mod.ts";
 import { copyEntries, EtcdService, type RequestOp } from "../../../src/service/mod.ts";
 import { hashBytes } from "../../../src/state_machine/mod.ts";
 import { VirtualHost, VirtualStore } from "../../client/virtual_store.ts";
-import { StoreCalls } from "../../../src/client/store/calls.ts";
 import { bytes } from "../commands.ts";
 import { atomic, encodeStoreCommand, encodeStoreQuery, mutation } from "../store_commands.ts";
 import { ALL, drain, Harness, outcome } from "./harness.ts";
@@ -26,6 +26,9 @@ import { ALL, drain, Harness, outcome } from "./harness.ts";
 const key = bytes("k");
 const database = "etcd";
 const numbered = (number: number) => `n${String(number).padStart(5, "0")}`;
+
+const toKind = ({ previous, compactedVersion, changes }: WatchEvents) =>
+  previous ? "previous" : compactedVersion > 0 ? "compacted" : changes[0]?.kind;
 
 async function fill({ etcd }: Harness, count: number, lease = 0n): Promise<void> {
   for (let at = 0; at < count; at += 100) {
@@ -114,7 +117,7 @@ Deno.test("the largest key and value survive history, snapshots and watches", as
   const { results } = await store.calls.query("readHistory", toHistoryRead(database, ALL, 0, 0));
   for (const { length } of results) assertLessOrEqual(length, MAX_QUERY_RESULT_BYTES);
   assertEquals(
-    store.watch(2)().map(({ entries }) => entries[0]?.value.length),
+    store.watch(2)().map(({ previous, changes }) => (previous ?? changes)[0]?.value.length),
     new Array(3).fill(MAX_VALUE_BYTES),
   );
   assertEquals(await outcome(new EtcdService(store.calls, copyEntries, 2e6).range(ALL)), "responseTooLarge");
@@ -144,7 +147,7 @@ Deno.test("history is compacted automatically by size, count and age", async () 
   assertEquals((await store.etcd.history.status())?.compactedRevision, 491);
   store.pass(DEFAULT_RETENTION.maxAgeMs);
   assertEquals((await store.etcd.history.status())?.compactedRevision, 500);
-  assertEquals(store.watch(500)().at(-1)?.kind, "set", "a watch can start at the current revision");
+  assertEquals(store.watch(500)().map(toKind).at(-1), "set", "a watch can start at the current revision");
   assertEquals((await store.etcd.range({ key })).kvs[0]?.writeCount, 500);
 });
 
@@ -181,7 +184,7 @@ Deno.test("history can be enabled on existing keys, and serves ordinary watches 
     const store = new Harness();
     const shop = new HistoryClient(store.calls, database);
     store.apply(atomic([mutation("set", "k", "old")], { database }));
-    assertEquals(await outcome(shop.range({ key })), "noHistory");
+    assertEquals(await outcome(shop.keyHistory({ key })), "noHistory");
     await shop.configure(DEFAULT_RETENTION);
     const watch = encodeStoreQuery("watch", { database, keys: [key], ranges: [], afterVersion: store.index });
     const before = store.machine.subscribe(watch, () => {});
@@ -202,7 +205,7 @@ Deno.test("history can be enabled on existing keys, and serves ordinary watches 
     store.installSnapshot();
     assertEquals(store.machine.usedBytes, 0);
     await shop.configure(DEFAULT_RETENTION);
-    assertEquals(await outcome(shop.range({ key, revision: 3 })), "compacted");
+    assertEquals(await outcome(shop.keyHistory({ key, revision: 3 })), "compacted");
   }
 });
 
@@ -215,9 +218,9 @@ Deno.test("a watch continues across a snapshot that skips entries, and ends when
   const take = store.watch(2);
   assertEquals(take(), []);
   store.installSnapshot();
-  assertEquals(take().map(({ kind }) => kind), ["previous", "deleted"]);
+  assertEquals(take().map(toKind), ["previous", "deleted"]);
   await store.client.dropDatabase(database);
-  assertEquals(take().map(({ kind }) => kind), ["compacted"]);
+  assertEquals(take().map(toKind), ["compacted"]);
   assertEquals((await store.etcd.put({ key })).revision, 5);
   assertEquals((await store.etcd.range({ key })).kvs[0]?.version, store.index);
 });
@@ -232,7 +235,7 @@ Deno.test("a recovered cluster skips revisions and compacts its history", async 
   const { revision, kvs } = await store.etcd.range({ key });
   assertEquals([revision, kvs[0]?.modRevision], [2 + RESTORE_VERSION_MARGIN, 2]);
   assertEquals(await outcome(store.etcd.range({ key, revision: 1_000 })), "compacted");
-  assertEquals(store.watch(1_000)()[0]?.kind, "compacted");
+  assertEquals(store.watch(1_000)().map(toKind)[0], "compacted");
   assertEquals(store.watch(revision - 1)(), [], "a watch can start at the current revision");
 });
 
@@ -261,16 +264,16 @@ Deno.test("scopes apply to every key and range, in every branch", async () => {
     const calls = [
       ...operations.map((each) => etcd.txn({ failure: [{ txn: { failure: [each] } }] })),
       etcd.range(span),
-      etcd.history.watch(span),
       etcd.history.keyHistory({ key: bytes(single) }),
       etcd.timeToLive(1n, [range]),
     ];
     assertEquals(await Promise.all(calls.map(outcome)), calls.map(() => expected));
-    const watch = encodeStoreQuery("watchHistory", {
+    const watch = encodeStoreQuery("watch", {
       database,
-      ...range,
-      afterRevision: 0,
-      includePrevious: false,
+      keys: [],
+      ranges: [range],
+      afterVersion: 0,
+      minRevision: 1,
     });
     assertEquals(
       findMissingPermission(identity, { type: "SubscribeRequest", query: watch }, true) === undefined,
@@ -290,10 +293,10 @@ Deno.test("a client's watch resumes after a partition and reports progress", asy
   const store = new VirtualStore();
   const [reader, writer] = [new VirtualHost(store), new VirtualHost(store).client.database(database)];
   const run = (ms: number) => store.run(ms, () => {});
-  const creating = new HistoryClient(new StoreCalls(reader.rpc, reader)).watch({ key, prevKv: true });
+  const watch = reader.client.database(database).watch({ keys: [key] }, { previous: true });
   await run(50);
-  const watch = await creating;
-  const batches = Array.fromAsync(watch);
+  let lastVersion = "";
+  const batches = Array.fromAsync(watch.batches());
   for (
     const [name, partitioned, ms] of [["k", false, 50], ["k", true, 50], ["k", false, 30_000], [
       "x",
@@ -302,18 +305,18 @@ Deno.test("a client's watch resumes after a partition and reports progress", asy
     ]] as const
   ) {
     reader.partitioned = partitioned;
-    await Promise.all([writer.put(name, "v"), run(ms)]);
+    [{ version: lastVersion }] = await Promise.all([writer.put(name, "v"), run(ms)]);
   }
   reader.partitioned = false;
   await run(30_000);
   watch.close();
   const events = (await batches).flatMap(({ events }) => events);
-  assertEquals(events.map(({ kv, prevKv }) => [kv.modRevision, prevKv?.modRevision]), [
+  assertEquals(events.map(({ modRevision, previous }) => [modRevision, previous?.modRevision]), [
     [2, undefined],
     [3, 2],
     [4, 3],
   ]);
-  assert((await batches).at(-1)?.revision === 5);
+  assert(watch.resumeAfter >= lastVersion);
 });
 
 Deno.test("a page at a recent revision examines no older history, and a hot key is found at every revision", async () => {
@@ -358,4 +361,49 @@ Deno.test("a page skips older deletions however many changes follow it, and find
   await etcd.history.compact(revision);
   store.pass(2_000);
   await check();
+});
+
+Deno.test("a version that spans an expiry and a write is two revisions", async () => {
+  const store = new VirtualStore();
+  const db = new VirtualHost(store).client.database(database);
+  const scenario = async () => {
+    await db.put("a", "1", { ttlMs: 60_000 });
+    // As in a cluster, where the time advances at the first command of a batch.
+    const apply = store.machine.apply.bind(store.machine);
+    store.machine.apply = (command, context) => {
+      const later = { ...context, elapsedMs: context.elapsedMs + 60_000 };
+      store.machine.advanceTime(later);
+      return apply(command, later);
+    };
+    const { version } = await db.put("b", "2");
+    assertEquals([
+      await db.count({}, { at: { revision: 3 } }),
+      (await db.get("b", { at: version }))?.modRevision,
+    ], [0, 4]);
+    for (const [after, kind] of [[2, "expired"], [3, "set"]] as const) {
+      await using batches = db.watch({}, { after: { revision: after } }).batches();
+      const { value } = await batches.next();
+      assertEquals([value?.version, value?.revision, value?.events.map(({ kind }) => kind)], [
+        version,
+        after + 1,
+        [kind],
+      ]);
+    }
+  };
+  await Promise.all([scenario(), store.run(1_000, () => {})]);
+});
+
+Deno.test("a long read reports the revisions that its keys had when it started", async () => {
+  const store = new Harness();
+  const large = new Uint8Array(70_000);
+  const db = store.client.database("shop");
+  for (const key of "ac") await db.put(key, large);
+  await db.history.enable();
+  for (const key of "bdd") await db.put(key, large);
+  const seen = [];
+  for await (const { modRevision, writeCount } of db.list({}, { consistent: true })) {
+    seen.push([modRevision, writeCount]);
+    for (const key of "cd") await db.put(key, "later");
+  }
+  assertEquals(seen, [[1, 1], [2, 1], [1, 1], [4, 2]]);
 });

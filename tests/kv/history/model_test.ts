@@ -28,9 +28,13 @@ const step = fc.record({
 
 /** The model's events in the wire format. */
 function records(model: HistoryModel, span: KeySpan, afterRevision: number): unknown[] {
-  return model.events({ ...span, prevKv: true }, afterRevision).flatMap(({ kind, kv, prevKv }, at, all) => [
-    ...prevKv ? [{ kind: "previous", revision: kv.modRevision, entries: [prevKv], more: true }] : [],
-    { kind, revision: kv.modRevision, entries: [kv], more: all[at + 1]?.kv.modRevision === kv.modRevision },
+  return model.events({ ...span, prevKv: true }, afterRevision).flatMap((
+    { kind, kv: { version, lease: _, ...kv }, prevKv },
+    at,
+    all,
+  ) => [
+    ...prevKv ? [{ version, changes: [], more: true, compactedVersion: 0, previous: [prevKv] }] : [],
+    { version, changes: [{ kind, ...kv }], more: all[at + 1]?.kv.version === version, compactedVersion: 0 },
   ]);
 }
 
@@ -75,12 +79,15 @@ Deno.test("transactions, past reads, key histories and watches match the model a
           rangeCall({ ...ALL, revision: past, limit: 2, sortOrder: seed % 2 ? "descend" : "ascend" }),
         );
         if (past < compactedRevision) {
-          assertEquals(store.watch(past - 1)(), [{
-            kind: "compacted",
-            revision: compactedRevision,
-            entries: [],
-            more: false,
-          }]);
+          const watch = {
+            database: "etcd",
+            from: key,
+            before: nextKey(key),
+            afterRevision: past - 1,
+            includePrevious: true,
+          };
+          const cursor = store.machine.watchHistory(watch, () => {});
+          assertEquals([cursor.peek(), cursor.oldestRevision], ["compacted", compactedRevision]);
         } else {
           assertEquals<unknown>(
             store.watch(past, { from: key, before: nextKey(key) })(),

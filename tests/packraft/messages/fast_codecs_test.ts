@@ -11,6 +11,7 @@ import {
   ByteReader,
   bytes,
   ByteWriter,
+  CHANGE,
   CLIENT_ENVELOPE,
   CLIENT_REQUESTS,
   CLIENT_RESPONSES,
@@ -229,7 +230,7 @@ Deno.test("ENTRY's fast codec matches its generic schema and names the invalid f
   assertEquals(error.message, 'kind: "other" is not one of noop, command, configuration');
 });
 
-for (const [name, schema] of Object.entries({ MUTATION, RANGE, READ_RESULT, STORED_ENTRY })) {
+for (const [name, schema] of Object.entries({ CHANGE, MUTATION, RANGE, READ_RESULT, STORED_ENTRY })) {
   Deno.test(`${name} decodes intact, corrupt and truncated bytes like its generic schema`, () => {
     const generic = genericSchema(schema.shape);
     fc.assert(fc.property(arbitraryValues(schema.shape), fc.nat(), fc.nat(255), (value, at, byte) => {

@@ -6,7 +6,7 @@
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES } from "../../errors.ts";
 import { bytesToJson, JsonArray, jsonLine } from "../../formats/json.ts";
-import { printStaleness } from "./key_actions.ts";
+import { printStaleness } from "./store_access.ts";
 import { escapeBytes } from "../../formats/render.ts";
 import { parseBytes } from "../../formats/key_syntax.ts";
 

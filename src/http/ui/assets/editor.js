@@ -64,7 +64,7 @@ function useJsonWarning(current) {
       return false;
     }
   };
-  const warning = problem &&
+  const warning = wasJson && problem &&
     h(
       "p",
       { class: "notice", role: "alert" },

@@ -113,7 +113,7 @@ async function loadPage(route, signal) {
   const page = { entries: [], folders: [], cursor: route.cursor, ...await request("databases", { signal }) };
   for (let requests = 0, limit = PAGE_ITEMS; requests < MAX_REQUESTS_PER_PAGE && limit > 0; requests++) {
     const path = withQuery("kv", { ...parameters, limit, cursor: page.cursor });
-    const { entries, folders = [], cursor } = await request(path, { signal });
+    const { entries, folders, cursor } = await request(path, { signal });
     page.entries.push(...entries);
     page.folders.push(...folders);
     page.cursor = cursor;

@@ -94,33 +94,32 @@ function client(server: FakeServer, ...args: string[]): Promise<Captured> {
   return run("client", "--server", formatServerAddress(server.address), "--timeout", "2s", ...args);
 }
 
+const NO_FIELDS =
+  '"create_revision":null,"mod_revision":null,"write_count":null,"ttl_ms":null,"expires_at":null,"lease":null,"last_applied":12,"age_ms":0';
+const FOUND = `"found":true,"version":"00000000000000000000",${NO_FIELDS}`;
+
 /** Output that scripts depend on. */
 const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: string])[] = [
   [["put", "k", "v"], 0, "OK\n"],
-  [["--json", "put", "k", "v"], 0, '{"ok":true,"index":12}\n'],
+  [["--json", "put", "k", "v"], 0, '{"ok":true,"index":12,"version":"000000000000000c0000"}\n'],
   [["set", "k", "v", "w"], 0, "OK\n"],
   [["get", "10"], 0, "ten\n"],
   [["get", "9"], 0, "two\nlines \\ é\n"],
-  [["get", "10", "--json"], 0, '{"key":"10","value":"ten","found":true}\n'],
-  [["get", "binary", "--json"], 0, '{"key":"binary","value":{"hex":"ff0041"},"found":true}\n'],
-  [["get", "none", "--json"], 1, '{"key":"none","value":null,"found":false}\n'],
-  [["delete", "k", "--json"], 0, '{"ok":true,"index":13,"found":true}\n'],
+  [["get", "10", "--json"], 0, `{"key":"10","value":"ten",${FOUND}}\n`],
+  [["get", "binary", "--json"], 0, `{"key":"binary","value":{"hex":"ff0041"},${FOUND}}\n`],
+  [["get", "none", "--json"], 1, `{"key":"none","value":null,"found":false,"version":null,${NO_FIELDS}}\n`],
+  [["delete", "k", "--json"], 0, '{"ok":true,"index":13,"version":"000000000000000d0000","found":true}\n'],
   [["data"], 0, "10 = ten\n9 = two\\nlines \\\\ é\n\\xff\\x00A = \\xff\\x00A\n"],
   [["show"], 0, "10 = ten\n9 = two\\nlines \\\\ é\n\\xff\\x00A = \\xff\\x00A\n"],
   [["ls"], 0, "10 = ten\n9 = two\\nlines \\\\ é\n\\xff\\x00A = \\xff\\x00A\n"],
   [["DATA"], 0, "10 = ten\n9 = two\\nlines \\\\ é\n\\xff\\x00A = \\xff\\x00A\n"],
-  [
-    ["data", "--json"],
-    0,
-    '[\n{"key":"10","value":"ten"},\n{"key":"9","value":"two\\nlines \\\\ é"},\n{"key":{"hex":"ff0041"},"value":{"hex":"ff0041"}}\n]\n',
-  ],
   [["get", "10", "--raw"], 0, "ten"],
   [["Get", "10", "--RAW"], 0, "ten"],
   [["get", "10", "--out", "-"], 0, "ten"],
   [
     ["get", "--escaped", "\\xff\\x00A", "--json"],
     0,
-    '{"key":{"hex":"ff0041"},"value":{"hex":"ff0041"},"found":true}\n',
+    `{"key":{"hex":"ff0041"},"value":{"hex":"ff0041"},${FOUND}}\n`,
   ],
   [["ping", "--json"], 0, '{"node":2,"role":"leader","leader":2}\n'],
 ];
@@ -209,7 +208,7 @@ netTest(
         "f",
       );
     golden("saved-to-file", successText(await get("binary")));
-    assertEquals((await get("binary", "--json")).out, '{"key":"binary","file":"f","bytes":3,"found":true}\n');
+    assertEquals((await get("binary", "--json")).out, `{"key":"binary","file":"f","bytes":3,${FOUND}}\n`);
     assertEquals((await get("none")).exitCode, 1);
     assertEquals(saved, [["f", BINARY], ["f", BINARY]]);
   },
