@@ -10,7 +10,7 @@ export interface Token {
   readonly role: "read" | "write" | "admin";
   readonly token: string;
   readonly database?: string;
-  /** Key prefix. If omitted, the token is unscoped. */
+  /** Key prefix. Without it or `database`, the token is unscoped. */
   readonly prefix?: string | readonly string[];
 }
 
@@ -22,7 +22,7 @@ export async function writeTokens(path: string, tokens: readonly Token[]): Promi
     const scope = typeof prefix === "object"
       ? { database: "default", prefix }
       : prefix === undefined
-      ? undefined
+      ? database === undefined ? undefined : { database }
       : { prefix, ...database && { database } };
     return formatTokenTable({ ...grant, tokenHash, scope });
   }));

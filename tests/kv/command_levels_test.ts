@@ -39,6 +39,7 @@ Deno.test("encodings reserved for later versions are unknown", () => {
     "no bytes": new Uint8Array(),
     "no kind": Uint8Array.of(0),
     "new command kind": Uint8Array.of(0, 200),
+    "a touch among other mutations": atomic([mutation("touch", "a"), mutation("touch", "b")]),
     "new mutation kind": SET.with(KIND_AT, MUTATION_KINDS.length),
     "new flag": SET.with(-1, 2),
     "both a TTL and a lease": atomic([mutation("set", "k", "v", { ttlMs: 5, lease: 5 })]),

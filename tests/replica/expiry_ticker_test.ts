@@ -1,5 +1,5 @@
 /** State machine deadlines fire even when the cluster is idle. */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import {
   type EntryContext,
   type LoggedTime,
@@ -169,4 +169,12 @@ Deno.test("bootstrap, downtime and slow drift are not clock jumps, and a warning
   assertEquals([detector.warnings(DAY_MS - 1).length, detector.warnings(DAY_MS).length], [1, 0]);
   observe(3, 0, 2 * DAY_MS);
   assertEquals(detector.warnings(0), []);
+});
+
+Deno.test("the estimate of the elapsed time advances without log entries", () => {
+  const { replica, pass: advance } = clusterOfOne();
+  const [{ lastLogIndex }, startMs] = [replica.view(), replica.store.estimateElapsedMs()];
+  advance(30_000);
+  assertAlmostEquals(replica.store.estimateElapsedMs() - startMs, 30_000, 1);
+  assertEquals(replica.view().lastLogIndex, lastLogIndex);
 });

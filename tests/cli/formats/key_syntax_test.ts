@@ -48,7 +48,7 @@ Deno.test("an invalid key is rejected with the expected syntax", () => {
     ["null-part", createArgs(), "[null]"],
     ["invalid-hex", createArgs(), '[{"hex":"0"}]'],
     ["unsafe-integer", createArgs(), "[9007199254740993]"],
-    ["plain-key-in-database", createArgs({ db: "shop" }), "colour"],
+    ["plain-key-in-database", createArgs({ db: "shop" }, "escaped"), "colour"],
     ["conflicting-options", createArgs({ db: "shop" }, "native"), "colour"],
   ] as const;
   for (const [name, options, word] of cases) {

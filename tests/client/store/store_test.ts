@@ -259,7 +259,7 @@ storeTest("a database uses tuple keys and is separate from the plain keys", asyn
   ]]);
   assertEquals(await users.count({ prefix: ["ada"] }), 1);
   assertEquals(await client.count(), 1);
-  assertThrows(() => users.atomic().set("ada", "x"), RequestError, '["ada"]');
+  assertThrows(() => users.atomic().set("[ada", "x"), RequestError, "not valid JSON");
   golden("tuple-key", assertThrows(() => client.atomic().set(["ada"], "x"), RequestError).message);
   assertEquals((await client.databases()).map(({ name, keyCount }) => [name, keyCount]), [["users", 2]]);
   await client.dropDatabase("users");

@@ -96,7 +96,7 @@ tokenTest(
     assertEquals(await runForExitCode("add", "a"), 2);
     assertEquals(await runForExitCode("add", "a", "--role", "root"), 2);
     assertEquals(await runForExitCode("add", "a", "--role", "admin", "--db", "db"), 2);
-    assertEquals(await runForExitCode("add", "a", "--role", "read", "--db", "db", "--prefix", "text"), 2);
+    assertEquals(await runForExitCode("add", "a", "--role", "read", "--db", "db", "--prefix", "[text"), 2);
     assertEquals(await runForExitCode("add", "a", "--role", "read", "--prefix", "[oops"), 2);
     assertEquals([...Deno.readDirSync(folder)].map(({ name }) => name), ["cluster.toml"]);
     await runForExitCode("add", "a", "--role", "read");
