@@ -1,5 +1,5 @@
 /** State machine deadlines fire even when the cluster is idle. */
-import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import {
   type EntryContext,
   type LoggedTime,
@@ -175,6 +175,6 @@ Deno.test("the estimate of the elapsed time advances without log entries", () =>
   const { replica, pass: advance } = clusterOfOne();
   const [{ lastLogIndex }, startMs] = [replica.view(), replica.store.estimateElapsedMs()];
   advance(30_000);
-  assertAlmostEquals(replica.store.estimateElapsedMs() - startMs, 30_000, 1);
+  assert(Math.abs(replica.store.estimateElapsedMs() - startMs - 30_000) <= 1);
   assertEquals(replica.view().lastLogIndex, lastLogIndex);
 });

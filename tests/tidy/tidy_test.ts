@@ -275,7 +275,10 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
   { from: "src/storage/file_system.ts", to: ["packraft/drafty_error.ts"] },
   { from: "src/platform/deno/deno_version.ts", to: ["packraft/drafty_error.ts"] },
   // The CLI loads commands lazily. Going through mod.ts for these would load most of the server at startup.
-  { from: "src/formats/", to: ["packraft/drafty_error.ts", "src/diagnostics/explain/json.ts"] },
+  {
+    from: "src/formats/",
+    to: ["packraft/drafty_error.ts", "src/diagnostics/explain/json.ts", "src/encodings/excerpts.ts"],
+  },
   {
     from: "src/cli/",
     to: [

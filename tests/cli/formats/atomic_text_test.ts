@@ -82,7 +82,12 @@ Deno.test("JSON with ignored, conflicting or imprecise fields is rejected", asyn
     '{"checks":[null]}',
   ];
   for (const text of inputs) await assertInvalid(text);
-  await assertInvalid('{"writes":[{"delete_prefix":"a"}]}', inShop);
+  await assertInvalid('{"writes":[{"delete_prefix":""}]}', inShop);
+  await assertInvalid('delete --prefix ""');
+  assertEquals(
+    await parseSteps('{"writes":[{"delete_all":true},{"delete":"a/b"}]}', inShop),
+    await parseSteps(`delete --all\ndelete ["a","b"]`, inShop),
+  );
   assertEquals(
     await parseSteps('{"writes":[{"sum":["a"],"u64":7}]}', inShop),
     await parseSteps('sum ["a"] 7', inShop),

@@ -8,6 +8,7 @@ import {
   encodeMembership,
   encodeTimestamp,
   type Entry,
+  NO_REVISIONS,
   type PeerMessage,
   type Range,
 } from "../../../packraft/mod.ts";
@@ -495,6 +496,7 @@ violates("strict-serializability", "a read counts a nonexistent key", (checker) 
 });
 
 const change = {
+  ...NO_REVISIONS,
   kind: "set",
   key: encoder.encode("x"),
   value: encoder.encode("1"),
