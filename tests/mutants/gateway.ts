@@ -28,7 +28,7 @@ export default [
   {
     name: "a stale read ignores a write that was acknowledged early",
     file: "src/service/local_replica.ts",
-    find: "const version = this.#acknowledgedVersion;",
+    find: "const version = Math.max(this.#acknowledgedVersions.etcd, this.#acknowledgedVersions[keyspace]);",
     replace: "const version = 0;",
     test: "tests/service/service_test.ts",
   },

@@ -55,7 +55,11 @@ export function parsePoint(option: "at" | "after", point: PointInTime): ParsedPo
     return { version: Math.max(1, parseVersionstamp(point)) };
   }
   if (typeof point !== "object" || typeof point?.revision !== "number") {
-    const given = typeof point === "string" ? JSON.stringify(point) : describeType(point);
+    const given = typeof point === "object" && point !== null
+      ? `{ revision: ${describeType(point.revision)} }`
+      : typeof point === "string"
+      ? JSON.stringify(point)
+      : describeType(point);
     throw new RequestError(
       `${option} must be a version (20 hex digits) or { revision: number }, got ${given}`,
       "invalidOption",

@@ -83,7 +83,7 @@ Deno.test("JSON with ignored, conflicting or imprecise fields is rejected", asyn
   ];
   for (const text of inputs) await assertInvalid(text);
   await assertInvalid('{"writes":[{"delete_prefix":""}]}', inShop);
-  await assertInvalid('delete --prefix ""');
+  await assertInvalid("delete --prefix []");
   assertEquals(
     await parseSteps('{"writes":[{"delete_all":true},{"delete":"a/b"}]}', inShop),
     await parseSteps(`delete --all\ndelete ["a","b"]`, inShop),

@@ -102,7 +102,7 @@ history show other
 get k --at 2 --json
 list --at 3 --json
 watch --all --previous --after 2 --limit 2
-watch k j --after 2 --limit 1 --json
+watch k j --after 2 --limit 1
 watch k --after 9
 watch k --after 2x
 get k --at 00000000000000010000

@@ -149,7 +149,8 @@ testOnLoopback("every kind of value can be copied through a raw body and through
     await cluster.json(`PUT /v1/kv/raw?db=d&as=${raw.headers.get("drafty-value-type")}`, {
       body: await raw.bytes(),
     });
-    const { key: _key, version: _version, ...field } = await cluster.json(`${get}&format=entry`);
+    const entry = await cluster.json(`${get}&format=entry`);
+    const field = { value: entry.value, json: entry.json, u64: entry.u64, v8: entry.v8 };
     await cluster.json("POST /v1/txn?db=d", { json: { writes: [{ set: ["json"], ...field }] } });
     for (const copy of await db.getMany([["raw"], ["json"]])) {
       assertEquals<unknown>({ value: copy?.value, encoding: copy?.encoding }, value);
@@ -173,7 +174,10 @@ testOnLoopback("malformed requests are rejected and write nothing", async () => 
     ["PUT /v1/kv/a", { headers: { "if-match": '"a", "b"' } }],
     ["GET /v1/kv?limit=1001"],
     [`GET /v1/kv?cursor=${"aa".repeat(2_100)}`],
-    ["GET /v1/watch?after=7"],
+    ["GET /v1/watch?after=7x"],
+    ["GET /v1/kv?at=0"],
+    ["POST /v1/touch/a"],
+    ["POST /v1/increment/a", { body: "5" }],
     ["POST /v1/txn", { body: `{"writes":[{"set":${nested}}]}` }],
     ["POST /v1/txn", { json: { writes: [{ delete: ["a"] }] } }],
     ["POST /v1/txn", { json: { writes: Array(1_001).fill({ delete: "a" }) } }],
@@ -312,7 +316,7 @@ testOnLoopback("reads of history are paged by size and limited to the token's sc
   assertEquals(await listPages(cluster, "db=etcd&at=5&delimiter=/"), [["a", "b/"]]);
   for (const [revision, expected] of [[7, [4, 3, true]], [2, [2, false]]]) {
     const { entries, more } = await cluster.json(`GET /v1/history/a?db=etcd&revision=${revision}`);
-    assertEquals([...entries.map(({ revision }: { revision: number }) => revision), more], expected);
+    assertEquals([...entries.map((entry: { mod_revision: number }) => entry.mod_revision), more], expected);
   }
   for (const path of ["history/a", "kv/a", "kv"]) {
     assertEquals(

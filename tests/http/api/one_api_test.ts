@@ -172,7 +172,8 @@ async function exercise(api: Api, isNamed: boolean, revision: number | undefined
   assertEquals([(await api.increment("n", 5)).value, (await api.increment("n", -7)).value], ["5", "-2"]);
   await api.put("other", "x");
   await api.delete("other");
-  await assertRejects(() => api.deleteRange({ prefix: "" }), Error, "every key");
+  await assertRejects(() => api.deleteRange({ prefix: "" }), Error, "prefix");
+  if (isNamed) await assertRejects(() => api.deleteRange({ prefix: "[]" }), Error, "every key");
   assertEquals((await api.deleteRange({ prefix: "users/" })).deleted, 1);
   assertEquals((await api.deleteRange({ all: true })).deleted, 1);
   assertEquals(await api.list(""), []);

@@ -270,7 +270,7 @@ testOnLoopback(
   async () => {
     await using node = await startSingleNode();
     using client = new Client(await Deno.connect({ hostname: HOST, port: node.port }));
-    const query = Uint8Array.of(0, STORE_QUERIES.watch.number, 0, 0, 0, 0);
+    const query = Uint8Array.of(0, STORE_QUERIES.watch.number, 0, 0, 0, 0, 0, 0);
     await client.request("watch", { type: "SubscribeRequest", query });
     await client.request("second", { type: "SubscribeRequest", query });
     const put = (sequence: number): ClientRequest => ({

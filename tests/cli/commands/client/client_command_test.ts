@@ -5,6 +5,7 @@ import {
   type KeyValue,
   MAX_VALUE_BYTES,
   NO_METADATA,
+  READ_RESULT,
 } from "../../../../packraft/mod.ts";
 import { formatServerAddress } from "../../../../src/client/mod.ts";
 import { errorResponse, FakeServer, type Handler, refusingAddress } from "../../../client/fake_server.ts";
@@ -21,6 +22,7 @@ import {
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/client_command.golden" with { type: "text" };
 import { TickingTime } from "../../../client/fake_time.ts";
+import { encodeRecord } from "../../../../src/kv/results.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -219,7 +221,12 @@ netTest(
   async (server) => {
     const value = new Uint8Array(100_000);
     const entries = ["a", "b", "c"].map((key) => ({ key: bytes(key), value }));
-    server.handler = () => ({ type: "DataResponse", more: false, entries, ...CURRENT });
+    const page = { range: 0, entries: entries.map((entry) => ({ ...NO_METADATA, ...entry })), count: 3 };
+    const results = [encodeRecord(READ_RESULT, { ...page, isEnd: true, hasMore: false })];
+    server.handler = ({ type }) =>
+      type === "DataRequest"
+        ? { type: "DataResponse", more: false, entries, ...CURRENT }
+        : { type: "QueryResponse", more: false, results, ...CURRENT };
     for (const more of [[], ["--json"]]) {
       const chunks: string[] = [];
       const print = (chunk: string) => {

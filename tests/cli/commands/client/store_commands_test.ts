@@ -313,12 +313,12 @@ processTest(
 
 processTest("losing the lock stops the program even if stderr is blocked", async (fixture) => {
   const script = "head -c 1000000 /dev/zero >&2 & sleep 0.2; echo $$; exec sleep 60";
-  const holder = fixture.spawn("lock", "full", "--ttl", "6s", "--", "sh", "-c", script);
+  const holder = fixture.spawn("lock", "full", "--db", "shop", "--ttl", "6s", "--", "sh", "-c", script);
   const lines = readLines(holder.stdout)[Symbol.asyncIterator]();
   const pid = Number((await lines.next()).value);
   const calls = new StoreCalls(fixture.client, runtimePlatform());
   const range = {
-    ...tuplePrefixRange(encodeTupleKey(["full"])),
+    ...tuplePrefixRange(encodeTupleKey(["shop", encodeTupleKey(["full"])])),
     limit: 1,
     reverse: false,
     select: "keys",
