@@ -559,7 +559,10 @@ export class Client implements AsyncDisposable {
       select: "count",
     } as const;
     if (options?.at !== undefined) return (await this.#readPast(range, options.at, options)).count;
-    const { ranges } = await this.#calls.read({ database: this.databaseName, ranges: [range] }, options);
+    const { ranges } = await this.#calls.read(
+      { database: this.databaseName, ranges: [range] },
+      options && pickReadOptions(options),
+    );
     return ranges[0]?.count ?? 0;
   }
 

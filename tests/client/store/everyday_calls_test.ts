@@ -67,7 +67,7 @@ virtualTest(
     const entries = await client.getMany(keys, { stale: true });
     assertEquals(entries.map((entry) => entry?.text), keys.map((key) => key === "12" ? key : undefined));
     await client.list({}, { stale: true }).toArray();
-    await client.count({}, { stale: true });
+    await client.count({}, { stale: true, at: undefined });
     assertEquals([...modes], ["stale"]);
   },
 );
