@@ -94,6 +94,7 @@ function readDefaults(): Record<string, unknown> {
     "cluster.linger_ms": config.lingerMs,
     "cluster.read_from": config.readFrom,
     "cluster.kv_failover": config.kvFailover,
+    "cluster.etcd_version": config.etcdVersion,
     "cluster.watch_buffer_bytes": config.watchBufferBytes,
     "cluster.console": config.consoleEnabled,
     "cluster.log_messages": config.logMessages,

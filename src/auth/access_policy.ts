@@ -13,6 +13,8 @@ export interface Credentials {
   readonly token?: string | undefined;
   /** The name in the client certificate, if the cluster's CA signed it. */
   readonly certificateName?: string | undefined;
+  /** A common name was not chosen with this cluster in mind, so it does not match a token, such as "admin". */
+  readonly isCommonName?: boolean | undefined;
 }
 
 /** An identity that can authenticate with a token, or with a certificate issued to its name. */
@@ -81,12 +83,17 @@ export class AccessPolicy {
     const grant = expired.length === 0 ? undefined : this.#findGrant(credentials, expired);
     if (grant !== undefined) return { reason: "expired token", identity: grant.name };
     if (credentials.token) return { reason: "unknown token" };
-    return { reason: credentials.certificateName ? "unknown certificate name" : "no token" };
+    if (!credentials.certificateName) return { reason: "no token" };
+    const name = JSON.stringify(credentials.certificateName);
+    return { reason: `no certificate identity is named ${name} in the token file` };
   }
 
-  #findGrant({ token, certificateName }: Credentials, grants: readonly Grant[]): Identity | undefined {
+  #findGrant(
+    { token, certificateName, isCommonName }: Credentials,
+    grants: readonly Grant[],
+  ): Identity | undefined {
     if (token !== undefined && token !== "") return this.#identifyToken(token, grants);
-    return grants.find(({ name }) => name === certificateName);
+    return grants.find(({ name, tokenHash }) => name === certificateName && !(isCommonName && tokenHash));
   }
 
   /** False once the identity's grant has been changed or revoked. Its connections must then be closed. */

@@ -32,6 +32,8 @@ export interface TlsConfig {
   readonly key?: string;
   /** Whether nodes also accept and open plaintext connections, for migrating a running cluster to TLS. */
   readonly optional: boolean;
+  /** Whether the HTTP port identifies a client certificate without a `drafty://` URI by its common name. */
+  readonly commonNames?: boolean;
 }
 
 /** A cluster's initial members and node settings. */
@@ -58,6 +60,8 @@ export interface ClusterConfig {
   readonly readFrom: "leader" | "any";
   /** When `Deno.openKv(url)` is directed to another node, so that it survives the failure of either. */
   readonly kvFailover: "auto" | "always" | "never";
+  /** The version that the etcd API reports. */
+  readonly etcdVersion: string;
   /** If undefined, traffic is unencrypted and peers are not authenticated. */
   readonly tls: TlsConfig | undefined;
   /** Whether nodes may listen on non-loopback addresses without TLS and tokens. */

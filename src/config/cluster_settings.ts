@@ -25,6 +25,7 @@ export interface ClusterSettings {
     readonly lingerMs?: number;
     readonly readFrom?: "leader" | "any";
     readonly kvFailover?: "auto" | "always" | "never";
+    readonly etcdVersion?: string;
     readonly watchBufferBytes?: number;
     readonly console?: boolean;
     readonly logMessages?: boolean;

@@ -22,7 +22,8 @@ export const SETTING_NAMES: readonly string[] = Object.entries(SETTINGS).flatMap
 );
 
 /** These are strings even if they look like numbers. */
-const TEXT_SETTINGS = /^(cluster\.(id|expected_uid)|access\.tokens|storage\.directory|tls\.(ca|cert|key))$/;
+const TEXT_SETTINGS =
+  /^(cluster\.(id|expected_uid|etcd_version)|access\.tokens|storage\.directory|tls\.(ca|cert|key))$/;
 
 /** The peer, client and HTTP ports of a node that is listed without any. */
 const DEFAULT_PORTS = ":8001:9001:9101";

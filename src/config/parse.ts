@@ -40,6 +40,8 @@ const MAX_HEARTBEAT_MS = 10_000;
 const MAX_LINGER_MS = 4_000;
 const MAX_ELECTION_TIMEOUT_MS = 600_000;
 const MAX_PATH_BYTES = 4_096;
+/** The release that the tests compare with. */
+const DEFAULT_ETCD_VERSION = "3.5.30";
 
 const MIB = 1024 * 1024;
 const DEFAULT_SEGMENT_BYTES = 64 * MIB;
@@ -108,6 +110,7 @@ export function parseRoot(root: Table, source: string): ClusterConfig {
     kvFailover: cluster.has("kv_failover")
       ? cluster.oneOf("kv_failover", ["auto", "always", "never"])
       : "auto",
+    etcdVersion: cluster.has("etcd_version") ? parseEtcdVersion(cluster) : DEFAULT_ETCD_VERSION,
     tls: root.has("tls") ? parseTls(root.table("tls")) : undefined,
     insecure: cluster.has("insecure") && cluster.flag("insecure"),
     tokensFile: access.has("tokens") ? access.text("tokens", MAX_PATH_BYTES) : undefined,
@@ -157,6 +160,15 @@ function parseElectionTimeout(
   return { min, max };
 }
 
+function parseEtcdVersion(cluster: Table): string {
+  const version = cluster.raw("etcd_version");
+  if (typeof version === "string" && /^3(\.\d{1,4}){2}$/.test(version)) return version;
+  throw cluster.invalid(
+    "etcd_version",
+    `must have the form 3.MINOR.PATCH, such as "${DEFAULT_ETCD_VERSION}"`,
+  );
+}
+
 function parseDirectory(storage: Table): string {
   const path = storage.text("directory", MAX_PATH_BYTES);
   // This would create a directory named "~", which invites a disastrous "rm -r ~".
@@ -179,6 +191,7 @@ function parseTls(table: Table): TlsConfig {
       ? { cert: table.text("cert", MAX_PATH_BYTES), key: table.text("key", MAX_PATH_BYTES) }
       : {}),
     optional: table.has("optional") && table.flag("optional"),
+    commonNames: table.has("common_names") && table.flag("common_names"),
   };
 }
 

@@ -20,6 +20,8 @@ export const SETTINGS = {
     read_from: 'Where clients send reads: `"leader"` or `"any"` node. Both are linearizable.',
     kv_failover:
       'Direct `Deno.openKv(url)` to another node, so that it survives the failure of either: `"always"`, `"never"`, or `"auto"` if the URL is the advertised address.',
+    etcd_version:
+      "The version that the etcd API reports, for programs that require a minimum. It changes no behavior.",
     watch_buffer_bytes:
       "Size of each node's watch buffer. Lets a watcher resume on another node without missing events.",
     console: "Allow console connections from the node's own host.",
@@ -37,6 +39,8 @@ export const SETTINGS = {
     key: "Path of the node's private key. Required with `cert`.",
     optional:
       "If `true`, also allow plaintext connections. Use only while migrating a running cluster to TLS.",
+    common_names:
+      "If `true`, the HTTP port identifies a client certificate without a `drafty://` URI by its common name, as etcd does.",
   },
   limits: {
     memory_bytes:

@@ -32,9 +32,15 @@ export class HttpAudit {
       port: "http",
       address,
       action,
-      ...identity === undefined
-        ? this.#authenticator.access.explainFailure(getCredentials(request))
-        : { identity },
+      ...identity === undefined ? this.#explainFailure(request) : { identity },
     });
+  }
+
+  #explainFailure(request: AuthRequest) {
+    const credentials = getCredentials(request);
+    const problem = request.connection.certificate?.problem;
+    return problem && !credentials.token
+      ? { reason: problem }
+      : this.#authenticator.access.explainFailure(credentials);
   }
 }

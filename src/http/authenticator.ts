@@ -22,17 +22,19 @@ const LOOPBACK_HOSTS = /^(localhost|127\.[0-9.]+|\[::1\])(:\d+)?$/i;
 /** The parts of a request needed for authentication. */
 export interface AuthRequest extends Pick<HttpRequest, "headers" | "authority"> {
   readonly path?: string;
-  readonly connection: Pick<ConnectionHandle, "peerHost" | "certificateName">;
+  readonly connection: Pick<ConnectionHandle, "peerHost" | "certificate">;
 }
 
 /** As on the client port, a token overrides a certificate. */
-export function getCredentials({ headers, path, connection: { certificateName } }: AuthRequest): Credentials {
+export function getCredentials({ headers, path, connection: { certificate } }: AuthRequest): Credentials {
   const authorization = headers.get("authorization");
   // etcd's clients send a token without a scheme: in Authorization to the JSON gateway, and in `token` over gRPC.
   // Over TLS, python-etcd3 sends that field twice. Like etcd, use the first.
   const bare = path?.startsWith("/v3") ? authorization : headers.get("token")?.split(", ", 1)[0];
   const token = parseBearerToken(authorization) ?? parseBearerToken(`Bearer ${bare ?? ""}`);
-  return token === undefined ? { certificateName } : { token };
+  return token === undefined
+    ? { certificateName: certificate?.name, isCommonName: certificate?.isCommonName }
+    : { token };
 }
 
 export class HttpAuthenticator {

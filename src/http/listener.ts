@@ -9,9 +9,9 @@ import { DEFAULT_LIMITS, type Limits } from "../config/mod.ts";
 import {
   type ByteStream,
   checkEncryption,
+  checkHttpCertificate,
   computeMemoryPools,
   type ConnectionCounts,
-  getClientCertificateName,
   LoopBudget,
   type Platform,
   type Port,
@@ -152,8 +152,8 @@ export class HttpListener {
   #serve(stream: ByteStream): void {
     if (this.#closed !== undefined) return stream.close();
     const luid = `http-connection-${++this.#connectionCount}`;
-    const certificateName = getClientCertificateName(stream, this.#options.trust);
-    const connection = new HttpConnection(luid, stream, certificateName, this.#context);
+    const certificate = checkHttpCertificate(stream, this.#options.trust);
+    const connection = new HttpConnection(luid, stream, certificate, this.#context);
     connection.onClose = () => {
       this.#connections.delete(connection);
       if (this.#connections.size === 0) this.#onDrained?.();

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { HttpCertificate } from "../node/mod.ts";
 
 /** Header or trailer fields, with lowercase names. Frozen ones are validated and encoded only once. */
 export type Fields = Readonly<Record<string, string>>;
@@ -12,8 +13,7 @@ export type Fields = Readonly<Record<string, string>>;
 export interface ConnectionHandle {
   /** The IP address of the client. */
   readonly peerHost: string;
-  /** The name in the client certificate, if it is valid for this cluster. */
-  readonly certificateName: string | undefined;
+  readonly certificate?: HttpCertificate | undefined;
   /**
    * Runs `work` as soon as the port's event loop budget allows, and charges its duration. A handler is charged only up
    * to its first `await`, so later work whose cost the client controls must go through here. `work` must not throw.

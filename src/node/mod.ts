@@ -54,7 +54,8 @@ export type {
 export { ReceiveBuffer } from "./net/receive_buffer.ts";
 export {
   checkEncryption,
-  getClientCertificateName,
+  checkHttpCertificate,
+  type HttpCertificate,
   NO_CERTIFICATE,
   type TrustConfig,
 } from "./net/certificate_policy.ts";

@@ -309,6 +309,8 @@ Deno.test("only an admin can drop or empty the lock and queue databases", () => 
 
 Deno.test("a certificate without a grant is not reported as missing credentials", () => {
   const policy = policyWith(SHOP);
-  assertEquals(policy.explainFailure({ certificateName: "other" }), { reason: "unknown certificate name" });
+  assertEquals(policy.explainFailure({ certificateName: "other" }), {
+    reason: 'no certificate identity is named "other" in the token file',
+  });
   assertEquals(policy.explainFailure({}), { reason: "no token" });
 });

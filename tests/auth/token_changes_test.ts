@@ -68,7 +68,7 @@ Deno.test("a token file change takes effect immediately and invalidates exactly 
             http.authenticate({
               authority: "node",
               headers: new Map([["authorization", `Bearer ${token}`]]),
-              connection: { peerHost: "::1", certificateName: undefined },
+              connection: { peerHost: "::1" },
             }),
             text,
           );

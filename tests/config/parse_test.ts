@@ -72,7 +72,8 @@ http_port = 80
     polite: false,
     readFrom: "leader",
     kvFailover: "auto",
-    tls: { ca: "ca.pem", cert: "{node}.pem", key: "{node}.key", optional: true },
+    etcdVersion: "3.5.30",
+    tls: { ca: "ca.pem", cert: "{node}.pem", key: "{node}.key", optional: true, commonNames: false },
     insecure: true,
     tokensFile: "/etc/tokens.toml",
     limits: {

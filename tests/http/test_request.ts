@@ -7,7 +7,7 @@ import { ByteParts } from "../../src/http/message.ts";
 import { type ConnectionHandle, HttpError, type HttpRequest, type HttpResponse } from "../../src/http/mod.ts";
 
 export function createConnection(peerHost = "127.0.0.1"): ConnectionHandle {
-  return { peerHost, certificateName: undefined, runInBudget: (work) => work() };
+  return { peerHost, runInBudget: (work) => work() };
 }
 
 export class TestRequest implements HttpRequest {

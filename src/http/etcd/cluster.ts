@@ -13,8 +13,6 @@ import * as pb from "./etcd_pb.ts";
 import type { LocalMember } from "./local_member.ts";
 import { defineMethod } from "./method.ts";
 
-/** Clients select features by version. Kubernetes relies on progress requests from 3.5.13 on. */
-const VERSIONS = { etcdserver: "3.5.21", etcdcluster: "3.5.0" };
 /** Usage stays just below the quota, because a write that would exceed it is rejected. */
 const ALARM_QUOTA_FRACTION = 0.99;
 
@@ -70,7 +68,7 @@ export const MAINTENANCE_METHODS = [
       const dbSize = report.usedBytes || 1; // clients divide by it
       return {
         header,
-        version: VERSIONS.etcdserver,
+        version: member.config.etcdVersion,
         dbSize,
         dbSizeInUse: dbSize,
         leader: report.leader,
@@ -115,7 +113,9 @@ function isOutOfSpace({ writeBlock, usedBytes = 0, quotaBytes = Infinity }: Node
 }
 
 export function createProbes(member: LocalMember): Route[] {
-  return [{ path: "/version", method: "GET", role: "none", handle: () => jsonResponse(VERSIONS) }, {
+  const etcdserver = member.config.etcdVersion;
+  const versions = { etcdserver, etcdcluster: etcdserver.replace(/\d+$/, "0") };
+  return [{ path: "/version", method: "GET", role: "none", handle: () => jsonResponse(versions) }, {
     path: "/health",
     method: "GET",
     role: "none",

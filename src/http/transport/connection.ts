@@ -6,6 +6,7 @@
 import type { ByteWriter } from "../../../packraft/mod.ts";
 import {
   type ByteStream,
+  type HttpCertificate,
   type LoopBudget,
   type ResponseBuffers,
   type Semaphore,
@@ -51,7 +52,7 @@ export interface PortContext {
 
 export class HttpConnection extends TrackedConnection<ByteStream> implements SessionHost, StreamHandler {
   readonly peerHost: string;
-  readonly certificateName: string | undefined;
+  readonly certificate: HttpCertificate | undefined;
   /** A queued connection has authenticated and is waiting for a slot. Its input is not processed. */
   state: "unauthenticated" | "queued" | "admitted" = "unauthenticated";
   /** Requests whose handler is running, and responses that are being sent. */
@@ -75,10 +76,10 @@ export class HttpConnection extends TrackedConnection<ByteStream> implements Ses
   #isFlushDue = false;
   #cancelLinger: (() => void) | undefined;
 
-  constructor(luid: string, stream: ByteStream, certificateName: string | undefined, port: PortContext) {
+  constructor(luid: string, stream: ByteStream, certificate: HttpCertificate | undefined, port: PortContext) {
     super(luid, stream, () => port.timers.now());
     this.peerHost = stream.remoteHost;
-    this.certificateName = certificateName;
+    this.certificate = certificate;
     this.#port = port;
     this.#memory = port.unauthenticatedMemory;
     stream.start(this);

@@ -60,6 +60,30 @@ export function getClientCertificateName(
   return verification?.name?.cluster === clusterId ? verification.name.client : undefined;
 }
 
+/** The name that an HTTP client's certificate proves, or else the problem with it. */
+export interface HttpCertificate {
+  readonly name?: string;
+  readonly isCommonName?: boolean;
+  readonly problem?: string;
+}
+
+/** Returns undefined if the client presented none. */
+export function checkHttpCertificate(
+  stream: Pick<ByteStream, "verification">,
+  trust: TrustConfig,
+): HttpCertificate | undefined {
+  const name = getClientCertificateName(stream, trust);
+  if (name !== undefined) return { name };
+  const commonName = stream.verification?.commonName;
+  if (commonName !== undefined && trust.tls?.commonNames) return { name: commonName, isCommonName: true };
+  const problem = commonName === undefined
+    ? describePeerCertificate(stream)
+    : `certificate has no drafty:// URI; set tls.common_names = true to identify it as ${
+      JSON.stringify(commonName)
+    }`;
+  return problem === undefined ? undefined : { problem };
+}
+
 /** Describes a rejected client's certificate, if it presented one. The text starts with "certificate". */
 export function describePeerCertificate(
   { verification }: Pick<ByteStream, "verification">,

@@ -20,7 +20,6 @@ const LIMITS = { frameTimeoutMs: 5_000 };
 
 class FakeConnection implements ConnectionHandle {
   readonly peerHost = "";
-  readonly certificateName = undefined;
   readonly runInBudget = () => {};
   isClosed = false;
   abortReason: string | undefined;

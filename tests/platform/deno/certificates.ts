@@ -43,16 +43,20 @@ export function issueServerOnlyCertificate(name: CertificateIdentity): Promise<K
   });
 }
 
-/** Issues a certificate from the trusted CA with a different hash, or an added or replaced extension. */
+/** Issues a certificate with a different hash or subject, or an added or replaced extension. */
 export async function issueModifiedCertificate(
   name: CertificateIdentity,
-  { extension, hash = "SHA-256" }: { extension?: x509.Extension; hash?: string },
+  { extension, hash = "SHA-256", subject, ...options }: CertificateOptions & {
+    extension?: x509.Extension;
+    hash?: string;
+    subject?: x509.JsonName;
+  },
 ): Promise<KeyPair> {
-  const { cert, key } = await issueCertificate(name);
+  const { cert, key } = await issueCertificate(name, options);
   const template = new x509.X509Certificate(cert);
   const algorithm = { name: "ECDSA", namedCurve: "P-256", hash };
   const generated = await x509.X509CertificateGenerator.create({
-    subject: template.subject,
+    subject: subject ?? template.subject,
     issuer: template.issuer,
     notBefore: template.notBefore,
     notAfter: template.notAfter,
@@ -60,7 +64,7 @@ export async function issueModifiedCertificate(
     signingAlgorithm: algorithm,
     signingKey: await crypto.subtle.importKey(
       "pkcs8",
-      x509.PemConverter.decodeFirst(TRUSTED_CA.key),
+      x509.PemConverter.decodeFirst((options.ca ?? TRUSTED_CA).key),
       algorithm,
       false,
       ["sign"],
@@ -71,6 +75,12 @@ export async function issueModifiedCertificate(
     ],
   });
   return { cert: generated.toString("pem"), key };
+}
+
+/** Issues a certificate without a drafty URI, as for etcd. */
+export function issueForSubject(subject: x509.JsonName, options?: CertificateOptions): Promise<KeyPair> {
+  const extension = new x509.SubjectAlternativeNameExtension([{ type: "dns", value: "localhost" }]);
+  return issueModifiedCertificate({ cluster: CLUSTER, node: 1 }, { ...options, subject, extension });
 }
 
 export function credentials(pair: KeyPair, ca = TRUSTED_CA.cert): Credentials {

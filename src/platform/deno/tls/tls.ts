@@ -16,12 +16,7 @@
 import type { X509Certificate } from "node:crypto";
 import type { Server } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
-import {
-  type CertificateIdentity,
-  isIssuedBy,
-  parseCertificateIdentity,
-  verifyCertificate,
-} from "../../../../packraft/mod.ts";
+import { isIssuedBy, parseCertificateIdentity, verifyCertificate } from "../../../../packraft/mod.ts";
 import { type ByteStream, type CertificateVerification, NO_CERTIFICATE } from "../../../node/mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import { hideTlsChain, limitTlsIntake } from "../workarounds/node_sockets.ts";
@@ -35,6 +30,10 @@ const { X509Certificate: Certificate } = await import("node:crypto");
 const VERSION = { minVersion: "TLSv1.3" } as const;
 /** Many proxies still default to TLS 1.2 towards their backends. */
 const HTTPS = { minVersion: "TLSv1.2" as const, ALPNProtocols: ["h2", "http/1.1"] };
+/** DER that has the serial number where later versions have their version. */
+const X509_V1 = /^3082....30(81..|82....)02/;
+const NO_IDENTITY =
+  "certificate has no node or client identity: it needs one URI SAN, drafty://CLUSTER/node/ID or drafty://CLUSTER/client/NAME";
 
 /** A node's active TLS credentials. */
 export class TlsIdentity {
@@ -86,9 +85,10 @@ export class TlsIdentity {
   /**
    * Verifies the peer's certificate. If it is valid, the connection is closed when it expires or loses trust.
    */
-  verifyPeer(socket: TLSSocket): CertificateVerification {
+  verifyPeer(socket: TLSSocket, isHttps = false): CertificateVerification {
     const invalid = (problem: string) => ({ name: undefined, problem });
-    const { raw, subjectaltname, valid_from: from, valid_to: to } = socket.getPeerCertificate() ?? {};
+    const { raw, subject, subjectaltname, valid_from: from, valid_to: to } = socket.getPeerCertificate() ??
+      {};
     if (to === undefined) return NO_CERTIFICATE;
     const name = parseCertificateIdentity(subjectaltname);
     if (!(Date.now() <= Date.parse(to))) return invalid(`certificate expired on ${to}`);
@@ -97,6 +97,11 @@ export class TlsIdentity {
     }
     const verified = verifyCertificate((bytes) => new Certificate(bytes), raw, this.#credentials.ca);
     if (verified === undefined) {
+      if (X509_V1.test(raw.toString("hex", 0, 9))) {
+        return invalid(
+          "certificate has X.509 version 1; reissue it with an extension, such as extendedKeyUsage = clientAuth",
+        );
+      }
       return invalid(
         socket.authorized
           ? "certificate was not issued by a trusted CA directly; tls.ca must include any intermediate CA"
@@ -107,20 +112,20 @@ export class TlsIdentity {
     if (caExpiresAtMs < Date.now()) {
       return invalid(`certificate's CA expired on ${new Date(caExpiresAtMs).toISOString()}`);
     }
+    const commonName = isHttps && !subjectaltname?.includes("drafty:")
+      ? findCommonName(verified.certificate, subject?.CN)
+      : undefined;
+    const isClient = (name?.client ?? commonName) !== undefined;
     if (
       socket.isSessionReused() &&
-      (name?.client === undefined || !this.connections.hasVerified(verified.certificate))
+      (!isClient || !this.connections.hasVerified(verified.certificate))
     ) {
       return invalid("certificate requires a full TLS handshake, not a resumed session");
     }
-    if (!socket.authorized) return invalid(explainUnauthorized(name));
-    if (name === undefined) {
-      return invalid(
-        "certificate has no node or client identity: it needs one URI SAN, drafty://CLUSTER/node/ID or drafty://CLUSTER/client/NAME",
-      );
-    }
+    if (!socket.authorized) return invalid(explainUnauthorized(isClient));
+    if (name === undefined && !isClient) return invalid(NO_IDENTITY);
     this.connections.add(socket, verified.certificate, caExpiresAtMs);
-    return { name, problem: "" };
+    return name === undefined ? { ...invalid(NO_IDENTITY), commonName } : { name, problem: "" };
   }
 
   /** Creates a non-listening server that performs handshakes on already accepted sockets. */
@@ -156,9 +161,14 @@ function createContext({ ca, cert, key }: Credentials): SecureContext {
   return createSecureContext({ ...VERSION, ca, cert, key });
 }
 
+/** Undefined unless there is exactly one. Only the text shows duplicates, but another attribute could imitate a line. */
+function findCommonName({ subject }: X509Certificate, parsed: unknown): string | undefined {
+  return typeof parsed === "string" && subject?.match(/(^|\+ ?)CN=/gm)?.length === 1 ? parsed : undefined;
+}
+
 /** Explains why Deno rejected a certificate from a trusted CA. Deno's own reason is inaccurate. */
-function explainUnauthorized(name: CertificateIdentity | undefined): string {
-  if (name?.client !== undefined) {
+function explainUnauthorized(isClient: boolean): string {
+  if (isClient) {
     return "certificate was issued to a client and is not valid for this purpose: it needs clientAuth, and works only on the client and HTTP ports";
   }
   return "certificate is from a trusted CA but not valid for a node: it must allow serverAuth and clientAuth, " +

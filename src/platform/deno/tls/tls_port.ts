@@ -147,7 +147,8 @@ export class TlsPort implements CountingPort {
     const server = this.#identity.createServer(this.#https !== undefined);
     server.on(
       "secureConnection",
-      (socket: TLSSocket) => this.#handOff(socket, this.#identity.verifyPeer(socket)),
+      (socket: TLSSocket) =>
+        this.#handOff(socket, this.#identity.verifyPeer(socket, this.#https !== undefined)),
     );
     server.on("tlsClientError", ({ message }: Error, socket: TLSSocket) => {
       this.#onError({ message: `TLS handshake failed: ${message}`, isShortage: false });

@@ -60,6 +60,7 @@ certTest("drafty cert creates valid node credentials with mode 0600", async (dir
     cert: `${dir}/node-{node}.pem`,
     key: `${dir}/node-{node}.key`,
     optional: false,
+    commonNames: false,
   });
   const { expiresAtMs } = readCredentials(nodeFiles(dir), NODE_1, Date.now());
   assertEquals(Math.round((expiresAtMs - Date.now()) / 86_400_000), 365);
