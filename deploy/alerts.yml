@@ -134,6 +134,15 @@ groups:
           summary: "Queue {{ $labels.queue }} has dropped failed messages in the last hour, {{ $value }} in total."
           action: "They exceeded the retention limits (docs/guides/queues.md). Fix the cause and retry the remaining ones."
 
+      - alert: DraftyBackupOverdue
+        # For daily backups. The metric is 0 until the first one, so a cluster without any fires too.
+        expr: time() - max by (job) (drafty_last_backup_timestamp_seconds) > 26 * 3600
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The cluster has had no successful backup in the last 26 hours."
+          action: "Run drafty backup, and check the log of the drafty-backup timer or CronJob."
+
       - alert: DraftyCertificateExpiring
         expr: drafty_certificate_expiration_timestamp_seconds - time() < 14 * 86400
         labels: { severity: ticket }

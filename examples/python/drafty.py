@@ -228,6 +228,7 @@ LOG = {"term": INTEGER, "lastLogIndex": INTEGER, "commitIndex": INTEGER, "lastAp
 HOST = {
     "version": Bytes(range(65), is_text=True), "uptimeMs": INTEGER,
     "keyCount": INTEGER, "dataBytes": INTEGER, "usedBytes": INTEGER, "quotaBytes": INTEGER,
+    "lastBackupMs": INTEGER,
     "freeBytes": INTEGER,
 }
 SESSION = {"clientId": 16, "sequence": INTEGER, "acknowledgedUpTo": INTEGER}

@@ -84,6 +84,8 @@ export type StatusResponse = {
   readonly usedBytes?: number;
   /** The effective storage quota. Absent if there is none. */
   readonly quotaBytes?: number;
+  /** The Unix time of the last successful backup. Absent if there has been none. */
+  readonly lastBackupMs?: number;
   /** Free space on the data disk; 0 if full or unknown. */
   readonly freeBytes: number;
   /** The state machine's name. Absent for the key-value store. */
@@ -327,6 +329,7 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         dataBytes: varint,
         usedBytes: varint,
         quotaBytes: varint,
+        lastBackupMs: varint,
         freeBytes: varint,
         ...CLUSTER_FIELDS,
         machine: text({ max: MAX_MACHINE_NAME_BYTES }),
@@ -365,6 +368,7 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
       "machineVersion",
       "usedBytes",
       "quotaBytes",
+      "lastBackupMs",
       "warnings",
     ),
   },

@@ -132,6 +132,10 @@ export type HistoryEntry = {
   readonly writeCount: number;
   /** The alias of its lease, or 0. */
   readonly lease: bigint;
+  /** Whether it had a lease, with or without an alias. */
+  readonly leased: boolean;
+  /** The Unix time at which its TTL or expiry time was due, or 0. */
+  readonly expiresAtMs: number;
 };
 const GENERAL_ENTRY: Schema<HistoryEntry> = record({
   key: BOUND,
@@ -142,6 +146,8 @@ const GENERAL_ENTRY: Schema<HistoryEntry> = record({
   modRevision: varint,
   writeCount: varint,
   lease: int64,
+  leased: bool,
+  expiresAtMs: varint,
 });
 /** Schema for {@linkcode HistoryEntry}. */
 export const HISTORY_ENTRY: Schema<HistoryEntry> = {
@@ -156,6 +162,8 @@ export const HISTORY_ENTRY: Schema<HistoryEntry> = {
       writer.varint(entry.modRevision);
       writer.varint(entry.writeCount);
       int64.write(writer, entry.lease);
+      bool.write(writer, entry.leased);
+      writer.varint(entry.expiresAtMs);
     },
     read: (reader) => ({
       key: BOUND.read(reader),
@@ -166,6 +174,8 @@ export const HISTORY_ENTRY: Schema<HistoryEntry> = {
       modRevision: reader.varint(),
       writeCount: reader.varint(),
       lease: int64.read(reader),
+      leased: bool.read(reader),
+      expiresAtMs: reader.varint(),
     }),
   }),
 };
@@ -224,6 +234,8 @@ export type HistoryPage = {
   readonly compactedRevision?: number;
   /** The version of the database's first change after the state that was read, if there is one. */
   readonly nextVersion?: number;
+  /** In a key's history, the Unix time of the page's entry, if it is known. */
+  readonly timeMs?: number;
 };
 /** Schema for {@linkcode HistoryPage}. */
 export const HISTORY_PAGE: Schema<HistoryPage> = withOptional(
@@ -235,9 +247,11 @@ export const HISTORY_PAGE: Schema<HistoryPage> = withOptional(
     hasMore: bool,
     compactedRevision: varint,
     nextVersion: varint,
+    timeMs: varint,
   }),
   "compactedRevision",
   "nextVersion",
+  "timeMs",
 );
 
 /** The state of a database's history. */

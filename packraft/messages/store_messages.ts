@@ -335,6 +335,8 @@ export type StoreCommands = {
   readonly deleteSome: { readonly database: string; readonly from: Uint8Array; readonly before: Uint8Array };
   /** Gives all later writes a version above this one, which is at most `MAX_ADVANCED_VERSION`. Needs the admin role. */
   readonly advanceVersion: { readonly version: number };
+  /** Records that a backup has just been saved. Needs the admin role. */
+  readonly recordBackup: Record<never, never>;
   readonly consume: Consume;
   /** Enables a database's history, changes its retention, or disables and discards it. */
   readonly setHistory: {
@@ -368,6 +370,7 @@ export const STORE_COMMANDS: Numbered<StoreCommands> = {
   compact: { number: 12, schema: record({ database: DATABASE_NAME, revision: varint }) },
   aliasedLease: { number: 13, schema: ALIASED_LEASE },
   changeMessages: { number: 14, schema: CHANGE_MESSAGES },
+  recordBackup: { number: 15, schema: record({}) },
 };
 
 // ------------------------------------------------------------------------------------------- queries
@@ -582,6 +585,11 @@ export type StoreQueries = {
   readonly transaction: Transaction;
   /** Returns a HistoryReport and then AliasReports. */
   readonly aliasedLeases: AliasQuery;
+  /**
+   * Returns a HistoryPage without entries, with the revision that was current at a Unix time. If that is compacted, it
+   * has the oldest readable revision and its time.
+   */
+  readonly revisionAt: { readonly database: string; readonly timeMs: number };
 };
 
 /** Query tags and schemas. `number` is the second byte; the first is 0. */
@@ -599,4 +607,5 @@ export const STORE_QUERIES: Numbered<StoreQueries> = {
   },
   transaction: { number: 9, schema: TRANSACTION },
   aliasedLeases: { number: 10, schema: ALIAS_QUERY },
+  revisionAt: { number: 11, schema: record({ database: DATABASE_NAME, timeMs: varint }) },
 };

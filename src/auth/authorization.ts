@@ -60,7 +60,7 @@ export type MissingPermission =
 
 /** Every request that requires `admin` is recorded in the audit log. */
 export function getRequiredRole(request: ClientRequest, isKeyValueStore: boolean): Role {
-  return isKeyValueStore && (advancesVersion(request) || listsLeases(request) || dropsInternalData(request))
+  return isKeyValueStore && (isAdminCommand(request) || listsLeases(request) || dropsInternalData(request))
     ? "admin"
     : REQUIRED_ROLES[request.type];
 }
@@ -151,9 +151,10 @@ function coversCommand(identity: Identity, command: Uint8Array): boolean {
   }
 }
 
-function advancesVersion(request: ClientRequest): boolean {
+function isAdminCommand(request: ClientRequest): boolean {
   return request.type === "SubmitRequest" && request.command[0] === 0 &&
-    request.command[1] === STORE_COMMANDS.advanceVersion.number;
+    (request.command[1] === STORE_COMMANDS.advanceVersion.number ||
+      request.command[1] === STORE_COMMANDS.recordBackup.number);
 }
 
 /** Drops or empties the locks or queues. A writer may delete the queues of one database, as part of dropping it. */
@@ -189,6 +190,7 @@ function coversQuery(identity: Identity, query: Uint8Array): boolean {
       return decodeAndCheck(reader, STORE_QUERIES.read.schema, (read) => coversRead(identity, read));
     case STORE_QUERIES.watch.number:
       return decodeAndCheck(reader, STORE_QUERIES.watch.schema, (watch) => coversWatch(identity, watch));
+    case STORE_QUERIES.revisionAt.number:
     case STORE_QUERIES.historyStatus.number:
       return decodeAndCheck(reader, DATABASE_NAME, (database) => hasScopeIn(identity, database));
     case STORE_QUERIES.readHistory.number:

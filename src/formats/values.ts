@@ -26,9 +26,10 @@ export function* formatEntry(
   database: string,
   stored: StoredEntry | HistoryEntry,
   previewLength?: number,
+  extraFields?: object,
 ): Sliced<string> {
   const entry = new Entry(stored);
-  const fields = { key: keyToLosslessJson(database, entry.key), ...metadataToJson(entry) };
+  const fields = { key: keyToLosslessJson(database, entry.key), ...metadataToJson(entry), ...extraFields };
   if (entry.writeCount === 0) return JSON.stringify({ ...fields, deleted: true });
   return yield* formatWithValue(fields, stored, previewLength);
 }

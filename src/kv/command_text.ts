@@ -43,6 +43,8 @@ function formatByOpcode(command: Uint8Array, format: FormatBytes): string | unde
       return `drop database ${JSON.stringify(decode(dropDatabase.schema).database)}`;
     case STORE_COMMANDS.advanceVersion.number:
       return `advance version to ${decode(STORE_COMMANDS.advanceVersion.schema).version}`;
+    case STORE_COMMANDS.recordBackup.number:
+      return "record a backup";
     case STORE_COMMANDS.consume.number: {
       const { database, queue, updates, limit } = decode(STORE_COMMANDS.consume.schema);
       const counts = [...Map.groupBy(updates, ({ action }) => action)].map(([action, { length }]) =>

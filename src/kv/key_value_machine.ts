@@ -64,7 +64,13 @@ import {
   isValidHistorySetting,
   setHistory,
 } from "./history/commands.ts";
-import { listAliasedLeases, listKeyHistory, queryTransaction, reportHistory } from "./history/queries.ts";
+import {
+  findRevisionAt,
+  listAliasedLeases,
+  listKeyHistory,
+  queryTransaction,
+  reportHistory,
+} from "./history/queries.ts";
 import { readRange } from "./history/range_read.ts";
 import { isValidTransaction } from "./history/transaction.ts";
 import { type HistoryWatch, type HistoryWatcher, HistoryWatches } from "./history/watches.ts";
@@ -114,6 +120,7 @@ const LEVELS: { readonly [Name in keyof StoreCommands]: (fields: StoreCommands[N
   setHistory: (setting) => isValidHistorySetting(setting) ? FIRST_VERSION : UNKNOWN,
   transaction: (transaction) => isValidTransaction(transaction) ? FIRST_VERSION : UNKNOWN,
   compact: () => FIRST_VERSION,
+  recordBackup: () => FIRST_VERSION,
   aliasedLease: (command) => isValidAliasedLease(command) ? FIRST_VERSION : UNKNOWN,
   advanceVersion: ({ version }) => version <= MAX_ADVANCED_VERSION ? FIRST_VERSION : UNKNOWN,
 };
@@ -195,6 +202,10 @@ export class KeyValueMachine implements StateMachine {
     return this.#state.histories;
   }
 
+  get lastBackupMs(): number {
+    return this.#state.lastBackupMs;
+  }
+
   get digest(): number {
     return this.#state.digest;
   }
@@ -211,6 +222,7 @@ export class KeyValueMachine implements StateMachine {
   /** Called when a restore or recovery starts a new cluster from this state, at log index `index`. */
   skipLostRevisions(index: number): void {
     this.#state.histories.skipLostRevisions(this.versionAt(index));
+    this.#state.lastBackupMs = 0; // the new cluster needs a backup of its own
   }
 
   advanceTime(context: EntryContext): void {
@@ -284,6 +296,10 @@ export class KeyValueMachine implements StateMachine {
       }
       case STORE_COMMANDS.advanceVersion.number:
         return this.#advanceVersion(read(STORE_COMMANDS.advanceVersion.schema, command).version, now.index);
+      case STORE_COMMANDS.recordBackup.number:
+        read(STORE_COMMANDS.recordBackup.schema, command);
+        this.#state.lastBackupMs = now.timeMs;
+        return DONE;
       case STORE_COMMANDS.setHistory.number:
         return setHistory(this.#state, read(STORE_COMMANDS.setHistory.schema, command));
       case STORE_COMMANDS.transaction.number: {
@@ -507,6 +523,10 @@ export class KeyValueMachine implements StateMachine {
       case readHistory.number: {
         const range = read(readHistory.schema, query);
         return readRange(range, () => this.#state.histories.get(range.database));
+      }
+      case STORE_QUERIES.revisionAt.number: {
+        const { database, timeMs } = read(STORE_QUERIES.revisionAt.schema, query);
+        return findRevisionAt(this.#state.histories.get(database), timeMs);
       }
       case keyHistory.number:
         return listKeyHistory(read(keyHistory.schema, query), getState);

@@ -40,6 +40,8 @@ export class KeyValueState implements HistoryHost {
   readonly leases = new Leases();
   /** An entry's version minus its log index. Imports raise it, because a running Raft log cannot skip indexes. */
   versionOffset = 0;
+  /** The Unix time of the last `recordBackup` command, or 0. */
+  lastBackupMs = 0;
   readonly #context: StateContext;
   #timeMs = 0;
   #elapsedMs = 0;
@@ -97,7 +99,7 @@ export class KeyValueState implements HistoryHost {
   get digest(): number {
     const offsetDigest = this.versionOffset === 0 ? 0 : finalizeHash(mixNumber(1, this.versionOffset));
     return (offsetDigest + this.databases.digest + this.leases.digest + this.#timeDigest +
-      this.#cutoffsDigest + this.histories.digest) >>> 0;
+      this.#cutoffsDigest + this.histories.digest + this.lastBackupMs) >>> 0;
   }
 
   /** When the next key, lease or change in history is due for removal. */

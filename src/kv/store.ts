@@ -28,6 +28,10 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     return this.machine.histories.compactableBytes;
   }
 
+  override get lastBackupMs(): number {
+    return this.machine.lastBackupMs;
+  }
+
   override get programName(): string {
     return "drafty";
   }

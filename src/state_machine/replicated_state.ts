@@ -156,6 +156,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     return 0;
   }
 
+  /** The Unix time of the last successful backup, or 0. Only the key-value store has backups. */
+  get lastBackupMs(): number {
+    return 0;
+  }
+
   /** @throws StateMachineError if the state machine's deadline is invalid */
   get nextDeadline(): LoggedTime | undefined {
     try {

@@ -109,6 +109,27 @@ testOnLoopback("failures and administrative actions are audited without secrets"
   assertEquals(cluster.log.count({ text: /secret/ }), 0);
 });
 
+testOnLoopback("range deletes are audited through every API, and single deletes are not", async () => {
+  await using cluster = new Cluster(1);
+  await cluster.startWith(1, ADMIN, SHOP);
+  await using shop = await connect(cluster.options(SHOP.token));
+  await shop.deleteRange({ prefix: "shop/secret" });
+  const post = (path: string, body: object) => cluster.request(1, path, ADMIN.token, JSON.stringify(body));
+  await post("/v1/txn?db=single", { writes: [{ delete: ["secret"] }] });
+  await post("/v1/txn?db=orders", { writes: [{ set: ["a"], json: 1 }, { delete_prefix: ["secret"] }] });
+  await post("/v3/kv/deleterange", { key: btoa("secret") });
+  assertEquals(cluster.log.count({ text: /deleteRange database="(single|etcd)"/ }), 0);
+  await post("/v3/kv/deleterange", { key: btoa("secret"), range_end: btoa("t") });
+  for (const [identity, database] of [["shop", ""], ["operator", "orders"], ["operator", "etcd"]] as const) {
+    assert(
+      cluster.log.count({ event: "admin_action", identity, action: `deleteRange database="${database}"` }) >
+        0,
+      database,
+    );
+  }
+  assertEquals(cluster.log.count({ text: /secret/ }), 0);
+});
+
 testOnLoopback(
   "a client that re-reads its token file keeps its lease when the old token expires",
   async () => {

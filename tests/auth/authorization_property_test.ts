@@ -249,6 +249,7 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
       }),
     ),
   advanceVersion: () => submit(encodeStoreCommand("advanceVersion", { version: 1 })),
+  recordBackup: () => submit(encodeStoreCommand("recordBackup", {})),
   // ownership_test.ts covers the lease fields.
   grantLease: () => submit(encodeStoreCommand("grantLease", { ttlMs: 1 })),
   renewLease: () => submit(encodeStoreCommand("renewLease", { lease: 1 })),
@@ -288,6 +289,8 @@ const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
       ),
     })),
   transaction: (fields) => query(encodeStoreQuery("transaction", drawTransaction(fields))),
+  revisionAt: (fields) =>
+    query(encodeStoreQuery("revisionAt", { database: fields.knownDatabase(), timeMs: 1 })),
   historyStatus: (fields) => query(encodeStoreQuery("historyStatus", { database: fields.knownDatabase() })),
   readHistory: (fields) =>
     query(
@@ -339,7 +342,8 @@ for (const [name, build] of [...Object.entries(WRITES), ...Object.entries(READS)
       for (const role of ["read", "write"] as const) {
         const isAllowed = (scopes: Identity["scopes"]) =>
           new AccessPolicy().authorize({ name: "app", role, scopes }, request, true) === undefined;
-        const hasRole = (isRead || role === "write") && !["advanceVersion", "leases"].includes(name) &&
+        const hasRole = (isRead || role === "write") &&
+          !["advanceVersion", "recordBackup", "leases"].includes(name) &&
           !fields.needsAdmin;
         assertEquals(isAllowed("everywhere"), hasRole);
         assertEquals(

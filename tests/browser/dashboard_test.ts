@@ -52,6 +52,7 @@ browserTest("the dashboard follows a cluster through failures and runs admin act
   await signIn(page, "admin-token\u200b"); // as pasted from a chat
   await page.locator(".health.healthy").waitFor();
   await waitForText(page, "Fault tolerance", "1 more failure");
+  await waitForText(page, "Last backup", "Never");
   assertMatch(await page.locator(".session").innerText(), /admin[^]*node 1/);
 
   const row = (node: number) => page.getByRole("row", { name: `Node ${node}` });
@@ -209,11 +210,25 @@ browserTest(
     await follow(page, "mode");
     await cluster.json("DELETE /v1/kv/mode?db=etcd");
     await cluster.json("PUT /v1/kv/mode?db=etcd", { body: "third" });
-    await waitForText(page, "Selected key", /History.*third.*deleted.*second.*first/);
+    await waitForText(page, "Selected key", /History.*\d\d:\d\d:\d\d.*third.*deleted.*second.*first/);
     await checkScreens(page, "history");
     await follow(page, "first");
     await page.locator("pre").getByText("first").waitFor();
     assertEquals(await page.getByRole("button", { name: /Edit|Delete|New/ }).count(), 0);
+    await press(page, "Restore this value");
+    await confirm(page, "Restore");
+    await waitForText(page, "Selected key", /History.*first.*third/);
+    const etcd = client.database("etcd");
+    await etcd.put("mode", "temporary", { ttlMs: 3_600_000 });
+    await etcd.put("mode", "brief", { ttlMs: 1 });
+    await etcd.put("mode", "last");
+    for (const [text, label] of [["temporary", "Restore"], ["brief", "Restore without expiry"]] as const) {
+      await follow(page, text);
+      await press(page, "Restore this value");
+      await confirm(page, label);
+      const restored = await etcd.get("mode");
+      assertEquals([restored?.text, restored?.expiresAt !== undefined], [text, text === "temporary"]);
+    }
 
     await client.put(`${"/".repeat(2_000)}deep`, "x");
     await page.evaluate(`location.hash = "#/keys?prefix=${"/".repeat(2_000)}"`);

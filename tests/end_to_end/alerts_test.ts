@@ -220,6 +220,13 @@ testOnProcesses("alerts on a certificate that expires in ten days", async () => 
   await assertAlerts(editScrape(cluster.scrapes[0], addExpiry), "DraftyCertificateExpiring"); // promtool's clock starts at 0
 }, problem);
 
+testOnProcesses("alerts when the last backup is more than a day old", async () => {
+  await using cluster = await ScrapedCluster.create(1);
+  const age = (text: string) =>
+    text.replace(/^(drafty_last_backup_timestamp_seconds) .*/m, `$1 ${-27 * 3_600}`);
+  await assertAlerts(editScrape(cluster.scrapes[0], age), "DraftyBackupOverdue");
+}, problem);
+
 testOnProcesses("alerts when the storage quota is nearly used up", async () => {
   await using cluster = await ScrapedCluster.create(1);
   const fill = (text: string) =>

@@ -97,6 +97,7 @@ testOnProcesses("the backup guide restores a consistent state at new addresses",
       const server = replacePorts(`127.0.0.1:900${node}`);
       assertEquals((await runCli("backup", `${folder.path}/${node}.backup`, "--server", server)).code, 0);
     }
+    await run(findCommands("Back up without a quorum"));
     await shell.type(`${STOP_NODES}; rm -r data`);
     await assertRejectsDamage(folder.path);
 

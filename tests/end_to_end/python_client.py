@@ -36,6 +36,7 @@ def vectors(path):
             fields = {"token": "", "clientHost": "", "certificateName": "", **fields}
         if name == "StatusResponse":
             fields = {"machine": "", "machineVersion": "", "usedBytes": 0, "quotaBytes": 0, "warnings": [], **fields}
+            fields.setdefault("lastBackupMs", 0)
             fields["configuration"].setdefault("levels", [])
             for member in fields["configuration"]["members"]:
                 member.setdefault("endpoints", [])

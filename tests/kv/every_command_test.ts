@@ -28,7 +28,7 @@ Deno.test("a token may send each command for its own keys, and for no others (sr
   };
   const own = isDeniedFor([{ database: "", prefix: bytes("k") }, { database: "db", prefix: bytes("") }]);
   const other = isDeniedFor([{ database: "", prefix: bytes("z") }]);
-  assertEquals(namesWhere(own), ["advanceVersion"]);
+  assertEquals(namesWhere(own), ["advanceVersion", "recordBackup"]);
   // Lease commands name no key. The store checks their owner (tests/auth/ownership_test.ts).
   assertEquals(namesWhere((command) => !other(command)), ["grantLease", "renewLease", "revokeLease"]);
 });

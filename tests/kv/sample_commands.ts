@@ -25,6 +25,7 @@ const FIELDS: StoreCommands = {
   dropDatabase: { database: "db" },
   deleteSome: { database: "", from: bytes("k1"), before: bytes("k2") },
   advanceVersion: { version: 1_000 },
+  recordBackup: {},
   consume: consumeFields(),
   changeMessages: changeFields(),
   setHistory: { database: "db", enabled: true, retention: DEFAULT_RETENTION },

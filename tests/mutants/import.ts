@@ -32,7 +32,7 @@ export default [
   {
     name: "writers can advance versions",
     file: "src/auth/authorization.ts",
-    find: "advancesVersion(request)",
+    find: "isAdminCommand(request)",
     replace: "false",
     test: "tests/cli/restore_test.ts",
   },

@@ -33,37 +33,82 @@ async function buildImage(sandbox: Sandbox) {
   };
 }
 
-testOnProcesses("the Compose file starts a healthy cluster, and the image can run drafty lock", async () => {
-  await using sandbox = await Sandbox.create();
-  const image = await buildImage(sandbox);
-  await sandbox.run(readGuide("Create credentials")[0]!);
-  const [chown, , status] = readGuide("Docker Compose")[0]!.split("\n");
-  await sandbox.run(chown!.replace("sudo ", ""));
-  const services: Record<string, {
-    environment: Record<string, string>;
-    volumes: { source: string; target: string; read_only?: boolean }[];
-  }> =
-    JSON.parse(await sandbox.run('cp "$CHECKOUT/deploy/compose.yaml" .; docker-compose config --format json'))
-      .services;
-  sandbox.setHostNames(Object.keys(services));
-  const containers = Object.values(services).map(({ environment, volumes }, at) => ({
-    host: at + 1,
-    command: [...image.entrypoint, ...image.args],
-    env: { ...image.env, ...environment },
-    user: image.user,
-    mounts: volumes.map((volume) => ({ ...volume, readOnly: volume.read_only })),
-  }));
-  for (const container of containers) {
-    await image.createVolume(container.mounts[0]!.source);
-    sandbox.start(container);
+/** Stops the nodes, runs the scripts that a restore section passes to `sh -c`, and starts the nodes again. */
+async function followRestore(
+  sandbox: Sandbox,
+  heading: string,
+  backup: string,
+  containers: Container[],
+  running: Deno.ChildProcess[],
+): Promise<Deno.ChildProcess[]> {
+  for (const node of running) node.kill("SIGKILL");
+  await Promise.all(running.map(({ status }) => status));
+  const [moveAside, restore, addMembers] = readGuide(heading).join("").match(/(?<= -c ')[^']*/g)!;
+  const run = async (container: Container, script: string, input = "/dev/null") => {
+    await sandbox.run(`install -m 644 ${input} local/input`);
+    await sandbox.runContainer({
+      ...container,
+      host: 9,
+      command: ["sh", "-ec", `exec </usr/local/input; ${script}`],
+    });
+  };
+  for (const container of containers) await run(container, moveAside);
+  await run(containers[0]!, restore!, backup);
+  const nodes = containers.map((container) => sandbox.start(container));
+  if (addMembers !== undefined) {
+    await run(containers[0]!, addMembers, "admin.token");
+    for (const { host } of containers) await sandbox.until(`curl -fk https://10.0.0.${host}:9101/readyz`);
   }
-  await sandbox.runContainer({
-    ...containers[0]!,
-    host: 9,
-    env: { ...containers[0]!.env, DRAFTY_TOKEN: (await sandbox.run("cat admin.token")).trim() },
-    command: ["sh", "-ec", `${status!.split(" node1 ")[1]}; drafty lock job -- true`],
-  });
-}, sandboxProblem("docker-compose"));
+  return nodes;
+}
+
+testOnProcesses(
+  "the Compose file starts a healthy cluster that runs drafty lock, and is restored",
+  async () => {
+    await using sandbox = await Sandbox.create();
+    const image = await buildImage(sandbox);
+    await sandbox.run(readGuide("Create credentials")[0]!);
+    const [chown, , status] = readGuide("Docker Compose")[0]!.split("\n");
+    await sandbox.run(chown!.replace("sudo ", ""));
+    const services: Record<string, {
+      environment: Record<string, string>;
+      volumes: { source: string; target: string; read_only?: boolean }[];
+    }> = JSON.parse(
+      await sandbox.run('cp "$CHECKOUT/deploy/compose.yaml" .; docker-compose config --format json'),
+    )
+      .services;
+    sandbox.setHostNames(Object.keys(services));
+    const containers = Object.values(services).map(({ environment, volumes }, at) => ({
+      host: at + 1,
+      command: [...image.entrypoint, ...image.args],
+      env: { ...image.env, ...environment },
+      user: image.user,
+      mounts: volumes.map((volume) => ({ ...volume, readOnly: volume.read_only })),
+    }));
+    for (const { mounts } of containers) await image.createVolume(mounts[0]!.source);
+    const nodes = containers.map((container) => sandbox.start(container));
+    await sandbox.runContainer({
+      ...containers[0]!,
+      host: 9,
+      env: { ...containers[0]!.env, DRAFTY_TOKEN: (await sandbox.run("cat admin.token")).trim() },
+      command: [
+        "sh",
+        "-ec",
+        `${
+          status!.split(" node1 ")[1]
+        }; drafty lock job -- drafty put colour green --timeout 1m; drafty backup /data/saved`,
+      ],
+    });
+    await followRestore(sandbox, "Restore under Compose", "data1/saved", containers, nodes);
+    assertEquals(
+      await sandbox.run(
+        'curl -fk -H "Authorization: Bearer $(cat admin.token)" https://10.0.0.3:9101/v1/kv/colour',
+      ),
+      "green",
+    );
+  },
+  sandboxProblem("docker-compose"),
+);
 
 interface PodSpec {
   securityContext: { runAsUser: number; runAsGroup: number; fsGroup: number };
@@ -93,6 +138,8 @@ async function applyManifests(sandbox: Sandbox) {
   ].map((script) => sandbox.spawn(script));
   await sandbox.until("curl -fk -H 'Authorization: Bearer test' https://127.0.0.1:6443/readyz");
   await sandbox.run(readGuide("Kubernetes")[0]!);
+  await sandbox.run(`kubectl -n drafty create serviceaccount default
+    kubectl apply --warnings-as-errors --dry-run=server -f "$CHECKOUT/deploy/volume-pod.yaml"`);
   const { items } = JSON.parse(
     await sandbox.run("kubectl -n drafty get statefulset,cronjob,service,secret -o json"),
   );
@@ -104,7 +151,7 @@ async function applyManifests(sandbox: Sandbox) {
 }
 
 testOnProcesses(
-  "the Kubernetes pods start, survive fsGroup and swapped addresses, and are backed up",
+  "the Kubernetes pods start, survive fsGroup and swapped addresses, and are backed up and restored",
   async () => {
     await using sandbox = await Sandbox.create();
     const image = await buildImage(sandbox);
@@ -169,15 +216,19 @@ testOnProcesses(
     }
     await sandbox.run("sleep 1.6"); // an earlier chmod would be within the tolerance of the ctime check
     publish(0, 2, 1);
-    await start(1, 3);
+    pods[1] = await start(1, 3);
     await probe("readiness", 3); // needs the restarted node's vote
-    await start(2, 2);
+    pods[2] = await start(2, 2);
     await probe("readiness", 1, 2, 3);
     assertNotMatch(sandbox.log, /"files_restored"/);
 
     const job = get("CronJob", "drafty-backup").spec.jobTemplate.spec.template.spec;
     await sandbox.runContainer(await preparePod("job", 9, job));
     await sandbox.run("drafty check job/backups/???.backup");
+    const containers = await Promise.all(
+      [1, 3, 2].map((host, ordinal) => preparePod(`drafty-${ordinal}`, host, spec)),
+    );
+    await followRestore(sandbox, "Restore under Kubernetes", "job/backups/???.backup", containers, pods);
   },
   sandboxProblem("kube-apiserver", "kubectl", "etcd"),
 );
@@ -188,7 +239,7 @@ testOnProcesses("systemd-analyze accepts the units", async () => {
 }, sandboxProblem("systemd-analyze"));
 
 testOnProcesses(
-  "the units wait for a late name, replace a host without restarts, and take a backup",
+  "the units wait for a late name, keep newer tokens, are restored, replace a host without restarts, and take a backup",
   async () => {
     await using sandbox = await Sandbox.create();
     await sandbox.run(String.raw`
@@ -239,10 +290,19 @@ testOnProcesses(
       await runOnHost(host, readGuide("systemd")[0]!.replace("node-1", `node-${host}`));
       units.push(await prepareUnit("drafty", host));
     }
-    const nodes = units.map((unit) => sandbox.start(unit));
+    let nodes = units.map((unit) => sandbox.start(unit));
     await sandbox.until("grep awaiting_address log");
     sandbox.setHostNames(["host1", "host2", "host3", "host4"]);
     await sandbox.run(asAdmin("drafty status --wait healthy --timeout 1m --token-file admin.token"));
+
+    await sandbox.run("echo '# rotated' >> host1/etc/drafty/tokens.toml; touch node-1/tokens.toml");
+    await runOnHost(1, readGuide("Upgrade under systemd")[0]!);
+    await sandbox.run("grep rotated host1/etc/drafty/tokens.toml");
+
+    await sandbox.run(asAdmin("drafty backup saved --token-file admin.token --timeout 1m"));
+    nodes = await followRestore(sandbox, "Restore under systemd", "admin/saved", units, nodes);
+    await sandbox.run(asAdmin(readGuide("Restore under systemd")[2]!));
+    await sandbox.until(asAdmin("drafty member list --token-file admin.token | grep -c voter | grep 3"));
 
     nodes[2]!.kill("SIGKILL");
     const [create, install, remove, add] = readGuide("Replace a host");

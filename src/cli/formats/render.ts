@@ -91,3 +91,8 @@ function escaped(character: string): string {
 function hexByte(byte: number): string {
   return `\\x${byte.toString(16).padStart(2, "0")}`;
 }
+
+/** A Unix time in UTC, rounded down to the second: "2030-01-31T12:00:05Z". */
+export function formatTime(timeMs: number): string {
+  return new Date(timeMs).toISOString().replace(/\.\d+/, "");
+}

@@ -18,7 +18,7 @@ import type { CallOptions, ReadOptions } from "../options.ts";
 import { decodeResult, type StoreCalls } from "../store/calls.ts";
 import { historyError } from "./errors.ts";
 import { checkKey, type RangeRequest, type RangeResponse, toUnsigned } from "./requests.ts";
-import { decodePastPages } from "./reads.ts";
+import { decodePastPages, type PastPage } from "./reads.ts";
 
 const RESULT: Pick<Codec<HistoryResult>, "read"> = {
   read(reader) {
@@ -67,17 +67,20 @@ export class HistoryClient {
   async keyHistory(
     { key, revision, limit }: Pick<RangeRequest, "key" | "revision" | "limit">,
     options?: ReadOptions,
-  ): Promise<Pick<RangeResponse, "kvs" | "more">> {
+  ): Promise<Pick<RangeResponse, "kvs" | "more"> & Pick<PastPage, "times">> {
     const query = {
       database: this.#database,
       key: checkKey(key),
       upToRevision: toUnsigned(revision),
       limit: toUnsigned(limit),
     };
-    const { entries, hasMore } = decodePastPages(await this.#calls.query("keyHistory", query, options), {
-      revision,
-    });
-    return { kvs: entries, more: hasMore };
+    const { entries, hasMore, times } = decodePastPages(
+      await this.#calls.query("keyHistory", query, options),
+      {
+        revision,
+      },
+    );
+    return { kvs: entries, more: hasMore, times };
   }
 
   /** Makes the revisions before `revision` unreadable. Resolves to the current revision. */

@@ -27,7 +27,7 @@ export type PointInTime = string | { readonly revision: number };
 export interface GetOptions extends ReadOptions {
   /**
    * Reads the state just after this version or revision. Throws `CompactedError` if the history does not reach back that
-   * far, and otherwise a `RejectedError` with the reason "noHistory" or "futureRevision". Past entries report no expiry.
+   * far, and otherwise a `RejectedError` with the reason "noHistory" or "futureRevision". A past TTL is reported as `expiresAt`.
    */
   readonly at?: PointInTime | undefined;
 }
@@ -42,6 +42,8 @@ export interface PastPage {
   /** A watch after this version misses no later change. */
   readonly version: number;
   readonly entries: readonly HistoryEntry[];
+  /** For a key's history, when each entry was written, if that is known. */
+  readonly times: readonly (Date | undefined)[];
   /** Only valid if the range selects the count. */
   readonly count: number;
   readonly hasMore: boolean;
@@ -119,7 +121,8 @@ export function decodePastPages({ results, appliedIndex }: QueryResult, at: Pars
     throw futureError("version", formatVersionstamp(at.version), formatVersionstamp(appliedIndex));
   }
   const version = at.version ?? (nextVersion ? nextVersion - 1 : appliedIndex);
-  return { version, entries: pages.flatMap(({ entries }) => entries), count, hasMore };
+  const times = pages.map(({ timeMs }) => timeMs ? new Date(timeMs) : undefined);
+  return { version, times, entries: pages.flatMap(({ entries }) => entries), count, hasMore };
 }
 
 export function futureError(clock: "version" | "revision", wanted: unknown, current: unknown): RejectedError {

@@ -26,7 +26,7 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 /** The maximum `Date`. The store accepts later expiry times, and an invalid `Date` would break exports. */
 export const MAX_DATE_MS = 8_640_000_000_000_000;
 
-/** An entry from any source. Only current reads have an expiry, and only they identify a lease by its id. */
+/** An entry from any source. Only current reads have a `ttlMs`, and only they identify a lease by its id. */
 export type EntryFields = Pick<StoredEntry, "key" | "value" | "encoding"> & RevisionFields & {
   readonly version?: number;
   readonly expiresAtMs?: number;

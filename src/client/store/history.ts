@@ -146,7 +146,8 @@ export class DatabaseHistory {
   }
 
   /**
-   * Lists the retained writes and deletions of a key, newest first. An expiry counts as "deleted".
+   * Lists the retained writes and deletions of a key, newest first. `time` is by the leader's clock, and
+   * undefined for a write from before the retained history. `leased` tells whether the key had a lease. An expiry counts as "deleted".
    *
    * @example
    * ```ts ignore
@@ -161,7 +162,7 @@ export class DatabaseHistory {
   async *changes<T = unknown>(
     key: Key,
     options: CallOptions & { readonly limit?: number | undefined } = {},
-  ): AsyncGenerator<WatchEvent<T>, void> {
+  ): AsyncGenerator<WatchEvent<T> & { readonly time: Date | undefined; readonly leased: boolean }, void> {
     validateOptions("history.changes()", options, { limit: "any", ...CALL_OPTIONS });
     const call = pickCallOptions(options);
     let revision: number | undefined;
@@ -170,9 +171,13 @@ export class DatabaseHistory {
         { key: keyBytes(this.#database, key), revision, limit },
         call,
       );
-      for (const entry of page.kvs) {
+      for (const [i, entry] of page.kvs.entries()) {
         revision = entry.modRevision - 1;
-        yield toWatchEvent<T>({ ...entry, kind: entry.writeCount > 0 ? "set" : "deleted" }, this.#database);
+        const change = toWatchEvent<T>(
+          { ...entry, kind: entry.writeCount > 0 ? "set" : "deleted" },
+          this.#database,
+        );
+        yield Object.assign(change, { time: page.times[i], leased: entry.leased });
       }
       if (!page.more) return;
     }

@@ -24,6 +24,8 @@ export interface Overview {
   readonly quota:
     | { readonly usedBytes: number; readonly limitBytes: number; readonly isNearlyFull: boolean }
     | null;
+  /** The Unix time of the last successful backup, or 0. Null if unknown, or for a custom state machine. */
+  readonly lastBackupMs: number | null;
   /** The output of `explain`, most important sentence first. */
   readonly explanation: readonly string[];
   /** All members and other polled nodes, sorted by id. */

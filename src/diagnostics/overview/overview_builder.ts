@@ -92,6 +92,9 @@ export function buildOverview(
     term: Math.max(0, ...cluster.reports.map(({ term }) => term)),
     voters: { total: view.voters.length, available: countAvailableVoters(view), quorum: view.quorum },
     quota,
+    lastBackupMs: first === undefined || first.machine
+      ? null
+      : Math.max(...cluster.reports.map(({ lastBackupMs = 0 }) => lastBackupMs)),
     explanation: explainCluster(cluster, advise),
     nodes,
     brokenLinks,

@@ -219,9 +219,13 @@ async function getKeyHistory(request: ApiRequest, signal: AbortSignal): Promise<
   let bytes = 0;
   let more = false;
   for await (const page of streamHistory(request, "keyHistory", query, signal)) {
-    for (const entry of page.entries) {
+    for (const [i, entry] of page.entries.entries()) {
+      const extra = { time: page.times[i] ?? null, leased: entry.leased };
       entries.push(
-        await request.converter.run(entry.value.length, formatEntry(query.database, entry, previewLength)),
+        await request.converter.run(
+          entry.value.length,
+          formatEntry(query.database, entry, previewLength, extra),
+        ),
       );
       bytes += entry.key.length + entry.value.length;
     }

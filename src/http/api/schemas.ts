@@ -167,6 +167,11 @@ export const SCHEMAS: Fields = {
     ...VALUE,
     ...PREVIEW,
     deleted: described(BOOLEAN, "Marks a deletion or expiry in a key's history."),
+    time: described(
+      nullable(STRING),
+      "In a key's history, when the revision was made. Null if it is not retained.",
+    ),
+    leased: described(BOOLEAN, "In a key's history, whether it had a lease."),
   }),
   Change: object({
     kind: choice("set", "deleted", "expired"),
@@ -267,6 +272,7 @@ export const SCHEMAS: Fields = {
     term: INTEGER,
     voters: object(each(INTEGER, "total", "available", "quorum")),
     quota: nullable(object({ used_bytes: INTEGER, limit_bytes: INTEGER, is_nearly_full: BOOLEAN })),
+    last_backup_ms: described(nullable(INTEGER), "A Unix time; 0 if there has been no backup."),
     explanation: array(STRING),
     nodes: array(ref("NodeOverview")),
     broken_links: array(object({ node: INTEGER, to: INTEGER, for_ms: NUMBER })),

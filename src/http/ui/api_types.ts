@@ -59,6 +59,8 @@ export interface Entry {
   lease: number | null;
   mod_revision: number | null;
   deleted?: boolean;
+  leased?: boolean;
+  time?: string | null;
 }
 
 export interface QueuedMessage {

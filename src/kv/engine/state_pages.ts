@@ -4,8 +4,9 @@
  *
  * ```
  * header page
- *   0      varint format version (2), wall-clock time, elapsed time, lease count, database count, version
- *          offset; then, to the end of the page, each expiry cutoff: varint beforeVersion, wall-clock time
+ *   0      varint format version (3), wall-clock time, elapsed time, lease count, database count, version
+ *          offset, time of the last backup; then, to the end of the page, each expiry cutoff:
+ *          varint beforeVersion, wall-clock time
  *
  * lease pages, in grant order
  *   0   4  number of leases in this page, at least 1
@@ -24,8 +25,8 @@
  *   0      varint history count, retired revision
  *
  * and for each history, sorted by name, a header page
- *   0      text name, varint revision, compacted revision, trimmed revision, trimmed version, first position, the
- *          three retention limits; then, to the end of the page, each hold: varint elapsed time, position
+ *   0      text name, varint revision, compacted revision, trimmed revision, trimmed version, first position,
+ *          start time, the three retention limits; then, to the end of the page, each hold: varint elapsed time, position
  *
  * followed by its key metadata (`history.ts`), its undo log and its tombstones (`undo_log.ts`), each as a page
  *   0      varint digest, varint entry count
@@ -55,12 +56,12 @@ import type { EntryStore, EntryView } from "./entry_store.ts";
 import type { KeyValueState } from "../state.ts";
 
 const PAGE_BYTES = 64 * 1024;
-const VERSION = 2;
+const VERSION = 3;
 const ENCODING_BITS = 2;
 
 /** Serializes the state as of the time the first page is pulled. */
 export function* encodeSnapshot(
-  { databases, histories, leases, now, versionOffset }: KeyValueState,
+  { databases, histories, leases, now, versionOffset, lastBackupMs }: KeyValueState,
 ): Generator<Uint8Array> {
   const scans = databases.inUse().map(({ name, entries }) => ({ name, ...scanStore(entries) }));
   const { retiredRevision } = histories;
@@ -78,6 +79,7 @@ export function* encodeSnapshot(
       all.length,
       scans.length,
       versionOffset,
+      lastBackupMs,
       ...cutoffs,
     ]);
     yield* itemPages(all.entries(), (writer, [index, { id, alias, owner, ttlMs }]) => {
@@ -165,6 +167,7 @@ export function loadPages(pages: Iterable<Uint8Array>, state: KeyValueState): vo
   state.advance({ timeMs: header.varint(), elapsedMs: header.varint(), index: 0 });
   const [leaseCount, databaseCount] = [header.varint(), header.varint()];
   state.versionOffset = header.varint();
+  state.lastBackupMs = header.varint();
   const cutoffs: ExpiryCutoff[] = [];
   while (header.remaining > 0) cutoffs.push({ beforeVersion: header.varint(), timeMs: header.varint() });
   state.setCutoffs(cutoffs);

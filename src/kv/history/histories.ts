@@ -76,7 +76,8 @@ export class Histories {
   /** Returns undefined if too many databases have history. */
   enable(name: string): History | undefined {
     if (!this.#byName.has(name) && this.#byName.size < MAX_HISTORIES) {
-      this.#byName.set(name, new History(name, this.#host, this.retiredRevision + 1, this.#host.now.index));
+      const { index, timeMs } = this.#host.now;
+      this.#byName.set(name, new History(name, this.#host, this.retiredRevision + 1, index, timeMs));
       this.#updateObserver(name);
     }
     return this.use(name);

@@ -27,6 +27,7 @@ import {
   type ScanRange,
   type WriteObserver,
 } from "../engine/entry_store.ts";
+import { ELAPSED } from "../expiry/key_expiry.ts";
 import { expiryAfter, type StoreTime } from "../expiry/leases.ts";
 import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
 import { SET } from "../watch/change_log.ts";
@@ -59,6 +60,8 @@ export class History implements WriteObserver {
   compactedRevision: number;
   /** Changes up to this revision and version may be missing from the log. */
   trimmed: { readonly revision: number; readonly version: number };
+  /** The Unix time from which the log is complete. */
+  startMs: number;
   retention: Retention = DEFAULT_RETENTION;
   log: UndoLog;
   /** For each current key: varint create revision, modification revision, write count. The version is the position. */
@@ -71,12 +74,13 @@ export class History implements WriteObserver {
   #open: { readonly version: number; keyCount: number; copiedBytes: number } | undefined;
 
   /** @param first the initial revision and position */
-  constructor(name: string, host: HistoryHost, first = 1, version = 0) {
+  constructor(name: string, host: HistoryHost, first = 1, version = 0, startMs = 0) {
     this.name = name;
     this.#host = host;
     this.revision = first;
     this.compactedRevision = first === 1 ? 0 : first;
     this.trimmed = { revision: first - 1, version };
+    this.startMs = startMs;
     this.log = new UndoLog(host, first);
     this.metadata = host.createStore();
   }
@@ -104,7 +108,7 @@ export class History implements WriteObserver {
   saveHeader(): number[] {
     const { revision, compactedRevision, trimmed, retention, log } = this;
     const numbers = [revision, compactedRevision, trimmed.revision, trimmed.version, log.start];
-    numbers.push(retention.maxAgeMs, retention.maxRevisions, retention.maxQuotaPercent);
+    numbers.push(this.startMs, retention.maxAgeMs, retention.maxRevisions, retention.maxQuotaPercent);
     for (const { untilMs, position } of this.#holds) numbers.push(untilMs, position);
     return numbers;
   }
@@ -114,6 +118,7 @@ export class History implements WriteObserver {
     this.compactedRevision = reader.varint();
     this.trimmed = { revision: reader.varint(), version: reader.varint() };
     this.log.start = reader.varint();
+    this.startMs = reader.varint();
     this.retention = {
       maxAgeMs: reader.varint(),
       maxRevisions: reader.varint(),
@@ -154,7 +159,7 @@ export class History implements WriteObserver {
   ): HistoryEntry | undefined {
     const last = this.#findLast(key, metadata);
     if (last >= position) return parsePrevious(this.log.at(this.log.findFirst(position, last)));
-    return current && toHistoryEntry(key, current, metadata);
+    return current && toHistoryEntry(key, current, metadata, this.#host.now);
   }
 
   /** The position of a key's last change; below `log.start` if the log has none. */
@@ -223,6 +228,8 @@ export class History implements WriteObserver {
       modRevision,
       writeCount: 0,
       lease: 0n,
+      leased: false,
+      expiresAtMs: 0,
     };
   }
 
@@ -237,7 +244,7 @@ export class History implements WriteObserver {
     const key = entryKey(entry);
     const position = this.log.end;
     const metadata = this.metadata.peek(key);
-    const previous = old && toHistoryEntry(key, old, metadata);
+    const previous = old && toHistoryEntry(key, old, metadata, now);
     this.log.append(old ? kind : CREATED, key, this.revision, now, this.#findLast(key, metadata), previous);
     this.writtenRevisions = this.#encodeRevisions(kind === SET, previous);
     if (kind === SET) putEntry(this.metadata, key, this.writtenRevisions, position);
@@ -306,7 +313,8 @@ export class History implements WriteObserver {
     const { now } = this.#host;
     let left = limit;
     for (; left > 0 && this.log.oldest !== undefined && this.dueMs <= now.elapsedMs; left--) {
-      const { revision, version } = this.log.oldest;
+      const { revision, version, timeMs } = this.log.oldest;
+      this.startMs = timeMs;
       this.trimmed = { revision, version: Math.max(version, this.trimmed.version) };
       this.compactedRevision = Math.max(this.compactedRevision, revision);
       this.log.removeOldest(now);
@@ -323,6 +331,7 @@ export class History implements WriteObserver {
     // Only the first skipped revision stands for lost changes, so a watch can start at the last of several.
     this.trimmed = { revision: this.revision + Math.max(1, count - 1), version };
     this.compactedRevision = this.revision += count;
+    this.startMs = this.#host.now.timeMs;
     this.#holds = [];
     this.#host.findWatchers(this.name)?.notifyAll(end);
   }
@@ -346,6 +355,7 @@ function toHistoryEntry(
   key: Uint8Array,
   { bytes, encoding, version, expiry }: EntryView,
   metadata: EntryView | undefined,
+  now: StoreTime,
 ): HistoryEntry {
   const reader = metadata === undefined
     ? new ByteReader(INITIAL_METADATA)
@@ -359,5 +369,9 @@ function toHistoryEntry(
     modRevision: reader.varint(),
     writeCount: reader.varint(),
     lease: expiry?.lease?.alias ?? 0n,
+    leased: expiry?.lease !== undefined,
+    expiresAtMs: expiry?.kind === ELAPSED
+      ? Math.max(1, expiryAfter(now.timeMs, expiry.atMs - now.elapsedMs))
+      : expiry?.atMs ?? 0,
   };
 }

@@ -29,6 +29,21 @@ export function reportHistory(history: History | undefined): Uint8Array[] {
   return history === undefined ? [] : [encodeRecord(HISTORY_REPORT, history)];
 }
 
+export function findRevisionAt(history: History | undefined, timeMs: number): Uint8Array[] {
+  const respond = (
+    status: HistoryPage["status"],
+    revision = 0,
+    timeMs = 0,
+  ) => [encodeRecord(HISTORY_PAGE, { status, revision, timeMs, entries: [], count: 0, hasMore: false })];
+  if (history === undefined) return respond("noHistory");
+  const { log, compactedRevision } = history;
+  const start = log.positionAfter("revision", compactedRevision);
+  const startMs = start > log.start ? log.at(start - 1).timeMs : history.startMs;
+  if (timeMs < startMs) return respond("compacted", compactedRevision || 1, startMs);
+  const next = log.positionAfter("timeMs", timeMs);
+  return respond("ok", next < log.end ? log.at(next).revision - 1 : history.revision);
+}
+
 /** Evaluates a transaction without writes. It is a generator so that the node schedules its comparisons. */
 export function* queryTransaction(
   transaction: Transaction,
@@ -59,7 +74,7 @@ export function* listKeyHistory(
 ): Generator<Uint8Array> {
   let [revision, count, hasMore] = [0, 0, true];
   let next = upToRevision;
-  const readPage = (): Pick<HistoryPage, "status" | "entries" | "compactedRevision"> => {
+  const readPage = (): Pick<HistoryPage, "status" | "entries" | "compactedRevision" | "timeMs"> => {
     const history = getState().histories.get(database);
     const problem = history?.checkRevision(next);
     hasMore = false;
@@ -77,7 +92,7 @@ export function* listKeyHistory(
     hasMore = last >= start &&
       (history.findLastBefore(key, log.positionAfter("revision", next)) >= start ||
         history.get(key, start) !== undefined);
-    return { status: "ok", entries: [entry] };
+    return { status: "ok", entries: [entry], timeMs: last < log.start ? 0 : log.at(last).timeMs };
   };
   const encodePage = () => encodeRecord(HISTORY_PAGE, { ...readPage(), revision, count, hasMore });
   while (hasMore && count < (limit || Infinity)) {

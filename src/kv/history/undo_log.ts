@@ -4,17 +4,18 @@
  *
  * ```
  * key       the position (8 bytes, big-endian)
- * value     bytes key; varint revision, version, elapsed time, distance to the key's previous change (0 for none);
- *           unless CREATED, the old HistoryEntry with an empty key
+ * value     bytes key; varint revision, version, elapsed time, wall-clock time, distance to the key's previous change
+ *           (0 for none); unless CREATED, the old entry: bytes value; 1 byte encoding; varint version, create revision,
+ *           modification revision, write count; 1 byte leased; 8 bytes alias if leased, or else varint expiry time
  * version   the position
  * encoding  the kind of change
  * ```
  *
  * @module
  */
-import { ByteReader, ByteWriter, HISTORY_ENTRY, type HistoryEntry } from "../../../packraft/mod.ts";
+import { bool, ByteReader, ByteWriter, type HistoryEntry, int64 } from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
-import type { EntryStore, EntryView } from "../engine/entry_store.ts";
+import { ENCODINGS, type EntryStore, type EntryView } from "../engine/entry_store.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import { SET } from "../watch/change_log.ts";
 
@@ -26,11 +27,12 @@ const CHUNK_POSITIONS = 1_024;
 /** The words of a position: its record, the distances of its two links, and how many changes the long one skips. */
 const RECORD = 0, PREVIOUS = 1, JUMP = 2, JUMP_COUNT = 3, WORDS = 4;
 
-/** When a change happened. No field ever decreases along the log. */
+/** When a change happened. Only `timeMs` can decrease along the log, if the clock is set back. */
 export interface ChangeTime {
   readonly revision: number;
   readonly version: number;
   readonly elapsedMs: number;
+  readonly timeMs: number;
 }
 
 /** Valid until the next write. */
@@ -89,8 +91,9 @@ export class UndoLog {
     valueWriter.varint(revision);
     valueWriter.varint(now.index);
     valueWriter.varint(now.elapsedMs);
+    valueWriter.varint(now.timeMs);
     valueWriter.varint(distance);
-    if (old !== undefined) HISTORY_ENTRY.write(valueWriter, { ...old, key: NO_BYTES });
+    if (old !== undefined) writePrevious(valueWriter, old);
     this.#index(
       position,
       putEntry(this.store, encodePosition(position), valueWriter.view(), position, kind),
@@ -139,8 +142,8 @@ export class UndoLog {
     return this.#follow(position, PREVIOUS);
   }
 
-  /** The position of the first change after a revision or version. */
-  positionAfter(clock: "revision" | "version", value: number): number {
+  /** The position of the first change after a revision, version or time. */
+  positionAfter(clock: keyof ChangeTime, value: number): number {
     let [low, high] = [this.start, this.end];
     while (low < high) {
       const middle = low + Math.floor((high - low) / 2);
@@ -225,12 +228,41 @@ function parseChange({ bytes, version: position, encoding: kind }: EntryView): C
     revision: reader.varint(),
     version: reader.varint(),
     elapsedMs: reader.varint(),
+    timeMs: reader.varint(),
     previousDistance: reader.varint(),
     bytes,
     oldOffset: reader.offset,
   };
 }
 
+function writePrevious(writer: ByteWriter, entry: HistoryEntry): void {
+  writer.bytes(entry.value);
+  writer.u8(ENCODINGS.indexOf(entry.encoding));
+  writer.varint(entry.version);
+  writer.varint(entry.createRevision);
+  writer.varint(entry.modRevision);
+  writer.varint(entry.writeCount);
+  bool.write(writer, entry.leased);
+  if (entry.leased) int64.write(writer, entry.lease);
+  else writer.varint(entry.expiresAtMs);
+}
+
 export function parsePrevious({ kind, key, bytes, oldOffset }: Change): HistoryEntry | undefined {
-  return kind === CREATED ? undefined : { ...HISTORY_ENTRY.read(new ByteReader(bytes, oldOffset)), key };
+  if (kind === CREATED) return undefined;
+  const reader = new ByteReader(bytes, oldOffset);
+  const entry = {
+    key,
+    value: reader.bytes(bytes.length),
+    encoding: ENCODINGS[reader.u8()] ?? "bytes",
+    version: reader.varint(),
+    createRevision: reader.varint(),
+    modRevision: reader.varint(),
+    writeCount: reader.varint(),
+    lease: 0n,
+    leased: bool.read(reader),
+    expiresAtMs: 0,
+  };
+  if (entry.leased) entry.lease = int64.read(reader);
+  else entry.expiresAtMs = reader.varint();
+  return entry;
 }

@@ -10,6 +10,7 @@ import {
   type ClientResponse,
   type Codec,
   type ErrorResponse,
+  isSingleKey,
   PackraftError,
   STORE_COMMANDS,
   STORE_QUERIES,
@@ -77,8 +78,16 @@ export class ClientAudit {
       (opcode === STORE_COMMANDS.revokeLease.number && principal?.isAdmin === true)
     ) return this.#logAction(client, request, "writeThrottled");
     if (opcode === STORE_COMMANDS.delete.number) return undefined; // has another result type
+    const database = findRangeDelete(request.command);
+    const onResponse = database === undefined ? undefined : this.#logAction(
+      client,
+      request,
+      "writeThrottled",
+      `deleteRange database=${JSON.stringify(database)}`,
+    );
     // Lease ownership is checked when the command is applied.
-    return principal && ((response) => {
+    return principal === undefined ? onResponse : ((response) => {
+      onResponse?.(response);
       if (response?.type !== "SubmitResponse") return;
       const reason = tryDecode(ATOMIC_RESULT, response.result, 0)?.rejection;
       if (reason !== "notLeaseOwner") return;
@@ -95,8 +104,9 @@ export class ClientAudit {
     client: Client,
     request: ClientRequest,
     method: "write" | "writeThrottled",
+    action = this.#formatAction(request),
   ): AuditResponse {
-    const record = { ...describeClient(client), action: this.#formatAction(request) };
+    const record = { ...describeClient(client), action };
     this.#log[method]({ event: "admin_action", ...record });
     return (response) => {
       if (response?.type !== "ErrorResponse" && response?.type !== "RedirectResponse") return;
@@ -128,6 +138,24 @@ export class ClientAudit {
       "command" in request ? STORE_COMMANDS : STORE_QUERIES,
     ).find(([, { number }]) => number === bytes[1]);
     return found && { name: found[0], schema: found[1].schema, bytes };
+  }
+}
+
+/** The database in which a command may delete a range, if any. */
+function findRangeDelete(command: Uint8Array): string | undefined {
+  const { deleteSome, atomic, transaction } = STORE_COMMANDS;
+  if (command[1] === deleteSome.number) return tryDecode(deleteSome.schema, command, 2)?.database;
+  // Spares a lone put the decoding. In both formats, these bytes follow the database: no checks, one write, its kind.
+  const at = 3 + (command[2] ?? 0);
+  if (command[at] === 0 && command[at + 1] === 1 && command[at + 2] === 0) return undefined;
+  if (command[1] === atomic.number) {
+    const fields = tryDecode(atomic.schema, command, 2);
+    if (fields?.mutations.some(({ kind }) => kind === "deleteRange")) return fields.database;
+  } else if (command[1] === transaction.number) {
+    const fields = tryDecode(transaction.schema, command, 2);
+    if (fields?.operations.some((step) => step.kind === "delete" && !isSingleKey(step))) {
+      return fields.database;
+    }
   }
 }
 

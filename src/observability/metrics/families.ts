@@ -181,6 +181,11 @@ function usageFamilies({ replica, watchCount }: NodeInternals): Family[] {
       gauge("drafty_leases", "Number of leases in the store.", counts.leases),
       gauge("drafty_locks", "Number of locks that are held.", counts.locks),
       gauge("drafty_lock_waiters", "Number of clients waiting for a lock.", counts.lockWaiters),
+      gauge(
+        "drafty_last_backup_timestamp_seconds",
+        "Time of the cluster's last successful backup, or 0 if there has been none.",
+        replica.store.lastBackupMs / 1_000,
+      ),
     ]),
   ];
 }

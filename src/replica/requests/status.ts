@@ -94,6 +94,7 @@ export function buildStatus(
     dataBytes: store.approximateBytes,
     ...(store.quotas.effectiveBytes < Infinity &&
       { usedBytes: store.usedBytes, quotaBytes: store.quotas.effectiveBytes }),
+    ...(store.lastBackupMs > 0 && { lastBackupMs: store.lastBackupMs }),
     ...(store.machineName === KEY_VALUE_NAME
       ? {}
       : { machine: store.machineName, machineVersion: store.levels.at(-1) ?? "" }),

@@ -183,7 +183,7 @@ export class EtcdChecker {
         event.kv.modRevision <= model.compactedRevision && !events[at]?.prevKv
           ? { ...event, prevKv: undefined }
           : event
-      ).map((event) => hasLeases ? event : { ...event, kv: { ...event.kv, lease: 0n } });
+      ).map((event) => hasLeases ? event : { ...event, kv: { ...event.kv, lease: 0n, leased: false } });
       expect(format(events) === format(expected), `the events ${format(expected)}`);
       after = Math.max(after, revision);
       minProgress = Math.max(minProgress, revision);

@@ -227,7 +227,7 @@ export class EtcdClient {
         this.platform.hasPendingEvents = true; // further versions may be buffered
         const events = changes.map(({ kind, previous, ...kv }) => ({
           kind,
-          kv: { ...kv, version, lease: 0n },
+          kv: { ...kv, version, lease: 0n, leased: false, expiresAtMs: 0 },
           prevKv: previous,
         }));
         getCheck()({ revision: etcd.revisionAt(version), events });

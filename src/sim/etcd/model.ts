@@ -219,6 +219,8 @@ export class HistoryModel {
       ...fields,
       key,
       encoding: "bytes",
+      leased: fields.lease !== 0n,
+      expiresAtMs: 0,
       version: this.now.index,
       modRevision: this.revision + 1,
     } as const;

@@ -121,7 +121,11 @@ history disable`;
       "--server",
       server,
     );
-    transcript.push(`> ${line} (exit code ${exitCode})\n${out.replaceAll(/[0-9a-f]{20}/g, "VERSION")}${err}`);
+    transcript.push(
+      `> ${line} (exit code ${exitCode})\n${
+        out.replaceAll(/[0-9a-f]{20}/g, "VERSION").replaceAll(/[\d-]+T[\d:.]+Z/g, "TIME")
+      }${err}`,
+    );
   }
   golden("commands", transcript.join(""));
 });

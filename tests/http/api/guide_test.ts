@@ -11,7 +11,7 @@ function hasCurl(): boolean {
 /** Progress events and TTLs depend on timing. */
 function normalize(output: string): string {
   return output.replaceAll(/event: progress\n.*\n.*\n*/g, "").replaceAll(
-    /\b0{12}\w{8}\b|(?<="ttl_ms":)\d+/g,
+    /\b0{12}\w{8}\b|(?<="ttl_ms":)\d+|(?<="time":")[^"]+/g,
     "N",
   ).trim();
 }

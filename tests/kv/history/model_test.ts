@@ -29,7 +29,7 @@ const step = fc.record({
 /** The model's events in the wire format. */
 function records(model: HistoryModel, span: KeySpan, afterRevision: number): unknown[] {
   return model.events({ ...span, prevKv: true }, afterRevision).flatMap((
-    { kind, kv: { version, lease: _, ...kv }, prevKv },
+    { kind, kv: { version, lease: _, leased: _leased, expiresAtMs: _expiresAtMs, ...kv }, prevKv },
     at,
     all,
   ) => [

@@ -13,7 +13,6 @@ import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../../../encodings/mod.ts"
 import { UsageError } from "../../errors.ts";
 import { IoError } from "../../terminal/io.ts";
 
-const SQLITE_MAGIC = "SQLite format 3\0";
 /** Values of the `v_encoding` column. */
 const ENCODINGS: Readonly<Record<number, EncodedValue["encoding"]>> = { 1: "v8", 2: "u64", 3: "bytes" };
 
@@ -26,18 +25,6 @@ export interface ImportedEntry {
 export interface ImportedMessage extends EnqueueOptions {
   readonly payload: EncodedValue;
   readonly dueAtMs: number;
-}
-
-export async function isSqliteFile(path: string): Promise<boolean> {
-  try {
-    if (!(await Deno.stat(path)).isFile) return false; // reading a pipe would consume its data
-    using file = await Deno.open(path);
-    const start = new Uint8Array(SQLITE_MAGIC.length);
-    await file.read(start);
-    return new TextDecoder().decode(start) === SQLITE_MAGIC;
-  } catch {
-    return false; // the next read reports the error
-  }
 }
 
 /** The highest version that the database has issued, including those of deleted keys; undefined if unreadable. */

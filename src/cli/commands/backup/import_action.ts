@@ -31,7 +31,6 @@ import type { ActionContext } from "../client/client_context.ts";
 import {
   type ImportedEntry,
   type ImportedMessage,
-  isSqliteFile,
   readDenoKvEntries,
   readDenoKvMessages,
   readDenoKvVersion,
@@ -53,6 +52,7 @@ import { onExitSignal } from "../serve/stop_signals.ts";
 import { createStoreCalls, ignoreForbidden, requireCluster } from "../client/store_access.ts";
 import { isKvUtilsEntry, parseKvUtilsEntry } from "./kv_utils_dump.ts";
 import { readChunks } from "./text_files.ts";
+import { checkFileKind, checkStreamKind } from "../../formats/file_kinds.ts";
 import { formatKey } from "../../formats/key_syntax.ts";
 
 /** JSON escaping can expand one byte to six characters. */
@@ -68,6 +68,7 @@ export async function importEntries(
   const { io, isJson, args } = context;
   const progress = new Progress(io, { log: true });
   const batch = new Batch(context, progress);
+  const isSqlite = checkFileKind(path, ["export", "sqlite"]) === "sqlite";
   await requireCluster(context);
   const reportIncomplete = () => {
     if (isJson || batch.count + batch.messageCount === 0) return;
@@ -77,7 +78,6 @@ export async function importEntries(
     );
   };
   using _onSignals = onExitSignal(reportIncomplete);
-  const isSqlite = path !== "-" && await isSqliteFile(path);
   try {
     if (isSqlite) {
       const destination = checkedDatabase(args.values.get("db") ?? DEFAULT_DATABASE);
@@ -117,7 +117,10 @@ async function importLines(
   let [line, expected, count, databasesRemaining] = [0, 0, 0, 0];
   try {
     for await (
-      const text of readLines(readChunks(path, io), { maxLength: MAX_LINE_LENGTH, isStrict: true })
+      const text of readLines(checkStreamKind(source, readChunks(path, io), ["export"]), {
+        maxLength: MAX_LINE_LENGTH,
+        isStrict: true,
+      })
     ) {
       const location = `line ${++line}`;
       if (text.trim() === "") continue;

@@ -9,6 +9,7 @@ import { addStep, keyToJson } from "../../../formats/mod.ts";
 import { parseSteps } from "../../formats/atomic_text.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
+import { checkKind } from "../../formats/file_kinds.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { createStore } from "./store_access.ts";
 import { formatKey } from "../../formats/key_syntax.ts";
@@ -20,6 +21,7 @@ export async function atomic(context: ActionContext, [path = "-"]: readonly stri
   const { io, isJson, args } = context;
   const source = path === "-" ? "standard input" : path;
   const bytes = io.input(path, MAX_TEXT_BYTES + 1);
+  checkKind(source, bytes, []);
   if (bytes.length > MAX_TEXT_BYTES) {
     throw new UsageError(
       `${source} exceeds the limit of ${MAX_TEXT_BYTES} B; split the transaction or use import`,

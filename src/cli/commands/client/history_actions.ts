@@ -8,7 +8,7 @@ import { keyToJson, versionsToJson } from "../../../formats/mod.ts";
 import { EXIT_CODES } from "../../errors.ts";
 import { JsonArray, jsonLine } from "../../formats/json.ts";
 import { formatKey, parseKey, selectedDatabase } from "../../formats/key_syntax.ts";
-import { formatSize, printable } from "../../formats/render.ts";
+import { formatSize, formatTime, printable } from "../../formats/render.ts";
 import { formatValue, readEntryToJson, valueToJson } from "../../formats/value_syntax.ts";
 import { table } from "../../terminal/table.ts";
 import { parseIntegerOption, parseRevision, parseTtlMs } from "../../values.ts";
@@ -58,10 +58,12 @@ export async function show(context: ActionContext, [word = ""]: readonly string[
   let isEmpty = true;
   for await (const change of changes) {
     isEmpty = false;
+    const { time = null, leased, modRevision } = change;
+    const when = time ? ` at ${formatTime(time.getTime())}` : "";
     await io.print(
       isJson
-        ? array.item(changeToJson(database, change))
-        : `revision ${change.modRevision}: ${formatChange(database, change)}`,
+        ? array.item({ ...changeToJson(database, change), time: time && time.toISOString(), leased })
+        : `revision ${modRevision}${when}: ${formatChange(database, change)}`,
     );
   }
   if (isJson) await io.print(array.end());

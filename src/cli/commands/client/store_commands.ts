@@ -4,6 +4,7 @@
  * @module
  */
 import type { Option } from "../../arguments.ts";
+import { YES_OPTION } from "../../command.ts";
 import type { ClientCommand } from "./client_context.ts";
 
 export const GUID: Option = {
@@ -413,14 +414,62 @@ ${LOCKS}`,
     parameters: ["FILE"],
     longRunning: true,
     unavailableInRepl: "it would block the prompt while writing",
-    options: [],
+    options: [{
+      name: "stale",
+      summary: "save one node's state without a quorum, and report how old it may be",
+    }],
     details:
       `Streams a checksummed snapshot from any node while the cluster keeps serving. Requires the admin role. FILE
-appears only once the backup is complete; - writes to standard output. Verify it with drafty check, and
-restore it with drafty restore.`,
-    examples: ["drafty backup shop.backup", "drafty backup - | gzip > shop.backup.gz"],
+appears only once the backup is complete; - writes to standard output. Verify it with drafty check. Get
+keys back from it with drafty revert, or the whole cluster with drafty restore.`,
+    examples: [
+      "drafty backup shop.backup",
+      "drafty backup - | gzip > shop.backup.gz",
+      "drafty backup survivor.backup --stale --node 2",
+    ],
     timeoutMs: LONG_TIMEOUT_MS,
     loadAction: async () => (await import("../backup/backup_action.ts")).backUp,
+  },
+  {
+    name: "revert",
+    group: "backup",
+    destructive: true,
+    summary: "return keys to an earlier state, from history or a backup",
+    parameters: ["[K]"],
+    usage: ["revert (K | --prefix P | --all) (--to WHEN | --from FILE)"],
+    longRunning: true,
+    unavailableInRepl: "it asks for confirmation on the terminal",
+    options: [
+      { name: "prefix", value: "P", summary: "revert all keys with this prefix" },
+      { name: "all", summary: "revert all plain keys, or all keys of --db" },
+      {
+        name: "to",
+        value: "WHEN",
+        summary: "a revision, a version, an age (10m) or a time (2030-01-31T12:00:00Z)",
+      },
+      { name: "from", value: "FILE", summary: "a file from drafty backup, which is loaded into memory" },
+      { name: "only-missing", summary: "only create keys; change and delete none" },
+      { name: "dry-run", summary: "list every affected key, and write nothing" },
+      { ...YES_OPTION, summary: "skip the confirmation prompt; required without a terminal" },
+      DB,
+      NATIVE,
+      ESCAPED,
+    ],
+    timeoutMs: LONG_TIMEOUT_MS,
+    details:
+      `Shows what it would create, change and delete, and asks first. It then writes new versions, in batches (not
+atomically). Keys that changed after the preview are left alone and listed, and the exit code is then 1.
+After an interruption, run it again with the revision or file that the preview named.
+
+A key that had a TTL keeps its original deadline. Keys whose deadline has passed and keys with a lease are
+skipped and listed.`,
+    examples: [
+      "drafty revert --prefix orders/ --to 10m",
+      "drafty revert colour --to 42 --yes",
+      "drafty revert --prefix orders/ --from shop.backup --only-missing",
+      "drafty revert --all --db shop --from shop.backup --dry-run",
+    ],
+    loadAction: async () => (await import("../backup/revert_action.ts")).revert,
   },
   {
     name: "export",

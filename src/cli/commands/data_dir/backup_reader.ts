@@ -1,5 +1,5 @@
 /**
- * Reads and verifies a backup file for `drafty check` and `drafty restore`.
+ * Reads and verifies a backup file for `drafty check`, `restore` and `revert`.
  *
  * @module
  */
@@ -7,6 +7,7 @@ import { PackraftError, registerNativeCrc32 } from "../../../../packraft/mod.ts"
 import { decodeHeaderPage } from "../../../state_machine/mod.ts";
 import { readBackupHeader, readPages, type RestorableState, SnapshotDamage } from "../../../storage/mod.ts";
 import { CommandError } from "../../errors.ts";
+import { checkFileKind } from "../../formats/file_kinds.ts";
 import { formatSize } from "../../formats/render.ts";
 import { type CliIo, IoError } from "../../terminal/io.ts";
 import { withReadProgress } from "./read_progress.ts";
@@ -25,6 +26,7 @@ export interface BackupSummary {
 /** Verifies every checksum and loads the backup into `state`. Without `state`, it needs constant memory. */
 export function readBackup(path: string, io: CliIo, state?: RestorableState): BackupSummary {
   requireFile(path);
+  checkFileKind(path, ["backup"]);
   registerNativeCrc32(process.getBuiltinModule("node:zlib").crc32);
   return withReadProgress(io, (files) => {
     const file = files.openRead(path);
@@ -52,7 +54,7 @@ export function readBackup(path: string, io: CliIo, state?: RestorableState): Ba
       }
       if (!(error instanceof SnapshotDamage)) throw error;
       const fix = error.offset === 0
-        ? "specify an uncompressed file from drafty backup, or use drafty import for an export"
+        ? "specify a file from drafty backup"
         : "use another copy or an earlier backup";
       throw new CommandError(
         "badBackup",

@@ -31,7 +31,7 @@ export const runCheck = directoryCommand("check", async (path, args, io) => {
   if (args.flags.has("json")) io.out(jsonLine(toJsonValue(inspectionToJson(inspection, problems))));
   else io.out(formatReport(inspection, problems).map((line) => line + "\n").join(""));
   return exitCode;
-});
+}, ["backup"]);
 
 /** Corruption comes first, because the first problem determines the exit code. */
 function findProblems(inspection: Inspection): Problem[] {

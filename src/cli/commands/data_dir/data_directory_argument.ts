@@ -8,19 +8,24 @@ import { FileSystemError, SHORTAGE_REMEDIES } from "../../../storage/file_system
 import type { Arguments } from "../../arguments.ts";
 import type { Run } from "../../command.ts";
 import { CommandError, UsageError } from "../../errors.ts";
+import { checkFileKind, type FileKind } from "../../formats/file_kinds.ts";
 import type { CliIo } from "../../terminal/io.ts";
 
 const NODE_FILE = /^(log|snapshot)-\d+\.pack$/;
 
 /**
  * Wraps `drafty NAME DIR`, translating file system errors so that they are not reported as internal errors.
+ *
+ * @param fileKinds the files that the command takes instead of a directory
  */
 export function directoryCommand(
   name: string,
   run: (path: string, args: Arguments, io: CliIo) => number | Promise<number>,
+  fileKinds: readonly FileKind[] = [],
 ): Run {
   return async (args, io) => {
     const path = parseDirectory(name, args);
+    checkFileKind(path, fileKinds);
     rejectParentDirectory(name, path);
     return await translateDirectoryErrors(path, () => run(path, args, io));
   };

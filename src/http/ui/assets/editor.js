@@ -88,8 +88,49 @@ export function DeleteDialog({ app, db, entry }) {
       label: notice ? "Delete anyway" : "Delete",
       destructive: true,
     },
-    h("p", null, "The key is deleted on all nodes. This cannot be undone."),
+    h("p", null, "The key is deleted on all nodes. Only history or a backup can bring it back."),
     notice,
+  );
+}
+
+/** Writes a past value again. @param {{ app: App, route: Route, entry: Entry, current: Entry | null }} props */
+export function RestoreDialog({ app, route, entry, current }) {
+  const { key, value, json, u64, v8, expires_at } = entry;
+  const { commit, notice } = useConditionalWrite(current ?? undefined);
+  const [lostExpiry] = useState(
+    entry.leased ? "was attached to a lease" : computeTtlMs(entry) === 0 && "has expired",
+  );
+  const run = async () => {
+    // Writing it would delete the key.
+    if (!lostExpiry && computeTtlMs(entry) === 0) throw new Error("this value has just expired");
+    if (
+      !await commit(route.db, key, {
+        set: key,
+        value,
+        json,
+        u64,
+        v8,
+        ...!lostExpiry && expires_at && { expires_at },
+      })
+    ) {
+      return undefined;
+    }
+    location.hash = formatLink({ ...route, revision: undefined });
+    return `Restored ${formatKey(key)}.`;
+  };
+  const label = notice ? "Overwrite" : lostExpiry ? "Restore without expiry" : "Restore";
+  return h(
+    ActionDialog,
+    { app, run, label, title: `Restore ${formatKey(key)}?`, destructive: label !== "Restore" },
+    h(
+      "p",
+      null,
+      `Its value at revision ${route.revision} is written as a new version.`,
+      expires_at && !lostExpiry && ` It still expires at ${expires_at}.`,
+    ),
+    lostExpiry &&
+      h("p", { class: "notice" }, `This value ${lostExpiry}. If you restore it, it will never expire.`),
+    notice ?? (current && [h("p", null, "It replaces the current value:"), h(Value, { entry: current })]),
   );
 }
 

@@ -6,8 +6,8 @@
 import { h } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { request, useLiveData } from "./api.js";
-import { DeleteDialog, Editor } from "./editor.js";
-import { duration } from "./format.js";
+import { DeleteDialog, Editor, RestoreDialog } from "./editor.js";
+import { duration, timeOfDay } from "./format.js";
 import { formatKey, formatKeyPath, formatLink } from "./key_format.js";
 import { computeTtlMs, readEntry, Value } from "./values.js";
 import { button, loadingState, placeholder } from "./widgets.js";
@@ -26,11 +26,12 @@ export function KeyDetails({ app, route, canWrite }) {
       Promise.all([
         readEntry(route, signal),
         request(id, { signal }).catch((error) => error.reason === "noHistory" ? null : Promise.reject(error)),
+        revision ? readEntry({ db, key }, signal) : null,
       ]),
     watch: revision ? undefined : formatKeyPath("watch", key, { db, preview: 1 }),
     paused: app.paused,
   });
-  const [entry, history] = result.data ?? [];
+  const [entry, history, current = null] = result.data ?? [];
   // Spares keyboard users the rest of the list, and scrolls a phone to the value.
   const ref = useRef(/** @type {HTMLHeadingElement | null} */ (null));
   useLayoutEffect(() => ref.current?.focus(), [id]);
@@ -42,6 +43,20 @@ export function KeyDetails({ app, route, canWrite }) {
       "div",
       { class: "toolbar" },
       h("h2", { ref, tabindex: -1 }, h("code", null, formatKey(key))),
+      revision && entry && entry.version !== current?.version && app.identity.role !== "read" &&
+        !app.paused &&
+        button(
+          "Restore this value",
+          () =>
+            app.showDialog(
+              h(RestoreDialog, {
+                app,
+                route,
+                entry: { ...entry, leased: history?.entries[0]?.leased },
+                current,
+              }),
+            ),
+        ),
       canWrite && entry && h(
         "div",
         { class: "buttons" },
@@ -79,11 +94,12 @@ function metadata(entry, loadedMs, isCurrent) {
 
 /** @param {Route} route @param {{ entries: Entry[], more: boolean }} history */
 function historyList(route, { entries, more }) {
-  const items = entries.map(({ mod_revision, deleted, preview }) => {
+  const items = entries.map(({ mod_revision, deleted, preview, time }) => {
     const revision = mod_revision ?? 0;
     const value = deleted ? h("i", null, "deleted") : h("code", null, preview);
     const href = formatLink({ ...route, revision });
-    return h("li", { key: revision }, h("a", { href }, h("small", null, `Revision ${revision}`), " ", value));
+    const label = `Revision ${revision}${time ? `, ${timeOfDay(Date.parse(time))}` : ""}`;
+    return h("li", { key: revision }, h("a", { href }, h("small", null, label), " ", value));
   });
   const older = formatLink({ ...route, revision: (entries.at(-1)?.mod_revision ?? 0) - 1 });
   return [

@@ -12,6 +12,9 @@ import { card, placeholder } from "./widgets.js";
 /** @import { ComponentChildren } from "preact" */
 /** @import { Overview } from "../api_types.ts" */
 
+/** As in the alert DraftyBackupOverdue. */
+const MAX_BACKUP_AGE_MS = 26 * 3_600_000;
+
 /** @param {import("./widgets.js").App} app */
 export function ClusterOverview(app) {
   const { overview } = app;
@@ -20,7 +23,7 @@ export function ClusterOverview(app) {
     h(
       "div",
       { class: "tiles" },
-      [toleranceTile, leaderTile, quotaTile, dataTile].map((render) => render(overview)),
+      [toleranceTile, leaderTile, quotaTile, dataTile, backupTile].map((render) => render(overview)),
     ),
     nodeTable(app),
     h(
@@ -88,6 +91,20 @@ function dataTile({ nodes, leader }) {
   const { key_count: keys, data_bytes: bytes, log } = report;
   const value = keys === null ? size(bytes) : pluralize(keys, "key", "keys");
   return tile("Data", "", value, `Commit index ${count(log.committed)}`);
+}
+
+/** @param {Overview} overview */
+function backupTile({ last_backup_ms: backupMs, wall_ms: nowMs }) {
+  const title = "Last backup";
+  if (backupMs === null) return tile(title, "", "–", "No backup time is reported");
+  if (backupMs === 0) return tile(title, "", "Never", "Take one with drafty backup");
+  const ageMs = Math.max(0, nowMs - backupMs);
+  return tile(
+    title,
+    ageMs > MAX_BACKUP_AGE_MS ? "degraded" : "",
+    `${duration(ageMs)} ago`,
+    timeOfDay(backupMs),
+  );
 }
 
 /** @param {Overview} overview */

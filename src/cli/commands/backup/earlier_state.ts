@@ -1,0 +1,131 @@
+/**
+ * Reads the state that `drafty revert` returns to, from history or from a backup file.
+ *
+ * @module
+ */
+import {
+  HISTORY_PAGE,
+  type HistoryEntry,
+  type KeyRange,
+  type Read,
+  READ_RESULT,
+} from "../../../../packraft/mod.ts";
+import {
+  decodePastPages,
+  decodeResult,
+  encodeQuery,
+  historyError,
+  parsePoint,
+  type PointInTime,
+  RejectedError,
+  toPastRead,
+} from "../../../client/mod.ts";
+import { durationToMs } from "../../../formats/mod.ts";
+import { Store } from "../../../kv/mod.ts";
+import { PAUSE } from "../../../state_machine/mod.ts";
+import { UsageError } from "../../errors.ts";
+import { formatTime, printable } from "../../formats/render.ts";
+import { shellWord } from "../../formats/shell_quoting.ts";
+import { Progress } from "../../terminal/progress.ts";
+import type { ActionContext } from "../client/client_context.ts";
+import { createStore, createStoreCalls } from "../client/store_access.ts";
+import { readBackup } from "../data_dir/backup_reader.ts";
+
+export type Scope = KeyRange & { readonly database: string };
+export type EarlierEntry = Pick<
+  HistoryEntry,
+  "key" | "value" | "encoding" | "version" | "expiresAtMs" | "leased"
+>;
+
+export interface EarlierState {
+  /** In key order. */
+  readonly entries: readonly EarlierEntry[];
+  readonly description: string;
+  /** Selects the same state again, which an age would not. */
+  readonly option: string;
+  readonly revision?: number;
+}
+
+const WHOLE_RANGE = { limit: 0, reverse: false, select: "entries" } as const;
+const USE_BACKUP = "use a backup with --from FILE";
+
+export function toRead({ database, from, before }: Scope): Read {
+  return { database, ranges: [{ from, before, ...WHOLE_RANGE }] };
+}
+
+export function parseTarget(text: string, nowMs: number): PointInTime | Date {
+  if (/^[0-9a-f]{16}0000$/.test(text)) return text;
+  if (/^[1-9]\d{0,14}$/.test(text)) return { revision: Number(text) };
+  // The zone is required, because logs are in UTC and people often are not.
+  const isTime = /^\d{4}-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d:\d\d)$/.test(text);
+  const timeMs = isTime ? Date.parse(text) : Math.round(nowMs - durationToMs(text));
+  if (timeMs <= nowMs) return new Date(Math.max(0, timeMs));
+  throw new UsageError(
+    timeMs > nowMs
+      ? `--to ${text} is in the future; it is now ${formatTime(nowMs)}`
+      : `invalid --to ${text}: expected a revision, a version, an age such as 10m, or a time with its zone such as 2030-01-31T12:00:00Z; for a backup, use --from`,
+  );
+}
+
+export async function readFromHistory(
+  context: ActionContext,
+  scope: Scope,
+  target: PointInTime | Date,
+): Promise<EarlierState> {
+  const status = await createStore(context, scope.database).history.status();
+  if (status === undefined) {
+    throw new RejectedError(`the database keeps no history; ${USE_BACKUP}`, "noHistory");
+  }
+  const point = target instanceof Date
+    ? { revision: await findRevision(context, scope, target.getTime()) }
+    : target;
+  const at = parsePoint("at", point);
+  const read = toPastRead(scope.database, { ...scope, ...WHOLE_RANGE }, at);
+  using progress = new Progress(context.io, { log: true });
+  const entries: EarlierEntry[] = [];
+  for await (const page of createStoreCalls(context).queryStream("readHistory", read)) {
+    if (page.results.length > 0) entries.push(...decodePastPages(page, at).entries);
+    progress.update(entries.length, "keys read from history");
+  }
+  const { revision } = at;
+  const time = target instanceof Date ? ` (the state at ${formatTime(target.getTime())})` : "";
+  const description = revision ? `revision ${revision}${time}` : `version ${point}`;
+  return { entries, revision, description, option: `--to ${revision ?? point}` };
+}
+
+async function findRevision(context: ActionContext, { database }: Scope, timeMs: number): Promise<number> {
+  const { results: [result = new Uint8Array()] } = await createStoreCalls(context).query("revisionAt", {
+    database,
+    timeMs,
+  });
+  const { status, revision, timeMs: startMs = 0 } = decodeResult(HISTORY_PAGE, result);
+  if (status === "ok") return revision;
+  if (status !== "compacted") throw historyError(status);
+  throw new RejectedError(
+    `${formatTime(timeMs)} is before the history starts, at ${
+      formatTime(startMs)
+    } (revision ${revision}); choose a later point, or ${USE_BACKUP}`,
+    status,
+  );
+}
+
+export function readFromBackup({ io }: ActionContext, scope: Scope, path: string): EarlierState {
+  const store = new Store();
+  const { cluster, lastIndex, writtenMs } = readBackup(path, io, store);
+  store.machine.advanceTime({ index: lastIndex, ...store.time }); // makes TTLs relative to `writtenMs`
+  const entries: EarlierEntry[] = [];
+  for (const page of store.machine.query(encodeQuery("read", toRead(scope)))) {
+    if (page === PAUSE) continue;
+    for (const entry of decodeResult(READ_RESULT, page).entries) {
+      const expiresAtMs = entry.ttlMs > 0
+        ? Math.min(writtenMs + entry.ttlMs, Number.MAX_SAFE_INTEGER)
+        : entry.expiresAtMs;
+      entries.push({ ...entry, expiresAtMs, leased: entry.lease !== 0 });
+    }
+  }
+  return {
+    entries,
+    description: printable(`${path} (cluster "${cluster}" at ${formatTime(writtenMs)})`),
+    option: `--from ${shellWord(path)}`,
+  };
+}

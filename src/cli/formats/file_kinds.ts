@@ -1,0 +1,68 @@
+/**
+ * Recognizes files by their first bytes, so that a command that is given the wrong kind can name the right command.
+ *
+ * @module
+ */
+import { UsageError } from "../errors.ts";
+
+const START_BYTES = 32;
+
+/** `start` is matched against one character per byte. */
+const FILE_KINDS = {
+  backup: {
+    start: /^draftysn/,
+    advice:
+      "a backup; use drafty revert --from FILE to get keys back in a running cluster, or drafty restore for a new one",
+  },
+  export: { start: /^\{\s*"(export|db|key)"/, advice: "an export; load it with drafty import" },
+  sqlite: {
+    start: /^SQLite format 3/,
+    advice: "a SQLite file; if it is from Deno KV, pass its path to drafty import",
+  },
+  // deno-lint-ignore no-control-regex
+  gzip: { start: /^\x1f\x8b/, advice: "compressed; decompress it with gunzip first" },
+  zstd: { start: /^\x28\xb5\x2f\xfd/, advice: "compressed; decompress it with unzstd first" },
+};
+
+export type FileKind = keyof typeof FILE_KINDS;
+
+/**
+ * Returns undefined if the file is unreadable or of no known kind, which its reader then reports.
+ *
+ * @throws UsageError if it is of a kind that is not accepted
+ */
+export function checkFileKind(path: string, accepted: readonly FileKind[]): FileKind | undefined {
+  const start = new Uint8Array(START_BYTES);
+  try {
+    if (path === "-" || !Deno.statSync(path).isFile) return undefined; // reading a pipe would consume its data
+    using file = Deno.openSync(path);
+    file.readSync(start);
+  } catch {
+    return undefined;
+  }
+  return checkKind(path, start, accepted);
+}
+
+/** Like `checkFileKind`, for input that can be read only once. */
+export async function* checkStreamKind(
+  name: string,
+  chunks: AsyncIterable<Uint8Array>,
+  accepted: readonly FileKind[],
+): AsyncGenerator<Uint8Array> {
+  let count = 0;
+  for await (const chunk of chunks) {
+    if (count++ === 0) checkKind(name, chunk, accepted);
+    yield chunk;
+  }
+}
+
+export function checkKind(
+  name: string,
+  start: Uint8Array,
+  accepted: readonly FileKind[],
+): FileKind | undefined {
+  const text = String.fromCharCode(...start.subarray(0, START_BYTES));
+  const kind = (Object.keys(FILE_KINDS) as FileKind[]).find((kind) => FILE_KINDS[kind].start.test(text));
+  if (kind === undefined || accepted.includes(kind)) return kind;
+  throw new UsageError(`${name} is ${FILE_KINDS[kind].advice}`);
+}
