@@ -67,7 +67,11 @@ export type RequestVoteRequest = {
 } & VoteRequestFields;
 
 /** The response to a {@linkcode RequestVoteRequest}. */
-export type RequestVoteResponse = { readonly type: "RequestVoteResponse" } & VoteResponseFields;
+export type RequestVoteResponse = {
+  readonly type: "RequestVoteResponse";
+  /** The `incarnation` in the request's envelope. Any other incarnation ignores the response. */
+  readonly candidateIncarnation: number;
+} & VoteResponseFields;
 
 /** Replicates log entries. Without entries, it is a heartbeat. */
 export type AppendEntriesRequest = {
@@ -270,7 +274,7 @@ export const PEER_MESSAGES: MessageTable<PeerMessage> = {
       isTransfer: bool,
     }),
   },
-  RequestVoteResponse: { number: 0x04, schema: record(VOTE_RESPONSE) },
+  RequestVoteResponse: { number: 0x04, schema: record({ ...VOTE_RESPONSE, candidateIncarnation: varint }) },
   AppendEntriesRequest: {
     number: 0x05,
     schema: record({

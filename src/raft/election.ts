@@ -38,6 +38,21 @@ export function maybeStartElection(state: ServerState): void {
   campaign(state, formatRoleReason("electionTimeout"));
 }
 
+/**
+ * When a server without a leader must next make itself known. A voter that has lost its data waits only one
+ * configured election timeout for members it has forgotten (`hasWaited`), and may then lead alone. Pre-votes
+ * arrive in time unless the timeout is lengthened.
+ */
+export function announcementDueMs(state: ServerState): number {
+  const { min } = state.options.electionTimeoutMs;
+  return state.electionTimeout.minMs > min && !isRemoved(state) ? state.announcedMs + min : Infinity;
+}
+
+export function maybeAnnounce(state: ServerState): void {
+  if (state.role.name === "leader" || state.role.name === "rejoining") return;
+  if (state.nowMs >= announcementDueMs(state)) state.requestPreVotes(state.currentTerm);
+}
+
 /** Whether committed entries are still unapplied after a full election timeout. */
 function hasBacklog({ role, applyingIndex, commitIndex }: ServerState): boolean {
   return role.name === "follower" && role.leader !== 0 && applyingIndex < commitIndex;
@@ -173,6 +188,7 @@ export function handleRequestVoteRequest(
   state: ServerState,
   from: NodeId,
   request: RequestVoteRequest,
+  candidateIncarnation: number,
 ): void {
   const rejection = orRemoved(state, from, checkVote(state, from, request));
   emitVoteRejected(state, from, request.term, rejection, false);
@@ -187,6 +203,7 @@ export function handleRequestVoteRequest(
     voteGranted: rejection === "none",
     rejection,
     configurationIndex: state.committedConfiguration.index,
+    candidateIncarnation,
   });
 }
 
@@ -204,6 +221,7 @@ export function handleRequestVoteResponse(
   from: NodeId,
   response: RequestVoteResponse,
 ): void {
+  if (!state.rules.isVoteForIncarnation(response.candidateIncarnation, state.incarnation)) return;
   const election = openElection(state.role);
   if (election !== undefined && state.rules.countsForTerm(response.requestTerm, state.currentTerm)) {
     countVote(state, election, from, response);

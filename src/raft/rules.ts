@@ -79,6 +79,8 @@ export interface Rules {
   countsForIncarnation(incarnation: number, knownIncarnation: number): boolean;
   acceptsRequestFrom(incarnation: number, committedIncarnation: number, knownIncarnation: number): boolean;
   mayCountVotes(isInLog: boolean): boolean;
+  isVoteForIncarnation(candidateIncarnation: number, ownIncarnation: number): boolean;
+  admissionTerm(configurationTerm: number): number;
   ownMatchIndex(durableIndex: number, lastLogIndex: number): number;
   needsSnapshot(nextIndex: number, baseIndex: number): boolean;
   keepsLog(ownTerm: number | undefined, lastIncludedTerm: number): boolean;
@@ -286,6 +288,18 @@ export const RAFT_RULES: Rules = {
    * entry.
    */
   mayCountVotes: (isInLog) => isInLog,
+
+  /**
+   * A vote is for the incarnation whose log the voter compared. A superseded directory may campaign in the same
+   * term, and receive it.
+   */
+  isVoteForIncarnation: (candidateIncarnation, ownIncarnation) => candidateIncarnation === ownIncarnation,
+
+  /**
+   * An index alone does not identify the entry that started an incarnation: a log from an earlier term may have
+   * an uncommitted one there. A rejoined server helps elect no such log (`rejoin.ts`).
+   */
+  admissionTerm: (configurationTerm) => configurationTerm,
 
   /**
    * The leader counts only its durable entries, since it replicates in parallel with its own write (thesis,

@@ -15,12 +15,14 @@
  * @module
  */
 import {
+  announcementDueMs,
   campaign,
   handlePreVoteRequest,
   handlePreVoteResponse,
   handleRequestVoteRequest,
   handleRequestVoteResponse,
   isLeaderAlive,
+  maybeAnnounce,
   maybeStartElection,
   maybeWaitForLeader,
   mayCampaign,
@@ -216,7 +218,8 @@ export class RaftServer {
     const { role, electionDeadlineMs, nowMs, applyingIndex, commitIndex, appliesFromMs } = this.#state;
     if (applyingIndex < commitIndex && this.#mayApply) return this.#clockMs;
     const applyMs = applyingIndex < commitIndex ? appliesFromMs : Infinity;
-    return this.#clockMs + (Math.min(applyMs, nextDeadlineMs(role, electionDeadlineMs)) - nowMs);
+    const timerMs = Math.min(electionDeadlineMs, Math.max(nowMs, announcementDueMs(this.#state)));
+    return this.#clockMs + (Math.min(applyMs, nextDeadlineMs(role, timerMs)) - nowMs);
   }
 
   /** Whether committed entries that recovery left on disk have yet to be applied. */
@@ -359,6 +362,7 @@ export class RaftServer {
     maybeSendRejoinRequests(state);
     // A single voter may have just finished rejoining.
     if (state.role.name !== "rejoining") maybeStartElection(state);
+    maybeAnnounce(state);
   }
 
   #heartbeat(): void {
@@ -429,7 +433,7 @@ export class RaftServer {
       state.electionTimeout.recordContact(message.term, state.monotonicMs);
     }
     this.#gateTerm(from, message);
-    this.#dispatch(from, message);
+    this.#dispatch(from, message, incarnation);
   }
 
   /**
@@ -459,7 +463,7 @@ export class RaftServer {
     becomeFollower(state, message.term, leader, formatRoleReason("higherTerm", from, message.term));
   }
 
-  #dispatch(from: NodeId, message: PeerMessage): void {
+  #dispatch(from: NodeId, message: PeerMessage, senderIncarnation = 0): void {
     const state = this.#state;
     switch (message.type) {
       case "PreVoteRequest":
@@ -467,7 +471,7 @@ export class RaftServer {
       case "PreVoteResponse":
         return handlePreVoteResponse(state, from, message);
       case "RequestVoteRequest":
-        return handleRequestVoteRequest(state, from, message);
+        return handleRequestVoteRequest(state, from, message, senderIncarnation);
       case "RequestVoteResponse":
         return handleRequestVoteResponse(state, from, message);
       case "AppendEntriesRequest":

@@ -41,6 +41,8 @@ export class ServerState {
   votedFor: NodeId;
   /** The index of the entry that started this incarnation, or 0 for an initial member (`incarnations.ts`). */
   incarnation: number;
+  /** The term of the committed configuration with which a leader admitted this incarnation, or 0. */
+  admissionTerm: number;
   /**
    * After a restore, the position that any leader's log must reach. The local log may not
    * (`moved_cluster.ts`).
@@ -96,6 +98,8 @@ export class ServerState {
   nowMs: number;
   readonly electionTimeout: ElectionTimeout;
   electionDeadlineMs = 0;
+  /** When this server last sent PreVoteRequests or heard from a leader. */
+  announcedMs = 0;
   /** How long the local disk currently takes to persist a batch. */
   diskLatencyMs = 0;
 
@@ -112,6 +116,7 @@ export class ServerState {
     this.currentTerm = recovered.hardState.currentTerm;
     this.votedFor = recovered.hardState.votedFor;
     this.incarnation = recovered.hardState.incarnation ?? 0;
+    this.admissionTerm = recovered.hardState.admissionTerm ?? 0;
     this.requiredLogEnd = recovered.hardState.requiredLogEnd;
     this.suspicion = recovered.hardState.suspicion;
     this.snapshot = recovered.snapshot;
@@ -169,7 +174,8 @@ export class ServerState {
   get hasCurrentIncarnations(): boolean {
     const { configurations: { newest }, log, incarnation, id } = this;
     const isInLog = newest.index <= log.base.index || log.termAt(newest.index) === newest.term;
-    return isInLog && incarnation === (findMember(newest, id)?.incarnation ?? incarnation);
+    return isInLog && newest.term >= this.admissionTerm &&
+      incarnation === (findMember(newest, id)?.incarnation ?? incarnation);
   }
 
   get quorum(): number {
@@ -187,9 +193,9 @@ export class ServerState {
 
   /** The position that a candidate's log must reach to get this server's vote. */
   get minCandidateLogEnd(): LogEnd {
-    const { requiredLogEnd, logEnd } = this;
-    if (requiredLogEnd === undefined || !this.lacksRequiredEntries) return logEnd;
-    return { lastLogIndex: requiredLogEnd.index, lastLogTerm: requiredLogEnd.term };
+    const { index, term } = this.requiredLogEnd ?? { index: this.incarnation, term: this.admissionTerm };
+    const isBehind = isNewer({ index, term }, { index: this.log.lastIndex, term: this.log.lastTerm });
+    return isBehind ? { lastLogIndex: index, lastLogTerm: term } : this.logEnd;
   }
 
   /** Whether the log is behind `requiredLogEnd`, in which case this server must not become leader. */
@@ -232,12 +238,14 @@ export class ServerState {
     this.currentTerm = term;
     this.votedFor = 0;
     this.requiredLogEnd = requiredLogEnd;
+    this.admissionTerm = 0; // a restored cluster may have lost that entry
     this.#persistHardState();
   }
 
   /** Starts an incarnation in the admitting leader's term, recording a vote for that leader. */
-  startIncarnation(term: number, leader: NodeId, incarnation: number): void {
+  startIncarnation(term: number, leader: NodeId, incarnation: number, admissionTerm: number): void {
     this.incarnation = incarnation;
+    this.admissionTerm = admissionTerm;
     this.requiredLogEnd = undefined;
     this.suspicion = undefined;
     // The disk may already have this term or a later one. Never lower the term or change a recorded vote. In
@@ -249,11 +257,12 @@ export class ServerState {
   }
 
   #persistHardState(): void {
-    const { currentTerm, votedFor, incarnation, requiredLogEnd, suspicion } = this;
+    const { currentTerm, votedFor, incarnation, admissionTerm, requiredLogEnd, suspicion } = this;
     this.outbox.persistHardState({
       currentTerm,
       votedFor,
       ...(incarnation === 0 ? {} : { incarnation }),
+      ...(admissionTerm === 0 ? {} : { admissionTerm }),
       ...(requiredLogEnd === undefined ? {} : { requiredLogEnd }),
       ...(suspicion === undefined ? {} : { suspicion }),
     });
@@ -333,6 +342,14 @@ export class ServerState {
     }
     return this.committedConfiguration.index > recordedCommit ||
       this.nowMs - this.#recorded.sinceMs >= RECORD_COMMIT_AFTER_MS;
+  }
+
+  /** Sends the other voters a PreVoteRequest. One for currentTerm is only a probe, and starts no election. */
+  requestPreVotes(term: number): void {
+    this.announcedMs = this.nowMs;
+    for (const to of this.voters) {
+      if (to !== this.id) this.outbox.send({ to, message: { type: "PreVoteRequest", term, ...this.logEnd } });
+    }
   }
 
   /** Randomizes the election timeout, so that split votes are rare and resolve quickly (section 5.2). */

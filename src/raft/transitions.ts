@@ -30,6 +30,7 @@ export function recordLeaderContact(state: ServerState, leader: NodeId): void {
   completeTransfers(state, leader);
   state.role.lastContactMs = state.nowMs;
   recordWorkingLeader(state);
+  state.announcedMs = state.nowMs;
   state.role.hasWaited = false;
   state.resetElectionTimer();
 }
@@ -43,11 +44,7 @@ export function becomePreCandidate(state: ServerState, reason: string): void {
     rejected: new Map(),
   }, reason);
   state.resetElectionTimer();
-  for (const to of state.voters) {
-    if (to === state.id) continue;
-    const message = { type: "PreVoteRequest", term: state.currentTerm + 1, ...state.logEnd } as const;
-    state.outbox.send({ to, message });
-  }
+  state.requestPreVotes(state.currentTerm + 1);
 }
 
 /** Starts an election in the next term (section 5.2). */
@@ -74,6 +71,7 @@ export function becomeCandidate(state: ServerState, reason: string, isTransfer =
       voteGranted: true,
       rejection: "none",
       configurationIndex: 0,
+      candidateIncarnation: state.incarnation,
     },
   });
 }

@@ -50,6 +50,8 @@ export interface HardState {
   readonly votedFor: NodeId;
   /** The index of the entry that started this incarnation. Absent for an initial member. */
   readonly incarnation?: number;
+  /** The term of the committed configuration with which a leader admitted this incarnation, if one did. */
+  readonly admissionTerm?: number;
   /**
    * Set after resuming from restored files: a peer's last entry, which this node may have acknowledged and
    * lost. The node does not vote for candidates that are behind it.

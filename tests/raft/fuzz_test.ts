@@ -53,7 +53,11 @@ const ANY_MESSAGE: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc.record({ type: fc.constant("PreVoteRequest" as const), ...vote }),
   fc.record({ type: fc.constant("RequestVoteRequest" as const), ...vote, isTransfer: fc.boolean() }),
   fc.record({ type: fc.constant("PreVoteResponse" as const), ...response }),
-  fc.record({ type: fc.constant("RequestVoteResponse" as const), ...response }),
+  fc.record({
+    type: fc.constant("RequestVoteResponse" as const),
+    ...response,
+    candidateIncarnation: fc.constantFrom(0, 0, 0, 1),
+  }),
   fc.record({
     type: fc.constant("AppendEntriesRequest" as const),
     term: number,

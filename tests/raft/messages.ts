@@ -89,7 +89,11 @@ export function voteResponse(
   rejection: VoteRejection = "none",
   requestTerm = term,
 ): RequestVoteResponse {
-  return { type: "RequestVoteResponse", ...voteResponseFields(term, requestTerm, rejection) };
+  return {
+    type: "RequestVoteResponse",
+    candidateIncarnation: 0,
+    ...voteResponseFields(term, requestTerm, rejection),
+  };
 }
 
 export function preVoteRequest(term: number, lastLogIndex = 0, lastLogTerm = 0): PreVoteRequest {

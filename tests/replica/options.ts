@@ -53,7 +53,7 @@ export function votesFor(term: number): PeerMessage[] {
   const granted = { voteGranted: true, rejection: "none", requestTerm: term, configurationIndex: 0 } as const;
   return [
     { type: "PreVoteResponse", term: term - 1, ...granted },
-    { type: "RequestVoteResponse", term, ...granted },
+    { type: "RequestVoteResponse", candidateIncarnation: 0, term, ...granted },
   ];
 }
 

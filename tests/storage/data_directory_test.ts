@@ -180,7 +180,9 @@ Deno.test("a suspicion persists with or without requiredLogEnd, and a rolled-bac
     [{ kind: "rolledBack" }, "damaged"],
   ] as const;
   for (const [suspicion, diskState] of suspicions) {
-    for (const required of [{}, { requiredLogEnd: { index: 1, term: 1 } }]) {
+    for (
+      const required of [{}, { requiredLogEnd: { index: 1, term: 1 } }, { incarnation: 5, admissionTerm: 1 }]
+    ) {
       const disk = createDisk();
       const hardState = { currentTerm: 1, votedFor: 2, ...required, suspicion };
       const { storage } = open(disk);

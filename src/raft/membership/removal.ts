@@ -48,9 +48,7 @@ export function maybeProbeRemoval(state: ServerState): void {
   if (state.lacksRequiredEntries) return;
   // A non-zero incarnation proves past membership, even if the log lacks that entry.
   if (state.incarnation === 0 && findMember(state.configuration, id) === undefined) return;
-  for (const to of state.voters) {
-    if (to !== id) state.outbox.send({ to, message: { type: "PreVoteRequest", term, ...state.logEnd } });
-  }
+  state.requestPreVotes(term);
 }
 
 /** Accepts a `removed` rejection, unless the voter's configuration predates this server's membership. */

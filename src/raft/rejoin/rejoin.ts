@@ -19,9 +19,13 @@
  *
  * The server does not campaign until its log has L (`hasCurrentIncarnations` in `state.ts`), because with an
  * old configuration it could count votes from other servers' superseded incarnations. It can vote
- * immediately, since only a candidate that has L counts its vote.
+ * immediately, but only for a log that reaches L. It persists a term for that comparison (`admissionTerm`),
+ * because an older log may have an uncommitted incarnation of this server at the same index. A vote names the
+ * candidate's incarnation, so a superseded directory cannot use one that was meant for its successor.
  *
- * This requires a quorum without this server. In two cases there is none, and the server needs a response
+ * `tests/spec/rejoin.pml` specifies this part of the protocol. Change them together.
+ *
+ * Admission requires a quorum without this server. In two cases there is none, and the server needs a response
  * from every voter instead:
  *
  * - *A new cluster* (`bootstrap.ts`): all report that they have no history.
@@ -285,7 +289,7 @@ function startIncarnation(
   leader: NodeId,
   { term, incarnation, configurations: [committed] }: RejoinResponse,
 ): void {
-  state.startIncarnation(term, leader, incarnation);
+  state.startIncarnation(term, leader, incarnation, state.rules.admissionTerm(committed?.term ?? 0));
   // Use only this leader's configuration. Other responses may be from a different cluster, which a server
   // with an empty disk cannot detect.
   if (committed !== undefined && isNewer(committed, state.configurations.newest)) {

@@ -75,6 +75,20 @@ export const INCARNATION_MUTANTS: readonly Mutant[] = [
     scenario: "rejoin-needs-quorum",
   },
   {
+    name: "inherits-vote",
+    summary: "a superseded directory counts a vote that was meant for the node's new incarnation",
+    origin: "drafty: a counterexample of the rejoin specification",
+    rules: { isVoteForIncarnation: () => true },
+    scenario: "vote-for-other-incarnation",
+  },
+  {
+    name: "admission-term-forgotten",
+    summary: "a rejoined node votes for a log with an uncommitted incarnation of the same number",
+    origin: "drafty: a counterexample of the rejoin specification",
+    rules: { admissionTerm: () => 0 },
+    scenario: "incarnation-number-reused",
+  },
+  {
     name: "campaigns-before-rejoin-entry",
     summary: "a rejoined node campaigns before it has the entry that admitted it",
     origin: "drafty: a seed in which two nodes lost data in succession",

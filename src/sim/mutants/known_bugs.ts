@@ -88,6 +88,8 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "stale-rejoin-accepted": { scenario: "delayed-rejoin-request", violates: "expectation" },
   "uncommitted-incarnation-fences": { scenario: "uncommitted-rejoin", violates: "expectation" },
   "old-ack-commits-new-incarnation": { scenario: "rejoin-needs-quorum", violates: "expectation" },
+  "inherits-vote": { scenario: "vote-for-other-incarnation", violates: "leader-completeness" },
+  "admission-term-forgotten": { scenario: "incarnation-number-reused", violates: "leader-completeness" },
   "campaigns-before-rejoin-entry": { scenario: "rejoined-but-lagging", violates: "leader-completeness" },
   "restored-files-trusted": { scenario: "backup-restored", violates: "leader-completeness" },
   "rollback-not-reported": { scenario: "disk-image-restored", violates: "expectation" },

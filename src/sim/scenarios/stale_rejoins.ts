@@ -9,14 +9,16 @@ import { hasEntries } from "./filters.ts";
 
 /**
  * Node 1 appends a rejoin entry for node 3 and crashes before replicating it. Node 3 gets its directory back.
+ * Returns the index of that entry, which follows the uncommitted `writes`.
  */
-function appendUncommittedRejoin(c: ScenarioContext): void {
+function appendUncommittedRejoin(c: ScenarioContext, writes: readonly string[] = []): number {
   c.elect(1);
   c.put("x", "1");
   c.settle();
   c.crash(3);
   c.advance(700);
   const entries = c.drop(hasEntries);
+  if (writes.length > 0) c.appendPuts("y", writes, { at: 1 });
   c.directories.swap(3);
   c.restart(3);
   c.until(
@@ -24,10 +26,12 @@ function appendUncommittedRejoin(c: ScenarioContext): void {
     () => c.directories.incarnationOf(3, { at: 1 }) > 0,
   );
   c.advance(10);
+  const index = c.directories.incarnationOf(3, { at: 1 });
   c.crash(1);
   entries.stop();
   c.directories.swap(3);
   c.restart(3);
+  return index;
 }
 
 const FAULTS: readonly ((c: ScenarioContext) => void)[] = [
@@ -180,6 +184,74 @@ export const STALE_REJOIN_SCENARIOS = [
     c.restart(1, 2);
     c.elect();
     c.expectEqual("x", c.get("x"), "1");
+  }),
+
+  scenario("vote-for-other-incarnation", {
+    nodes: 3,
+    description: "a superseded directory does not win an election with delayed votes for its successor",
+    source: "a counterexample of the rejoin specification",
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "1");
+    c.settle();
+    c.directories.swap(3);
+    c.restart(3);
+    c.until("node 3 has rejoined", () => c.hasCaughtUp(3));
+    c.put("x", "2");
+    c.settle();
+    const others = c.silenceAllBut(3);
+    const preVotes = c.hold((message, from) =>
+      message.type === "PreVoteResponse" && message.voteGranted && from === 2
+    );
+    const votes = c.hold((message) => message.type === "RequestVoteResponse" && message.voteGranted);
+    c.until("a pre-vote and a vote for node 3 are held", () => preVotes.count > 0 && votes.count > 0);
+    const requests = c.drop((_message, from) => from === 3);
+    c.directories.swap(3);
+    c.restart(3);
+    c.until("the old directory requests pre-votes", () => c.role(3) === "preCandidate");
+    preVotes.release();
+    c.until("the old directory campaigns", () => c.role(3) === "candidate");
+    votes.release();
+    c.advance(100);
+    c.expect("the old directory does not lead", c.role(3) !== "leader");
+    others.stop();
+    requests.stop();
+    c.until("node 3 has rejoined again", () => c.hasCaughtUp(3));
+    c.expectEqual("x", c.get("x"), "2");
+  }),
+
+  scenario("incarnation-number-reused", {
+    nodes: 3,
+    description: "a rejoined node does not elect an old log that has another rejoin entry at the same index",
+    source: "a counterexample of the rejoin specification",
+  }, (c) => {
+    const index = appendUncommittedRejoin(c, ["1", "2", "3", "4", "5"]);
+    c.elect(2);
+    c.directories.swap(1);
+    c.restart(1);
+    c.until("node 1 has rejoined", () => c.hasCaughtUp(1));
+    while ((c.view(2)?.lastLogIndex ?? index) < index - 1) c.put("x", "2");
+    c.settle();
+    const entries = c.drop((message, _from, to) => hasEntries(message) && to === 3);
+    c.wipe(3);
+    c.restart(3);
+    c.until("node 3 has rejoined", () => c.role(3) === "follower");
+    c.advance(100);
+    c.isolate(2);
+    c.restart(3); // loses the membership that it learned while rejoining
+    c.directories.swap(1);
+    c.restart(1);
+    c.expectEqual(
+      "the incarnation of node 3, on itself and in node 1's old log",
+      [c.view(3)?.incarnation, c.directories.incarnationOf(3, { at: 1 })],
+      [index, index],
+    );
+    entries.stop();
+    c.advance(3_000);
+    c.expectEqual("the leader while both connected nodes lack a write", c.leader, 0);
+    c.heal();
+    c.until("all nodes have caught up", () => c.nodes.every((node) => c.hasCaughtUp(node)));
+    c.expectEqual("x", c.get("x"), "2");
   }),
 
   scenario("flapping-volume", {

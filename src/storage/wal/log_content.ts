@@ -147,11 +147,13 @@ function readContent(type: number, reader: ByteReader): RecordContent {
 
 function readHardState(reader: ByteReader): HardState {
   const [currentTerm, votedFor, incarnation] = [reader.varint(), reader.varint(), reader.varint()];
+  const admissionTerm = incarnation === 0 ? 0 : reader.varint();
   const [index, term] = reader.remaining === 0 ? [0, 0] : [reader.varint(), reader.varint()];
   return {
     currentTerm,
     votedFor,
     ...(incarnation === 0 ? {} : { incarnation }),
+    ...(admissionTerm === 0 ? {} : { admissionTerm }),
     ...(index === 0 ? {} : { requiredLogEnd: { index, term } }),
     ...(reader.remaining === 0 ? {} : { suspicion: readSuspicion(reader) }),
   };

@@ -17,7 +17,8 @@
  *
  * bodies (all integers are varints)
  *   hard state  currentTerm, votedFor, incarnation
- *               if either optional field is set: index and term of requiredLogEnd (0 and 0 if absent)
+ *               if incarnation is not 0: admissionTerm (0 if absent)
+ *               if requiredLogEnd or suspicion is set: index and term of requiredLogEnd (0 and 0 if absent)
  *               if there is a suspicion: 1 for "rolledBack", or 2 for "forcedBootstrap" followed by firstVoteTerm
  *   entry       packraft's ENTRY; replaces the entry at its index and all later ones
  *   sealed      last index, then a mark's fields; written on clean shutdown, after everything else is durable
@@ -112,6 +113,7 @@ export class RecordFormat {
     writer.varint(state.currentTerm);
     writer.varint(state.votedFor);
     writer.varint(state.incarnation ?? 0);
+    if (state.incarnation) writer.varint(state.admissionTerm ?? 0);
     const { requiredLogEnd, suspicion } = state;
     if (requiredLogEnd !== undefined || suspicion !== undefined) {
       writer.varint(requiredLogEnd?.index ?? 0);

@@ -21,7 +21,7 @@ Deno.test("keeps the tone of the original systems", () => {
   const messages: [PeerMessage, string][] = [
     [{ type: "RequestVoteRequest", ...vote, isTransfer: false }, "Can I count on your vote in term 3?"],
     [
-      { type: "RequestVoteResponse", ...response, rejection: "alreadyVoted" },
+      { type: "RequestVoteResponse", candidateIncarnation: 0, ...response, rejection: "alreadyVoted" },
       "I'm sorry, I have already voted for another node in this term.",
     ],
   ];

@@ -69,6 +69,18 @@ Deno.test("an admitted node keeps a higher term from its disk and grants no vote
   assertEquals(response?.type === "RequestVoteResponse" && response.rejection, "alreadyVoted");
 });
 
+Deno.test("an admitted node does not campaign with an older entry that has its incarnation number", () => {
+  for (const [term, role] of [[1, "follower"], [2, "preCandidate"]] as const) {
+    const node = new RejoinFixture("intact", {
+      entries: logOf(1, term),
+      configuration: { ...withIncarnation(initialConfiguration([1, 2, 3]), 2), index: 2, term },
+      hardState: { currentTerm: 2, votedFor: 3, incarnation: 2, admissionTerm: 2 },
+    });
+    node.wait(ELECTION_MAX_MS);
+    assertEquals(node.view.role, role);
+  }
+});
+
 Deno.test("a response to a different rejoin request is ignored", () => {
   const node = new RejoinFixture("damaged");
   const configurations = [withIncarnation(initialConfiguration([1, 2, 3]), 3)];

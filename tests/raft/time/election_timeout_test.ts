@@ -3,6 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import { ElectionTimeout } from "../../../src/raft/time/election_timeout.ts";
 import { acknowledge, createSettledLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../harness.ts";
 import { appendRequest, findEvents, findSent } from "../messages.ts";
+import { RejoinFixture } from "../rejoin/fixture.ts";
 
 const VOTERS = [1, 2, 3];
 const GRANTED = { requestTerm: 1, voteGranted: true, rejection: "none", configurationIndex: 0 } as const;
@@ -50,8 +51,26 @@ Deno.test("an election that times out lengthens the timeout, and a late vote sti
   server.settle();
   for (let count = 0; count < 2; count++) server.waitForWake();
   assertEquals([server.view.role, scale(server)], ["preCandidate", 2]);
-  server.receive(2, { type: "RequestVoteResponse", term: 1, ...GRANTED });
+  server.receive(2, { type: "RequestVoteResponse", candidateIncarnation: 0, term: 1, ...GRANTED });
   assertEquals([server.view.role, server.view.currentTerm], ["leader", 1]);
+});
+
+Deno.test("a sole voter that lost its disk hears from a forgotten peer whose timeout is lengthened", () => {
+  const peer = new TestServer(2, [1, 2]);
+  while (scale(peer) < 16) {
+    peer.wait(peer.view.electionTimeoutMs);
+    peer.receiveDurably(1, appendRequest({ term: 1 }));
+  }
+  // Cover starts both before and after the peer's election timeout.
+  for (let start = 0; start < 12; start++) {
+    const wiped = new RejoinFixture("empty", { voters: [1] });
+    while (wiped.nowMs < 2 * ELECTION_MAX_MS) {
+      wiped.wait(peer.nextWakeMs() - peer.nowMs);
+      peer.waitForWake();
+      for (const { message } of peer.settle().messages) wiped.receive(2, message);
+    }
+    assertEquals([wiped.view.role, peer.view.currentTerm], ["rejoining", 1]);
+  }
 });
 
 Deno.test("a failover lengthens the timeout only if the old leader turns out to be alive", () => {

@@ -128,6 +128,7 @@ function acknowledgement(term: number, matchIndex: number, requestTerm = term): 
 function vote(term: number, requestTerm = term): PeerMessage {
   return {
     type: "RequestVoteResponse",
+    candidateIncarnation: 0,
     term,
     requestTerm,
     voteGranted: true,
