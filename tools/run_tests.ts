@@ -12,7 +12,6 @@ const IS_ALL = Deno.args.includes("--all");
 const UPDATE_GOLDEN = Deno.args.includes("--update-golden");
 if (UPDATE_GOLDEN) Deno.env.set("DRAFTY_UPDATE_GOLDEN", "1");
 const CORES = navigator.hardwareConcurrency;
-const SEEDED = "--preload=./tools/property_seed.ts";
 const SEEDS = { DRAFTY_SEEDS: Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "600" : "20") };
 /** The slowest file takes about one minute, and the slowest group five. */
 const FILE_TIMEOUT_MS = 6 * 60_000;
@@ -51,6 +50,7 @@ const SLOW_UNIT_TESTS = [
   "tests/raft/membership/membership_property_test.ts",
   "tests/raft/rejoin/restored_cluster_property_test.ts",
   "tests/replica/retained_memory_test.ts",
+  "tests/spec/spec_test.ts",
   "tests/storage/damage_test.ts",
   "tests/storage/history_test.ts",
   "tests/tidy/test_lanes_test.ts",
@@ -238,7 +238,7 @@ function report(outcomes: readonly Outcome[]): void {
 
 /** Leaves type checking to `deno task check`. Enables Deno KV for differential tests. */
 function testJob(name: string, args: readonly string[], env?: Job["env"]): Job {
-  const flags = ["--allow-all", "--no-prompt", "--no-check", "--unstable-kv", SEEDED];
+  const flags = ["--allow-all", "--no-prompt", "--no-check", "--unstable-kv"];
   const timeoutMs = args.length === 1 ? FILE_TIMEOUT_MS : GROUP_TIMEOUT_MS;
   return { name, args: ["test", ...flags, ...args], timeoutMs, ...(env && { env }) };
 }
@@ -277,7 +277,7 @@ function jobWithoutPermissions(name: string, args: readonly string[]): Job {
   return {
     name: `${name}, without permissions`,
     timeoutMs: GROUP_TIMEOUT_MS,
-    args: ["test", "--no-prompt", "--no-check", SEEDED, ...args],
+    args: ["test", "--no-prompt", "--no-check", ...args],
   };
 }
 

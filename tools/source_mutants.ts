@@ -44,7 +44,7 @@ export function mutate({ name, file, find, replace }: SourceMutant): string {
 /** A mutant that does not load or that hangs is "inconclusive": no assertion has caught it. */
 async function runTest(checkout: string, test: string): Promise<"passed" | "failed" | "inconclusive"> {
   const { success, stdout } = await new Deno.Command(Deno.execPath(), {
-    args: ["test", "--allow-all", "--no-check", "--fail-fast", "--preload=./tools/property_seed.ts", test],
+    args: ["test", "--allow-all", "--no-check", "--fail-fast", test],
     cwd: checkout,
     env: { NO_COLOR: "1" },
     signal: AbortSignal.timeout(TEST_TIMEOUT_MS),

@@ -48,12 +48,13 @@ let maxRssBytes = 0;
 const reportEach = Math.max(1, Math.ceil(count / 20));
 for (let i = 0; i < count; i++) {
   const seed = firstSeed + i;
-  const { corrupt, check } = KINDS[i % 2 === 0 ? 0 : 1];
+  const { corrupt, check } = KINDS[seed % 2 === 0 ? 0 : 1];
   const broken = corrupt(seed);
   try {
     check(broken, measured(seed, broken));
   } catch (error) {
     console.error(`seed ${seed}, ${corrupt.name}: ${broken.bytes.toHex()}`);
+    console.error(`replay it with: deno run tests/packraft/fuzz.ts 1 ${seed}`);
     throw error;
   }
   if ((i + 1) % reportEach === 0 || i + 1 === count) report(i + 1);

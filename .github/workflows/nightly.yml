@@ -1,0 +1,42 @@
+# CI uses fixed seeds, so that a commit always gets the same result. This explores new ones.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
+    inputs:
+      seed:
+        description: First seed (random if empty)
+
+permissions:
+  contents: read
+
+jobs:
+  explore:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [simulator, storm, library, properties, packraft, http]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: npm install --global deno@2.9.6
+      - run: .ci/explore ${{ matrix.target }} "$SEED"
+        env:
+          SEED: ${{ inputs.seed }}
+
+  spec:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: sudo apt-get update && sudo apt-get install -y spin
+      - run: npx --yes deno@2.9.6 task spec
