@@ -23,6 +23,7 @@ import { KEY, VALUE } from "./records.ts";
 import {
   bool,
   bytes,
+  int64,
   list,
   oneOf,
   record,
@@ -468,6 +469,8 @@ export type LeaseReport = {
   readonly ttlMs: number;
   readonly remainingMs: number;
   readonly keyCount: number;
+  /** The id that etcd's clients use; 0 for a native lease. */
+  readonly alias: bigint;
 };
 /** Schema for {@linkcode LeaseReport}. */
 export const LEASE_REPORT: Schema<LeaseReport> = record({
@@ -476,6 +479,7 @@ export const LEASE_REPORT: Schema<LeaseReport> = record({
   ttlMs: varint,
   remainingMs: varint,
   keyCount: varint,
+  alias: int64,
 });
 
 // -------------------------------------------------------------------------------------------- watches

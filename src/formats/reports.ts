@@ -5,12 +5,14 @@
  */
 import {
   compareBytes,
+  ETCD_DATABASE,
   formatVersionstamp,
   type LeaseReport,
   QUEUE_DATABASE,
   type StoredEntry,
 } from "../../packraft/mod.ts";
 import {
+  type CallOptions,
   decodeContender,
   decodeLockKey,
   describeMessage,
@@ -22,9 +24,17 @@ import { QueueKeys, type QueueState, type Sliced } from "../encodings/mod.ts";
 import { formatWithValue } from "./values.ts";
 
 const UNBOUNDED: Uint8Array = new Uint8Array();
+const decoder = new TextDecoder();
 
-export function leaseToJson({ id, owner, ttlMs, remainingMs, keyCount }: LeaseReport) {
-  return { id, owner, ttl_ms: ttlMs, remaining_ms: remainingMs, keys: keyCount };
+/** As etcdctl prints it. Null for a native lease. */
+export function formatEtcdLeaseId(alias: bigint): string | null {
+  if (alias === 0n) return null;
+  return alias < 0n ? `-${(-alias).toString(16).padStart(15, "0")}` : alias.toString(16).padStart(16, "0");
+}
+
+export function leaseToJson({ id, alias, owner, ttlMs, remainingMs, keyCount }: LeaseReport) {
+  const etcdIds = { etcd_id: formatEtcdLeaseId(alias), etcd_id_decimal: alias === 0n ? null : `${alias}` };
+  return { id, ...etcdIds, owner, ttl_ms: ttlMs, remaining_ms: remainingMs, keys: keyCount };
 }
 
 /** @param entries of the lock database, in key order */
@@ -35,11 +45,50 @@ export function locksToJson(entries: readonly StoredEntry[], leases: readonly Le
     const { database, name } = decodeLockKey(queue[0]!.key);
     const [holder, ...waiters] = queue.map(({ lease, version, value }) => ({
       lease,
+      etcd_lease: null as string | null,
       owner: owners.get(lease) ?? null,
       ...decodeContender(value),
       fencing_token: formatVersionstamp(version),
     }));
     return holder === undefined ? [] : [{ db: database || null, name, holder, waiters }];
+  });
+}
+
+/** etcd's locks and elections are ordinary keys that end in the id of their own lease, so finding them takes a scan. */
+export async function readEtcdLocks(
+  calls: StoreCalls,
+  leases: readonly LeaseReport[],
+  options?: CallOptions,
+): Promise<ReturnType<typeof locksToJson>> {
+  const byId = new Map(
+    leases.filter(({ alias, keyCount }) => alias !== 0n && keyCount > 0).map((lease) => [lease.id, lease]),
+  );
+  if (byId.size === 0) return [];
+  const ranges = [{ from: UNBOUNDED, before: UNBOUNDED, limit: 0, reverse: false, select: "keys" } as const];
+  const contenders = [];
+  for await (const { entries } of calls.readStream({ database: ETCD_DATABASE, ranges }, options)) {
+    for (const { key, lease: id, createRevision = 0 } of entries) {
+      const lease = byId.get(id);
+      if (lease === undefined) continue;
+      const [text, suffix] = [decoder.decode(key), `/${lease.alias.toString(16)}`];
+      if (text.endsWith(suffix)) {
+        contenders.push({ name: text.slice(0, -suffix.length), lease, createRevision });
+      }
+    }
+  }
+  return [...Map.groupBy(contenders, ({ name }) => name)].map(([name, queue]) => {
+    const [holder, ...waiters] = queue.sort((a, b) => a.createRevision - b.createRevision).map((
+      { lease, createRevision },
+    ) => ({
+      lease: lease.id,
+      etcd_lease: formatEtcdLeaseId(lease.alias),
+      owner: lease.owner,
+      value: "",
+      host: null,
+      pid: null,
+      fencing_token: `${createRevision}`,
+    }));
+    return { db: ETCD_DATABASE, name, holder: holder!, waiters };
   });
 }
 

@@ -17,6 +17,7 @@ import type { ConnectionHandle, HttpRequest } from "./message.ts";
 /** Requests with these headers count as remote, even if the proxy runs locally. */
 const PROXY_HEADERS = ["forwarded", "x-forwarded-for"];
 
+export const ETCD_JSON_PATH = /^\/v3(beta)?\//;
 const LOOPBACK_HOSTS = /^(localhost|127\.[0-9.]+|\[::1\])(:\d+)?$/i;
 
 /** The parts of a request needed for authentication. */
@@ -30,7 +31,7 @@ export function getCredentials({ headers, path, connection: { certificate } }: A
   const authorization = headers.get("authorization");
   // etcd's clients send a token without a scheme: in Authorization to the JSON gateway, and in `token` over gRPC.
   // Over TLS, python-etcd3 sends that field twice. Like etcd, use the first.
-  const bare = path?.startsWith("/v3") ? authorization : headers.get("token")?.split(", ", 1)[0];
+  const bare = ETCD_JSON_PATH.test(path ?? "") ? authorization : headers.get("token")?.split(", ", 1)[0];
   const token = parseBearerToken(authorization) ?? parseBearerToken(`Bearer ${bare ?? ""}`);
   return token === undefined
     ? { certificateName: certificate?.name, isCommonName: certificate?.isCommonName }

@@ -225,6 +225,11 @@ export class KeyValueMachine implements StateMachine {
     this.#state.lastBackupMs = 0; // the new cluster needs a backup of its own
   }
 
+  /** Called before each log entry, with the time of the previous one. */
+  observeTerm(term: number, time: LoggedTime): void {
+    this.#state.observeTerm(term, time);
+  }
+
   advanceTime(context: EntryContext): void {
     this.#state.advance(context);
     this.#state.runExpiry();

@@ -389,8 +389,9 @@ export function* listLeases(getState: () => KeyValueState): Generator<Uint8Array
 
 function createLeaseReports({ leases, now, currentElapsedMs }: KeyValueState): LeaseReport[] {
   return leases.all().filter((lease) => !lease.isExpired(now)).map(
-    ({ id, owner, ttlMs, expiresAtMs, keyCount }) => ({
+    ({ id, alias, owner, ttlMs, expiresAtMs, keyCount }) => ({
       id,
+      alias,
       owner,
       ttlMs,
       remainingMs: Math.max(1, expiresAtMs - currentElapsedMs),

@@ -52,6 +52,8 @@ export class KeyValueState implements HistoryHost {
   /** Cached, because time changes once per batch but the digest is read after every command. */
   #timeDigest = 0;
   #cutoffsDigest = 0;
+  /** The time of the previous entry, while the first entry of a term has yet to extend the leases. */
+  #beforeElection: LoggedTime | undefined;
 
   constructor(context: StateContext) {
     const { hashSeed, watches, retainedData } = this.#context = context;
@@ -104,6 +106,7 @@ export class KeyValueState implements HistoryHost {
 
   /** When the next key, lease or change in history is due for removal. */
   get due(): LoggedTime | undefined {
+    if (this.#beforeElection !== undefined) return this.#beforeElection;
     const { dueTimeMs } = this.databases;
     // Expired keys stay due even if the next entry moves the time back.
     const timeMs = dueTimeMs <= this.#timeMs ? 0 : dueTimeMs;
@@ -119,6 +122,13 @@ export class KeyValueState implements HistoryHost {
   /** Whether a database may hold expired keys that await removal. */
   mayHaveExpiredKeys({ expiries }: EntryStore): boolean {
     return expiries.firstExpired(this.now) !== undefined || this.leases.first?.isExpired(this.now) === true;
+  }
+
+  /** Called before each log entry, with the time of the previous one. */
+  observeTerm(term: number, time: LoggedTime): void {
+    const { leases } = this;
+    this.#beforeElection = term !== leases.term && leases.hasAliases ? time : undefined;
+    leases.term = term;
   }
 
   /** Sets the store's time and version to those of a log entry. */
@@ -157,6 +167,8 @@ export class KeyValueState implements HistoryHost {
    */
   runExpiry(): void {
     const { now, databases } = this;
+    if (this.#beforeElection !== undefined) Array.from(this.leases.extendAliased(this.#beforeElection, now));
+    this.#beforeElection = undefined;
     const isDue = databases.dueTimeMs <= now.timeMs || databases.dueElapsedMs <= now.elapsedMs;
     if (isDue) this.removeExpired(databases.inUse(), EXPIRY_BATCH_SIZE);
     this.removeExpiredLeases(EXPIRY_BATCH_SIZE);

@@ -5,7 +5,7 @@
  * @module
  */
 import { type Configuration, FEATURE_LEVELS, type KeyValue } from "../../packraft/mod.ts";
-import { ReplicatedState, Sessions } from "../state_machine/mod.ts";
+import { ReplicatedState, Sessions, type WriteResult } from "../state_machine/mod.ts";
 import { KeyValueMachine } from "./key_value_machine.ts";
 import { KeyValueRequests } from "./key_value_requests.ts";
 
@@ -43,6 +43,11 @@ export class Store extends ReplicatedState<KeyValueMachine> {
 
   override versionAt(index: number): number {
     return this.machine.versionAt(index);
+  }
+
+  override apply(...args: Parameters<ReplicatedState["apply"]>): WriteResult | undefined {
+    this.machine.observeTerm(args[0].term, this.time);
+    return super.apply(...args);
   }
 
   override continueAfter(configuration: Configuration): void {

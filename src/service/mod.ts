@@ -5,6 +5,7 @@
  * @module
  */
 export { copyEntries, type EntryEncoder, type EtcdOptions, EtcdService } from "./etcd/service.ts";
+export { Elections } from "./etcd/elections.ts";
 export type * from "./etcd/requests.ts";
 export { FlatTransaction } from "./etcd/transaction.ts";
 export { type WatchMessage, WatchSession } from "./etcd/watch_session.ts";

@@ -269,6 +269,12 @@ browserTest(
     await checkScreens(page, "leases");
     await press(page.locator("tbody tr").first(), "Revoke");
     await confirm(page, "Revoke");
+    await cluster.json("POST /v3/lease/grant", { json: { ID: "7587869753155790351", TTL: 600 } });
+    await page.getByLabel("Lease id").fill("7587869753155790351");
+    await press(page, "Find");
+    await waitForText(page, "Leases", `Lease ${(7587869753155790351n).toString(16)}`);
+    await page.locator("tbody tr").nth(1).waitFor({ state: "detached" });
+    await checkScreens(page, "etcd-lease");
     assertEquals((await cluster.json("GET /v1/kv/worker")).code, "notFound");
     await follow(page, "Locks");
     await waitForText(page, "Locks", "nightly-report");

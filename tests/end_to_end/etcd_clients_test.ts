@@ -74,6 +74,14 @@ testOnProcesses("etcdctl works through a leader kill, and copies the keys of a r
     "etcdctl endpoint status --cluster --cert tls/client-kubernetes.pem --key tls/client-kubernetes.key",
   );
   assertMatch(await run(readRecipe("etcdctl", 1)), /^OK .*locked$/);
+  await run("etcdctl defrag && etcdctl user list | grep -x app && etcdctl role list | grep -x write");
+  const post = 'curl -fs --cacert tls/ca.pem -H "Authorization: $(cat app.token)" https://127.0.0.1:9101/v3';
+  const held = JSON.parse(await run(`${post}/lock/lock -d '{"name": "${btoa("shared")}"}'`));
+  spawn("lock shared echo locked > shared");
+  await sandbox.until(withEtcdctl(`etcdctl get shared --prefix -w json | grep '"count":2'`));
+  assertEquals(await run("cat shared"), "", "the Lock service excludes etcdctl");
+  await run(`${post}/lock/unlock -d '{"key": "${held.key}"}'`);
+  await sandbox.until("grep locked shared");
 
   for (let round = 0; round < KILL_COUNT; round++) {
     const key = `key${round}`;

@@ -176,6 +176,7 @@ testOnProcesses("an admin lists locks, force-releases one and clears a removed t
   assertEquals([name, waiters[0].owner, first.keys, others], ["deploy", "shop", 1, []]);
   assertEquals(holder, {
     lease: first.id,
+    etcd_lease: null,
     owner: "guest",
     value: "v",
     host: runtimePlatform().describeProcess?.()?.host ?? null,

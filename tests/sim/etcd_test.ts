@@ -25,7 +25,13 @@ slowTest("the etcd workload covers rejections, expiry, compaction and snapshot i
     ) => [`range ${end}`, `txn ${end}`, `compact ${end}`]),
     ...["set", "deleted", "expired", "progress", "compacted"].map((kind) => `watch ${kind}`),
     ...["keepAlive ok", "revokeLease ok", "timeToLive ok", "txn noSuchLease", "txn keyNotFound"],
-    ...["automatic compaction", "progress response", "outcomeUnknown", "snapshotInstalled"],
+    ...[
+      "automatic compaction",
+      "election with leases",
+      "progress response",
+      "outcomeUnknown",
+      "snapshotInstalled",
+    ],
   ]);
   for (let seed = 1; seed <= MAX_SEEDS && missing.size > 0; seed++) {
     let coverage = new Set<string>();

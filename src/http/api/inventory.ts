@@ -5,12 +5,14 @@
  */
 import { LOCK_DATABASE, QUEUE_DATABASE, type StoredEntry } from "../../../packraft/mod.ts";
 import { HistoryClient, selectorBounds, toRejectedError } from "../../client/mod.ts";
-import { leaseToJson, locksToJson } from "../../formats/mod.ts";
+import { leaseToJson, locksToJson, readEtcdLocks } from "../../formats/mod.ts";
 import { HttpError } from "../http_error.ts";
 import { PAGE_BYTES } from "./list.ts";
 import { jsonContent, jsonReply, type Operation, type Reply } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";
 import { array, BOOLEAN, INTEGER, object, ref } from "./schemas.ts";
+
+const MAX_ETCD_LOCKS = 10_000;
 
 export const INVENTORY_OPERATIONS: readonly Operation[] = [{
   id: "listDatabases",
@@ -102,5 +104,10 @@ async function listLocks(
     for (const { key, value } of page.entries) bytes += key.length + value.length;
   }
   const leases = identity.role === "admin" ? await store.leases({ signal }) : [];
-  return jsonReply({ locks: locksToJson(entries, leases), truncated });
+  const etcdLocks = await readEtcdLocks(store, leases, { signal });
+  truncated ||= etcdLocks.length > MAX_ETCD_LOCKS;
+  return jsonReply({
+    locks: [...locksToJson(entries, leases), ...etcdLocks.slice(0, MAX_ETCD_LOCKS)],
+    truncated,
+  });
 }

@@ -213,14 +213,18 @@ export const SCHEMAS: Fields = {
       "Null if it keeps no history.",
     ),
   }),
-  Lease: object({ owner: STRING, ...each(INTEGER, "id", "ttl_ms", "remaining_ms", "keys") }),
+  Lease: object({
+    owner: STRING,
+    ...each(nullable(STRING), "etcd_id", "etcd_id_decimal"),
+    ...each(INTEGER, "id", "ttl_ms", "remaining_ms", "keys"),
+  }),
   Lock: object({ db: DB, name: STRING, holder: ref("Contender"), waiters: array(ref("Contender")) }),
   Contender: object({
     lease: INTEGER,
     value: STRING,
-    fencing_token: VERSION,
+    fencing_token: { ...STRING, description: "A version, or the create revision of an etcd lock's key." },
     pid: nullable(INTEGER),
-    ...each(nullable(STRING), "owner", "host"),
+    ...each(nullable(STRING), "etcd_lease", "owner", "host"),
   }),
   Queue: object({
     db: DB,

@@ -1,12 +1,12 @@
 /**
- * The Cluster and Maintenance services, `/version` and `/health`.
+ * The Cluster and Maintenance services, `/version`, `/livez` and `/health`.
  *
  * @module
  */
 import { formatServerAddress } from "../../client/mod.ts";
 import { explainNotReady, type NodeReport } from "../../diagnostics/mod.ts";
 import { withHttpUrls } from "../members.ts";
-import { jsonResponse } from "../message.ts";
+import { jsonResponse, textResponse } from "../message.ts";
 import type { Route } from "../route.ts";
 import { etcdError, GrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
@@ -15,6 +15,7 @@ import { defineMethod } from "./method.ts";
 
 /** Usage stays just below the quota, because a write that would exceed it is rejected. */
 const ALARM_QUOTA_FRACTION = 0.99;
+const UNDISCLOSED_ID = 2n ** 64n - 1n;
 
 /** Matched against gRPC and JSON paths. */
 const ALTERNATIVES: readonly [RegExp, string][] = [
@@ -22,16 +23,9 @@ const ALTERNATIVES: readonly [RegExp, string][] = [
   [/member\/?remove/i, "use drafty member remove"],
   [/member\/?update/i, "use drafty member update"],
   [/member\/?promote/i, "learners are promoted automatically; see drafty member list"],
-  [/MoveLeader|transfer-leadership/, "use drafty leader transfer"],
   [/snapshot/i, "use drafty backup"],
-  [
-    /defragment/i,
-    "compaction alone frees quota, and disk space is reclaimed automatically or by drafty snapshot",
-  ],
   [/hash/i, "nodes compare their state automatically; see drafty explain"],
   [/auth/i, "use drafty token"],
-  [/lock/i, "use your etcd client's own locks, or drafty lock"],
-  [/election/i, "use your etcd client's own elections, or drafty elect"],
 ];
 
 export const MEMBER_LIST = defineMethod({
@@ -106,7 +100,38 @@ export const MAINTENANCE_METHODS = [
       };
     },
   }),
+  defineMethod({
+    name: "Maintenance/Defragment",
+    paths: ["maintenance/defragment"],
+    input: pb.EmptyRequestSchema,
+    output: pb.EmptyResponseSchema,
+    handle: () => ({}), // space is reclaimed automatically
+  }),
+  defineMethod({
+    name: "Maintenance/MoveLeader",
+    paths: ["maintenance/transfer-leadership"],
+    input: pb.MoveLeaderRequestSchema,
+    output: pb.EmptyResponseSchema,
+    async handle({ targetID }, { principal, member }, { timeoutMs }) {
+      const target = member.report.configuration.members.find(({ id }) => BigInt(id) === targetID);
+      if (target?.role !== "voter") throw etcdError("badTransferee");
+      await principal.store.client.transfer(target.id, { timeoutMs });
+      return {};
+    },
+  }),
 ];
+
+/** Erlang's client checks for a leader before it authenticates. It learns no more than `/version` and `/health` show. */
+export function createAnonymousStatus({ config, hasLeader }: LocalMember) {
+  const errors = [etcdError("noCredentials").message];
+  return {
+    header: {},
+    version: config.etcdVersion,
+    dbSize: 1,
+    leader: hasLeader ? UNDISCLOSED_ID : 0,
+    errors,
+  };
+}
 
 function isOutOfSpace({ writeBlock, usedBytes = 0, quotaBytes = Infinity }: NodeReport): boolean {
   return writeBlock === "noSpace" || usedBytes >= quotaBytes * ALARM_QUOTA_FRACTION;
@@ -116,6 +141,11 @@ export function createProbes(member: LocalMember): Route[] {
   const etcdserver = member.config.etcdVersion;
   const versions = { etcdserver, etcdcluster: etcdserver.replace(/\d+$/, "0") };
   return [{ path: "/version", method: "GET", role: "none", handle: () => jsonResponse(versions) }, {
+    path: "/livez",
+    method: "GET",
+    role: "none",
+    handle: () => textResponse(200, "ok"),
+  }, {
     path: "/health",
     method: "GET",
     role: "none",

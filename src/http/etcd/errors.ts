@@ -9,7 +9,9 @@ import { HttpError } from "../http_error.ts";
 
 /** Each status's number, and its HTTP status on the JSON gateway. */
 const STATUSES = {
+  Unknown: [2, 500],
   InvalidArgument: [3, 400],
+  DeadlineExceeded: [4, 504],
   NotFound: [5, 404],
   PermissionDenied: [7, 403],
   ResourceExhausted: [8, 429],
@@ -50,7 +52,13 @@ const ETCD_ERRORS = {
   noLeader: ["Unavailable", "no leader"],
   clientClosed: ["Unavailable", "server stopped"],
   timeout: ["Unavailable", "request timed out"],
-} as const satisfies Record<string, [Status, string]>;
+  badTransferee: ["FailedPrecondition", "bad leader transferee"],
+  deadlineExceeded: ["DeadlineExceeded", "context deadline exceeded", ""],
+  sessionExpired: ["Unknown", "session is expired", "mutex"],
+  notElected: ["Unknown", "not leader", "election"],
+  noCandidate: ["Unknown", "no leader", "election"],
+  leaderMissing: ["Unknown", '"leader" field must be provided', ""],
+} as const satisfies Record<string, [Status, message: string, source?: string]>;
 type EtcdReason = keyof typeof ETCD_ERRORS;
 
 /** Messages can quote the request. */
@@ -63,15 +71,15 @@ export class GrpcError extends Error {
   readonly httpStatus: number;
 
   constructor(status: Status, message: string, source = "drafty") {
-    super(`${source}: ${message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed()}`);
+    super((source && `${source}: `) + message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed());
     this.status = status;
     [this.code, this.httpStatus] = STATUSES[status];
   }
 }
 
 export function etcdError(reason: EtcdReason): GrpcError {
-  const [status, message] = ETCD_ERRORS[reason];
-  return new GrpcError(status, message, "etcdserver");
+  const [status, message, source = "etcdserver"] = ETCD_ERRORS[reason];
+  return new GrpcError(status, message, source);
 }
 
 export function toGrpcError(error: unknown): GrpcError {

@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  */
 export const file_etcd_etcd: GenFile = /*@__PURE__*/
   fileDesc(
-    "Cg9ldGNkL2V0Y2QucHJvdG8SBGV0Y2QiXAoOUmVzcG9uc2VIZWFkZXISEgoKY2x1c3Rlcl9pZBgBIAEoBBIRCgltZW1iZXJfaWQYAiABKAQSEAoIcmV2aXNpb24YAyABKAMSEQoJcmFmdF90ZXJtGAQgASgEInUKCEtleVZhbHVlEgsKA2tleRgBIAEoDBIXCg9jcmVhdGVfcmV2aXNpb24YAiABKAMSFAoMbW9kX3JldmlzaW9uGAMgASgDEg8KB3ZlcnNpb24YBCABKAMSDQoFdmFsdWUYBSABKAwSDQoFbGVhc2UYBiABKAMiDgoMRW1wdHlSZXF1ZXN0IjUKDUVtcHR5UmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlciLUAwoMUmFuZ2VSZXF1ZXN0EgsKA2tleRgBIAEoDBIRCglyYW5nZV9lbmQYAiABKAwSDQoFbGltaXQYAyABKAMSEAoIcmV2aXNpb24YBCABKAMSMAoKc29ydF9vcmRlchgFIAEoDjIcLmV0Y2QuUmFuZ2VSZXF1ZXN0LlNvcnRPcmRlchIyCgtzb3J0X3RhcmdldBgGIAEoDjIdLmV0Y2QuUmFuZ2VSZXF1ZXN0LlNvcnRUYXJnZXQSFAoMc2VyaWFsaXphYmxlGAcgASgIEhEKCWtleXNfb25seRgIIAEoCBISCgpjb3VudF9vbmx5GAkgASgIEhgKEG1pbl9tb2RfcmV2aXNpb24YCiABKAMSGAoQbWF4X21vZF9yZXZpc2lvbhgLIAEoAxIbChNtaW5fY3JlYXRlX3JldmlzaW9uGAwgASgDEhsKE21heF9jcmVhdGVfcmV2aXNpb24YDSABKAMiLgoJU29ydE9yZGVyEggKBE5PTkUQABIKCgZBU0NFTkQQARILCgdERVNDRU5EEAIiQgoKU29ydFRhcmdldBIHCgNLRVkQABILCgdWRVJTSU9OEAESCgoGQ1JFQVRFEAISBwoDTU9EEAMSCQoFVkFMVUUQBCJvCg1SYW5nZVJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISGwoDa3ZzGAIgAygLMg4uZXRjZC5LZXlWYWx1ZRIMCgRtb3JlGAMgASgIEg0KBWNvdW50GAQgASgDInQKClB1dFJlcXVlc3QSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMEg0KBWxlYXNlGAMgASgDEg8KB3ByZXZfa3YYBCABKAgSFAoMaWdub3JlX3ZhbHVlGAUgASgIEhQKDGlnbm9yZV9sZWFzZRgGIAEoCCJUCgtQdXRSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEh8KB3ByZXZfa3YYAiABKAsyDi5ldGNkLktleVZhbHVlIkUKEkRlbGV0ZVJhbmdlUmVxdWVzdBILCgNrZXkYASABKAwSEQoJcmFuZ2VfZW5kGAIgASgMEg8KB3ByZXZfa3YYAyABKAgibgoTRGVsZXRlUmFuZ2VSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg8KB2RlbGV0ZWQYAiABKAMSIAoIcHJldl9rdnMYAyADKAsyDi5ldGNkLktleVZhbHVlItACCgdDb21wYXJlEiQKBnJlc3VsdBgBIAEoDjIULmV0Y2QuQ29tcGFyZS5SZXN1bHQSJAoGdGFyZ2V0GAIgASgOMhQuZXRjZC5Db21wYXJlLlRhcmdldBILCgNrZXkYAyABKAwSDwoHdmVyc2lvbhgEIAEoAxIXCg9jcmVhdGVfcmV2aXNpb24YBSABKAMSFAoMbW9kX3JldmlzaW9uGAYgASgDEg0KBXZhbHVlGAcgASgMEg0KBWxlYXNlGAggASgDEhEKCXJhbmdlX2VuZBhAIAEoDCI5CgZSZXN1bHQSCQoFRVFVQUwQABILCgdHUkVBVEVSEAESCAoETEVTUxACEg0KCU5PVF9FUVVBTBADIkAKBlRhcmdldBILCgdWRVJTSU9OEAASCgoGQ1JFQVRFEAESBwoDTU9EEAISCQoFVkFMVUUQAxIJCgVMRUFTRRAEIrwBCglSZXF1ZXN0T3ASKQoNcmVxdWVzdF9yYW5nZRgBIAEoCzISLmV0Y2QuUmFuZ2VSZXF1ZXN0EiUKC3JlcXVlc3RfcHV0GAIgASgLMhAuZXRjZC5QdXRSZXF1ZXN0EjYKFHJlcXVlc3RfZGVsZXRlX3JhbmdlGAMgASgLMhguZXRjZC5EZWxldGVSYW5nZVJlcXVlc3QSJQoLcmVxdWVzdF90eG4YBCABKAsyEC5ldGNkLlR4blJlcXVlc3QixQEKClJlc3BvbnNlT3ASKwoOcmVzcG9uc2VfcmFuZ2UYASABKAsyEy5ldGNkLlJhbmdlUmVzcG9uc2USJwoMcmVzcG9uc2VfcHV0GAIgASgLMhEuZXRjZC5QdXRSZXNwb25zZRI4ChVyZXNwb25zZV9kZWxldGVfcmFuZ2UYAyABKAsyGS5ldGNkLkRlbGV0ZVJhbmdlUmVzcG9uc2USJwoMcmVzcG9uc2VfdHhuGAQgASgLMhEuZXRjZC5UeG5SZXNwb25zZSJwCgpUeG5SZXF1ZXN0Eh4KB2NvbXBhcmUYASADKAsyDS5ldGNkLkNvbXBhcmUSIAoHc3VjY2VzcxgCIAMoCzIPLmV0Y2QuUmVxdWVzdE9wEiAKB2ZhaWx1cmUYAyADKAsyDy5ldGNkLlJlcXVlc3RPcCJrCgtUeG5SZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEhEKCXN1Y2NlZWRlZBgCIAEoCBIjCglyZXNwb25zZXMYAyADKAsyEC5ldGNkLlJlc3BvbnNlT3AiJQoRQ29tcGFjdGlvblJlcXVlc3QSEAoIcmV2aXNpb24YASABKAMioAEKDFdhdGNoUmVxdWVzdBIwCg5jcmVhdGVfcmVxdWVzdBgBIAEoCzIYLmV0Y2QuV2F0Y2hDcmVhdGVSZXF1ZXN0EjAKDmNhbmNlbF9yZXF1ZXN0GAIgASgLMhguZXRjZC5XYXRjaENhbmNlbFJlcXVlc3QSLAoQcHJvZ3Jlc3NfcmVxdWVzdBgDIAEoCzISLmV0Y2QuRW1wdHlSZXF1ZXN0Iu8BChJXYXRjaENyZWF0ZVJlcXVlc3QSCwoDa2V5GAEgASgMEhEKCXJhbmdlX2VuZBgCIAEoDBIWCg5zdGFydF9yZXZpc2lvbhgDIAEoAxIXCg9wcm9ncmVzc19ub3RpZnkYBCABKAgSMAoHZmlsdGVycxgFIAMoDjIfLmV0Y2QuV2F0Y2hDcmVhdGVSZXF1ZXN0LkZpbHRlchIPCgdwcmV2X2t2GAYgASgIEhAKCHdhdGNoX2lkGAcgASgDEhAKCGZyYWdtZW50GAggASgIIiEKBkZpbHRlchIJCgVOT1BVVBAAEgwKCE5PREVMRVRFEAEiJgoSV2F0Y2hDYW5jZWxSZXF1ZXN0EhAKCHdhdGNoX2lkGAEgASgDIoEBCgVFdmVudBIeCgR0eXBlGAEgASgOMhAuZXRjZC5FdmVudC5UeXBlEhoKAmt2GAIgASgLMg4uZXRjZC5LZXlWYWx1ZRIfCgdwcmV2X2t2GAMgASgLMg4uZXRjZC5LZXlWYWx1ZSIbCgRUeXBlEgcKA1BVVBAAEgoKBkRFTEVURRABIsoBCg1XYXRjaFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISEAoId2F0Y2hfaWQYAiABKAMSDwoHY3JlYXRlZBgDIAEoCBIQCghjYW5jZWxlZBgEIAEoCBIYChBjb21wYWN0X3JldmlzaW9uGAUgASgDEhUKDWNhbmNlbF9yZWFzb24YBiABKAkSEAoIZnJhZ21lbnQYByABKAgSGwoGZXZlbnRzGAsgAygLMgsuZXRjZC5FdmVudCIVCgdMZWFzZUlkEgoKAklEGAEgASgDIiwKEUxlYXNlR3JhbnRSZXF1ZXN0EgsKA1RUTBgBIAEoAxIKCgJJRBgCIAEoAyIyChZMZWFzZVRpbWVUb0xpdmVSZXF1ZXN0EgoKAklEGAEgASgDEgwKBGtleXMYAiABKAgiTgoNTGVhc2VSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEgoKAklEGAIgASgDEgsKA1RUTBgDIAEoAyJ6ChdMZWFzZVRpbWVUb0xpdmVSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEgoKAklEGAIgASgDEgsKA1RUTBgDIAEoAxISCgpncmFudGVkVFRMGAQgASgDEgwKBGtleXMYBSADKAwiWgoTTGVhc2VMZWFzZXNSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEh0KBmxlYXNlcxgCIAMoCzINLmV0Y2QuTGVhc2VJZCJbCgZNZW1iZXISCgoCSUQYASABKAQSDAoEbmFtZRgCIAEoCRIQCghwZWVyVVJMcxgDIAMoCRISCgpjbGllbnRVUkxzGAQgAygJEhEKCWlzTGVhcm5lchgFIAEoCCIpChFNZW1iZXJMaXN0UmVxdWVzdBIUCgxsaW5lYXJpemFibGUYASABKAgiWQoSTWVtYmVyTGlzdFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISHQoHbWVtYmVycxgCIAMoCzIMLmV0Y2QuTWVtYmVyIt4BCg5TdGF0dXNSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg8KB3ZlcnNpb24YAiABKAkSDgoGZGJTaXplGAMgASgDEg4KBmxlYWRlchgEIAEoBBIRCglyYWZ0SW5kZXgYBSABKAQSEAoIcmFmdFRlcm0YBiABKAQSGAoQcmFmdEFwcGxpZWRJbmRleBgHIAEoBBIOCgZlcnJvcnMYCCADKAkSEwoLZGJTaXplSW5Vc2UYCSABKAMSEQoJaXNMZWFybmVyGAogASgIImYKBUFsYXJtEhAKCG1lbWJlcklEGAEgASgEEh8KBWFsYXJtGAIgASgOMhAuZXRjZC5BbGFybS5UeXBlIioKBFR5cGUSCAoETk9ORRAAEgsKB05PU1BBQ0UQARILCgdDT1JSVVBUEAIinQEKDEFsYXJtUmVxdWVzdBIpCgZhY3Rpb24YASABKA4yGS5ldGNkLkFsYXJtUmVxdWVzdC5BY3Rpb24SEAoIbWVtYmVySUQYAiABKAQSHwoFYWxhcm0YAyABKA4yEC5ldGNkLkFsYXJtLlR5cGUiLwoGQWN0aW9uEgcKA0dFVBAAEgwKCEFDVElWQVRFEAESDgoKREVBQ1RJVkFURRACIlIKDUFsYXJtUmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchIbCgZhbGFybXMYAiADKAsyCy5ldGNkLkFsYXJtIjUKE0F1dGhlbnRpY2F0ZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIQCghwYXNzd29yZBgCIAEoCSJLChRBdXRoZW50aWNhdGVSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg0KBXRva2VuGAIgASgJYgZwcm90bzM",
+    "Cg9ldGNkL2V0Y2QucHJvdG8SBGV0Y2QiXAoOUmVzcG9uc2VIZWFkZXISEgoKY2x1c3Rlcl9pZBgBIAEoBBIRCgltZW1iZXJfaWQYAiABKAQSEAoIcmV2aXNpb24YAyABKAMSEQoJcmFmdF90ZXJtGAQgASgEInUKCEtleVZhbHVlEgsKA2tleRgBIAEoDBIXCg9jcmVhdGVfcmV2aXNpb24YAiABKAMSFAoMbW9kX3JldmlzaW9uGAMgASgDEg8KB3ZlcnNpb24YBCABKAMSDQoFdmFsdWUYBSABKAwSDQoFbGVhc2UYBiABKAMiDgoMRW1wdHlSZXF1ZXN0IjUKDUVtcHR5UmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlciLUAwoMUmFuZ2VSZXF1ZXN0EgsKA2tleRgBIAEoDBIRCglyYW5nZV9lbmQYAiABKAwSDQoFbGltaXQYAyABKAMSEAoIcmV2aXNpb24YBCABKAMSMAoKc29ydF9vcmRlchgFIAEoDjIcLmV0Y2QuUmFuZ2VSZXF1ZXN0LlNvcnRPcmRlchIyCgtzb3J0X3RhcmdldBgGIAEoDjIdLmV0Y2QuUmFuZ2VSZXF1ZXN0LlNvcnRUYXJnZXQSFAoMc2VyaWFsaXphYmxlGAcgASgIEhEKCWtleXNfb25seRgIIAEoCBISCgpjb3VudF9vbmx5GAkgASgIEhgKEG1pbl9tb2RfcmV2aXNpb24YCiABKAMSGAoQbWF4X21vZF9yZXZpc2lvbhgLIAEoAxIbChNtaW5fY3JlYXRlX3JldmlzaW9uGAwgASgDEhsKE21heF9jcmVhdGVfcmV2aXNpb24YDSABKAMiLgoJU29ydE9yZGVyEggKBE5PTkUQABIKCgZBU0NFTkQQARILCgdERVNDRU5EEAIiQgoKU29ydFRhcmdldBIHCgNLRVkQABILCgdWRVJTSU9OEAESCgoGQ1JFQVRFEAISBwoDTU9EEAMSCQoFVkFMVUUQBCJvCg1SYW5nZVJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISGwoDa3ZzGAIgAygLMg4uZXRjZC5LZXlWYWx1ZRIMCgRtb3JlGAMgASgIEg0KBWNvdW50GAQgASgDInQKClB1dFJlcXVlc3QSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMEg0KBWxlYXNlGAMgASgDEg8KB3ByZXZfa3YYBCABKAgSFAoMaWdub3JlX3ZhbHVlGAUgASgIEhQKDGlnbm9yZV9sZWFzZRgGIAEoCCJUCgtQdXRSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEh8KB3ByZXZfa3YYAiABKAsyDi5ldGNkLktleVZhbHVlIkUKEkRlbGV0ZVJhbmdlUmVxdWVzdBILCgNrZXkYASABKAwSEQoJcmFuZ2VfZW5kGAIgASgMEg8KB3ByZXZfa3YYAyABKAgibgoTRGVsZXRlUmFuZ2VSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg8KB2RlbGV0ZWQYAiABKAMSIAoIcHJldl9rdnMYAyADKAsyDi5ldGNkLktleVZhbHVlItACCgdDb21wYXJlEiQKBnJlc3VsdBgBIAEoDjIULmV0Y2QuQ29tcGFyZS5SZXN1bHQSJAoGdGFyZ2V0GAIgASgOMhQuZXRjZC5Db21wYXJlLlRhcmdldBILCgNrZXkYAyABKAwSDwoHdmVyc2lvbhgEIAEoAxIXCg9jcmVhdGVfcmV2aXNpb24YBSABKAMSFAoMbW9kX3JldmlzaW9uGAYgASgDEg0KBXZhbHVlGAcgASgMEg0KBWxlYXNlGAggASgDEhEKCXJhbmdlX2VuZBhAIAEoDCI5CgZSZXN1bHQSCQoFRVFVQUwQABILCgdHUkVBVEVSEAESCAoETEVTUxACEg0KCU5PVF9FUVVBTBADIkAKBlRhcmdldBILCgdWRVJTSU9OEAASCgoGQ1JFQVRFEAESBwoDTU9EEAISCQoFVkFMVUUQAxIJCgVMRUFTRRAEIrwBCglSZXF1ZXN0T3ASKQoNcmVxdWVzdF9yYW5nZRgBIAEoCzISLmV0Y2QuUmFuZ2VSZXF1ZXN0EiUKC3JlcXVlc3RfcHV0GAIgASgLMhAuZXRjZC5QdXRSZXF1ZXN0EjYKFHJlcXVlc3RfZGVsZXRlX3JhbmdlGAMgASgLMhguZXRjZC5EZWxldGVSYW5nZVJlcXVlc3QSJQoLcmVxdWVzdF90eG4YBCABKAsyEC5ldGNkLlR4blJlcXVlc3QixQEKClJlc3BvbnNlT3ASKwoOcmVzcG9uc2VfcmFuZ2UYASABKAsyEy5ldGNkLlJhbmdlUmVzcG9uc2USJwoMcmVzcG9uc2VfcHV0GAIgASgLMhEuZXRjZC5QdXRSZXNwb25zZRI4ChVyZXNwb25zZV9kZWxldGVfcmFuZ2UYAyABKAsyGS5ldGNkLkRlbGV0ZVJhbmdlUmVzcG9uc2USJwoMcmVzcG9uc2VfdHhuGAQgASgLMhEuZXRjZC5UeG5SZXNwb25zZSJwCgpUeG5SZXF1ZXN0Eh4KB2NvbXBhcmUYASADKAsyDS5ldGNkLkNvbXBhcmUSIAoHc3VjY2VzcxgCIAMoCzIPLmV0Y2QuUmVxdWVzdE9wEiAKB2ZhaWx1cmUYAyADKAsyDy5ldGNkLlJlcXVlc3RPcCJrCgtUeG5SZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEhEKCXN1Y2NlZWRlZBgCIAEoCBIjCglyZXNwb25zZXMYAyADKAsyEC5ldGNkLlJlc3BvbnNlT3AiJQoRQ29tcGFjdGlvblJlcXVlc3QSEAoIcmV2aXNpb24YASABKAMioAEKDFdhdGNoUmVxdWVzdBIwCg5jcmVhdGVfcmVxdWVzdBgBIAEoCzIYLmV0Y2QuV2F0Y2hDcmVhdGVSZXF1ZXN0EjAKDmNhbmNlbF9yZXF1ZXN0GAIgASgLMhguZXRjZC5XYXRjaENhbmNlbFJlcXVlc3QSLAoQcHJvZ3Jlc3NfcmVxdWVzdBgDIAEoCzISLmV0Y2QuRW1wdHlSZXF1ZXN0Iu8BChJXYXRjaENyZWF0ZVJlcXVlc3QSCwoDa2V5GAEgASgMEhEKCXJhbmdlX2VuZBgCIAEoDBIWCg5zdGFydF9yZXZpc2lvbhgDIAEoAxIXCg9wcm9ncmVzc19ub3RpZnkYBCABKAgSMAoHZmlsdGVycxgFIAMoDjIfLmV0Y2QuV2F0Y2hDcmVhdGVSZXF1ZXN0LkZpbHRlchIPCgdwcmV2X2t2GAYgASgIEhAKCHdhdGNoX2lkGAcgASgDEhAKCGZyYWdtZW50GAggASgIIiEKBkZpbHRlchIJCgVOT1BVVBAAEgwKCE5PREVMRVRFEAEiJgoSV2F0Y2hDYW5jZWxSZXF1ZXN0EhAKCHdhdGNoX2lkGAEgASgDIoEBCgVFdmVudBIeCgR0eXBlGAEgASgOMhAuZXRjZC5FdmVudC5UeXBlEhoKAmt2GAIgASgLMg4uZXRjZC5LZXlWYWx1ZRIfCgdwcmV2X2t2GAMgASgLMg4uZXRjZC5LZXlWYWx1ZSIbCgRUeXBlEgcKA1BVVBAAEgoKBkRFTEVURRABIsoBCg1XYXRjaFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISEAoId2F0Y2hfaWQYAiABKAMSDwoHY3JlYXRlZBgDIAEoCBIQCghjYW5jZWxlZBgEIAEoCBIYChBjb21wYWN0X3JldmlzaW9uGAUgASgDEhUKDWNhbmNlbF9yZWFzb24YBiABKAkSEAoIZnJhZ21lbnQYByABKAgSGwoGZXZlbnRzGAsgAygLMgsuZXRjZC5FdmVudCIVCgdMZWFzZUlkEgoKAklEGAEgASgDIiwKEUxlYXNlR3JhbnRSZXF1ZXN0EgsKA1RUTBgBIAEoAxIKCgJJRBgCIAEoAyIyChZMZWFzZVRpbWVUb0xpdmVSZXF1ZXN0EgoKAklEGAEgASgDEgwKBGtleXMYAiABKAgiTgoNTGVhc2VSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEgoKAklEGAIgASgDEgsKA1RUTBgDIAEoAyJ6ChdMZWFzZVRpbWVUb0xpdmVSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEgoKAklEGAIgASgDEgsKA1RUTBgDIAEoAxISCgpncmFudGVkVFRMGAQgASgDEgwKBGtleXMYBSADKAwiWgoTTGVhc2VMZWFzZXNSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEh0KBmxlYXNlcxgCIAMoCzINLmV0Y2QuTGVhc2VJZCJbCgZNZW1iZXISCgoCSUQYASABKAQSDAoEbmFtZRgCIAEoCRIQCghwZWVyVVJMcxgDIAMoCRISCgpjbGllbnRVUkxzGAQgAygJEhEKCWlzTGVhcm5lchgFIAEoCCIpChFNZW1iZXJMaXN0UmVxdWVzdBIUCgxsaW5lYXJpemFibGUYASABKAgiWQoSTWVtYmVyTGlzdFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISHQoHbWVtYmVycxgCIAMoCzIMLmV0Y2QuTWVtYmVyIt4BCg5TdGF0dXNSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg8KB3ZlcnNpb24YAiABKAkSDgoGZGJTaXplGAMgASgDEg4KBmxlYWRlchgEIAEoBBIRCglyYWZ0SW5kZXgYBSABKAQSEAoIcmFmdFRlcm0YBiABKAQSGAoQcmFmdEFwcGxpZWRJbmRleBgHIAEoBBIOCgZlcnJvcnMYCCADKAkSEwoLZGJTaXplSW5Vc2UYCSABKAMSEQoJaXNMZWFybmVyGAogASgIImYKBUFsYXJtEhAKCG1lbWJlcklEGAEgASgEEh8KBWFsYXJtGAIgASgOMhAuZXRjZC5BbGFybS5UeXBlIioKBFR5cGUSCAoETk9ORRAAEgsKB05PU1BBQ0UQARILCgdDT1JSVVBUEAIinQEKDEFsYXJtUmVxdWVzdBIpCgZhY3Rpb24YASABKA4yGS5ldGNkLkFsYXJtUmVxdWVzdC5BY3Rpb24SEAoIbWVtYmVySUQYAiABKAQSHwoFYWxhcm0YAyABKA4yEC5ldGNkLkFsYXJtLlR5cGUiLwoGQWN0aW9uEgcKA0dFVBAAEgwKCEFDVElWQVRFEAESDgoKREVBQ1RJVkFURRACIlIKDUFsYXJtUmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchIbCgZhbGFybXMYAiADKAsyCy5ldGNkLkFsYXJtIjUKE0F1dGhlbnRpY2F0ZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIQCghwYXNzd29yZBgCIAEoCSJLChRBdXRoZW50aWNhdGVSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg0KBXRva2VuGAIgASgJImEKEkF1dGhTdGF0dXNSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg8KB2VuYWJsZWQYAiABKAgSFAoMYXV0aFJldmlzaW9uGAMgASgEIkcKEFVzZXJMaXN0UmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchINCgV1c2VycxgCIAMoCSJHChBSb2xlTGlzdFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISDQoFcm9sZXMYAiADKAkiJQoRTW92ZUxlYWRlclJlcXVlc3QSEAoIdGFyZ2V0SUQYASABKAQiQQoMTG9ja1Jlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISCwoDa2V5GAIgASgMIhwKDVVubG9ja1JlcXVlc3QSCwoDa2V5GAEgASgMIkIKCUxlYWRlcktleRIMCgRuYW1lGAEgASgMEgsKA2tleRgCIAEoDBILCgNyZXYYAyABKAMSDQoFbGVhc2UYBCABKAMiPQoPQ2FtcGFpZ25SZXF1ZXN0EgwKBG5hbWUYASABKAwSDQoFbGVhc2UYAiABKAMSDQoFdmFsdWUYAyABKAwiWQoQQ2FtcGFpZ25SZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEh8KBmxlYWRlchgCIAEoCzIPLmV0Y2QuTGVhZGVyS2V5IkEKD1Byb2NsYWltUmVxdWVzdBIfCgZsZWFkZXIYASABKAsyDy5ldGNkLkxlYWRlcktleRINCgV2YWx1ZRgCIAEoDCIdCg1MZWFkZXJSZXF1ZXN0EgwKBG5hbWUYASABKAwiUgoOTGVhZGVyUmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchIaCgJrdhgCIAEoCzIOLmV0Y2QuS2V5VmFsdWUiJQoSSGVhbHRoQ2hlY2tSZXF1ZXN0Eg8KB3NlcnZpY2UYASABKAkikQEKE0hlYWx0aENoZWNrUmVzcG9uc2USMAoGc3RhdHVzGAEgASgOMiAuZXRjZC5IZWFsdGhDaGVja1Jlc3BvbnNlLlN0YXR1cyJICgZTdGF0dXMSCwoHVU5LTk9XThAAEgsKB1NFUlZJTkcQARIPCgtOT1RfU0VSVklORxACEhMKD1NFUlZJQ0VfVU5LTk9XThADYgZwcm90bzM",
   );
 
 /**
@@ -1338,3 +1338,337 @@ export type AuthenticateResponse = Message<"etcd.AuthenticateResponse"> & {
  */
 export const AuthenticateResponseSchema: GenMessage<AuthenticateResponse> = /*@__PURE__*/
   messageDesc(file_etcd_etcd, 35);
+
+/**
+ * @generated from message etcd.AuthStatusResponse
+ */
+export type AuthStatusResponse = Message<"etcd.AuthStatusResponse"> & {
+  /**
+   * @generated from field: etcd.ResponseHeader header = 1;
+   */
+  header?: ResponseHeader | undefined;
+
+  /**
+   * @generated from field: bool enabled = 2;
+   */
+  enabled: boolean;
+
+  /**
+   * @generated from field: uint64 authRevision = 3;
+   */
+  authRevision: bigint;
+};
+
+/**
+ * Describes the message etcd.AuthStatusResponse.
+ * Use `create(AuthStatusResponseSchema)` to create a new message.
+ */
+export const AuthStatusResponseSchema: GenMessage<AuthStatusResponse> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 36);
+
+/**
+ * @generated from message etcd.UserListResponse
+ */
+export type UserListResponse = Message<"etcd.UserListResponse"> & {
+  /**
+   * @generated from field: etcd.ResponseHeader header = 1;
+   */
+  header?: ResponseHeader | undefined;
+
+  /**
+   * @generated from field: repeated string users = 2;
+   */
+  users: string[];
+};
+
+/**
+ * Describes the message etcd.UserListResponse.
+ * Use `create(UserListResponseSchema)` to create a new message.
+ */
+export const UserListResponseSchema: GenMessage<UserListResponse> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 37);
+
+/**
+ * @generated from message etcd.RoleListResponse
+ */
+export type RoleListResponse = Message<"etcd.RoleListResponse"> & {
+  /**
+   * @generated from field: etcd.ResponseHeader header = 1;
+   */
+  header?: ResponseHeader | undefined;
+
+  /**
+   * @generated from field: repeated string roles = 2;
+   */
+  roles: string[];
+};
+
+/**
+ * Describes the message etcd.RoleListResponse.
+ * Use `create(RoleListResponseSchema)` to create a new message.
+ */
+export const RoleListResponseSchema: GenMessage<RoleListResponse> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 38);
+
+/**
+ * @generated from message etcd.MoveLeaderRequest
+ */
+export type MoveLeaderRequest = Message<"etcd.MoveLeaderRequest"> & {
+  /**
+   * @generated from field: uint64 targetID = 1;
+   */
+  targetID: bigint;
+};
+
+/**
+ * Describes the message etcd.MoveLeaderRequest.
+ * Use `create(MoveLeaderRequestSchema)` to create a new message.
+ */
+export const MoveLeaderRequestSchema: GenMessage<MoveLeaderRequest> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 39);
+
+/**
+ * @generated from message etcd.LockResponse
+ */
+export type LockResponse = Message<"etcd.LockResponse"> & {
+  /**
+   * @generated from field: etcd.ResponseHeader header = 1;
+   */
+  header?: ResponseHeader | undefined;
+
+  /**
+   * @generated from field: bytes key = 2;
+   */
+  key: Uint8Array;
+};
+
+/**
+ * Describes the message etcd.LockResponse.
+ * Use `create(LockResponseSchema)` to create a new message.
+ */
+export const LockResponseSchema: GenMessage<LockResponse> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 40);
+
+/**
+ * @generated from message etcd.UnlockRequest
+ */
+export type UnlockRequest = Message<"etcd.UnlockRequest"> & {
+  /**
+   * @generated from field: bytes key = 1;
+   */
+  key: Uint8Array;
+};
+
+/**
+ * Describes the message etcd.UnlockRequest.
+ * Use `create(UnlockRequestSchema)` to create a new message.
+ */
+export const UnlockRequestSchema: GenMessage<UnlockRequest> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 41);
+
+/**
+ * @generated from message etcd.LeaderKey
+ */
+export type LeaderKey = Message<"etcd.LeaderKey"> & {
+  /**
+   * @generated from field: bytes name = 1;
+   */
+  name: Uint8Array;
+
+  /**
+   * @generated from field: bytes key = 2;
+   */
+  key: Uint8Array;
+
+  /**
+   * @generated from field: int64 rev = 3;
+   */
+  rev: bigint;
+
+  /**
+   * @generated from field: int64 lease = 4;
+   */
+  lease: bigint;
+};
+
+/**
+ * Describes the message etcd.LeaderKey.
+ * Use `create(LeaderKeySchema)` to create a new message.
+ */
+export const LeaderKeySchema: GenMessage<LeaderKey> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 42);
+
+/**
+ * @generated from message etcd.CampaignRequest
+ */
+export type CampaignRequest = Message<"etcd.CampaignRequest"> & {
+  /**
+   * @generated from field: bytes name = 1;
+   */
+  name: Uint8Array;
+
+  /**
+   * @generated from field: int64 lease = 2;
+   */
+  lease: bigint;
+
+  /**
+   * @generated from field: bytes value = 3;
+   */
+  value: Uint8Array;
+};
+
+/**
+ * Describes the message etcd.CampaignRequest.
+ * Use `create(CampaignRequestSchema)` to create a new message.
+ */
+export const CampaignRequestSchema: GenMessage<CampaignRequest> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 43);
+
+/**
+ * @generated from message etcd.CampaignResponse
+ */
+export type CampaignResponse = Message<"etcd.CampaignResponse"> & {
+  /**
+   * @generated from field: etcd.ResponseHeader header = 1;
+   */
+  header?: ResponseHeader | undefined;
+
+  /**
+   * @generated from field: etcd.LeaderKey leader = 2;
+   */
+  leader?: LeaderKey | undefined;
+};
+
+/**
+ * Describes the message etcd.CampaignResponse.
+ * Use `create(CampaignResponseSchema)` to create a new message.
+ */
+export const CampaignResponseSchema: GenMessage<CampaignResponse> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 44);
+
+/**
+ * @generated from message etcd.ProclaimRequest
+ */
+export type ProclaimRequest = Message<"etcd.ProclaimRequest"> & {
+  /**
+   * @generated from field: etcd.LeaderKey leader = 1;
+   */
+  leader?: LeaderKey | undefined;
+
+  /**
+   * @generated from field: bytes value = 2;
+   */
+  value: Uint8Array;
+};
+
+/**
+ * Describes the message etcd.ProclaimRequest.
+ * Use `create(ProclaimRequestSchema)` to create a new message.
+ */
+export const ProclaimRequestSchema: GenMessage<ProclaimRequest> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 45);
+
+/**
+ * @generated from message etcd.LeaderRequest
+ */
+export type LeaderRequest = Message<"etcd.LeaderRequest"> & {
+  /**
+   * @generated from field: bytes name = 1;
+   */
+  name: Uint8Array;
+};
+
+/**
+ * Describes the message etcd.LeaderRequest.
+ * Use `create(LeaderRequestSchema)` to create a new message.
+ */
+export const LeaderRequestSchema: GenMessage<LeaderRequest> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 46);
+
+/**
+ * @generated from message etcd.LeaderResponse
+ */
+export type LeaderResponse = Message<"etcd.LeaderResponse"> & {
+  /**
+   * @generated from field: etcd.ResponseHeader header = 1;
+   */
+  header?: ResponseHeader | undefined;
+
+  /**
+   * @generated from field: etcd.KeyValue kv = 2;
+   */
+  kv?: KeyValue | undefined;
+};
+
+/**
+ * Describes the message etcd.LeaderResponse.
+ * Use `create(LeaderResponseSchema)` to create a new message.
+ */
+export const LeaderResponseSchema: GenMessage<LeaderResponse> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 47);
+
+/**
+ * @generated from message etcd.HealthCheckRequest
+ */
+export type HealthCheckRequest = Message<"etcd.HealthCheckRequest"> & {
+  /**
+   * @generated from field: string service = 1;
+   */
+  service: string;
+};
+
+/**
+ * Describes the message etcd.HealthCheckRequest.
+ * Use `create(HealthCheckRequestSchema)` to create a new message.
+ */
+export const HealthCheckRequestSchema: GenMessage<HealthCheckRequest> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 48);
+
+/**
+ * @generated from message etcd.HealthCheckResponse
+ */
+export type HealthCheckResponse = Message<"etcd.HealthCheckResponse"> & {
+  /**
+   * @generated from field: etcd.HealthCheckResponse.Status status = 1;
+   */
+  status: HealthCheckResponse_Status;
+};
+
+/**
+ * Describes the message etcd.HealthCheckResponse.
+ * Use `create(HealthCheckResponseSchema)` to create a new message.
+ */
+export const HealthCheckResponseSchema: GenMessage<HealthCheckResponse> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 49);
+
+/**
+ * @generated from enum etcd.HealthCheckResponse.Status
+ */
+export enum HealthCheckResponse_Status {
+  /**
+   * @generated from enum value: UNKNOWN = 0;
+   */
+  UNKNOWN = 0,
+
+  /**
+   * @generated from enum value: SERVING = 1;
+   */
+  SERVING = 1,
+
+  /**
+   * @generated from enum value: NOT_SERVING = 2;
+   */
+  NOT_SERVING = 2,
+
+  /**
+   * @generated from enum value: SERVICE_UNKNOWN = 3;
+   */
+  SERVICE_UNKNOWN = 3,
+}
+
+/**
+ * Describes the enum etcd.HealthCheckResponse.Status.
+ */
+export const HealthCheckResponse_StatusSchema: GenEnum<HealthCheckResponse_Status> = /*@__PURE__*/
+  enumDesc(file_etcd_etcd, 49, 0);

@@ -5,10 +5,10 @@
  */
 import { NoLeaderError } from "../../client/mod.ts";
 import type { MemoryPools } from "../../node/mod.ts";
-import { EtcdService, EventCache, REQUEST_TIMEOUT_MS, ScanPermit } from "../../service/mod.ts";
+import { Elections, EtcdService, EventCache, REQUEST_TIMEOUT_MS, ScanPermit } from "../../service/mod.ts";
 import type { DatabaseMetrics } from "../admin/metrics.ts";
 import type { HttpAudit } from "../audit.ts";
-import { getCredentials, type HttpAuthenticator, mayBeForged } from "../authenticator.ts";
+import { ETCD_JSON_PATH, getCredentials, type HttpAuthenticator, mayBeForged } from "../authenticator.ts";
 import type { Principal } from "../gateway/principals.ts";
 import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../gateway/resources.ts";
 import { HttpError } from "../http_error.ts";
@@ -17,15 +17,24 @@ import { getHttpScheme } from "../members.ts";
 import { type ByteParts, type HttpRequest, type HttpResponse, textResponse } from "../message.ts";
 import type { Route } from "../route.ts";
 import type { Gateway } from "../router.ts";
-import { createProbes, MAINTENANCE_METHODS, MEMBER_LIST, unimplemented } from "./cluster.ts";
+import { AUTH_METHODS } from "./auth.ts";
+import {
+  createAnonymousStatus,
+  createProbes,
+  MAINTENANCE_METHODS,
+  MEMBER_LIST,
+  unimplemented,
+} from "./cluster.ts";
+import { ELECTION_METHODS } from "./elections.ts";
 import { etcdError, GrpcError, toGrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import { GRPC, parseTimeoutMs } from "./grpc.ts";
+import { HEALTH_PATH, serveHealth } from "./health.ts";
 import { JSON_GATEWAY } from "./json.ts";
 import { createEntryEncoder, KV_METHODS } from "./kv.ts";
 import { LEASE_METHODS } from "./lease.ts";
 import { LocalMember, type MemberOptions } from "./local_member.ts";
-import type { Call, Method, StreamMethod, UnaryMethod } from "./method.ts";
+import { type Call, type Method, type StreamMethod, toGrpcPath, type UnaryMethod } from "./method.ts";
 import { decodeRequest, type Encoded, OUTPUT, type Protocol } from "./protocol.ts";
 import { runInBudget } from "../limits/slicing.ts";
 import { MessageStream } from "./stream.ts";
@@ -34,17 +43,25 @@ import { WATCH } from "./watch.ts";
 /** The gateway serves it itself, since it has no principal. */
 const AUTHENTICATE = { name: "Auth/Authenticate", paths: ["auth/authenticate"] };
 const METHODS = new Map(
-  [...KV_METHODS, WATCH, ...LEASE_METHODS, ...MAINTENANCE_METHODS, MEMBER_LIST, AUTHENTICATE].flatMap(
+  [
+    ...KV_METHODS,
+    WATCH,
+    ...LEASE_METHODS,
+    ...MAINTENANCE_METHODS,
+    MEMBER_LIST,
+    ...ELECTION_METHODS,
+    ...AUTH_METHODS,
+    AUTHENTICATE,
+  ].flatMap(
     (method) => {
       const jsonPaths = method.paths.flatMap((path) => [`/v3/${path}`, `/v3beta/${path}`]);
-      return [`/etcdserverpb.${method.name}`, ...jsonPaths].map((
+      return [toGrpcPath(method.name), ...jsonPaths].map((
         path,
       ): [string, Method | typeof AUTHENTICATE] => [path, method]);
     },
   ),
 );
 const GRPC_PATH = /^\/(etcdserverpb|v3lockpb|v3electionpb|grpc)\./;
-const JSON_PATH = /^\/v3(beta)?\//;
 
 /** Unauthenticated bodies are not charged to the request pool. */
 const MAX_AUTHENTICATE_BYTES = 2_048;
@@ -64,7 +81,7 @@ export interface EtcdGatewayOptions extends MemberOptions {
 }
 
 export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
-  /** `/version` and `/health`. */
+  /** `/version`, `/livez` and `/health`. */
   readonly probes: readonly Route[];
   readonly #options: EtcdGatewayOptions;
   readonly #member: LocalMember;
@@ -80,7 +97,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
   }
 
   hasPath(path: string): boolean {
-    return METHODS.has(path) || GRPC_PATH.test(path) || JSON_PATH.test(path);
+    return METHODS.has(path) || GRPC_PATH.test(path) || ETCD_JSON_PATH.test(path);
   }
 
   async handle(request: HttpRequest): Promise<HttpResponse> {
@@ -88,7 +105,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
       return textResponse(405, "etcd's API accepts only POST", { allow: "POST" });
     }
     const { clock, metrics } = this.#options;
-    const protocol = JSON_PATH.test(request.path) ? JSON_GATEWAY : GRPC;
+    const protocol = ETCD_JSON_PATH.test(request.path) ? JSON_GATEWAY : GRPC;
     const startMs = clock.nowMs();
     try {
       const response = await this.#dispatch(request, protocol);
@@ -97,12 +114,13 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
     } catch (error) {
       const failure = this.#report(request, error);
       metrics.record(clock.nowMs() - startMs, failure.httpStatus);
-      return protocol.reject(failure);
+      return protocol.reject(failure, isStream(request));
     }
   }
 
   #dispatch(request: HttpRequest, protocol: Protocol): HttpResponse | Promise<HttpResponse> {
     const method = METHODS.get(request.path);
+    if (method === undefined && HEALTH_PATH.test(request.path)) return serveHealth(request);
     if (method === undefined) throw unimplemented(request.path);
     if (mayBeForged((name) => request.headers.get(name))) {
       throw new GrpcError(
@@ -155,6 +173,9 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
       return toResponse(protocol, protocol.encode(method.output, { members }, false));
     }
     audit.onResponse(request, formatAction(request), 401);
+    if (method.name === "Maintenance/Status" && protocol === GRPC) {
+      return toResponse(protocol, protocol.encode(method.output, createAnonymousStatus(this.#member), false));
+    }
     throw etcdError("noCredentials");
   }
 
@@ -237,7 +258,8 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
     if (call === undefined) {
       const maxResponseBytes = MAX_RESPONSE_RATIO * this.#options.pools.httpResponseBytes;
       const etcd = new EtcdService(principal.store, createEntryEncoder(protocol), maxResponseBytes);
-      calls.set(principal, call = { principal, protocol, etcd, events, member: this.#member });
+      const elections = new Elections(principal.store, etcd);
+      calls.set(principal, call = { principal, protocol, etcd, elections, events, member: this.#member });
     }
     return call;
   }
@@ -249,6 +271,11 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
     audit.onResponse(request, formatAction(request), failure.httpStatus);
     return failure;
   }
+}
+
+function isStream({ path }: HttpRequest): boolean {
+  const method = METHODS.get(path);
+  return method !== undefined && "serve" in method && !method.isUnary;
 }
 
 function requiresLeader({ headers }: HttpRequest): boolean {

@@ -5,6 +5,8 @@
  * @module
  */
 import { type DescField, type DescMessage, fromJson, ScalarType } from "@bufbuild/protobuf";
+import { REASON_PHRASES } from "../transport/http1.ts";
+import type { GrpcError } from "./errors.ts";
 import { file_etcd_etcd } from "./etcd_pb.ts";
 import { Encoded, type Init, MAX_DEPTH, MAX_FIELDS, OUTPUT, type Protocol, tooComplex } from "./protocol.ts";
 
@@ -32,7 +34,11 @@ export const JSON_GATEWAY: Protocol = {
   findEnd,
   decode(schema, bytes) {
     const text = decoder.decode(bytes.subarray(0, findEnd(bytes)));
-    return fromJson(schema, JSON.parse(text.trim() || "{}", revive), READ_OPTIONS);
+    return fromJson(
+      schema,
+      JSON.parse(text.trim() || "{}", (...args) => revive(schema, ...args)),
+      READ_OPTIONS,
+    );
   },
   encode(schema, messages, isStream) {
     for (const message of [messages].flat()) {
@@ -41,17 +47,18 @@ export const JSON_GATEWAY: Protocol = {
     return OUTPUT.finish();
   },
   encodeItems: (field, items) => new Encoded(encoder.encode(appendItems(",", field, items))),
-  reject: ({ code, message, httpStatus }) => ({
-    status: httpStatus,
+  reject: (error, isStream) => ({
+    status: error.httpStatus,
     headers: HEADERS,
-    body: `${JSON.stringify({ error: message, code, message })}\n`,
+    body: formatError(error, isStream),
   }),
-  interrupt: ({ code, message, httpStatus }) => ({
-    chunk: encoder.encode(
-      `${JSON.stringify({ error: { grpc_code: code, http_code: httpStatus, message } })}\n`,
-    ),
-  }),
+  interrupt: (error) => ({ chunk: encoder.encode(formatError(error, true)) }),
 };
+
+function formatError({ code, message, httpStatus }: GrpcError, isStream = false): string {
+  const error = { grpc_code: code, http_code: httpStatus, message, http_status: REASON_PHRASES[httpStatus] };
+  return `${JSON.stringify(isStream ? { error } : { error: message, code, message })}\n`;
+}
 
 /** Also enforces the limits on fields and nesting. */
 function findEnd(bytes: Uint8Array): number | undefined {
@@ -70,8 +77,9 @@ function findEnd(bytes: Uint8Array): number | undefined {
   return undefined;
 }
 
-function revive(name: string, value: unknown, context?: { source?: string }): unknown {
-  const field = FIELDS_BY_NAME.get(name);
+function revive(schema: DescMessage, name: string, value: unknown, context?: { source?: string }): unknown {
+  // A name is text in Authenticate, and bytes elsewhere.
+  const field = Object.hasOwn(schema.field, name) ? schema.field[name] : FIELDS_BY_NAME.get(name);
   // When it ignores unknown fields, the library would read a misspelled comparison as the default one.
   const names = field?.enum?.values.map(({ name }) => name);
   if (names && [value].flat().some((item) => typeof item === "string" && !names.includes(item))) {

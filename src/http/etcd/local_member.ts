@@ -4,6 +4,7 @@
  * @module
  */
 import { crc32 } from "../../../packraft/mod.ts";
+import type { AccessPolicy } from "../../auth/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import type { NodeReport } from "../../diagnostics/mod.ts";
 import type { Clock } from "../gateway/clock.ts";
@@ -14,6 +15,7 @@ const REPORT_CACHE_MS = 20;
 export interface MemberOptions {
   readonly config: ClusterConfig;
   readonly clock: Clock;
+  readonly authenticator: { readonly access: AccessPolicy };
   readonly getReport: () => NodeReport;
 }
 
@@ -25,6 +27,10 @@ export class LocalMember {
   constructor(options: MemberOptions) {
     this.config = options.config;
     this.#options = options;
+  }
+
+  get access(): AccessPolicy {
+    return this.#options.authenticator.access;
   }
 
   get report(): NodeReport {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
-import type { EtcdOptions, EtcdService, EventCache } from "../../service/mod.ts";
+import type { Elections, EtcdOptions, EtcdService, EventCache } from "../../service/mod.ts";
 import type { Principal } from "../gateway/principals.ts";
 import type { LocalMember } from "./local_member.ts";
 import type { Encoded, Protocol } from "./protocol.ts";
@@ -15,6 +15,7 @@ export interface Call {
   readonly principal: Principal;
   readonly protocol: Protocol;
   readonly etcd: EtcdService<Encoded>;
+  readonly elections: Elections;
   /** Shared by the watches of this protocol. */
   readonly events: EventCache<Encoded>;
   readonly member: LocalMember;
@@ -25,7 +26,7 @@ export type Response<Output extends DescMessage> = {
 };
 
 export interface Signature<Input = DescMessage, Output = DescMessage> {
-  /** The gRPC service and method. */
+  /** The gRPC service and method, with the package unless that is etcdserverpb. */
   readonly name: string;
   /** The JSON gateway's paths, after `/v3/`. */
   readonly paths: readonly string[];
@@ -50,11 +51,17 @@ export interface StreamMethod<
   Input extends DescMessage = DescMessage,
   Output extends DescMessage = DescMessage,
 > extends Signature<Input, Output> {
+  /** Set if it has one response, and is a stream only because it waits. */
+  readonly isUnary?: boolean;
   /** A rejection fails the stream. */
   serve(stream: MessageStream<Input>, call: Call): Promise<void>;
 }
 
 export type Method = UnaryMethod | StreamMethod;
+
+export function toGrpcPath(name: string): string {
+  return name.includes(".") ? `/${name}` : `/etcdserverpb.${name}`;
+}
 
 /** Checks a handler's types against its schemas. */
 export function defineMethod<Input extends DescMessage, Output extends DescMessage>(

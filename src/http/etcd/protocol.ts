@@ -91,7 +91,7 @@ export interface Protocol {
   encode(schema: DescMessage, messages: Init | Init[], isStream: boolean): ByteParts;
   encodeItems(field: DescField, items: readonly unknown[]): Encoded;
   /** The response to a call that fails before its first message. */
-  reject(error: GrpcError): HttpResponse;
+  reject(error: GrpcError, isStream?: boolean): HttpResponse;
   /** The end of a stream that fails later. */
   interrupt(error: GrpcError): { readonly chunk?: Uint8Array; readonly trailers?: Fields };
 }

@@ -26,6 +26,7 @@ export interface StreamOptions<Input> {
   readonly protocol: Protocol;
   readonly input: Input;
   readonly output: DescMessage;
+  readonly isUnary?: boolean;
   readonly watches: Pick<WatchPermits, "acquirePermit">;
   /** Logs an error if necessary, and converts it. */
   readonly report: (error: unknown) => GrpcError;
@@ -64,12 +65,20 @@ export class MessageStream<Input extends DescMessage> {
     });
   }
 
+  get request(): HttpRequest {
+    return this.#options.request;
+  }
+
+  get isEnded(): boolean {
+    return this.#isEnded;
+  }
+
   async respond(): Promise<HttpResponse> {
     const { protocol } = this.#options;
     if (protocol !== GRPC) {
       // Patroni takes a failed renewal with status 200 for an expired lease.
       await this.#fill();
-      if (this.#failure !== undefined) return protocol.reject(this.#failure);
+      if (this.#failure !== undefined) return protocol.reject(this.#failure, !this.#options.isUnary);
     }
     // Not a generator, which would retain the previous chunk while it waits.
     const body = { [Symbol.asyncIterator]: () => ({ next: () => this.#nextChunk() }) };
@@ -179,7 +188,9 @@ export class MessageStream<Input extends DescMessage> {
       responses.push(...outgoing.responses);
       leftBytes -= ENVELOPE_BYTES + outgoing.chargedBytes;
     }
-    for (const part of protocol.encode(output, responses, true).parts) this.#unsent.push(part);
+    for (const part of protocol.encode(output, responses, !this.#options.isUnary).parts) {
+      this.#unsent.push(part);
+    }
     this.#notify();
   };
 

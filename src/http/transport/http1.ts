@@ -15,7 +15,7 @@ const MAX_UNREAD_BYTES = 64 * 1024;
 const CLOSE_OPTION = /\bclose\b/i;
 
 /** Optional, but clients show them to users. */
-const REASON_PHRASES: Readonly<Record<number, string>> = {
+export const REASON_PHRASES: Readonly<Record<number, string>> = {
   200: "OK",
   201: "Created",
   204: "No Content",
@@ -28,8 +28,11 @@ const REASON_PHRASES: Readonly<Record<number, string>> = {
   409: "Conflict",
   412: "Precondition Failed",
   413: "Content Too Large",
+  429: "Too Many Requests",
   500: "Internal Server Error",
+  501: "Not Implemented",
   503: "Service Unavailable",
+  504: "Gateway Timeout",
 };
 
 export class Http1Session implements Session {

@@ -11,7 +11,10 @@
  * lease pages, in grant order
  *   0   4  number of leases in this page, at least 1
  *   4      each: varint id, varint TTL, varint expiry in elapsed time (0 if revoked), text owner,
- *          8 bytes alias
+ *          8 bytes alias, and unless that is 0, varint extension by elections
+ *
+ * if any lease has an alias, a page
+ *   0      varint Raft term
  *
  * for each non-empty database, sorted by name (the native one first), a header page
  *   0      text name, varint digest, varint entry count
@@ -70,6 +73,8 @@ export function* encodeSnapshot(
   ));
   try {
     const all = leases.all();
+    const { term, hasAliases } = leases;
+    const extendedMs = all.map((lease) => lease.extendedMs);
     const dueMs = all.map((lease) => lease.dueMs); // the other serialized fields are immutable
     const cutoffs = now.cutoffs.flatMap(({ beforeVersion, timeMs }) => [beforeVersion, timeMs]);
     yield encodeHeader([
@@ -88,7 +93,9 @@ export function* encodeSnapshot(
       writer.varint(dueMs[index] ?? 0);
       writer.text(owner, MAX_IDENTITY_NAME_BYTES);
       int64.write(writer, alias);
+      if (alias !== 0n) writer.varint(extendedMs[index] ?? 0);
     });
+    if (hasAliases) yield encodeHeader([term]);
     for (const { name, digest, size, entries } of scans) {
       yield encodeHeader([digest, size], name);
       yield* itemPages(entries, writeEntry);
@@ -172,6 +179,11 @@ export function loadPages(pages: Iterable<Uint8Array>, state: KeyValueState): vo
   while (header.remaining > 0) cutoffs.push({ beforeVersion: header.varint(), timeMs: header.varint() });
   state.setCutoffs(cutoffs);
   loadItems(leaseCount, next, (reader) => loadLease(reader, state.leases));
+  if (state.leases.hasAliases) {
+    const reader = new ByteReader(next());
+    state.leases.term = reader.varint();
+    requireEnd(reader);
+  }
   for (let i = 0; i < databaseCount; i++) loadDatabase(next, state);
   const trailer = source.next();
   if (trailer.done === true) return;
@@ -204,6 +216,7 @@ function loadLease(reader: ByteReader, leases: Leases): void {
   const [id, ttlMs, expiresAtMs] = [reader.varint(), reader.varint(), reader.varint()];
   if (leases.get(id) !== undefined) throw malformed("duplicate lease id");
   const lease = new Lease(id, reader.text(MAX_IDENTITY_NAME_BYTES), ttlMs, expiresAtMs, int64.read(reader));
+  if (lease.alias !== 0n) lease.extendedMs = reader.varint();
   if (expiresAtMs === 0) lease.revokedVersion = 0;
   leases.add(lease);
 }

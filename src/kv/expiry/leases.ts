@@ -7,8 +7,11 @@
  *
  * @module
  */
-import { finalizeHash, mixNumber, mixText } from "../../state_machine/mod.ts";
+import { finalizeHash, type LoggedTime, mixNumber, mixText } from "../../state_machine/mod.ts";
 import { Heap, type HeapItem } from "./heap.ts";
+
+/** gRPC waits up to 144 s between attempts to reconnect. */
+const MAX_GRACE_MS = 150_000;
 
 /**
  * Records that wall-clock time had reached `timeMs` before it moved back. Keys written before `beforeVersion` that had
@@ -40,6 +43,8 @@ export class Lease implements HeapItem {
   readonly ttlMs: number;
   /** In elapsed time. */
   expiresAtMs: number;
+  /** How far elections have moved `expiresAtMs` since the last renewal. */
+  extendedMs = 0;
   /** The version at which the lease was revoked. */
   revokedVersion = Infinity;
   /** The databases with attached keys, sorted. Avoids scanning up to a thousand databases on expiry. */
@@ -79,6 +84,8 @@ export class Leases {
   readonly #byDeadline = new Heap<Lease>((a, b) => a.dueMs - b.dueMs || a.id - b.id);
   readonly #countsByOwner = new Map<string, number>();
   #digest = 0;
+  /** The Raft term of the last applied entry. It only matters while there are aliases. */
+  term = 0;
 
   get count(): number {
     return this.#byId.size;
@@ -124,7 +131,31 @@ export class Leases {
   }
 
   renew(lease: Lease, elapsedMs: number): void {
+    lease.extendedMs = 0;
     this.#change(lease, () => lease.expiresAtMs = expiryAfter(elapsedMs, lease.ttlMs));
+  }
+
+  /**
+   * Gives etcd's clients time to find a new leader: a whole TTL, plus the length of the outage, because their backoff
+   * grows with it. That time never starts after the original expiry, so elections cannot keep an abandoned lease alive.
+   *
+   * @param before the time of the last entry before the election
+   */
+  *extendAliased(before: LoggedTime, now: LoggedTime): Generator<undefined, void> {
+    const outageMs = before.timeMs &&
+      Math.max(0, now.timeMs - before.timeMs - (now.elapsedMs - before.elapsedMs));
+    for (const lease of this.#byAlias.values()) {
+      const originalMs = lease.expiresAtMs - lease.extendedMs;
+      const expiresAtMs = expiryAfter(
+        Math.min(now.elapsedMs, originalMs),
+        Math.min(lease.ttlMs + outageMs, MAX_GRACE_MS),
+      );
+      if (lease.dueMs > before.elapsedMs && expiresAtMs > lease.expiresAtMs) {
+        lease.extendedMs = expiresAtMs - originalMs;
+        this.#change(lease, () => lease.expiresAtMs = expiresAtMs);
+      }
+      yield;
+    }
   }
 
   revoke(lease: Lease, index: number): void {

@@ -55,6 +55,7 @@ export class EtcdChecker {
   /** The last write of each session. A session ends when a call fails, so no other can be in flight. */
   readonly #writes = new Map<string, Invocation>();
   #observedIndex = 0;
+  #previous = { term: 0, timeMs: 0 };
 
   /** Called whenever a node has applied an entry to `store`. */
   onApplied(entry: Entry, result: WriteResult | undefined, store: Store): void {
@@ -63,7 +64,14 @@ export class EtcdChecker {
     if (!this.isEnabled || index <= model.now.index) return;
     const [status] = store.machine.query(encodeQuery("historyStatus", { database: ETCD_DATABASE }));
     const { revision, compactedRevision } = HISTORY_REPORT.read(new ByteReader(status as Uint8Array));
-    model.advanceTime(index, store.time.elapsedMs);
+    const { timeMs, elapsedMs } = store.time;
+    if (entry.term !== this.#previous.term && model.leases.length > 0) {
+      const wallMs = this.#previous.timeMs === 0 ? 0 : timeMs - this.#previous.timeMs;
+      model.startTerm(elapsedMs, Math.max(0, wallMs - (elapsedMs - model.now.elapsedMs)));
+      this.coverage.add("election with leases");
+    }
+    this.#previous = { term: entry.term, timeMs };
+    model.advanceTime(index, elapsedMs);
     const compactableBefore = model.compactableRevision;
     const isExecuted = result?.kind === "done" && result.index === index;
     const write = isExecuted && this.#writes.get(new LoggedCommand(entry).clientId.toHex());

@@ -26,6 +26,7 @@ import type {
 } from "../../service/mod.ts";
 
 const EMPTY: Uint8Array = new Uint8Array();
+const MAX_GRACE_MS = 150_000;
 const TOMBSTONE = { value: EMPTY, createRevision: 0, writeCount: 0, lease: 0n };
 
 interface Revision {
@@ -42,7 +43,12 @@ export class HistoryModel {
   /** The oldest revision that a transaction has read since `advanceTime`. */
   heldRevision = Infinity;
   /** In the order of their grants. Copy-on-write. */
-  leases: readonly { readonly id: bigint; readonly ttlSeconds: number; readonly deadlineMs: number }[] = [];
+  leases: readonly {
+    readonly id: bigint;
+    readonly ttlSeconds: number;
+    readonly renewedMs: number;
+    readonly deadlineMs: number;
+  }[] = [];
   /** Append-only, and shared with views. Revision 1 is the empty database. */
   #revisions: Revision[] = [0, 1].map(() => ({ entries: [], events: [], elapsedMs: 0 }));
   /** Sorted by key. Copy-on-write. */
@@ -65,6 +71,15 @@ export class HistoryModel {
     // The age limit never compacts the current revision, where clients start their watches.
     const revision = Math.max(Math.min(byAge, this.revision - 1), this.revision - (maxRevisions || Infinity));
     return revision > 1 ? revision : 0;
+  }
+
+  /** Precedes `advanceTime` for the first entry of a term. */
+  startTerm(elapsedMs: number, outageMs: number): void {
+    this.leases = this.leases.map((lease) => {
+      const ttlMs = lease.ttlSeconds * 1_000;
+      const endMs = Math.min(elapsedMs, lease.renewedMs + ttlMs) + Math.min(ttlMs + outageMs, MAX_GRACE_MS);
+      return { ...lease, deadlineMs: Math.max(lease.deadlineMs, endMs) };
+    });
   }
 
   advanceTime(index: number, elapsedMs: number): void {
@@ -100,7 +115,7 @@ export class HistoryModel {
 
   grantLease(id: bigint, ttlSeconds: number): LeaseResponse | HistoryReason {
     if (this.#findLease(id) !== undefined) return "leaseExists";
-    this.leases = [...this.leases, { id, ttlSeconds, deadlineMs: 0 }];
+    this.leases = [...this.leases, { id, ttlSeconds, renewedMs: 0, deadlineMs: 0 }];
     return this.keepAlive(id);
   }
 
@@ -108,7 +123,11 @@ export class HistoryModel {
     const lease = this.#findLease(id);
     if (lease === undefined) return "noSuchLease";
     const deadlineMs = this.now.elapsedMs + lease.ttlSeconds * 1_000;
-    this.leases = this.leases.with(this.leases.indexOf(lease), { ...lease, deadlineMs });
+    this.leases = this.leases.with(this.leases.indexOf(lease), {
+      ...lease,
+      renewedMs: this.now.elapsedMs,
+      deadlineMs,
+    });
     return { revision: this.revision, id, ttlSeconds: lease.ttlSeconds };
   }
 

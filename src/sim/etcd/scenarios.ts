@@ -79,4 +79,45 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
     c.advance(100);
     c.expectEqual("the revision after the retry", readRevision(2), 2);
   }),
+
+  scenario("etcd-lease-through-outages", {
+    ...OPTIONS,
+    description:
+      "an etcd lease survives outages while its holder reconnects, but elections cannot keep it alive",
+  }, (c) => {
+    const lease = { database: ETCD_DATABASE, alias: 7n };
+    const expectLeases = (when: string, count: number) =>
+      c.expectEqual(`the leases ${when}`, c.service(c.elect()).replica.machine.leaseCounts.leases, count);
+    const interrupt = (nodes: readonly number[], downMs: number) => {
+      c.crash(...nodes);
+      c.advance(downMs);
+      c.restart(...nodes);
+      c.elect();
+    };
+    c.elect();
+    c.store.submit("grant an etcd lease for 3 s", "aliasedLease", {
+      ...lease,
+      action: "grant",
+      ttlMs: 3_000,
+    });
+    const outages = [
+      { name: "a leader change", isDown: (node: number) => node === c.leader, downMs: 0, backoffMs: 2_500 },
+      { name: "a quorum loss", isDown: (node: number) => node !== c.leader, downMs: 6_000, backoffMs: 5_000 },
+      { name: "a full restart", isDown: () => true, downMs: 6_000, backoffMs: 5_000 },
+    ];
+    for (const { name, isDown, downMs, backoffMs } of outages) {
+      c.store.submit("grant a native lease for 3 s", "grantLease", { ttlMs: 3_000 });
+      c.advance(2_000);
+      interrupt(c.nodes.filter(isDown), downMs);
+      c.advance(backoffMs);
+      expectLeases(`after ${name}`, 1);
+      c.store.submit("renew the etcd lease", "aliasedLease", { ...lease, action: "renew", ttlMs: 0 });
+    }
+    for (let round = 0; round < 8; round++) {
+      c.advance(1_500);
+      c.snapshot(c.leader); // it diverges if the snapshot omits an extension
+      interrupt([c.leader], 0);
+    }
+    expectLeases("after four TTLs without a renewal", 0);
+  }),
 ];

@@ -6,17 +6,37 @@
 import { fromBinary, fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
 import { concat } from "@std/bytes";
 import { connect } from "node:http2";
+import { AUTH_METHODS } from "../../../src/http/etcd/auth.ts";
 import { MAINTENANCE_METHODS, MEMBER_LIST } from "../../../src/http/etcd/cluster.ts";
+import { ELECTION_METHODS } from "../../../src/http/etcd/elections.ts";
+import * as pb from "../../../src/http/etcd/etcd_pb.ts";
 import { GRPC } from "../../../src/http/etcd/grpc.ts";
 import { KV_METHODS } from "../../../src/http/etcd/kv.ts";
 import { LEASE_METHODS } from "../../../src/http/etcd/lease.ts";
+import { toGrpcPath } from "../../../src/http/etcd/method.ts";
 import { WATCH } from "../../../src/http/etcd/watch.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
 
 /** A response, or an error's `code` and `message`. */
 // deno-lint-ignore no-explicit-any
 export type Json = any;
 
-const METHODS = [...KV_METHODS, ...LEASE_METHODS, ...MAINTENANCE_METHODS, MEMBER_LIST, WATCH];
+const HEALTH_METHODS = ["Check", "Watch"].map((name) => ({
+  name: `grpc.health.v1.Health/${name}`,
+  paths: [name],
+  input: pb.HealthCheckRequestSchema,
+  output: pb.HealthCheckResponseSchema,
+}));
+const METHODS = [
+  ...AUTH_METHODS,
+  ...ELECTION_METHODS,
+  ...HEALTH_METHODS,
+  ...KV_METHODS,
+  ...LEASE_METHODS,
+  ...MAINTENANCE_METHODS,
+  MEMBER_LIST,
+  WATCH,
+];
 export const ALL_KEYS = { key: btoa("\0"), range_end: btoa("\0") };
 
 export class EtcdClient implements Disposable {
@@ -31,7 +51,11 @@ export class EtcdClient implements Disposable {
       headers,
     });
     const body = await response.json();
-    return response.ok ? body.result ?? body : { code: body.code, message: body.message };
+    if (/keepalive|watch|observe|snapshot/.test(path)) {
+      return body.result ??
+        { code: body.error.grpc_code ?? body.code, message: body.error.message ?? body.message };
+    }
+    return response.ok ? body : { code: body.code, message: body.message };
   }
 
   async grpc(path: string, request: object = {}, headers = {}): Promise<Json> {
@@ -41,12 +65,22 @@ export class EtcdClient implements Disposable {
     return (await Array.fromAsync(stream.responses))[0];
   }
 
+  /** Waits until a lock or election has this many contenders. */
+  async waitForQueue(name: string, length: number): Promise<void> {
+    const range = { key: btoa(`${name}/`), range_end: btoa(`${name}0`) };
+    await eventually(
+      `${length} contenders`,
+      WAIT_TIMEOUT_MS,
+      async () => (await this.json("kv/range", range)).count === `${length}`,
+    );
+  }
+
   /** Opens a gRPC stream. */
   open(path: string, headers = {}) {
     const { name, input, output } = METHODS.find(({ paths }) => paths.includes(path))!;
     this.#session ??= connect(this.url).on("error", () => {});
     const stream = this.#session.request(
-      { ":method": "POST", ":path": `/etcdserverpb.${name}`, te: "trailers", ...GRPC.headers, ...headers },
+      { ":method": "POST", ":path": toGrpcPath(name), te: "trailers", ...GRPC.headers, ...headers },
     ).on("error", () => {});
     const fields: Record<string, string> = {};
     for (const event of ["response", "trailers"]) {

@@ -8,7 +8,7 @@ import { Random } from "../../../src/platform/virtual/random.ts";
 import { countFromEnvironment, programProblem, testOnProcesses } from "../../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
 import { HttpCluster } from "../http_node.ts";
-import { EtcdClient, type Json } from "./client.ts";
+import { ALL_KEYS, EtcdClient, type Json } from "./client.ts";
 
 /** etcd's sort is stable only for up to six keys. */
 const KEYS = [..."abcdef"].map((key) => btoa(key));
@@ -202,4 +202,76 @@ testOnProcesses("responses and watch events equal etcd's", async () => {
     }
   }
   assertGreater(eventCount, 0);
+}, programProblem("etcd"));
+
+/** Contenders join, give up, proclaim and leave at random. Returns every response. */
+async function runElection(client: EtcdClient, random: Random, stepCount: number): Promise<Json[]> {
+  const log: Json[] = [];
+  const name = btoa("job");
+  const send = (path: string, request: object) => client[random.chance(0.5) ? "json" : "grpc"](path, request);
+  const record = async (label: string, response: Promise<Json>) =>
+    void log.push([label, normalize(await response)]);
+  const call = (path: string, request = {}) => record(path, send(path, request));
+  for (const path of ["lock/lock", "election/campaign"]) await call(path, { name, lease: 404 });
+  for (const path of ["lock/unlock", "election/proclaim", "election/resign", "election/leader"]) {
+    await call(path);
+  }
+  const open = (path: string, request: object) => {
+    const stream = client.open(path);
+    stream.send(request);
+    stream.end();
+    return stream;
+  };
+  const observer = open("election/observe", { name });
+  const queue: { lease: number; won: Promise<Json> }[] = [];
+  for (let step = 1; step <= stepCount || queue.length > 0; step++) {
+    const [first] = queue;
+    const value = btoa(`${step}`);
+    if (step <= stepCount && (first === undefined || random.chance(0.5))) {
+      const lease = random.pick([1, -1]) * (1_000 + step);
+      await call("lease/grant", { ID: lease, TTL: 999 });
+      const [path, request] = random.pick<[string, object]>([["lock/lock", { name, lease }], [
+        "election/campaign",
+        { name, lease, value },
+      ]]);
+      if (first !== undefined && random.chance(0.3)) {
+        const cancelled = open(path, request);
+        await client.waitForQueue("job", queue.length + 1);
+        await call("lock/unlock", { key: name }); // etcd keeps the key if it is cancelled before its write has returned
+        cancelled.cancel();
+      } else queue.push({ lease, won: send(path, request) });
+      await client.waitForQueue("job", queue.length);
+    } else {
+      const { lease, won } = queue.shift()!;
+      const { key, leader } = await won;
+      if (leader !== undefined) {
+        await call("election/resign", { leader: { ...leader, rev: 1 } });
+        await call("election/proclaim", { leader, value });
+        await record("observed value", observer.next());
+      }
+      if (random.chance(0.3)) await call("lease/revoke", { ID: lease });
+      else await (leader ? call("election/resign", { leader }) : call("lock/unlock", { key }));
+      if (leader !== undefined) await call("election/proclaim", { leader, value });
+    }
+    if (queue[0] !== undefined && queue[0] !== first) {
+      await record("winner", queue[0].won);
+      await record("observed leader", observer.next());
+    }
+    await call("election/leader", { name });
+    await call("kv/range", ALL_KEYS);
+  }
+  observer.cancel();
+  for (const path of ["auth/user/list", "auth/role/list", "maintenance/defragment"]) await call(path);
+  for (const service of ["", "other"]) await record("health", client.grpc("Check", { service }));
+  return log;
+}
+
+testOnProcesses("the Lock and Election services and the probes respond like etcd's", async () => {
+  const seed = await countFromEnvironment("DRAFTY_PROPERTY_SEED", 1);
+  const stepCount = 6 * await countFromEnvironment("DRAFTY_ETCD_ROUNDS", 6);
+  await using stack = new AsyncDisposableStack();
+  const [actual, expected] = await Promise.all(
+    (await startServers(stack)).map((client) => runElection(client, new Random(seed, "election"), stepCount)),
+  );
+  assertEquals(actual, expected, `seed ${seed}`);
 }, programProblem("etcd"));

@@ -14,7 +14,11 @@ function createNode() {
   const node = new FakeNode(time);
   const store = node.createService();
   const etcd = new EtcdService(store, () => [], 1e6);
-  const member = { createHeader: (revision: number) => revision, report: { configuration: { members: [] } } };
+  const member = {
+    config: {},
+    createHeader: (revision: number) => revision,
+    report: { configuration: { members: [] } },
+  };
   const context = { etcd, member, principal: { store }, protocol: GRPC };
   const call = async (name: string): Promise<Init> => {
     const method = [...MAINTENANCE_METHODS, ...LEASE_METHODS].find((each) =>

@@ -16,7 +16,8 @@ export const LEASE_COMMANDS: readonly ClientCommand[] = [
     options: [],
     details:
       `Needs the admin role. The owner is the name of the client's token; host and pid are reported by the client.
-To force-release a lock, pass its holder's lease to drafty lease revoke.`,
+To force-release a lock, pass its holder's lease to drafty lease revoke. The locks and elections of etcd clients are
+listed too.`,
     examples: ["drafty locks", "drafty locks --json"],
     loadAction: async () => (await actions()).listLocks,
   },
@@ -48,8 +49,12 @@ To force-release a lock, pass its holder's lease to drafty lease revoke.`,
 or later if it is partitioned or paused. Only the fencing token protects a resource during that time.
 
 --owner and the leases of other tokens need the admin role. The exit code is 1 if lease ID does not exist.
-IDs are those of drafty lease list, which differ from the ones that etcd clients see.`,
-    examples: ["drafty lease revoke 42", "drafty lease revoke --owner shop"],
+ID may also be an etcd lease's id: the 16 hex digits that etcdctl prints, or more than 16 decimal digits.`,
+    examples: [
+      "drafty lease revoke 42",
+      "drafty lease revoke 694d77aa9e38260f",
+      "drafty lease revoke --owner shop",
+    ],
     loadAction: async () => (await actions()).revokeLeases,
   },
 ];

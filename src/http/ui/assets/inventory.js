@@ -6,7 +6,7 @@
 import { h } from "preact";
 import { request, useLiveData, withQuery } from "./api.js";
 import { count, duration, pluralize } from "./format.js";
-import { actionButton, card, detailed, loadingState, placeholder, table } from "./widgets.js";
+import { actionButton, card, detailed, loadingState, placeholder, readForm, table } from "./widgets.js";
 /** @import { Lease, Lock } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
 
@@ -22,17 +22,20 @@ export function Leases(app) {
     "No leases. Clients create them to hold locks and temporary keys.",
     (/** @type {Lease[]} */ leases) =>
       table(leases, ({ id }) => id, {
-        Lease: ({ id }) => `Lease ${id}`,
+        Lease: ({ id, etcd_id, etcd_id_decimal }) =>
+          etcd_id
+            ? detailed(`Lease ${etcd_id}`, `${etcd_id_decimal} in decimal; native id ${id}`)
+            : `Lease ${id}`,
         Owner: ({ owner }) => owner || "anonymous",
         TTL: ({ ttl_ms }) => duration(ttl_ms),
         Remaining: ({ remaining_ms }) => duration(remaining_ms),
         Keys: ({ keys }) => count(keys),
-        Actions: ({ id, keys }) =>
+        Actions: ({ id, etcd_id, keys }) =>
           revokeButton(
             app,
-            id,
+            { lease: id, etcd_lease: etcd_id },
             "Revoke",
-            `Revoke lease ${id}?`,
+            `Revoke lease ${etcd_id ?? id}?`,
             `This deletes its ${pluralize(keys, "key", "keys")} and releases any lock that it holds.`,
           ),
       }),
@@ -53,7 +56,7 @@ export function Locks(app) {
         Holder: ({ holder }) =>
           detailed(
             formatContender(holder),
-            `lease ${holder.lease}${holder.owner ? ` of ${holder.owner}` : ""}`,
+            `lease ${holder.etcd_lease ?? holder.lease}${holder.owner ? ` of ${holder.owner}` : ""}`,
           ),
         "Fencing token": ({ holder }) => h("code", null, holder.fencing_token),
         Waiters: ({ waiters }) =>
@@ -63,7 +66,7 @@ export function Locks(app) {
           ),
         Actions: app.identity.role === "admin" &&
           (({ name, holder }) =>
-            revokeButton(app, holder.lease, "Force release", `Release the lock ${name}?`, warning)),
+            revokeButton(app, holder, "Force release", `Release the lock ${name}?`, warning)),
       }),
   );
 }
@@ -82,14 +85,24 @@ export function useInventory(app, title, emptyText, render) {
     paused: paused || Boolean(needed),
   });
   if (needed) return card("", title, placeholder(`To see ${name}, sign in with ${needed}.`));
-  const { [name]: all, cursor, truncated } = result.data ?? {};
+  const { [name]: rows, cursor, truncated } = result.data ?? {};
+  const id = name === "leases" && query.get("id");
+  const all = id
+    ? rows?.filter((/** @type {Lease} */ lease) =>
+      [`${lease.id}`, lease.etcd_id_decimal].includes(id) || lease.etcd_id === id.padStart(16, "0")
+    )
+    : rows;
   const end = Number(query.get("offset")) + PAGE_ROWS;
   const next = cursor ? { cursor } : all?.length > end && { offset: end };
   return card(
     "",
     title,
+    name === "leases" && leaseSearch(id || ""),
     loadingState(app, result),
-    all && (all.length === 0 ? placeholder(emptyText) : render(all.slice(end - PAGE_ROWS, end))),
+    all &&
+      (all.length === 0
+        ? placeholder(id ? `No lease has the id ${id}.` : emptyText)
+        : render(all.slice(end - PAGE_ROWS, end))),
     truncated && h("p", { class: "aside" }, "The list is too long to show in full."),
     h(
       "div",
@@ -100,14 +113,27 @@ export function useInventory(app, title, emptyText, render) {
   );
 }
 
-/** @param {Lock["holder"]} contender */
-function formatContender({ value, host, pid, lease }) {
-  return [value, host, pid && `pid ${pid}`].filter(Boolean).join(", ") || `lease ${lease}`;
+/** @param {string} id */
+function leaseSearch(id) {
+  /** @param {SubmitEvent} event */
+  const onSubmit = (event) => location.hash = withQuery("#/leases", { id: readForm(event).lease?.trim() });
+  const label = "Lease id";
+  return h(
+    "form",
+    { key: id, class: "lease-search", role: "search", onSubmit },
+    h("input", { type: "search", name: "lease", defaultValue: id, placeholder: label, "aria-label": label }),
+    h("button", { class: "quiet" }, "Find"),
+  );
 }
 
-/** @param {App} app @param {number} lease @param {string} label @param {string} title @param {string} warning */
-function revokeButton(app, lease, label, title, warning) {
+/** @param {Lock["holder"]} contender */
+function formatContender({ value, host, pid, lease, etcd_lease }) {
+  return [value, host, pid && `pid ${pid}`].filter(Boolean).join(", ") || `lease ${etcd_lease ?? lease}`;
+}
+
+/** @param {App} app @param {Pick<Lock["holder"], "lease" | "etcd_lease">} ids @param {string} label @param {string} title @param {string} warning */
+function revokeButton(app, { lease, etcd_lease }, label, title, warning) {
   const run = () =>
-    request(`leases/${lease}`, { method: "DELETE" }).then(() => `Lease ${lease} was revoked.`);
+    request(`leases/${lease}`, { method: "DELETE" }).then(() => `Lease ${etcd_lease ?? lease} was revoked.`);
   return actionButton(app, { label, title, run, destructive: true }, warning);
 }

@@ -76,7 +76,7 @@ export function KeyDetails({ app, route, canWrite }) {
 function metadata(entry, loadedMs, isCurrent) {
   const ttlMs = computeTtlMs(entry, loadedMs);
   const expiry = entry.lease
-    ? `With lease ${entry.lease}`
+    ? h("a", { href: `#/leases?id=${entry.lease}` }, `With lease ${entry.lease}`)
     : ttlMs < Infinity
     ? `Within ${duration(ttlMs)}`
     : "Never";

@@ -1,0 +1,148 @@
+/**
+ * The Lock and Election services. `Elections` implements the semantics. Calls that wait are served as streams, so they
+ * count as watches and have no timeout of their own.
+ *
+ * @module
+ */
+import { create, type DescMessage, type MessageShape } from "@bufbuild/protobuf";
+import { isRejection } from "../../client/mod.ts";
+import { etcdError, GrpcError, toGrpcError } from "./errors.ts";
+import * as pb from "./etcd_pb.ts";
+import { parseTimeoutMs } from "./grpc.ts";
+import { toKeyValue } from "./kv.ts";
+import { type Call, defineMethod, type Method, type Response, type StreamMethod } from "./method.ts";
+import type { Outgoing } from "./stream.ts";
+
+const MAX_TIMER_MS = 2 ** 31 - 1;
+
+export const ELECTION_METHODS = [
+  defineWaitingMethod({
+    name: "v3lockpb.Lock/Lock",
+    paths: ["lock/lock"],
+    input: pb.CampaignRequestSchema,
+    output: pb.LockResponseSchema,
+    isUnary: true,
+  }, async ({ name, lease }, { elections, member }, signal, send) => {
+    const { revision, leader } = await elections.campaign({ name, lease }, signal);
+    await send({ header: member.createHeader(revision), key: leader.key });
+  }),
+  defineMethod({
+    name: "v3lockpb.Lock/Unlock",
+    paths: ["lock/unlock"],
+    input: pb.UnlockRequestSchema,
+    output: pb.EmptyResponseSchema,
+    async handle({ key }, { etcd, member }, options) {
+      const { revision } = await etcd.deleteRange({ key }, options).catch(dropStatus);
+      return { header: member.createHeader(revision) };
+    },
+  }),
+  defineWaitingMethod({
+    name: "v3electionpb.Election/Campaign",
+    paths: ["election/campaign"],
+    input: pb.CampaignRequestSchema,
+    output: pb.CampaignResponseSchema,
+    isUnary: true,
+  }, async (request, { elections, member }, signal, send) => {
+    const { revision, leader } = await elections.campaign(request, signal);
+    await send({ header: member.createHeader(revision), leader: { ...leader, name: request.name } });
+  }),
+  defineMethod({
+    name: "v3electionpb.Election/Proclaim",
+    paths: ["election/proclaim"],
+    input: pb.ProclaimRequestSchema,
+    output: pb.EmptyResponseSchema,
+    async handle({ leader, value }, { elections, member }, { timeoutMs }) {
+      if (leader === undefined) throw etcdError("leaderMissing");
+      return {
+        header: member.createHeader(await elections.proclaim(leader, value, timeoutMs).catch(dropStatus)),
+      };
+    },
+  }),
+  defineMethod({
+    name: "v3electionpb.Election/Resign",
+    paths: ["election/resign"],
+    input: pb.ProclaimRequestSchema,
+    output: pb.EmptyResponseSchema,
+    async handle({ leader }, { elections, member }, { timeoutMs }) {
+      if (leader === undefined) throw etcdError("leaderMissing");
+      return { header: member.createHeader(await elections.resign(leader, timeoutMs).catch(dropStatus)) };
+    },
+  }),
+  defineMethod({
+    name: "v3electionpb.Election/Leader",
+    paths: ["election/leader"],
+    input: pb.LeaderRequestSchema,
+    output: pb.LeaderResponseSchema,
+    readOnly: true,
+    async handle({ name }, { elections, member }, { timeoutMs }) {
+      const { revision, kv } = await elections.leader(name, timeoutMs);
+      return { header: member.createHeader(revision), kv: toKeyValue(kv) };
+    },
+  }),
+  defineWaitingMethod(
+    {
+      name: "v3electionpb.Election/Observe",
+      paths: ["election/observe"],
+      input: pb.LeaderRequestSchema,
+      output: pb.LeaderResponseSchema,
+    },
+    ({ name }, { elections, member }, signal, send) =>
+      elections.observe(
+        name,
+        signal,
+        (revision, kv) =>
+          send(
+            { header: member.createHeader(revision), kv: toKeyValue(kv) },
+            kv.key.length + kv.value.length,
+          ),
+      ),
+  ),
+];
+
+/** `send` waits for the connection. It resolves to false if `chargedBytes` do not fit in the pool. */
+function defineWaitingMethod<Input extends DescMessage, Output extends DescMessage>(
+  signature: Omit<StreamMethod<Input, Output>, "serve">,
+  handle: (
+    request: MessageShape<Input>,
+    call: Call,
+    signal: AbortSignal,
+    send: (response: Response<Output>, chargedBytes?: number) => Promise<boolean>,
+  ) => Promise<void>,
+): Method {
+  return defineMethod<Input, Output>({
+    ...signature,
+    async serve(stream, call) {
+      const { request } = stream;
+      const ended = new AbortController();
+      const unsent: Outgoing[] = [];
+      stream.onEnd = () => ended.abort();
+      stream.take = () => unsent.shift();
+      const expire = () => stream.end(etcdError("deadlineExceeded"));
+      const timeoutMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
+      if (timeoutMs < MAX_TIMER_MS) {
+        request.onClose(call.principal.store.replica.timers.after(timeoutMs, expire));
+      }
+      request.onHangUp(expire);
+      let message: MessageShape<Input> | undefined;
+      for await (const each of stream.readRequests()) message ??= each;
+      if (stream.isEnded) return;
+      if (!stream.tryCharge(0, 1)) throw etcdError("overloaded");
+      const send = async (response: Response<Output>, chargedBytes = 0) => {
+        if (!stream.tryCharge(chargedBytes)) return false;
+        unsent.push({ responses: [response], chargedBytes });
+        stream.wake();
+        await stream.until(() => unsent.length === 0);
+        return true;
+      };
+      await handle(message ?? create(signature.input), call, ended.signal, send).catch(dropStatus);
+      stream.end();
+    },
+  });
+}
+
+/** In etcd these services are clients of the KV service, and pass on only the text of its errors. */
+function dropStatus(error: unknown): never {
+  throw isRejection(error, "noSuchLease", "emptyKey")
+    ? new GrpcError("Unknown", toGrpcError(error).message, "")
+    : error;
+}

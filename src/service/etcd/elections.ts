@@ -1,0 +1,269 @@
+/**
+ * etcd's Lock and Election services. A lock is an election without values. Each contender has the key `NAME/LEASE`,
+ * and the oldest key wins. The recipes in etcd's clients compete for the same keys.
+ *
+ * @module
+ */
+import { concat } from "@std/bytes";
+import { ETCD_DATABASE, type HistoryEntry, prefixEnd } from "../../../packraft/mod.ts";
+import {
+  historyError,
+  type KeySpan,
+  type RangeRequest,
+  type ReadOptions,
+  RejectedError,
+  toHistoryRead,
+  toKeyRange,
+} from "../../client/mod.ts";
+import { RangeRead } from "../../kv/mod.ts";
+import type { StoreService } from "../store_service.ts";
+import type { Compare } from "./requests.ts";
+import type { EtcdService } from "./service.ts";
+
+const database = ETCD_DATABASE;
+/** Of the lease that is granted if the caller has none. */
+const DEFAULT_TTL_SECONDS = 60;
+/** A waiter outlasts any outage. Its writes cannot be cancelled either, because it must know what to undo. */
+const THROUGH_OUTAGES = { timeoutMs: 7 * 24 * 3_600_000 };
+/** No pool is charged for a cancelled call, so new ones wait while this many are still leaving their queues. */
+const MAX_LEAVING = 1_024;
+const RETRY_MS = 100;
+
+const encoder = new TextEncoder();
+
+export interface LeaderKey {
+  readonly key: Uint8Array;
+  /** The key's create revision. */
+  readonly rev: bigint;
+  readonly lease: bigint;
+}
+
+interface CampaignRequest {
+  readonly name: Uint8Array;
+  readonly lease: bigint;
+  /** Undefined for a lock. */
+  readonly value?: Uint8Array;
+}
+
+interface Found {
+  readonly revision: number;
+  readonly kv: HistoryEntry | undefined;
+}
+
+export class Elections {
+  readonly #store: StoreService;
+  readonly #etcd: Pick<EtcdService<unknown>, "txn" | "grantLease">;
+  #leavingCount = 0;
+
+  constructor(store: StoreService, etcd: Pick<EtcdService<unknown>, "txn" | "grantLease">) {
+    this.#store = store;
+    this.#etcd = etcd;
+  }
+
+  /** Resolves once the caller has won. Rejects with "sessionExpired" if its key is gone by its turn. */
+  async campaign(
+    request: CampaignRequest,
+    signal: AbortSignal,
+  ): Promise<{ revision: number; leader: LeaderKey }> {
+    this.#authorize(toQueue(request.name));
+    while (this.#store.replica.node.view.leader === 0 || this.#leavingCount >= MAX_LEAVING) {
+      await this.#pause(signal);
+    }
+    signal.throwIfAborted();
+    const onAbort = () => this.#leavingCount++;
+    signal.addEventListener("abort", onAbort);
+    try {
+      return await this.#contend(request, signal);
+    } finally {
+      signal.removeEventListener("abort", onAbort);
+      if (signal.aborted) this.#leavingCount--;
+    }
+  }
+
+  async #contend({ name, lease, value }: CampaignRequest, signal: AbortSignal) {
+    const etcd = this.#etcd;
+    lease ||= (await etcd.grantLease(0n, DEFAULT_TTL_SECONDS, THROUGH_OUTAGES)).id;
+    const queue = toQueue(name);
+    const key = concat([queue.key, encoder.encode(lease.toString(16))]);
+    // A retry keeps its place. It writes the key again, so that the cancelled call that it replaces cannot delete it.
+    const { revision, succeeded: isNew } = await etcd.txn({
+      compare: [wasCreatedAt(key, 0n)],
+      success: [{ put: { key, lease, value } }],
+      failure: [{ put: { key, lease, value, ignoreValue: value === undefined } }],
+    }, THROUGH_OUTAGES);
+    const createRevision = isNew ? revision : await this.#readCreateRevision(key);
+    const leader = { key, lease, rev: BigInt(createRevision) };
+    try {
+      const turnRevision = await this.#waitForTurn(queue, key, createRevision, signal);
+      signal.throwIfAborted();
+      return { revision: value === undefined ? turnRevision : revision, leader }; // as in etcd
+    } catch (error) {
+      const remove = [{ deleteRange: { key } }];
+      // An earlier call may have told the client that it has won, so a repeated one only ever removes a waiting key.
+      const isFirst: Compare = {
+        ...queue,
+        target: "createRevision",
+        operator: "greater",
+        operand: leader.rev - 1n,
+      };
+      await etcd.txn({
+        compare: [{ key, target: "modRevision", operator: "equal", operand: BigInt(revision) }],
+        success: isNew ? remove : [{ txn: { compare: [isFirst], failure: remove } }],
+      }, THROUGH_OUTAGES);
+      throw error;
+    }
+  }
+
+  /** Watches only the contender just ahead, so that a release wakes one waiter. */
+  async #waitForTurn(
+    queue: KeySpan,
+    key: Uint8Array,
+    createRevision: number,
+    signal: AbortSignal,
+  ): Promise<number> {
+    const ahead = { ...queue, keysOnly: true, maxCreateRevision: createRevision - 1 };
+    for (let stale = true;; stale = false) {
+      const { revision, kv } = await this.#find("newest", ahead, { ...THROUGH_OUTAGES, stale, signal });
+      if (await this.#readCreateRevision(key) !== createRevision) throw sessionExpired();
+      if (kv === undefined) return revision;
+      await this.#waitForChange({ key: kv.key }, revision, signal);
+    }
+  }
+
+  async #readCreateRevision(key: Uint8Array): Promise<number> {
+    const { kv } = await this.#find("oldest", { key, keysOnly: true }, { ...THROUGH_OUTAGES, stale: true });
+    if (kv === undefined) throw sessionExpired();
+    return kv.createRevision;
+  }
+
+  /** Resolves to the revision, or rejects with "notElected". */
+  async proclaim({ key, rev, lease }: LeaderKey, value: Uint8Array, timeoutMs?: number): Promise<number> {
+    // Some clients send only the key and revision. Without its lease, the key would lead forever.
+    const put = { key, value, lease, ignoreLease: lease === 0n };
+    const { succeeded, revision } = await this.#etcd.txn({
+      compare: [wasCreatedAt(key, rev)],
+      success: [{ put }],
+    }, { timeoutMs });
+    if (!succeeded) throw new RejectedError("the caller is not the leader", "notElected");
+    return revision;
+  }
+
+  /** Resolves to the revision, whether or not the caller was still the leader. */
+  async resign({ key, rev }: LeaderKey, timeoutMs?: number): Promise<number> {
+    const request = { compare: [wasCreatedAt(key, rev)], success: [{ deleteRange: { key } }] };
+    return (await this.#etcd.txn(request, { timeoutMs })).revision;
+  }
+
+  /** Rejects with "noCandidate" if there is none. */
+  async leader(name: Uint8Array, timeoutMs?: number): Promise<{ revision: number; kv: HistoryEntry }> {
+    const { revision, kv } = await this.#find("oldest", toQueue(name), { timeoutMs });
+    if (kv === undefined) throw new RejectedError("the election has no leader", "noCandidate");
+    return { revision, kv };
+  }
+
+  /**
+   * Sends the leader, and then each new leader or value, until `signal` is aborted. An observer that is slower than
+   * compaction skips to the current leader.
+   *
+   * @param trySend resolves to false if there is no memory for the message
+   */
+  async observe(
+    name: Uint8Array,
+    signal: AbortSignal,
+    trySend: (revision: number, kv: HistoryEntry) => Promise<boolean>,
+  ): Promise<never> {
+    const queue = toQueue(name);
+    let [revision, sentRevision] = [0, 0];
+    /** Returns what to watch next. It is a function, so that the value is not retained during the wait. */
+    const sendLeader = async (): Promise<KeySpan | undefined> => {
+      const { kv, ...found } = await this.#find("oldest", { ...queue, revision }, {
+        ...THROUGH_OUTAGES,
+        stale: revision > 0,
+        signal,
+      });
+      revision = found.revision;
+      if (kv === undefined) return queue;
+      if (kv.modRevision !== sentRevision && !await trySend(revision, kv)) return undefined;
+      sentRevision = kv.modRevision;
+      return { key: kv.key };
+    };
+    while (true) {
+      const watched = await sendLeader();
+      if (watched === undefined) await this.#pause(signal);
+      else revision = await this.#waitForChange(watched, revision, signal);
+    }
+  }
+
+  #authorize(request: RangeRequest) {
+    return this.#store.authorize("readHistory", toHistoryRead(database, request, 0, 0)).fields;
+  }
+
+  /** Unlike a sorted range, it holds one entry however long the queue is. A compacted revision means the current one. */
+  async #find(which: "oldest" | "newest", request: RangeRequest, options: ReadOptions): Promise<Found> {
+    const { replica } = this.#store;
+    const scan = new RangeRead(this.#authorize(request));
+    const sign = which === "oldest" ? 1 : -1;
+    let kv: HistoryEntry | undefined;
+    const step = () => {
+      const page = scan.next(this.#store.machine.histories.get(database));
+      const best = page.entries.reduce(
+        (a, b) => a && sign * (a.createRevision - b.createRevision) <= 0 ? a : b,
+        kv,
+      );
+      if (best && best !== kv) kv = { ...best, key: best.key.slice(), value: best.value.slice() };
+      return page;
+    };
+    let page = await replica.read(options, step);
+    while (!scan.done) page = await replica.runSlice("large", step);
+    if (page.status === "compacted") return this.#find(which, { ...request, revision: 0 }, options);
+    if (page.status !== "ok") throw historyError(page.status);
+    return { revision: request.revision || page.revision, kv };
+  }
+
+  /** Resolves to the revision of the next change, or to 0 if compaction may have hidden it. */
+  async #waitForChange(span: KeySpan, afterRevision: number, signal: AbortSignal): Promise<number> {
+    const { replica } = this.#store;
+    let woken = Promise.withResolvers<void>();
+    const wake = () => woken.resolve();
+    const watch = { database, ...toKeyRange(span), afterRevision, includePrevious: false };
+    const cursor = await replica.runSlice("small", () => this.#store.machine.watchHistory(watch, wake));
+    replica.node.watchCount++;
+    replica.node.countObservers(1);
+    signal.addEventListener("abort", wake);
+    try {
+      while (true) {
+        signal.throwIfAborted();
+        woken = Promise.withResolvers();
+        const next = await replica.runSlice("small", () => {
+          const change = cursor.peek();
+          return typeof change === "object" ? change.revision : change;
+        });
+        if (next === "idle") await woken.promise;
+        else if (next !== "paused") return next === "compacted" ? 0 : next;
+      }
+    } finally {
+      signal.removeEventListener("abort", wake);
+      replica.node.watchCount--;
+      replica.node.countObservers(-1);
+      cursor.close();
+    }
+  }
+
+  async #pause(signal: AbortSignal): Promise<void> {
+    await new Promise<void>((resume) => this.#store.replica.timers.after(RETRY_MS, resume));
+    signal.throwIfAborted();
+  }
+}
+
+function toQueue(name: Uint8Array): KeySpan {
+  const key = concat([name, encoder.encode("/")]);
+  return { key, rangeEnd: prefixEnd(key) };
+}
+
+function wasCreatedAt(key: Uint8Array, operand: bigint): Compare {
+  return { key, target: "createRevision", operator: "equal", operand };
+}
+
+function sessionExpired(): RejectedError {
+  return new RejectedError("the waiter's key was deleted, or its lease has expired", "sessionExpired");
+}
