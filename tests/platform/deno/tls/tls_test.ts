@@ -25,6 +25,7 @@ import {
   FOREIGN_CA,
   forgeCertificate,
   issueCertificate,
+  issueForSubject,
   issueServerOnlyCertificate,
   TRUSTED_CA,
 } from "../certificates.ts";
@@ -125,6 +126,15 @@ testOnLoopback(
     assertEquals(peers.received, [2]);
   },
 );
+
+testOnLoopback("a common name does not identify a peer", async () => {
+  await using peers = new PeerPair({ ...TLS, tls: { ...TLS.tls, commonNames: true } });
+  peers.listen(await createTlsIdentity(nodeIdentity(1)));
+  await peers.send(
+    new TlsIdentity(credentials(await issueForSubject([{ CN: [`drafty://${CLUSTER}/node/2`] }]))),
+  );
+  assertEquals(peers.received, []);
+});
 
 const INVALID_CERTIFICATES: readonly (readonly [string, CertificateIdentity, CertificateOptions, string])[] =
   [
@@ -394,10 +404,10 @@ testOnProcesses(
   async () => {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     const env = { PORT: `${listener.addr.port}` };
-    const port = new TlsPort([listener], await createTlsIdentity(nodeIdentity(1)));
-    const names: (CertificateIdentity | undefined)[] = [];
+    const port = new TlsPort([listener], await createTlsIdentity(nodeIdentity(1)), DEFAULT_LIMITS);
+    const names: (CertificateIdentity | string | undefined)[] = [];
     port.start((stream) => {
-      names.push(stream.verification?.name);
+      names.push(stream.verification?.name ?? stream.verification?.commonName);
       stream.start({ onRead() {}, onWritten() {}, onError() {} });
       stream.write(Uint8Array.of(0));
       stream.close();
@@ -409,6 +419,7 @@ testOnProcesses(
     const [resumed, shop] = ["false\ntrue\n", { cluster: CLUSTER, client: "shop" }];
     const valid = await issueCertificate(shop);
     assertEquals(await connectTwice(valid), [resumed, shop, shop]);
+    assertEquals(await connectTwice(await issueForSubject([{ CN: ["kube"] }])), [resumed, "kube", "kube"]);
     assertEquals(
       await connectTwice({ ...valid, key: corruptPrivateKey(valid.key) }),
       ["false\n"],
@@ -424,6 +435,7 @@ testOnProcesses(
         await issueCertificate(nodeIdentity(2), { ca: FOREIGN_CA }),
         await issueCertificate(shop, { ca: FOREIGN_CA }),
         await issueServerOnlyCertificate(shop),
+        await issueForSubject([{ CN: ["kube"] }], { ca: FOREIGN_CA }),
       ]
     ) assertEquals(await connectTwice(rejected), [resumed, undefined, undefined]);
     await untilCalled((done) => port.close(done));
