@@ -118,6 +118,7 @@ const EQUIVALENT_OPTIONS: ReadonlyMap<string, string> = new Map([
   ["cacert", "use --ca FILE"],
   ["endpoints", "use --server HOST:PORT"],
   ["keys-only", "use drafty list --keys"],
+  ["prev-kv", "use --previous with watch"],
   ["rev", "use --at with get and list, or --after with watch"],
   ["revision", "use --at with get and list, or --after with watch"],
   ["write-out", "use --json"],

@@ -12,6 +12,9 @@ Deno.test("etcdctl commands and options are rejected with their drafty equivalen
     prefix: "get --prefix a",
     endpoints: "get a --endpoints=127.0.0.1:9001",
     revision: "watch a --rev 3",
+    previous: "watch a --prev-kv",
+    point: "watch a --at 3",
+    renewal: "lease keep-alive 7",
     backup: "snapshot save backup.db",
   };
   for (const [name, line] of Object.entries(lines)) {

@@ -57,7 +57,7 @@ export function parsePoint(option: "at" | "after", point: PointInTime): ParsedPo
     return { version: Math.max(1, parseVersionstamp(point)) };
   }
   if (typeof point !== "object" || typeof point?.revision !== "number") {
-    const given = typeof point === "object" && point !== null
+    const given = typeof point === "object" && point !== null && "revision" in point
       ? `{ revision: ${describeType(point.revision)} }`
       : typeof point === "string"
       ? JSON.stringify(point)

@@ -74,7 +74,10 @@ export async function readFromHistory(
 ): Promise<EarlierState> {
   const status = await createStore(context, scope.database).history.status();
   if (status === undefined) {
-    throw new RejectedError(`the database keeps no history; ${USE_BACKUP}`, "noHistory");
+    throw new RejectedError(
+      `the database keeps no history; ${USE_BACKUP}, and run drafty history enable to keep future changes`,
+      "noHistory",
+    );
   }
   const point = target instanceof Date
     ? { revision: await findRevision(context, scope, target.getTime()) }

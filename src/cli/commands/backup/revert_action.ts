@@ -73,6 +73,11 @@ export async function revert(context: ActionContext, [word]: readonly string[]):
   const isDryRun = args.flags.has("dry-run");
   const mustAsk = steps.length > 0 && !isDryRun && !args.flags.has("yes");
   if (!isJson) await io.print(formatPlan(scope, state, plan, isDryRun ? Infinity : PREVIEW_KEYS));
+  // Not an error, because the second run of a revert that only deletes ends here too.
+  if (!isJson && state.entries.length === 0 && steps.length === 0) {
+    const hint = word === undefined ? "" : "; a prefix needs --prefix";
+    io.err(`warning: no key matches in that state; check the spelling and --db, or go further back${hint}\n`);
+  }
   if (mustAsk) confirm(context, steps.length);
   const conflicts = isDryRun ? new Set<Step>() : await applySteps(context, scope, state, steps);
   if (isJson) {

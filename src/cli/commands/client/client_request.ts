@@ -56,6 +56,9 @@ function checkArgumentCount(command: ClientCommand, words: readonly string[]): v
   throw new UsageError([`${name} takes ${takes}, got ${words.length}; usage: ${usage}`, ...hints].join("; "));
 }
 
+/** Each takes a point in the past, so they are easily confused. */
+const POINT_OPTIONS = ["at", "after", "to"];
+
 /** Needed because the parser accepts the options of every client command. */
 export function rejectInapplicableOptions(
   command: ClientCommand | undefined,
@@ -64,11 +67,14 @@ export function rejectInapplicableOptions(
   const own = new Set([...REQUEST_OPTIONS, ...command?.options ?? []].map((option) => option.name));
   const other = [...flags, ...values.keys()].find((name) => !own.has(name));
   if (other === undefined) return;
+  const synonym = POINT_OPTIONS.includes(other) && POINT_OPTIONS.find((name) => own.has(name));
   const owners = CLIENT_COMMANDS.filter(({ options }) => options.some(({ name }) => name === other))
     .map(({ name }) => name).join(", ");
   throw new UsageError(
     command === undefined
       ? `--${other} requires one of these commands: ${owners}`
-      : `--${other} is not an option of ${command.name}; it applies to ${owners}`,
+      : `--${other} is not an option of ${command.name}; ${
+        synonym ? `use --${synonym}` : `it applies to ${owners}`
+      }`,
   );
 }

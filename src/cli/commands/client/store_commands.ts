@@ -193,10 +193,11 @@ expiry. Overflow or a value that is not an integer is an error, and changes noth
     group: "keys",
     summary: "give a key a new TTL without resending its value",
     parameters: ["K"],
+    usage: ["touch K --ttl TIME [--if-version VERSION] [--db NAME]"],
     options: [TTL, IF_VERSION, DB, NATIVE, ESCAPED, GUID],
     details:
-      `--ttl is required, and replaces any expiry or lease. The key gets a new version. Exits with code 1 if it does
-not exist.`,
+      `The TTL counts from now, and replaces any expiry or lease. The key gets a new version. Exits with code 1 if it does
+not exist. To see the remaining TTL, use drafty get K --json.`,
     examples: ["drafty touch sessions/7 --ttl 30m"],
     loadAction: async () => (await entries()).touch,
   },

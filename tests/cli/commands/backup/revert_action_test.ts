@@ -73,6 +73,7 @@ for (const source of ["history", "a backup"]) {
 
     const line = `revert --prefix b/ ${source === "history" ? "--to 1" : "--from shop.backup"}`;
     const before = await readAll(client);
+    assertMatch((await cluster.run(line.replace("--prefix ", ""))).err, /no key matches.*needs --prefix/);
     assertEquals([(await cluster.run(line)).exitCode, (await cluster.run(line, answer("no"))).exitCode], [
       2,
       1,
