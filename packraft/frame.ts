@@ -209,12 +209,12 @@ export function decodeFrame(bytes: Uint8Array, start: number, end: number): Pack
 }
 
 /** Returns the checksum of the header at `start`, which seeds the body's checksum. */
-export function headerChecksum(bytes: Uint8Array, start: number): number {
+function headerChecksum(bytes: Uint8Array, start: number): number {
   return crc32(bytes, 0, start + VERSION_OFFSET, start + CRC_OFFSET);
 }
 
 /** Throws unless `actual` matches the checksum stored in the header at `start`. */
-export function checkChecksum(bytes: Uint8Array, start: number, actual: number): void {
+function checkChecksum(bytes: Uint8Array, start: number, actual: number): void {
   const expected = readU32(bytes, start + CRC_OFFSET);
   if (expected === actual) return;
   throw new PackraftError(

@@ -33,8 +33,8 @@ export const MAX_QUERY_BYTES = 64 * 1024;
 export const MAX_QUERY_RESULT_BYTES: number = MAX_VALUE_BYTES + MAX_KEY_BYTES + 256;
 /** Maximum number of results in a QueryResponse, or events in a SubscribeResponse. */
 export const MAX_RESULTS_PER_MESSAGE = 65_536;
-/** Maximum number of subscriptions per connection. */
-export const MAX_SUBSCRIPTIONS = 1_000;
+/** Maximum number of subscriptions per connection. It bounds the work of closing one. */
+export const MAX_SUBSCRIPTIONS = 10_000;
 /** Maximum size of a state machine name. */
 export const MAX_MACHINE_NAME_BYTES = 64;
 /** Maximum size of a snapshot page. Fits the largest key and value. */
@@ -118,12 +118,12 @@ export const MAX_SUMS = 64;
 export const MAX_DELETED_KEYS = 2_000;
 /** Maximum number of keys, and separately of ranges, in a watch. */
 export const MAX_WATCHED = 100;
-/** Maximum number of active leases. */
-export const MAX_LEASES = 65_536;
+/** Maximum number of active leases. Each also counts against the storage quota, which follows the host. */
+export const MAX_LEASES = 262_144;
 /** Maximum number of leases of one non-admin identity: three quarters of the total. */
-export const MAX_LEASES_PER_OWNER = 49_152;
+export const MAX_LEASES_PER_OWNER = 196_608;
 /** Once the cluster has this many leases, only admins can create more. */
-export const MAX_NON_ADMIN_LEASES = 61_440;
+export const MAX_NON_ADMIN_LEASES = 245_760;
 /** How far a restore advances versions: more than the original cluster can have written since the backup. */
 export const RESTORE_VERSION_MARGIN = 4_294_967_296;
 /** The highest target of `advanceVersion`, 2^48. It allows 65,535 successive restores and cannot exhaust versions. */

@@ -9,30 +9,16 @@
  * @module
  */
 import { ByteArena } from "./bytes/byte_arena.ts";
-import { ByteReader } from "./bytes/byte_reader.ts";
-import { crc32 } from "./bytes/crc32.ts";
 import { Fifo } from "./bytes/fifo.ts";
 import { PackraftError } from "./errors.ts";
-import {
-  checkChecksum,
-  checkHeaderStart,
-  decodeFrame,
-  FRAME_HEADER_BYTES,
-  frameBytes,
-  headerChecksum,
-} from "./frame.ts";
-import { MAX_FRAME_BYTES, MAX_LUID_BYTES } from "./limits.ts";
-import { CLIENT_ENVELOPE, type Packet } from "./messages/messages.ts";
+import { checkHeaderStart, decodeFrame, FRAME_HEADER_BYTES, frameBytes } from "./frame.ts";
+import { MAX_FRAME_BYTES } from "./limits.ts";
+import type { Packet } from "./messages/messages.ts";
 
 /** Options for {@linkcode PacketReader}. */
 export interface PacketReaderOptions {
   /** The maximum frame size, including the header. Defaults to {@linkcode MAX_FRAME_BYTES}. */
   readonly maxFrameBytes?: number;
-  /**
-   * For request readers only. If set, a frame over `maxFrameBytes` but within the protocol limit is discarded
-   * instead of throwing, and `next` calls this once it has been consumed.
-   */
-  readonly onTooLong?: (transactionId: string, frameBytes: number) => void;
   /** The message families to accept. Defaults to all. */
   readonly families?: readonly Packet["family"][];
   /**
@@ -74,9 +60,6 @@ const CLOSED = new PackraftError("truncated", "the reader was closed");
  */
 export class PacketReader {
   readonly #maxFrameBytes: number;
-  /** A header that declares a larger frame is an error. */
-  readonly #maxAnnouncedBytes: number;
-  readonly #onTooLong: PacketReaderOptions["onTooLong"];
   readonly #families: readonly Packet["family"][];
   /** Set if `copiesPackets` is. */
   readonly #arena: ByteArena | undefined;
@@ -89,15 +72,11 @@ export class PacketReader {
   #partialBytes = 0;
   /** The total length of the frame in `#partial`, or 0 until its header has been validated. */
   #totalBytes = 0;
-  /** Set while discarding an oversized frame. `#partial` then holds only its header. */
-  #skipped: SkippedFrame | undefined;
   #failure: PackraftError | undefined;
 
   /** Creates a reader for one connection. */
   constructor(options: PacketReaderOptions = {}) {
     this.#maxFrameBytes = options.maxFrameBytes ?? MAX_FRAME_BYTES;
-    this.#onTooLong = options.onTooLong;
-    this.#maxAnnouncedBytes = options.onTooLong === undefined ? this.#maxFrameBytes : MAX_FRAME_BYTES;
     this.#families = options.families ?? ALL_FAMILIES;
     if (options.copiesPackets === true) this.#arena = new ByteArena(SHARED_BYTES);
   }
@@ -143,8 +122,7 @@ export class PacketReader {
   end(): void {
     if (this.pendingBytes === 0) return;
     const wanted = this.#totalBytes === 0 ? `at least ${FRAME_HEADER_BYTES}` : this.#totalBytes;
-    const receivedBytes = this.#skipped ? this.#totalBytes - this.#skipped.leftBytes : this.pendingBytes;
-    const error = new PackraftError("truncated", `incomplete frame: ${receivedBytes} of ${wanted} B`);
+    const error = new PackraftError("truncated", `incomplete frame: ${this.pendingBytes} of ${wanted} B`);
     this.#fail(error);
     throw error;
   }
@@ -158,8 +136,8 @@ export class PacketReader {
   #readInPlace(chunk: Uint8Array): Packet | undefined {
     const start = this.#offset;
     if (chunk.length - start < FRAME_HEADER_BYTES) return undefined;
-    const end = start + frameBytes(chunk, start, this.#maxAnnouncedBytes, this.#families);
-    if (end > chunk.length || end - start > this.#maxFrameBytes) return undefined;
+    const end = start + frameBytes(chunk, start, this.#maxFrameBytes, this.#families);
+    if (end > chunk.length) return undefined;
     this.#consume(chunk, end - start);
     if (this.#arena === undefined) return decodeFrame(chunk, start, end);
     return decodeFrame(this.#arena.copy(chunk.subarray(start, end)), 0, end - start);
@@ -167,7 +145,6 @@ export class PacketReader {
 
   /** Buffers the header and then the body. Returns the packet once the frame is complete. */
   #bufferPartial(chunk: Uint8Array): Packet | undefined {
-    if (this.#totalBytes > this.#maxFrameBytes) return void this.#skip(chunk);
     const upTo = this.#totalBytes || FRAME_HEADER_BYTES;
     const count = Math.min(upTo - this.#partialBytes, chunk.length - this.#offset);
     this.#reserve(this.#partialBytes + count, upTo);
@@ -176,7 +153,7 @@ export class PacketReader {
     this.#consume(chunk, count);
     if (this.#totalBytes === 0) {
       if (this.#partialBytes < FRAME_HEADER_BYTES) checkHeaderStart(this.#partial, this.#partialBytes);
-      else this.#totalBytes = frameBytes(this.#partial, 0, this.#maxAnnouncedBytes, this.#families);
+      else this.#totalBytes = frameBytes(this.#partial, 0, this.#maxFrameBytes, this.#families);
     }
     // A body has at least one byte, so a header alone is never a whole frame.
     if (this.#partialBytes !== this.#totalBytes) return undefined;
@@ -185,18 +162,6 @@ export class PacketReader {
     const frame = this.#partial.buffer.resizable ? this.#partial.slice(0, end) : this.#partial;
     this.#clearPartial();
     return decodeFrame(frame, 0, end);
-  }
-
-  /** Discards the part of an oversized frame that is in `chunk`. */
-  #skip(chunk: Uint8Array): void {
-    const totalBytes = this.#totalBytes;
-    const skipped = this.#skipped ??= new SkippedFrame(this.#partial, totalBytes);
-    const bytes = chunk.subarray(this.#offset, this.#offset + skipped.leftBytes);
-    skipped.pass(bytes);
-    this.#consume(chunk, bytes.length);
-    if (skipped.leftBytes > 0) return;
-    this.#clearPartial();
-    this.#onTooLong?.(skipped.transactionId(), totalBytes);
   }
 
   #consume(chunk: Uint8Array, count: number): void {
@@ -227,7 +192,6 @@ export class PacketReader {
     this.#partial = NO_BYTES;
     this.#partialBytes = 0;
     this.#totalBytes = 0;
-    this.#skipped = undefined;
   }
 
   #fail(error: PackraftError): void {
@@ -236,46 +200,5 @@ export class PacketReader {
     this.#offset = 0;
     this.#unreadBytes = 0;
     this.#clearPartial();
-  }
-}
-
-/**
- * Discards a request that exceeds the local size limit, keeping only its transaction id for the error
- * response. If the connection were closed instead, the client would keep retrying and fail its other requests
- * each time.
- */
-class SkippedFrame {
-  readonly #header: Uint8Array;
-  /** The start of the body: the length-prefixed transaction id. */
-  readonly #envelope = new Uint8Array(1 + MAX_LUID_BYTES);
-  readonly #bodyBytes: number;
-  #passedBytes = 0;
-  #checksum: number;
-
-  constructor(header: Uint8Array, frameBytes: number) {
-    this.#header = header;
-    this.#bodyBytes = frameBytes - FRAME_HEADER_BYTES;
-    this.#checksum = headerChecksum(header, 0);
-  }
-
-  get leftBytes(): number {
-    return this.#bodyBytes - this.#passedBytes;
-  }
-
-  /** Consumes the next bytes of the body. */
-  pass(bytes: Uint8Array): void {
-    const wantedBytes = this.#envelope.length - this.#passedBytes;
-    if (wantedBytes > 0) this.#envelope.set(bytes.subarray(0, wantedBytes), this.#passedBytes);
-    this.#checksum = crc32(bytes, this.#checksum);
-    this.#passedBytes += bytes.length;
-  }
-
-  /**
-   * Call after the last byte. Throws on a bad checksum, since a corrupt id could match an executed request.
-   */
-  transactionId(): string {
-    checkChecksum(this.#header, 0, this.#checksum);
-    const end = Math.min(this.#envelope.length, this.#bodyBytes);
-    return CLIENT_ENVELOPE.read(new ByteReader(this.#envelope, 0, end)).transactionId;
   }
 }

@@ -6,7 +6,7 @@
 import { GROUPS } from "../src/cli/command.ts";
 import { COMMANDS } from "../src/cli/commands.ts";
 import { formatHelp } from "../src/cli/help.ts";
-import { LIMIT_SETTINGS } from "../src/config/limits.ts";
+import { LIMIT_RANGES } from "../src/config/limits.ts";
 import { parseClusterConfig } from "../src/config/mod.ts";
 import { SETTINGS } from "../src/config/settings.ts";
 
@@ -66,8 +66,8 @@ export function generateConfigurationReference(): string {
   ];
   for (const [table, settings] of Object.entries(SETTINGS)) {
     const rows = Object.entries(settings).map(([key, description]) => {
-      const limit = table === "limits" ? LIMIT_SETTINGS[key] : undefined;
-      const value = limit?.defaultValue ?? defaults[`${table}.${key}`];
+      const limit = table === "limits" ? LIMIT_RANGES[key] : undefined;
+      const value = defaults[`${table}.${key}`];
       const shown = value === undefined ? "" : `\`${JSON.stringify(value)}\``;
       const range = limit === undefined ? "" : ` Range: ${limit.min} to ${limit.max}.`;
       return `| \`${key}\` | ${shown} | ${description}${range} |`;
@@ -87,6 +87,7 @@ function readDefaults(): Record<string, unknown> {
     "minimal",
   );
   return {
+    "limits.token_percent": config.limits.tokenPercent,
     "cluster.id": config.clusterId,
     "cluster.preset": "production",
     "cluster.heartbeat_ms": config.heartbeatMs,

@@ -6,7 +6,7 @@
 export * from "./public.ts";
 export type { Table } from "./fields.ts";
 export { tomlRoot } from "./toml_root.ts";
-export { countQueuedHttpConnections, MIN_MEMORY_BYTES } from "./limits.ts";
+export { MIN_MEMORY_BYTES } from "./limits.ts";
 export { configDirectory, loadSettings, parseOverrides, type Settings } from "./load.ts";
 export { type Override, readSetting, SETTING_NAMES, variableName } from "./overrides.ts";
 export { redactTokens } from "./secrets.ts";

@@ -44,20 +44,12 @@ export const SETTINGS = {
   },
   limits: {
     memory_bytes:
-      "Memory budget for connections. Defaults to an eighth of the host's memory, between 176 and 288 MiB.",
-    client_connections: "Maximum connections on the client port.",
-    peer_connections: "Maximum connections on the peer port.",
-    http_connections: "Maximum authenticated HTTP connections. Three times as many may queue.",
-    connections_per_address: "Maximum connections per port from one IPv4 address or IPv6 /64.",
-    pending_connections: "Maximum connections per packraft port without a complete message.",
-    frame_timeout_ms: "Time allowed for a connection's first message, and for completing any later one.",
-    idle_timeout_ms: "How long a client may stay idle or leave its responses unread.",
-    frame_bytes: "Maximum size of a client message.",
-    requests_in_flight: "Maximum pending requests per connection. Puts that share a frame count as one.",
-    large_responses:
-      "Maximum pending requests per connection that have large responses, such as range reads.",
-    subscriptions: "Maximum subscriptions (watches) per connection.",
-    token_percent: "Percentage of a node's connections and watches that one non-admin token may use.",
+      "Memory budget for connections, watches, requests and responses. The default depends on the available memory, and is between 176 MiB and 3 GiB.",
+    client_connections:
+      "Maximum connections on the client port. The default depends on `memory_bytes` and the open file limit.",
+    http_connections: "Maximum authenticated connections on the HTTP port, with the same default.",
+    token_percent:
+      "How much of each pool one non-admin token may hold, as a percentage of what the other tokens leave.",
   },
   storage: {
     directory: "Node N stores its data in `directory/N`.",

@@ -5,6 +5,7 @@
  */
 import { DraftyError, type Fault } from "../../packraft/mod.ts";
 import { ClientError } from "../client/mod.ts";
+import type { Share } from "../node/mod.ts";
 
 /** HTTP status and responsible party for each error code. Keep docs/reference/errors.md in sync. */
 export const ERROR_CODES = {
@@ -51,6 +52,10 @@ export class HttpError extends DraftyError {
 /** An invalid request, which a retry cannot fix. */
 export function badRequest(message: string): HttpError {
   return new HttpError("badRequest", message);
+}
+
+export function overloaded(share: Share): HttpError {
+  return new HttpError("overloaded", share.describeLimit());
 }
 
 /** Deno KV's clients retry 5xx responses indefinitely, so those are only for what was not applied and never will be. */

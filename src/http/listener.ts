@@ -5,18 +5,21 @@
  * @module
  */
 import { ANONYMOUS, type Identity } from "../auth/mod.ts";
-import { DEFAULT_LIMITS, type Limits } from "../config/mod.ts";
 import {
   type ByteStream,
   checkEncryption,
   checkHttpCertificate,
   computeMemoryPools,
   type ConnectionCounts,
+  FALLBACK_LIMITS,
   LoopBudget,
+  type NodeLimits,
   type Platform,
+  Pool,
   type Port,
   ResponseBuffers,
   Semaphore,
+  Share,
   type Timers,
   type TrustConfig,
 } from "../node/mod.ts";
@@ -37,16 +40,16 @@ const WORK_MS_PER_ITERATION = 5;
 const REQUEST_COST_BYTES = 16 * 1024;
 /** Shared by all unauthenticated connections. Beyond it, the one that holds the most is closed. */
 const UNAUTHENTICATED_BYTES = 8 * 1024 * 1024;
-/** Requests allowed per connection even if the pool is full, so that a few clients cannot lock out the rest. */
+/** Requests allowed per connection even if the pool is overdrawn, so that a few clients cannot lock out the rest. */
 const RESERVED_REQUESTS = 4;
-const POOL_FULL = new HttpError(
-  "overloaded",
-  "too many open requests or unread responses (limits.memory_bytes); request not applied",
-);
+/** Of 64 KiB each, for the connections that receive the most. */
+const MAX_LARGE_BUFFERS = 256;
 
 /** Handles the listener's requests. */
 export interface HttpService {
   readonly handle: HttpHandler;
+  /** Expresses an overload in the request's protocol. The default is plain text. */
+  reject?(request: HttpRequest, error: HttpError): HttpResponse | undefined;
   /** Ends long-lived streaming responses and rejects new ones. */
   close(): void;
 }
@@ -55,11 +58,13 @@ export interface HttpService {
 export interface HttpListenerOptions {
   readonly port: Port;
   readonly timers: Timers & Pick<Platform, "wallNow">;
-  readonly limits?: Limits;
+  readonly limits?: NodeLimits;
+  /** Shared with the client port. */
+  readonly connections?: Pool;
   readonly trust?: TrustConfig;
   /** Memory for the open requests and unsent responses of authenticated connections. */
   readonly poolBytes?: number;
-  /** Decides whose connection limits apply. Handlers must still authenticate every request. */
+  /** Decides whose limits apply. Handlers must still authenticate every request. */
   readonly identify?: (request: HttpRequest) => Identity | undefined;
   /** `kind` groups warnings by cause. */
   readonly onWarning?: (kind: string, message: string) => void;
@@ -69,7 +74,7 @@ export class HttpListener {
   readonly #service: HttpService;
   readonly #options: Required<HttpListenerOptions>;
   readonly #connections: Admission;
-  readonly #memory: Semaphore;
+  readonly #memory: Pool;
   readonly #context: PortContext;
   #connectionCount = 0;
   #date = { second: NaN, text: "" };
@@ -79,22 +84,24 @@ export class HttpListener {
   constructor(service: HttpService, options: HttpListenerOptions) {
     this.#service = service;
     this.#options = {
-      limits: DEFAULT_LIMITS,
+      limits: FALLBACK_LIMITS,
+      connections: new Pool("connections", Infinity),
       trust: { clusterId: "", tls: undefined },
-      poolBytes: computeMemoryPools(undefined, 0).httpRequestBytes,
+      poolBytes: computeMemoryPools(undefined, 0).httpStreamBytes,
       identify: () => ANONYMOUS,
       onWarning: () => {},
       ...options,
     };
-    const { port, timers, limits, poolBytes, onWarning } = this.#options;
-    this.#connections = new Admission(limits, timers, onWarning);
-    this.#memory = new Semaphore(poolBytes);
+    const { port, timers, limits, connections, poolBytes, onWarning } = this.#options;
+    this.#connections = new Admission(limits, connections, timers, onWarning);
+    this.#memory = new Pool("http_streams", poolBytes, limits.tokenPercent);
     this.#context = {
       timers,
       idleTimeoutMs: limits.idleTimeoutMs,
       readBudget: new LoopBudget(BYTES_PER_ITERATION, timers, 0, WORK_MS_PER_ITERATION),
       writeBudget: new LoopBudget(BYTES_PER_ITERATION, timers, 0, WORK_MS_PER_ITERATION),
       buffers: new ResponseBuffers(),
+      largeBuffers: new Semaphore(MAX_LARGE_BUFFERS),
       unauthenticatedMemory: new Semaphore(UNAUTHENTICATED_BYTES),
       formatDate: () => this.#formatDate(),
       hasQueue: () => this.#connections.hasQueue,
@@ -113,12 +120,8 @@ export class HttpListener {
   }
 
   get memory(): readonly PoolReport[] {
-    const pools = { http_streams: this.#memory, http_unauthenticated: this.#context.unauthenticatedMemory };
-    return Object.entries(pools).map(([pool, { used, capacity }]) => ({
-      pool,
-      bytes: used,
-      limitBytes: capacity,
-    }));
+    const { used, capacity } = this.#context.unauthenticatedMemory;
+    return [this.#memory.report, { pool: "http_unauthenticated", bytes: used, limitBytes: capacity }];
   }
 
   /**
@@ -163,40 +166,44 @@ export class HttpListener {
 
   #onRequest(connection: HttpConnection, exchange: Exchange): void {
     this.#context.readBudget.spend(REQUEST_COST_BYTES);
+    const identity = exchange.holder = this.#options.identify(exchange);
     if (connection.state === "admitted") return this.#dispatch(connection, exchange);
     const problem = checkEncryption(connection.stream, this.#options.trust);
     if (problem !== undefined) {
-      return this.#rejectConnection(
-        connection,
-        exchange,
-        new HttpError("badRequest", `${problem}; use https://`),
-      );
+      connection.shutdown();
+      return exchange.respond(this.#toErrorResponse(new HttpError("badRequest", `${problem}; use https://`)));
     }
-    const identity = this.#options.identify(exchange);
     if (identity === undefined) return this.#dispatch(connection, exchange);
     connection.state = "queued";
-    connection.chargeTo(this.#memory);
+    connection.chargeTo(this.#memory.share(identity));
     this.#connections.admit(connection, identity, (exceededLimit) => {
       connection.state = exceededLimit === undefined ? "admitted" : "unauthenticated";
       connection.wake();
       if (exceededLimit === undefined) return this.#dispatch(connection, exchange);
       connection.chargeTo(this.#context.unauthenticatedMemory);
-      connection.warn("capacity", `responding with 503: ${exceededLimit}`);
-      this.#rejectConnection(connection, exchange, new HttpError("overloaded", exceededLimit));
+      connection.warn("capacity", `rejected: ${exceededLimit}`);
+      connection.shutdown();
+      exchange.respond(this.#toRejection(exchange, exceededLimit));
     });
   }
 
-  #rejectConnection(connection: HttpConnection, exchange: Exchange, error: HttpError): void {
-    connection.shutdown();
-    exchange.respond(this.#toErrorResponse(error));
+  #toRejection(exchange: Exchange, message: string): HttpResponse {
+    const error = new HttpError("overloaded", message);
+    return this.#service.reject?.(exchange, error) ?? this.#toErrorResponse(error);
   }
 
   #dispatch(connection: HttpConnection, exchange: Exchange): void {
+    // A proxy sends the requests of several tokens on one connection.
+    const share = exchange.holder && this.#memory.share(exchange.holder);
+    if (share !== undefined && share !== connection.memory) exchange.chargeTo(share);
+    const { memory } = exchange;
     const hasReserve = connection.handlerCount + connection.responseCount < RESERVED_REQUESTS;
-    if (connection.state === "admitted" && !this.#memory.hasCapacity && !hasReserve) {
-      const { code, status, message, headers } = POOL_FULL;
-      this.#options.onWarning(code, `http port: responding with ${status}: ${message}`);
-      return exchange.respond({ status, headers }); // a client could block a body through flow control
+    if (!hasReserve && memory.isOverdrawn && memory instanceof Share) {
+      const message = memory.describeLimit();
+      this.#options.onWarning("overloaded", `http port: request rejected: ${message}`);
+      const response = this.#toRejection(exchange, message);
+      // Rejections pile up too if the client blocks their bodies through flow control.
+      return exchange.respond(memory.available < -memory.capacity ? { ...response, body: "" } : response);
     }
     connection.handlerCount++;
     const respond = (response: HttpResponse) => this.#respond(connection, exchange, response);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { HttpCertificate } from "../node/mod.ts";
+import type { Holder, HttpCertificate, Share } from "../node/mod.ts";
 
 /** Header or trailer fields, with lowercase names. Frozen ones are validated and encoded only once. */
 export type Fields = Readonly<Record<string, string>>;
@@ -14,6 +14,8 @@ export interface ConnectionHandle {
   /** The IP address of the client. */
   readonly peerHost: string;
   readonly certificate?: HttpCertificate | undefined;
+  /** How many of its requests are waiting for their handlers. */
+  readonly handlerCount?: number;
   /**
    * Runs `work` as soon as the port's event loop budget allows, and charges its duration. A handler is charged only up
    * to its first `await`, so later work whose cost the client controls must go through here. `work` must not throw.
@@ -38,6 +40,15 @@ export interface RequestHead {
 /** A request, which reaches its handler before its body does. */
 export interface HttpRequest extends RequestHead {
   readonly connection: ConnectionHandle;
+  /** Whose shares of the pools it uses. This does not replace authentication. */
+  readonly holder?: Holder | undefined;
+  /** Turns it into a long-lived stream, whose memory in the transport is charged to `memory` instead. */
+  keepOpen(memory: Share): void;
+  /**
+   * Resolves to the length of the body once all of it has arrived, or to undefined once more than `maxBytes` have or the
+   * request is closed. Unlike `read`, it does not let the client send more.
+   */
+  measureBody(maxBytes: number): Promise<number | undefined>;
   /**
    * Resolves to the body bytes that have arrived, or to undefined at the end. One call may be pending, also while the
    * response is streaming. Not reading applies backpressure. Rejects with an `HttpError` once the request is closed.

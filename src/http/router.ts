@@ -5,6 +5,7 @@
  */
 import type { HttpAudit } from "./audit.ts";
 import type { Guard } from "./guard.ts";
+import type { HttpError } from "./http_error.ts";
 import type { HttpService } from "./listener.ts";
 import { type HttpRequest, type HttpResponse, textResponse } from "./message.ts";
 import type { Route } from "./route.ts";
@@ -18,7 +19,7 @@ export interface HttpRouterOptions {
   /** Undefined on a node whose state machine has no databases. */
   readonly databases: Gateway | undefined;
   readonly api?: Gateway;
-  readonly etcd?: Pick<Gateway, "hasPath" | "handle"> | undefined;
+  readonly etcd?: Pick<Gateway, "hasPath" | "handle" | "reject"> | undefined;
   readonly routes: readonly Route[];
   readonly guard: Guard;
   readonly audit?: HttpAudit;
@@ -49,6 +50,11 @@ export class HttpRouter implements HttpService {
       return databases.handle(request);
     }
     return this.#etcd?.hasPath(path) ? this.#etcd.handle(request) : this.#dispatch(request);
+  }
+
+  reject(request: HttpRequest, error: HttpError): HttpResponse | undefined {
+    return [this.#databases, this.#etcd, this.#api].find((gateway) => gateway?.hasPath(request.path))
+      ?.reject?.(request, error);
   }
 
   close(): void {

@@ -7,8 +7,8 @@ import type { AccessPolicy, Credentials, Identity } from "../auth/mod.ts";
 import type { ClientPlatform } from "../client/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
 import { type ClusterAdviser, fetchReport, MAX_WAIT_MS } from "../diagnostics/mod.ts";
-import { AuditLog, type BareNode, computeMemoryPools, type Log, ThrottledLog } from "../node/mod.ts";
-import { getHostMemoryBytes, probeHttp } from "../platform/deno/mod.ts";
+import { AuditLog, type BareNode, type Log, ThrottledLog } from "../node/mod.ts";
+import { probeHttp } from "../platform/deno/mod.ts";
 import { LocalReplica, StoreService } from "../service/mod.ts";
 import { HttpAudit } from "./audit.ts";
 import { HttpAuthenticator } from "./authenticator.ts";
@@ -37,8 +37,11 @@ export interface HttpServerOptions {
 }
 
 /** The node as seen by the HTTP server. */
-export interface HttpBackend
-  extends Pick<BareNode, "certificate" | "connect" | "local" | "metrics" | "openHttpPort" | "platform"> {
+export interface HttpBackend extends
+  Pick<
+    BareNode,
+    "capacity" | "certificate" | "connect" | "local" | "metrics" | "openHttpPort" | "platform"
+  > {
   readonly access: AccessPolicy;
   readonly log: Log;
 }
@@ -54,7 +57,7 @@ export async function startHttpServer(
   node: HttpBackend,
   advise: ClusterAdviser | undefined,
 ): Promise<HttpServer> {
-  const { host, httpPort, config: { clusterId, insecure, limits, tls } } = options;
+  const { host, httpPort, config: { clusterId, insecure, tls } } = options;
   const own = { node: options.node, address: { host, port: options.clientPort } };
   const platform = createLocalPlatform(node, options, "admin");
   const delegate = createDelegate(node, options);
@@ -64,7 +67,7 @@ export async function startHttpServer(
   const metrics = new DatabaseMetrics();
   const warnings = new ThrottledLog(node.log, () => performance.now());
   const replica = new LocalReplica(node.local, node.platform);
-  const pools = computeMemoryPools(limits.memoryBytes, getHostMemoryBytes());
+  const { limits, pools, watches, connections } = node.capacity;
   const shared = {
     authenticator,
     audit,
@@ -76,10 +79,11 @@ export async function startHttpServer(
         insecure: true,
       }),
     pools,
+    watches,
     limits,
     clock: systemClock,
     metrics,
-    onOverload: (reason: string) => warnings.warn("overloaded", `http port: responding with 503: ${reason}`),
+    onOverload: (reason: string) => warnings.warn("overloaded", `http port: request rejected: ${reason}`),
   };
   const resources = new GatewayResources(shared);
   const databases = options.hasDatabases
@@ -134,7 +138,8 @@ export async function startHttpServer(
     timers: node.platform,
     limits,
     trust: { clusterId, tls },
-    poolBytes: pools.httpRequestBytes,
+    connections,
+    poolBytes: pools.httpStreamBytes,
     onWarning: (kind, message) => warnings.warn(kind, message),
     // Health checks take no connection slot, so they never wait for one.
     identify: (request) =>

@@ -17,3 +17,4 @@ export {
   DATABASE_OVERHEAD_BYTES,
   LEASE_OVERHEAD_BYTES,
 } from "./quota.ts";
+export { Heap } from "./expiry/heap.ts";

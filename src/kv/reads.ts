@@ -387,9 +387,9 @@ export function* listLeases(getState: () => KeyValueState): Generator<Uint8Array
   for (const report of createLeaseReports(getState())) yield encodeRecord(LEASE_REPORT, report);
 }
 
-function createLeaseReports({ leases, now, currentElapsedMs }: KeyValueState): LeaseReport[] {
-  return leases.all().filter((lease) => !lease.isExpired(now)).map(
-    ({ id, alias, owner, ttlMs, expiresAtMs, keyCount }) => ({
+function createLeaseReports({ leases, now, currentElapsedMs }: KeyValueState): Iterable<LeaseReport> {
+  return leases.listActive(now).map(
+    ({ lease: { id, alias, owner, ttlMs }, expiresAtMs, keyCount }) => ({
       id,
       alias,
       owner,

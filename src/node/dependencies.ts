@@ -23,6 +23,8 @@ export interface NodeDependencies {
   /** Throughput and latency over the last ten minutes, if metrics are collected. */
   readonly rates?: () => readonly RateReport[];
   readonly hostMemoryBytes?: number;
+  /** 0 if unknown. */
+  readonly openFileLimit?: number;
   /** Measures the process's resident memory. */
   readonly residentBytes?: () => number;
   /**

@@ -4,7 +4,14 @@
  * @module
  */
 export { isWildcardAddress } from "../config/addresses/mod.ts";
-export { computeMemoryPools, type MemoryPools } from "./net/memory_pools.ts";
+export {
+  type Capacity,
+  computeMemoryPools,
+  countQueuedHttpConnections,
+  FALLBACK_LIMITS,
+  type MemoryPools,
+  type NodeLimits,
+} from "./net/memory_pools.ts";
 export {
   createReplicatedState,
   hasExistingData,
@@ -32,13 +39,8 @@ export { validateNodeOptions } from "./lifecycle/option_validation.ts";
 export { toDirectoryError } from "../storage/mod.ts";
 export { isLoopback } from "./net/addresses.ts";
 export { Semaphore } from "./net/semaphore.ts";
-export {
-  type CloseKind,
-  type ConnectionCounts,
-  ConnectionTable,
-  getConnectionLimits,
-} from "./net/connection_table.ts";
-export { TokenLimit } from "./net/token_limit.ts";
+export { type CloseKind, type ConnectionCounts, ConnectionTable } from "./net/connection_table.ts";
+export { type Holder, Pool, Share } from "./net/pool.ts";
 export { TrackedConnection } from "./net/tracked_connection.ts";
 export type {
   AcceptFailure,

@@ -86,7 +86,7 @@ import { StallDetector } from "./loop/stall_detector.ts";
 import { LuidSource } from "./luids.ts";
 import { isSameHost } from "./net/addresses.ts";
 import { checkPeerIdentity } from "./net/certificate_policy.ts";
-import { computeMemoryPools } from "./net/memory_pools.ts";
+import { type Capacity, computeMemoryPools, resolveLimits } from "./net/memory_pools.ts";
 import type { BareNodeOptions, NodeOptions } from "./node_options.ts";
 import { formatMessageLoss, PeerLinks } from "./peers/peer_links.ts";
 import { PeerListener } from "./peers/peer_listener.ts";
@@ -288,6 +288,12 @@ export class Node {
     if (this.#quota !== undefined) {
       const fields = { event: "storage_quota", quota_bytes: this.#quota.bytes };
       this.#log(`${this.#loop.iteration} ${this.#quota.message}`, { level: "info", fields });
+    }
+    if (this.#deps.openFileLimit !== undefined) {
+      const { connections, watches } = this.capacity;
+      const message = `allows ${connections.capacity} connections and ${watches.capacity} B of watches ` +
+        `(open file limit: ${this.#deps.openFileLimit || "unknown"})`;
+      this.#log(`${this.#loop.iteration} ${message}`, { level: "info", fields: { event: "capacity" } });
     }
     // A UID mismatch is detected only on commit, which the last node left of a new cluster never sees.
     if (config.expectedUid !== undefined && !this.#isUidChecked) {
@@ -536,16 +542,24 @@ export class Node {
     });
   }
 
+  get capacity(): Capacity {
+    return this.#clientListener.capacity;
+  }
+
   #createListeners(store: ReplicatedState): [PeerListener, ClientListener, LocalRequests] {
     const { config, node, access = new AccessPolicy() } = this.#options;
+    const pools = computeMemoryPools(config.limits.memoryBytes, this.#deps.hostMemoryBytes ?? 0);
     const shared = {
       luids: this.#luids,
       warnings: this.#warnings,
       timers: this.#clock,
       budgetTimers: this.#platform,
       onShortage: () => this.#clientListener.shedConnections(),
-      pools: computeMemoryPools(config.limits.memoryBytes, this.#deps.hostMemoryBytes ?? 0),
-      limits: config.limits,
+      pools,
+      limits: resolveLimits(config.limits, pools, {
+        descriptors: this.#deps.openFileLimit,
+        hasTls: config.tls !== undefined,
+      }),
       cluster: () => this.#cluster,
       trust: config,
     };
@@ -579,7 +593,7 @@ export class Node {
     return [
       peerListener,
       clientListener,
-      new LocalRequests({ ...parts, access, audit, limits: config.limits }),
+      new LocalRequests({ ...parts, access, audit }),
     ];
   }
 

@@ -12,6 +12,7 @@ import type { MetricsProvider } from "../observability/metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
 import type { LocalConnection } from "./clients/local_port.ts";
 import type { LocalNode } from "./clients/local_requests.ts";
+import type { Capacity } from "./net/memory_pools.ts";
 import type { CertificateVerification, Platform, Port } from "./platform.ts";
 
 /** Options for running a node. */
@@ -142,6 +143,7 @@ export interface BareNode extends RunningNode {
   readonly certificate?: NodeCertificate | undefined;
   readonly metrics: MetricsProvider;
   readonly local: LocalNode;
+  readonly capacity: Capacity;
   readonly platform: Platform;
   /** @param as the certificate of the TLS client to act as, or "admin" to need no credentials */
   connect(as?: CertificateVerification | "admin"): LocalConnection | undefined;

@@ -34,6 +34,7 @@ import {
   DenoPlatform,
   findLockHolder,
   getHostMemoryBytes,
+  getOpenFileLimit,
   type HostMonitor,
   ListenError,
   openHttpPort,
@@ -104,6 +105,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       hostInfo: monitor.sample,
       rates: () => toRateReports(metrics.recent),
       hostMemoryBytes: getHostMemoryBytes(),
+      openFileLimit: getOpenFileLimit(),
       residentBytes: () => Deno.memoryUsage().rss,
       stopTimeoutMs: 20_000, // enough for fsyncs that take seconds, and less than the 30 s that Kubernetes allows
       onExit: (exited) => {
@@ -116,7 +118,7 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
     ports ??= await open(node.address);
     const client = new LocalPort(ports.client, platform);
     node.listen({ peer: ports.peer, client });
-    const { internals } = node;
+    const { internals, capacity } = node;
     const traffic = { peer: [ports.peer.traffic, platform.traffic], client: [ports.client.traffic] };
     const metricsSource = {
       recent: metrics.recent,
@@ -137,8 +139,9 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
       exited: exit.promise,
       metrics: metricsSource,
       local: node.local,
+      capacity,
       connect: (as) => client.connect(as),
-      openHttpPort: (port) => openHttpPort(host, port, nodeLog, tls?.createHttpsPort(options.config.limits)),
+      openHttpPort: (port) => openHttpPort(host, port, nodeLog, tls?.createHttpsPort(capacity.limits)),
     });
   } catch (error) {
     if (ports !== undefined) closePorts(ports);

@@ -4,12 +4,20 @@
  *
  * @module
  */
-import { ETCD_DATABASE, type StoreCommands, type StoreQueries, type Watch } from "../../packraft/mod.ts";
+import {
+  ETCD_DATABASE,
+  LEASE_REPORT,
+  type LeaseReport,
+  type StoreCommands,
+  type StoreQueries,
+  type Watch,
+} from "../../packraft/mod.ts";
 import type { Identity } from "../auth/mod.ts";
 import {
   type CallOptions,
   type ClientOptions,
   type ClientPlatform,
+  decodeResult,
   encodeQuery,
   ForbiddenError,
   isSameServer,
@@ -107,7 +115,11 @@ export class StoreService extends StoreCalls {
   ): Promise<QueryResult> {
     const started = await this.#start(this.authorize(name, fields), options);
     if ("results" in started) return started;
-    const pages = await this.pools.queries.run(1, () => Array.fromAsync(started));
+    // The result of a transaction is only its outcomes, so it need not wait behind large reads.
+    const pages = await this.pools.queries.run(
+      name === "transaction" ? 0 : 1,
+      () => Array.fromAsync(started),
+    );
     return { ...pages[0]!, results: pages.flatMap(({ results }) => results) };
   }
 
@@ -118,6 +130,15 @@ export class StoreService extends StoreCalls {
   ): AsyncGenerator<QueryResult, void> {
     const started = await this.#start(this.authorize(name, fields), options);
     yield* "results" in started ? [started] : started;
+  }
+
+  /** Decodes a page at a time. */
+  override async leases(options?: CallOptions): Promise<LeaseReport[]> {
+    const leases: LeaseReport[] = [];
+    for await (const { results } of this.queryStream("leases", {}, options)) {
+      for (const result of results) leases.push(decodeResult(LEASE_REPORT, result));
+    }
+    return leases;
   }
 
   /** Starts at the local state, so a caller that must see earlier writes reads first. @throws ClientError */

@@ -45,7 +45,7 @@ optional = true
 [limits]
 memory_bytes = 200000000
 client_connections = 100
-idle_timeout_ms = 5000
+token_percent = 50
 [storage]
 directory = "/var/lib/drafty"
 segment_bytes = 65536
@@ -80,7 +80,7 @@ http_port = 80
       ...DEFAULT_LIMITS,
       memoryBytes: 200_000_000,
       clientConnections: 100,
-      idleTimeoutMs: 5_000,
+      tokenPercent: 50,
     },
     watchBufferBytes: 2_000_000,
     storageDirectory: "/var/lib/drafty",
@@ -142,7 +142,7 @@ const BAD: readonly (readonly [name: string, text: string])[] = [
   ["misspelled-node-key", NODE_1.replace("client_port", "clientport")],
   ["ambiguous-node-key", NODE_1.replace("client_port", "port")],
   ["unknown-key", `[storage]\nzzz = 1\n${NODE_1}`],
-  ["limit-too-small", `[limits]\npending_connections = 0\n${NODE_1}`],
+  ["limit-too-small", `[limits]\nhttp_connections = 0\n${NODE_1}`],
   ["misspelled-table", `${NODE_1}[storrage]\n`],
   ["misspelled-table-array", NODE_1.replace("nodes", "node")],
   ["top-level-key", `id = "x"\n${NODE_1}`],

@@ -60,9 +60,7 @@ class Deployment extends TestCluster {
       );
       const [certPath, keyPath] = [cluster.write(`${id}.pem`, cert), cluster.write(`${id}.key`, key)];
       const tls = hasTls ? `[tls]\nca = "${cluster.caPath}"\ncert = "${certPath}"\nkey = "${keyPath}"` : "";
-      // On a busy host, a client that opens 2,000 connections can stall for longer than the default timeout.
-      const limits = "[limits]\nframe_timeout_ms = 60000";
-      const settings = `${limits}\n[access]\ntokens = "${directory}/tokens.toml"\n${tls}`;
+      const settings = `[access]\ntokens = "${directory}/tokens.toml"\n${tls}`;
       await Deno.writeTextFile(`${directory}/node-${id}.toml`, settings, { append: true });
     }
     await cluster.startAll();

@@ -47,7 +47,7 @@ async function readPoolGauge(
 
 function waitForEmptyPools(
   node: NodeProcess,
-  pools = ["http_responses", "http_requests", "http_watches"],
+  pools = ["http_responses", "http_requests", "http_reads", "http_events", "watches"],
 ): Promise<unknown> {
   return eventually("the memory pools to drain", WAIT_TIMEOUT_MS, async () => {
     const usedBytes = await Promise.all(pools.map((pool) => readPoolGauge(node, "used_bytes", pool)));
@@ -75,7 +75,7 @@ testOnProcesses("a watch on large values receives complete frames", async () => 
     await kv.set(["k0"], "short");
     assertEquals(await next(), ["short", ...keys.slice(1).map(largeValue)]);
     await waitForEmptyPools(node, ["http_responses", "http_requests"]);
-    assertEquals(await readPoolGauge(node, "used_bytes", "http_watches"), 64 * 1024);
+    assertLessOrEqual(await readPoolGauge(node, "used_bytes", "watches"), 20_000);
     await frames.cancel();
     await waitForEmptyPools(node);
   });
@@ -97,7 +97,7 @@ for (const [what, request] of Object.entries(UNREAD)) {
         }
         await eventually("a stalled response to be cancelled", WAIT_TIMEOUT_MS, async () => {
           assertLessOrEqual(await readPoolGauge(node, "used_bytes", "http_responses"), limitBytes);
-          return node.countLogged({ warning: "stalled", text: /limits\.frame_timeout_ms/ }) > 0;
+          return node.countLogged({ warning: "stalled", text: /http_responses/ }) > 0;
         });
         await kv.set(["short"], 1);
         assertEquals((await kv.get(["short"])).value, 1);
@@ -111,14 +111,17 @@ testOnProcesses(
   "small unread frames stay within their memory pool and do not block other watches",
   async () => {
     await withDatabase(async (kv, node) => {
-      const [connections, frameBytes] = [4, 64 * 1024];
+      const connections = 4;
+      const limitBytes = await readPoolGauge(node, "limit_bytes", "http_events");
       {
         using clients = await NonReadingClients.create(node.address.httpPort ?? 0);
         for (let count = 0; count < connections; count++) {
           await clients.connect(Array(190).fill(watchRequest(["k0"])));
         }
-        await eventually("all watches to be charged", WAIT_TIMEOUT_MS, async () => {
-          return await readPoolGauge(node, "used_bytes", "http_watches") === connections * 190 * frameBytes;
+        await eventually("the frames to fill their pool", WAIT_TIMEOUT_MS, async () => {
+          const usedBytes = await readPoolGauge(node, "used_bytes", "http_events");
+          assertLessOrEqual(usedBytes, limitBytes + 64 * 1024);
+          return usedBytes > limitBytes - 10 * VALUE_BYTES;
         });
         const watches = KEYS.slice(0, 10).map((key) => kv.watch([[key]]).getReader());
         const values = await Promise.all(

@@ -5,9 +5,8 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { AccessPolicy } from "../../src/auth/mod.ts";
-import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import { systemClock } from "../../src/http/gateway/clock.ts";
-import { computeMemoryPools } from "../../src/node/mod.ts";
+import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../src/node/mod.ts";
 import { HttpAuthenticator } from "../../src/http/authenticator.ts";
 import { HttpError } from "../../src/http/mod.ts";
 import { KvConnectGateway } from "../../src/http/kv_connect/mod.ts";
@@ -37,7 +36,8 @@ testOnProcesses(
       createStore: () => store,
       databaseId: DATABASE_ID,
       pools: computeMemoryPools(undefined, 0),
-      limits: DEFAULT_LIMITS,
+      limits: FALLBACK_LIMITS,
+      watches: new Pool("watches", Infinity),
       authenticator: new HttpAuthenticator(new AccessPolicy()),
       clock: systemClock,
     });
@@ -120,7 +120,7 @@ testOnProcesses(
   async () => {
     const warnings: string[] = [];
     const listener = new TestListener(HELLO, {
-      limits: { ...DEFAULT_LIMITS, frameTimeoutMs: 1_000 },
+      limits: { ...FALLBACK_LIMITS, frameTimeoutMs: 1_000, idleTimeoutMs: 1_000 },
       onWarning: (kind, message) => warnings.push(`${kind} ${message}`),
     });
     try {

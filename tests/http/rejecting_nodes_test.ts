@@ -21,33 +21,31 @@ import { writeTokens } from "./token_files.ts";
 
 const TIMEOUT_MS = 60_000;
 
-for (const limit of ["clientConnections", "connectionsPerAddress"]) {
-  testOnLoopback(`a node at its ${limit} limit reports that and executes nothing`, async () => {
-    await using cluster = new HttpCluster(1);
-    const { config, servers } = cluster;
-    await cluster.start(1, { config: { ...config, limits: { ...config.limits, [limit]: 1 } } });
-    await using store = await connect({ servers, timeoutMs: TIMEOUT_MS, attemptTimeoutMs: TIMEOUT_MS });
-    // A connection with a watch is never evicted.
-    const { version } = await store.put("watched", "1");
-    await store.put("watched", "2");
-    const watch = store.watch({ keys: ["watched"] }, { after: version })[Symbol.asyncIterator]();
-    await watch.next();
+testOnLoopback("a node at its connection limit reports that and executes nothing", async () => {
+  await using cluster = new HttpCluster(1);
+  const { config, servers } = cluster;
+  await cluster.start(1, { config: { ...config, limits: { ...config.limits, clientConnections: 1 } } });
+  await using store = await connect({ servers, timeoutMs: TIMEOUT_MS, attemptTimeoutMs: TIMEOUT_MS });
+  // A connection with a watch is never evicted.
+  const { version } = await store.put("watched", "1");
+  await store.put("watched", "2");
+  const watch = store.watch({ keys: ["watched"] }, { after: version })[Symbol.asyncIterator]();
+  await watch.next();
 
-    const platform = new IdleAdvancingTime();
-    const options = { platform, timeoutMs: 300 };
-    using client = new RpcClient({ servers, ...options });
-    for (const value of ["small", "x".repeat(500_000)]) {
-      const error = await assertRejects(() => platform.during(client.put("key", value)), UnreachableError);
-      assertEquals([error.reason, error.mayHaveTakenEffect], ["tooManyConnections", false]);
-    }
-    const [status] = await platform.during(
-      fetchClusterStatuses(servers.map((address) => ({ node: 1, address })), options),
-    );
-    assertEquals([status?.reachable, status?.rejection], [true, "tooManyConnections"]);
-    assert(!await store.get("key"));
-    await watch.return?.();
-  });
-}
+  const platform = new IdleAdvancingTime();
+  const options = { platform, timeoutMs: 300 };
+  using client = new RpcClient({ servers, ...options });
+  for (const value of ["small", "x".repeat(500_000)]) {
+    const error = await assertRejects(() => platform.during(client.put("key", value)), UnreachableError);
+    assertEquals([error.reason, error.mayHaveTakenEffect], ["tooManyConnections", false]);
+  }
+  const [status] = await platform.during(
+    fetchClusterStatuses(servers.map((address) => ({ node: 1, address })), options),
+  );
+  assertEquals([status?.reachable, status?.rejection], [true, "tooManyConnections"]);
+  assert(!await store.get("key"));
+  await watch.return?.();
+});
 
 testOnLoopback("a leader or follower that rejects the token is not shown as down", async () => {
   await using cleanup = new AsyncDisposableStack();

@@ -4,9 +4,8 @@
  * @module
  */
 import { AccessPolicy, type Grant } from "../../src/auth/mod.ts";
-import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
 import type { Clock } from "../../src/http/gateway/clock.ts";
-import { computeMemoryPools, type MemoryPools } from "../../src/node/mod.ts";
+import { computeMemoryPools, FALLBACK_LIMITS, type MemoryPools, Pool } from "../../src/node/mod.ts";
 import { HttpAuthenticator } from "../../src/http/authenticator.ts";
 import type { ConnectionHandle } from "../../src/http/mod.ts";
 import { KvConnectGateway } from "../../src/http/kv_connect/mod.ts";
@@ -61,6 +60,7 @@ export class TestGateway {
   readonly store = new MachineStore();
   readonly clock = new ManualClock();
   readonly gateway: KvConnectGateway;
+  readonly watches: Pool;
   readonly requests: TestRequest[] = [];
 
   /** @param access defaults to no authentication */
@@ -69,12 +69,14 @@ export class TestGateway {
     pools: Partial<MemoryPools> = {},
     createStore?: () => StoreService,
   ) {
+    this.watches = new Pool("watches", pools.watchBytes ?? Infinity, FALLBACK_LIMITS.tokenPercent);
     this.gateway = new KvConnectGateway({
       authenticator: new HttpAuthenticator(access),
       createStore: createStore ?? (() => this.store),
       databaseId: DATABASE_ID,
       pools: { ...computeMemoryPools(undefined, 0), ...pools },
-      limits: DEFAULT_LIMITS,
+      limits: FALLBACK_LIMITS,
+      watches: this.watches,
       clock: this.clock,
     });
   }

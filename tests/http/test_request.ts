@@ -40,6 +40,12 @@ export class TestRequest implements HttpRequest {
       ?.value;
   }
 
+  keepOpen(): void {}
+
+  measureBody(): Promise<number | undefined> {
+    return Promise.resolve(this.contentLength);
+  }
+
   onHangUp(listener: () => void): void {
     this.onClose(listener);
   }

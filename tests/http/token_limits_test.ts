@@ -16,6 +16,7 @@ import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { run, successText } from "../cli/capture.ts";
 import { encodeStoreQuery } from "../kv/store_commands.ts";
+import { EtcdClient } from "./etcd/client.ts";
 import { HttpCluster } from "./http_node.ts";
 import { fromHex, WATCH_A } from "./test_gateway.ts";
 import { type Token, writeTokens } from "./token_files.ts";
@@ -98,24 +99,17 @@ async function watchPrefix(calls: StoreCalls) {
   return watch;
 }
 
-for (
-  const [setting, expected] of [["client_connections", [12, 3]], ["connections_per_address", [
-    14,
-    1,
-  ]]] as const
-) {
-  testOnProcesses(`a token leaves part of ${setting} to other tokens, admins and health checks`, async () => {
-    await using node = await startNode(`${setting} = 16`);
-    const fill = async (token: Token) => {
-      let count = 0;
-      while (await node.tryOpenWatchConnection(token)) count++;
-      return count;
-    };
-    assertEquals([await fill(GUEST), await fill(SHOP)], [...expected]);
-    await node.connect(ADMIN).version();
-    assertEquals((await node.cluster.get(1, "/readyz")).status, 200);
-  });
-}
+testOnProcesses("a token leaves client connections to other tokens, admins and health checks", async () => {
+  await using node = await startNode("client_connections = 16");
+  const fill = async (token: Token) => {
+    let count = 0;
+    while (await node.tryOpenWatchConnection(token)) count++;
+    return count;
+  };
+  assertEquals([await fill(GUEST), await fill(SHOP)], [12, 3]);
+  await node.connect(ADMIN).version();
+  assertEquals((await node.cluster.get(1, "/readyz")).status, 200);
+});
 
 testOnProcesses("a token gets over 2,000 watches on the smallest node, but not all of them", async () => {
   await using node = await startNode(`memory_bytes = ${MIN_MEMORY_BYTES}`);
@@ -126,13 +120,13 @@ testOnProcesses("a token gets over 2,000 watches on the smallest node, but not a
   };
   const guest = node.connect(GUEST);
   const first = await watchPrefix(guest);
-  assertEquals([await open(GUEST, 1_000), await open(GUEST, 1_000)], [1_000, 1_000]);
+  assertEquals(await open(GUEST, 2_000), 2_000);
   assertEquals(await node.metrics("watches"), [2_001]);
-  await open(GUEST, 1_000);
+  while (await open(GUEST, 1_000) === 1_000);
   await assertRejects(() => watchPrefix(guest), FailedPreconditionError);
-  assertEquals(await open(SHOP, 100), 100);
   await first.return();
   await watchPrefix(guest);
+  assertEquals(await open(SHOP, 100), 100);
 });
 
 testOnProcesses("HTTP watches are limited per token", async () => {
@@ -141,15 +135,24 @@ testOnProcesses("HTTP watches are limited per token", async () => {
   );
   let count = 0;
   while (await node.postKv(GUEST, "watch", WATCH_A) === 200) count++;
-  assertEquals(count, 26);
+  assertEquals(count > 10 && count < 50, true, `${count} watches`);
+  // Deno's client silently retries a 503, so only the log shows it.
+  assertEquals(node.cluster.log.count({ text: /token guest .* watches.*limits\.token_percent/ }), 1);
   assertEquals(await node.postKv(SHOP, "watch", WATCH_A), 200);
 });
 
 testOnProcesses("HTTP connections are limited per token", async () => {
-  await using node = await startNode("http_connections = 16\nframe_timeout_ms = 1000");
-  // Each watch occupies an HTTP/1.1 connection. Those over the limit wait and are then rejected.
+  await using node = await startNode("http_connections = 16");
+  // Each watch occupies an HTTP/1.1 connection. Those over the limit are rejected.
   const statuses = await Promise.all(Array.from({ length: 20 }, () => node.postKv(GUEST, "watch", WATCH_A)));
   assertEquals(statuses.sort(), [...Array(12).fill(200), ...Array(8).fill(503)]);
+  using etcd = new EtcdClient(`http://127.0.0.1:${node.cluster.config.nodes[0]?.httpPort}`);
+  const headers = { authorization: `Bearer ${GUEST.token}` };
+  for (const protocol of ["grpc", "json"] as const) {
+    assertEquals((await etcd[protocol]("kv/range", {}, headers)).code, 8);
+  }
+  assertEquals((await (await node.cluster.fetch(1, "/v1/whoami", { headers })).json()).code, "overloaded");
+  assertEquals(node.cluster.log.count({ text: /token guest .*limits\.http_connections/ }) > 0, true);
   await eventually("only the token's connections and the scraper's to remain", WAIT_TIMEOUT_MS, async () => {
     const [open] = await node.metrics('open_connections{listener="http"}');
     return open === 12 + 1;

@@ -121,3 +121,19 @@ Deno.test("an urgent task skips the queue, and a task that is dequeued close to 
   release();
   assertEquals(await pass(0), ["urgent", "old timeout", "new"]);
 });
+
+Deno.test("read-only transactions and lease queries do not wait behind large reads", async () => {
+  const { store, track, pass } = createNode();
+  const etcd = new EtcdService(store, () => [], 1e6);
+  store.pools.queries.adjust(store.pools.queries.capacity);
+  track("txn", etcd.txn({ success: [{ range: { key: bytes("k") } }] }));
+  track("ttl", etcd.timeToLive(1n, false));
+  assertEquals((await pass(0)).sort(), ["ttl", "txn"]);
+});
+
+Deno.test("leases are listed by expiry across pages", async () => {
+  const etcd = new EtcdService(createNode().store, () => [], 1e6);
+  const ids = Array.from({ length: 1_100 }, (_, at) => BigInt(at + 1));
+  for (const id of ids) await etcd.grantLease(id, 10_000 - Number(id));
+  assertEquals((await etcd.leases()).ids, ids.toReversed());
+});

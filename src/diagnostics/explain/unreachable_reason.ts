@@ -46,7 +46,7 @@ export const UNREACHABLE_MESSAGES: Readonly<Record<UnreachableReason, string>> =
     "it is running, but TLS failed: its certificate is missing, expired or not signed by the CA in tls.ca",
   unauthenticated: "it is running, but rejects the token: check the token and the node's token file",
   tooManyConnections:
-    "it is running, but has too many connections: see limits.client_connections and limits.connections_per_address",
+    "it is running, but has too many connections: see limits.client_connections and limits.token_percent",
   noTls: "it is running, but requires TLS",
   slow: "it accepts connections but does not respond: it is paused or overloaded",
 };

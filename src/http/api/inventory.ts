@@ -8,11 +8,12 @@ import { HistoryClient, selectorBounds, toRejectedError } from "../../client/mod
 import { leaseToJson, locksToJson, readEtcdLocks } from "../../formats/mod.ts";
 import { HttpError } from "../http_error.ts";
 import { PAGE_BYTES } from "./list.ts";
-import { jsonContent, jsonReply, type Operation, type Reply } from "./operation.ts";
+import { jsonContent, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";
 import { array, BOOLEAN, INTEGER, object, ref } from "./schemas.ts";
 
 const MAX_ETCD_LOCKS = 10_000;
+const LEASES_PER_SLICE = 1_024;
 
 export const INVENTORY_OPERATIONS: readonly Operation[] = [{
   id: "listDatabases",
@@ -29,8 +30,7 @@ export const INVENTORY_OPERATIONS: readonly Operation[] = [{
   summary: "List the leases",
   role: "admin",
   response: jsonContent(object({ leases: array(ref("Lease")) })),
-  handle: ({ principal: { store } }) =>
-    store.runScan(async (signal) => jsonReply({ leases: (await store.leases({ signal })).map(leaseToJson) })),
+  handle: (request) => request.principal.store.runScan((signal) => listLeases(request, signal)),
 }, {
   id: "revokeLease",
   method: "DELETE",
@@ -73,6 +73,17 @@ async function listDatabases({ principal: { identity: { scopes }, store } }: Api
     }
   }
   return jsonReply({ databases });
+}
+
+async function listLeases({ principal: { store } }: ApiRequest, signal: AbortSignal): Promise<Reply> {
+  const leases = await store.leases({ signal });
+  const parts: string[] = [];
+  for (let at = 0; at < leases.length; at += LEASES_PER_SLICE) {
+    const format = () =>
+      JSON.stringify(leases.slice(at, at + LEASES_PER_SLICE).map(leaseToJson)).slice(1, -1);
+    parts.push(await store.replica.runSlice("large", format));
+  }
+  return jsonTextReply(`{"leases":[${parts.join()}]}`);
 }
 
 async function revokeLease(request: ApiRequest): Promise<Reply> {

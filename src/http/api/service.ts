@@ -6,7 +6,7 @@
 import type { DatabaseMetrics } from "../admin/metrics.ts";
 import type { HttpAudit } from "../audit.ts";
 import type { HttpRequest, HttpResponse } from "../message.ts";
-import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../gateway/resources.ts";
+import type { GatewayResources } from "../gateway/resources.ts";
 import { HttpError } from "../http_error.ts";
 import { Converters } from "../limits/slicing.ts";
 import type { Gateway } from "../router.ts";
@@ -98,8 +98,7 @@ export class JsonApi implements Gateway {
       if (operation.role === "admin" && method !== "GET") {
         audit.onAdminAction(request, action);
       }
-      const releasePermit = resources.acquireRequestPermit(principal.identity);
-      response = await resources.bodies.withBody(request, (body, chargeBytes) => {
+      const result = await resources.bodies.withBody(request, (body, chargeBytes) => {
         const parts = {
           principal,
           converter: this.#converters.forRequest(request),
@@ -110,8 +109,9 @@ export class JsonApi implements Gateway {
           chargeBytes,
           isCancelled: () => request.isClosed,
         };
-        return this.#run(operation, new ApiRequest(parts, operation.parameters ?? []), request);
-      }).finally(releasePermit);
+        return this.#run(operation, new ApiRequest(parts, operation.parameters ?? []), request, body.length);
+      }, { readOnly: method === "GET" });
+      response = "polling" in result ? await result.polling : result;
     } catch (error) {
       if (error instanceof HttpError && error.code === "overloaded") onOverload(error.message);
       response = toResponse(errorReply(error));
@@ -121,24 +121,37 @@ export class JsonApi implements Gateway {
     return response;
   }
 
+  reject(_request: HttpRequest, error: HttpError): HttpResponse {
+    return toResponse(errorReply(error));
+  }
+
   close(): void {
     this.#watchers.close();
   }
 
-  async #run(operation: Operation, request: ApiRequest, http: HttpRequest): Promise<HttpResponse> {
+  /** A long poll is returned unfinished, so that it leaves the request pool while it waits. */
+  async #run(
+    operation: Operation,
+    request: ApiRequest,
+    http: HttpRequest,
+    bodyBytes: number,
+  ): Promise<HttpResponse | { polling: Promise<HttpResponse> }> {
     const { resources } = this.#options;
+    const { streams } = request.principal;
+    // The keys are also in the parsed parameters, the cursor and the index.
+    const retainedBytes = bodyBytes + 4 * (http.path.length + http.query.length);
     if ("open" in operation) {
       const events = await operation.open(request);
       http.onClose(() => events.close());
-      request.principal.watches.reserve(http, () => events.close());
-      const body = resources.responses.stream(http, SMALL_RESPONSE_BYTES, (isRetry) => events.read(isRetry));
+      const account = streams.open(http, () => events.close(), retainedBytes);
+      const body = resources.responses.stream(account, (isRetry) => events.read(isRetry));
       return toResponse({ status: 200, headers: EVENT_HEADERS, body });
     }
     if ("poll" in operation) {
       const ended = new AbortController();
       http.onHangUp(() => ended.abort());
-      request.principal.watches.reserve(http, () => ended.abort());
-      return await this.#read(http, await operation.poll(request, ended.signal));
+      streams.open(http, () => ended.abort(), retainedBytes);
+      return { polling: operation.poll(request, ended.signal).then((read) => this.#read(http, read)) };
     }
     if (operation.method !== "GET") return toResponse(await operation.handle(request));
     return await this.#read(http, () => operation.handle(request));

@@ -91,7 +91,7 @@ export function toGrpcError(error: unknown): GrpcError {
   }
   const reason = error instanceof ClientError && error.code === "rejected" ? error.reason : error.code;
   if (reason in ETCD_ERRORS) return etcdError(reason as EtcdReason);
-  if (reason === "unreachable") return etcdError("timeout");
+  if (reason === "unreachable" || reason === "tooSlow") return etcdError("timeout");
   const isInvalid = error.fault === "caller" || error.fault === "sender";
   return new GrpcError(isInvalid ? "InvalidArgument" : "Unavailable", error.message);
 }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { DescMessage } from "@bufbuild/protobuf";
 import { NoLeaderError } from "../../client/mod.ts";
 import type { MemoryPools } from "../../node/mod.ts";
 import { Elections, EtcdService, EventCache, REQUEST_TIMEOUT_MS, ScanPermit } from "../../service/mod.ts";
@@ -69,6 +70,8 @@ const MAX_AUTHENTICATE_BYTES = 2_048;
 const MAX_RESPONSE_RATIO = 4;
 /** Forwarded writes share a client, which would take a shorter timeout as a sign that the leader is unresponsive. */
 const MIN_TIMEOUT_MS = 1_000;
+/** How long a call with a later deadline, or none, waits for memory. */
+const MAX_WAIT_MS = 60_000;
 const LEADER_CHECK_MS = 1_000;
 
 export interface EtcdGatewayOptions extends MemberOptions {
@@ -80,11 +83,14 @@ export interface EtcdGatewayOptions extends MemberOptions {
   readonly onOverload: (reason: string) => void;
 }
 
-export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
+export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject"> {
   /** `/version`, `/livez` and `/health`. */
   readonly probes: readonly Route[];
   readonly #options: EtcdGatewayOptions;
   readonly #member: LocalMember;
+  /** The streams that end if there is no leader. */
+  readonly #leaderStreams = new Set<MessageStream<DescMessage>>();
+  #cancelLeaderCheck: (() => void) | undefined;
   readonly #contexts = new Map([GRPC, JSON_GATEWAY].map((protocol) => [
     protocol,
     { events: new EventCache<Encoded>(), calls: new WeakMap<Principal, Call>() },
@@ -105,7 +111,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
       return textResponse(405, "etcd's API accepts only POST", { allow: "POST" });
     }
     const { clock, metrics } = this.#options;
-    const protocol = ETCD_JSON_PATH.test(request.path) ? JSON_GATEWAY : GRPC;
+    const protocol = selectProtocol(request);
     const startMs = clock.nowMs();
     try {
       const response = await this.#dispatch(request, protocol);
@@ -116,6 +122,10 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
       metrics.record(clock.nowMs() - startMs, failure.httpStatus);
       return protocol.reject(failure, isStream(request));
     }
+  }
+
+  reject(request: HttpRequest, error: HttpError): HttpResponse {
+    return selectProtocol(request).reject(toGrpcError(error));
   }
 
   #dispatch(request: HttpRequest, protocol: Protocol): HttpResponse | Promise<HttpResponse> {
@@ -190,7 +200,6 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
     const timeoutMs = Math.min(Math.max(wantedMs, MIN_TIMEOUT_MS), REQUEST_TIMEOUT_MS);
     const { store } = principal;
     const call = this.#getCall(principal, protocol);
-    const releasePermit = resources.acquireRequestPermit(principal.identity);
     const handle = (bytes: Uint8Array, chargeBytes: (byteCount: number) => void) => {
       chargeBytes(bytes.length); // the command is a copy
       const message = decodeRequest(protocol, method.input, bytes);
@@ -216,13 +225,13 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
       };
       return method.readOnly ? resources.limitRead(request, run) : run();
     };
-    try {
-      const body = await resources.bodies.withBody(request, handle, protocol.maxBodyBytes);
-      if (body.parts.length > 1) request.onClose(() => OUTPUT.recycle(body));
-      return toResponse(protocol, body);
-    } finally {
-      releasePermit();
-    }
+    const body = await resources.bodies.withBody(request, handle, {
+      readOnly: method.readOnly,
+      maxBytes: protocol.maxBodyBytes,
+      maxWaitMs: protocol === GRPC ? Math.min(wantedMs, MAX_WAIT_MS) : undefined,
+    });
+    if (body.parts.length > 1) request.onClose(() => OUTPUT.recycle(body));
+    return toResponse(protocol, body);
   }
 
   #openStream(
@@ -231,18 +240,21 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
     method: StreamMethod,
     principal: Principal,
   ): Promise<HttpResponse> {
-    const { clock } = this.#options;
-    const { watches } = principal;
     const report = (error: unknown) => this.#report(request, error);
-    const stream = new MessageStream({ ...method, request, protocol, watches, report });
-    watches.track(request, () => stream.end(etcdError("clientClosed")));
+    const account = principal.streams.open(request, () => stream.end(etcdError("clientClosed")));
+    const stream: MessageStream<DescMessage> = new MessageStream({
+      ...method,
+      request,
+      protocol,
+      account,
+      report,
+    });
     if (requiresLeader(request)) {
-      const check = () => {
-        if (this.#member.hasLeader) cancelCheck = clock.after(LEADER_CHECK_MS, check);
-        else stream.end(etcdError("noLeader"));
-      };
-      let cancelCheck = clock.after(LEADER_CHECK_MS, check);
-      request.onClose(() => cancelCheck());
+      if (this.#leaderStreams.add(stream).size === 1) this.#scheduleLeaderCheck();
+      request.onClose(() => {
+        this.#leaderStreams.delete(stream);
+        if (this.#leaderStreams.size === 0) this.#cancelLeaderCheck?.();
+      });
     }
     method.serve(stream, this.#getCall(principal, protocol)).catch((error) => {
       // Go clients close all their watches after "no leader", and reconnect after a timeout.
@@ -250,6 +262,15 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
       stream.end(shouldRetry ? etcdError("timeout") : error);
     });
     return stream.respond();
+  }
+
+  #scheduleLeaderCheck(): void {
+    this.#cancelLeaderCheck = this.#options.clock.after(LEADER_CHECK_MS, () => {
+      this.#scheduleLeaderCheck();
+      if (this.#member.hasLeader) return;
+      const error = etcdError("noLeader");
+      for (const stream of this.#leaderStreams) stream.end(error);
+    });
   }
 
   #getCall(principal: Principal, protocol: Protocol): Call {
@@ -276,6 +297,10 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle"> {
 function isStream({ path }: HttpRequest): boolean {
   const method = METHODS.get(path);
   return method !== undefined && "serve" in method && !method.isUnary;
+}
+
+function selectProtocol({ path }: HttpRequest): Protocol {
+  return ETCD_JSON_PATH.test(path) ? JSON_GATEWAY : GRPC;
 }
 
 function requiresLeader({ headers }: HttpRequest): boolean {

@@ -7,14 +7,13 @@ import type { DescField } from "@bufbuild/protobuf";
 import { ETCD_DATABASE, type KeyRange, prefixEnd } from "../../../packraft/mod.ts";
 import type { Identity } from "../../auth/mod.ts";
 import type { LeaseResponse } from "../../service/mod.ts";
-import { etcdError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import type { LocalMember } from "./local_member.ts";
 import { type Call, defineMethod } from "./method.ts";
 import type { Init } from "./protocol.ts";
 
 /** No further requests are read from a stream with this many pending renewals. */
-const MAX_RENEWALS = 32;
+const MAX_RENEWALS = 256;
 const RENEWAL_BYTES = 1_024;
 const ITEMS_PER_SLICE = 128;
 
@@ -43,20 +42,21 @@ export const LEASE_METHODS = [
     output: pb.LeaseResponseSchema,
     async serve(stream, { etcd, member }) {
       // Renewals are logged, so they run concurrently to share an fsync. Their responses stay in order.
-      const pending: { response?: Init }[] = [];
+      const pending: { readonly chargedBytes: number; response?: Init }[] = [];
       stream.take = () => {
-        const response = pending[0]?.response && pending.shift()?.response;
-        return response && { responses: [response], chargedBytes: RENEWAL_BYTES };
+        const response = pending[0]?.response;
+        return response && { responses: [response], chargedBytes: pending.shift()!.chargedBytes };
       };
       for await (const { ID } of stream.readRequests()) {
-        if (!stream.tryCharge(RENEWAL_BYTES)) throw etcdError("timeout"); // so that the client reconnects
-        const renewal: typeof pending[number] = {};
+        // Leases must not expire for lack of memory, so renewals then continue one at a time.
+        const isCharged = stream.tryCharge(RENEWAL_BYTES);
+        const renewal: typeof pending[number] = { chargedBytes: isCharged ? RENEWAL_BYTES : 0 };
         pending.push(renewal);
         etcd.keepAlive(ID).then((lease) => {
           renewal.response = toLeaseResponse(lease, member);
           stream.wake();
         }, (error) => stream.end(error));
-        await stream.until(() => pending.length < MAX_RENEWALS);
+        await stream.until(() => pending.length < (isCharged ? MAX_RENEWALS : 1));
       }
       await stream.until(() => pending.length === 0);
       stream.end();
@@ -88,17 +88,23 @@ export const LEASE_METHODS = [
       const leases = await encodeInSlices(
         call,
         pb.LeaseLeasesResponseSchema.field.leases,
-        ids.map((ID) => ({ ID })),
+        ids,
+        (ID) => ({ ID }),
       );
       return { header: call.member.createHeader(revision), leases };
     },
   }),
 ];
 
-async function encodeInSlices({ principal, protocol }: Call, field: DescField, items: readonly unknown[]) {
+async function encodeInSlices(
+  { principal, protocol }: Call,
+  field: DescField,
+  items: readonly unknown[],
+  convert = (item: unknown) => item,
+) {
   const encoded = [];
   for (let at = 0; at < items.length; at += ITEMS_PER_SLICE) {
-    const encode = () => protocol.encodeItems(field, items.slice(at, at + ITEMS_PER_SLICE));
+    const encode = () => protocol.encodeItems(field, items.slice(at, at + ITEMS_PER_SLICE).map(convert));
     encoded.push(await principal.store.replica.runSlice("large", encode));
   }
   return encoded;

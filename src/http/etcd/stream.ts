@@ -1,12 +1,12 @@
 /**
- * A bidirectional stream of messages. Its memory is charged to the watch pool.
+ * A bidirectional stream of messages.
  *
  * @module
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { concat } from "@std/bytes";
 import { Fifo } from "../../../packraft/mod.ts";
-import { WATCH_BYTES, type WatchPermits } from "../gateway/watch_permits.ts";
+import type { StreamAccount } from "../gateway/streams.ts";
 import type { HttpRequest, HttpResponse } from "../message.ts";
 import { WRITE_BYTES } from "../transport/exchange.ts";
 import { etcdError, type GrpcError } from "./errors.ts";
@@ -18,8 +18,6 @@ import { runInBudget } from "../limits/slicing.ts";
 const MAX_REQUEST_BYTES = 16 * 1024;
 /** The approximate size of a response without events. */
 const ENVELOPE_BYTES = 64;
-/** Not charged, so that leases can be renewed while the pool is full. */
-const FREE_BYTES = 8 * 1024;
 
 export interface StreamOptions<Input> {
   readonly request: HttpRequest;
@@ -27,7 +25,7 @@ export interface StreamOptions<Input> {
   readonly input: Input;
   readonly output: DescMessage;
   readonly isUnary?: boolean;
-  readonly watches: Pick<WatchPermits, "acquirePermit">;
+  readonly account: StreamAccount;
   /** Logs an error if necessary, and converts it. */
   readonly report: (error: unknown) => GrpcError;
 }
@@ -45,24 +43,18 @@ export class MessageStream<Input extends DescMessage> {
   readonly report: (error: unknown) => GrpcError;
   readonly #options: StreamOptions<Input>;
   readonly #unsent = new Fifo<Uint8Array>();
-  readonly #permits: (() => void)[] = [];
   readonly #waiters: (() => void)[] = [];
   readonly #trailers: Record<string, string>;
   #failure: GrpcError | undefined;
   #isAwake = false;
   #isEnded = false;
   #sendingBytes = 0;
-  #chargedBytes = 0;
-  #watchCount = 0;
 
   constructor(options: StreamOptions<Input>) {
     this.#options = options;
     this.report = options.report;
     this.#trailers = { ...options.protocol.trailers };
-    options.request.onClose(() => {
-      this.end();
-      for (const release of this.#permits.splice(0)) release();
-    });
+    options.request.onClose(() => this.end());
   }
 
   get request(): HttpRequest {
@@ -87,7 +79,7 @@ export class MessageStream<Input extends DescMessage> {
 
   /** Ends when the client has finished sending. */
   async *readRequests(): AsyncGenerator<MessageShape<Input>, void> {
-    const { request, protocol, input } = this.#options;
+    const { request, protocol, input, account } = this.#options;
     let unread: Uint8Array = new Uint8Array();
     const decodeNext = () => {
       const end = protocol.findEnd(unread.subarray(0, MAX_REQUEST_BYTES));
@@ -97,8 +89,9 @@ export class MessageStream<Input extends DescMessage> {
       return decodeRequest(protocol, input, bytes);
     };
     for (let chunk = await request.read(); chunk !== undefined; chunk = await request.read()) {
-      this.#charge(chunk.length);
+      account.retain(chunk.length);
       unread = concat([unread, chunk]);
+      chunk = undefined; // an idle stream would retain its arena block
       const receivedBytes = unread.length;
       while (unread.length > 0) {
         const message = await runInBudget(request.connection, decodeNext);
@@ -108,7 +101,7 @@ export class MessageStream<Input extends DescMessage> {
       }
       if (unread.length >= MAX_REQUEST_BYTES) throw etcdError("requestTooLarge");
       unread = unread.slice();
-      this.#charge(unread.length - receivedBytes);
+      account.retain(unread.length - receivedBytes);
     }
     // Only JSON's trailing white space is valid here.
     if (unread.length > 0) decodeRequest(protocol, input, unread);
@@ -119,39 +112,17 @@ export class MessageStream<Input extends DescMessage> {
     this.#notify();
   };
 
-  readonly tryCharge = (deltaBytes: number, deltaWatches = 0): boolean => {
+  /** See `WatchSink.tryCharge`. */
+  readonly tryCharge = (eventBytes: number, watchBytes = 0): boolean => {
+    const { account } = this.#options;
     try {
-      this.#charge(deltaBytes, deltaWatches);
-      return true;
+      if (watchBytes !== 0) account.reserve(watchBytes);
+      return account.tryCharge(eventBytes);
     } catch (error) {
       this.report(error);
       return false;
     }
   };
-
-  /**
-   * Accounts for memory or watches that are added (positive) or released (negative). Each watch takes a permit, which
-   * also covers some memory.
-   *
-   * @throws {HttpError} if the pool or the token's part of it is full, in which case nothing is charged
-   */
-  #charge(deltaBytes: number, deltaWatches = 0): void {
-    const { request, watches } = this.#options;
-    if (request.isClosed) return;
-    this.#chargedBytes += deltaBytes;
-    this.#watchCount += deltaWatches;
-    const neededCount = Math.max(
-      this.#watchCount,
-      Math.ceil((this.#chargedBytes - FREE_BYTES) / WATCH_BYTES),
-    );
-    while (this.#permits.length > neededCount) this.#permits.pop()?.();
-    try {
-      while (this.#permits.length < neededCount) this.#permits.push(watches.acquirePermit());
-    } catch (error) {
-      this.#charge(-deltaBytes, -deltaWatches);
-      throw error;
-    }
-  }
 
   /** Waits until a condition holds that `take` can bring about, or the stream ends. */
   async until(condition: () => boolean): Promise<void> {
@@ -169,7 +140,7 @@ export class MessageStream<Input extends DescMessage> {
 
   async #fill(): Promise<void> {
     while (this.#unsent.length === 0 && !this.#isEnded) {
-      this.#charge(-this.#sendingBytes);
+      this.tryCharge(-this.#sendingBytes);
       this.#sendingBytes = 0;
       if (!this.#isAwake) await new Promise<void>((wake) => this.#waiters.push(wake));
       await runInBudget(this.#options.request.connection, this.#takeSome).catch((error) => this.end(error));

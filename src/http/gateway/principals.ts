@@ -8,12 +8,12 @@ import type { StoreService } from "../../service/mod.ts";
 import { type AuthRequest, getCredentials, type HttpAuthenticator } from "../authenticator.ts";
 import { HttpError } from "../http_error.ts";
 import type { Clock } from "./clock.ts";
-import { type WatchLimits, WatchPermits } from "./watch_permits.ts";
+import { type StreamPools, Streams } from "./streams.ts";
 
 export interface Principal {
   readonly identity: Identity;
   readonly store: StoreService;
-  readonly watches: WatchPermits;
+  readonly streams: Streams;
 }
 
 export interface PrincipalsOptions {
@@ -25,13 +25,13 @@ export interface PrincipalsOptions {
 
 export class Principals {
   readonly #options: PrincipalsOptions;
-  readonly #watchLimits: WatchLimits;
+  readonly #pools: StreamPools;
   readonly #byIdentity = new Map<Identity, Principal>();
   readonly #unsubscribe: () => void;
 
-  constructor(options: PrincipalsOptions, watchLimits: WatchLimits) {
+  constructor(options: PrincipalsOptions, pools: StreamPools) {
     this.#options = options;
-    this.#watchLimits = watchLimits;
+    this.#pools = pools;
     this.#unsubscribe = options.authenticator.access.onChange(() => this.#closeRevoked());
   }
 
@@ -58,7 +58,7 @@ export class Principals {
   /** Closes all watches gracefully and rejects new ones. */
   close(): void {
     this.#unsubscribe();
-    for (const { watches } of this.#byIdentity.values()) watches.close();
+    for (const { streams } of this.#byIdentity.values()) streams.close();
   }
 
   /** Aborts in-flight requests. */
@@ -69,17 +69,17 @@ export class Principals {
   #register(identity: Identity, credentials: Credentials): Principal {
     const { authenticator, clock, createStore } = this.#options;
     const store = createStore(identity, authenticator.access.isOpen ? {} : credentials);
-    const principal = { identity, store, watches: new WatchPermits(identity, this.#watchLimits, clock) };
+    const principal = { identity, store, streams: new Streams(identity, this.#pools, clock) };
     this.#byIdentity.set(identity, principal);
     return principal;
   }
 
   /** Closes the watches and stores of tokens that were revoked or changed. */
   #closeRevoked(): void {
-    for (const [identity, { store, watches }] of this.#byIdentity) {
+    for (const [identity, { store, streams }] of this.#byIdentity) {
       if (this.#options.authenticator.access.isCurrent(identity)) continue;
       this.#byIdentity.delete(identity);
-      watches.revoke();
+      streams.revoke();
       store.close();
     }
   }

@@ -127,6 +127,7 @@ export class KvConnectGateway implements Gateway {
     return this.#resources.bodies.withBody(
       request,
       (body, chargeBytes) => this.#dispatch(route, principal, request, body, chargeBytes),
+      { readOnly: route.call !== "atomic_write" },
     );
   }
 

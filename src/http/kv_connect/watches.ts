@@ -6,9 +6,9 @@
  *
  * @module
  */
+import { Fifo } from "../../../packraft/mod.ts";
 import type { Clock } from "../gateway/clock.ts";
 import type { Principal } from "../gateway/principals.ts";
-import { WATCH_BYTES } from "../gateway/watch_permits.ts";
 import type { PendingResponses } from "../limits/pending_responses.ts";
 import type { ConnectionHandle, HttpRequest } from "../message.ts";
 import { MAX_STREAMS } from "../transport/http2.ts";
@@ -20,6 +20,9 @@ import { PING, SharedWatch } from "./shared_watch.ts";
 
 /** Writing this many maximum-size frames takes a few milliseconds. */
 const FRAMES_PER_BURST = 16;
+
+/** Per watched key, excluding its bytes: one copy here, one in the cursor, and two in the shared watch's name. */
+const KEY_BYTES = 512;
 
 /** Keepalive interval. */
 const PING_MS = 5_000;
@@ -63,7 +66,8 @@ export class Watches {
       );
     }
     let body: WatchBody | undefined = undefined;
-    this.#principal.watches.reserve(request, () => body?.end());
+    const keyBytes = keys.reduce((sum, { length }) => sum + KEY_BYTES + 4 * length, 0);
+    const account = this.#principal.streams.open(request, () => body?.end(), keyBytes);
     this.#count(connection, 1);
     request.onClose(() => this.#count(connection, -1));
     body = new WatchBody(this.#getSharedWatch(database, keys), {
@@ -73,7 +77,7 @@ export class Watches {
     request.onClose(() => body.end());
     // Without a quorum this fails with a status, after which clients back off.
     await this.#principal.store.version();
-    return this.#responses.stream(request, WATCH_BYTES, (isRetry) => body.nextFrame(isRetry));
+    return this.#responses.stream(account, (isRetry) => body.nextFrame(isRetry));
   }
 
   #count(connection: ConnectionHandle, delta: number): void {
@@ -167,7 +171,7 @@ class WatchBody {
 class FrameThrottle {
   readonly #clock: Clock;
   #remaining = FRAMES_PER_BURST;
-  #nextBurst: Promise<void> | undefined;
+  readonly #waiters = new Fifo<() => void>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -175,13 +179,19 @@ class FrameThrottle {
 
   /** Resolves when the next frame may be written. */
   async acquire(): Promise<void> {
-    while (this.#remaining === 0) await (this.#nextBurst ??= this.#refill());
-    this.#remaining--;
+    if (this.#remaining > 0) return void this.#remaining--;
+    if (this.#waiters.length === 0) this.#clock.after(0, this.#refill);
+    await new Promise<void>((resolve) => this.#waiters.push(resolve));
   }
 
-  async #refill(): Promise<void> {
-    await new Promise<void>((resolve) => this.#clock.after(0, resolve));
-    this.#remaining = FRAMES_PER_BURST;
-    this.#nextBurst = undefined;
-  }
+  readonly #refill = (): void => {
+    for (
+      this.#remaining = FRAMES_PER_BURST;
+      this.#remaining > 0 && this.#waiters.length > 0;
+      this.#remaining--
+    ) {
+      this.#waiters.shift()?.();
+    }
+    if (this.#waiters.length > 0) this.#clock.after(0, this.#refill);
+  };
 }

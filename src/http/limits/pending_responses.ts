@@ -5,16 +5,17 @@
  * is capacity. That is safe because only reads have large responses. Small responses never wait.
  *
  * Each connection has a quota of a quarter of the budget. A response above the quota is charged as one quota,
- * and only one is admitted at a time: a 67 MB read must be possible without blocking all others.
+ * and only one per token is admitted at a time: a 67 MB read must be possible without blocking all others.
  *
  * If a response stalls while blocking others, its connection's large responses are cancelled. The connection stays
  * open, because clients resend a write whose response was lost.
  *
  * @module
  */
-import type { Limits } from "../../config/mod.ts";
+import type { NodeLimits, Pool, Share } from "../../node/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../../service/mod.ts";
 import type { Clock } from "../gateway/clock.ts";
+import type { StreamAccount } from "../gateway/streams.ts";
 import type { ConnectionHandle, HttpRequest } from "../message.ts";
 import { HttpError } from "../http_error.ts";
 
@@ -22,11 +23,13 @@ type Bytes = Uint8Array<ArrayBuffer>;
 export type Sized = { readonly length: number };
 
 const CONNECTION_QUOTA_FRACTION = 1 / 4;
+/** A chunk of a stream up to this size is charged to the event pool instead, if it fits. */
+const SMALL_CHUNK_BYTES = 64 * 1024;
 const SWEEP_MS = 1_000;
 const CANCELLED = new HttpError("notDone", "the request was cancelled");
 
 /** The parts of a request that its response's accounting needs. */
-export type Recipient = Pick<HttpRequest, "connection" | "isClosed" | "onProgress" | "abort">;
+export type Recipient = Pick<HttpRequest, "connection" | "holder" | "isClosed" | "onProgress" | "abort">;
 
 /** A response that is charged to the budget until released. */
 export class PendingResponse<Body extends Sized = Sized> {
@@ -60,31 +63,30 @@ interface Waiter {
 
 export class PendingResponses {
   readonly #clock: Clock;
-  readonly #budgetBytes: number;
+  readonly #pool: Pool;
   readonly #quotaBytes: number;
-  readonly #limits: Pick<Limits, "frameTimeoutMs">;
+  readonly #limits: Pick<NodeLimits, "frameTimeoutMs">;
   readonly #pending = new Set<PendingResponse>();
   readonly #waiters = new Set<Waiter>();
   readonly #bytesByConnection = new WeakMap<ConnectionHandle, number>();
-  #bytes = 0;
   /** Number of responses larger than the per-connection quota. */
-  #oversizedCount = 0;
+  readonly #oversizedCounts = new Map<Share, number>();
   #cancelSweep: (() => void) | undefined;
 
   constructor(
     clock: Clock,
-    budgetBytes: number,
-    limits: Pick<Limits, "frameTimeoutMs">,
+    pool: Pool,
+    limits: Pick<NodeLimits, "frameTimeoutMs">,
   ) {
     this.#clock = clock;
-    this.#budgetBytes = budgetBytes;
-    this.#quotaBytes = Math.floor(budgetBytes * CONNECTION_QUOTA_FRACTION);
+    this.#pool = pool;
+    this.#quotaBytes = Math.floor(pool.capacity * CONNECTION_QUOTA_FRACTION);
     this.#limits = limits;
   }
 
   /** Bytes currently charged. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#pool.used;
   }
 
   /**
@@ -96,11 +98,12 @@ export class PendingResponses {
     request: Recipient,
     smallBytes: number,
     build: (isRetry: boolean) => Promise<Body>,
+    tryChargeElsewhere?: (byteCount: number) => boolean,
   ): Promise<Body | PendingResponse<Body>> {
     // Not `await`: a suspended function would retain the discarded bytes.
     return build(false).then((bytes) => {
-      if (bytes.length <= smallBytes) return bytes;
-      if (this.#hasCapacity(request.connection, bytes.length)) return this.#add(request, bytes.length, bytes);
+      if (bytes.length <= smallBytes || tryChargeElsewhere?.(bytes.length)) return bytes;
+      if (this.#hasCapacity(request, bytes.length)) return this.#add(request, bytes.length, bytes);
       return this.#rebuild(request, bytes.length, smallBytes, build);
     });
   }
@@ -110,17 +113,22 @@ export class PendingResponses {
    * `build` returns no bytes or fails, or if the pool stays full.
    */
   stream(
-    request: HttpRequest,
-    smallBytes: number,
+    account: StreamAccount,
     build: (isRetry: boolean) => Promise<Bytes>,
   ): AsyncIterable<Bytes> {
-    let sending: PendingResponse | undefined;
+    const { request } = account;
+    let sending: Pick<PendingResponse, "release"> | undefined;
+    const tryCharge = (byteCount: number) => {
+      if (byteCount > SMALL_CHUNK_BYTES || !account.tryCharge(byteCount)) return false;
+      sending = { release: () => account.tryCharge(-byteCount) };
+      return true;
+    };
     request.onClose(() => sending?.release());
     // Not a generator, which would retain the previous chunk while it waits.
     const next = async (): Promise<IteratorResult<Bytes>> => {
       sending?.release();
       sending = undefined;
-      const chunk = await this.build(request, smallBytes, build).catch(() => undefined);
+      const chunk = await this.build(request, 0, build, tryCharge).catch(() => undefined);
       if (!(chunk instanceof PendingResponse)) {
         return chunk?.length ? { value: chunk } : { done: true, value: undefined };
       }
@@ -156,17 +164,13 @@ export class PendingResponses {
     }
   }
 
-  #hasCapacity(connection: ConnectionHandle, byteCount: number): boolean {
-    return !this.#isFull && this.#isWithinQuota(connection) &&
-      (byteCount <= this.#quotaBytes || this.#oversizedCount === 0);
+  #hasCapacity({ connection, holder }: Recipient, byteCount: number): boolean {
+    const share = this.#pool.share(holder);
+    return !isFull(share) && this.#isWithinQuota(connection) &&
+      (byteCount <= this.#quotaBytes || !this.#oversizedCounts.get(share));
   }
 
-  /** Ignores the waiter's size, so that smaller responses cannot starve a large one. */
-  get #isFull(): boolean {
-    return this.#bytes + this.#quotaBytes > this.#budgetBytes;
-  }
-
-  /** Also ignores the waiter's size: a paused watch's frame must not block a large list. */
+  /** Ignores the waiter's size: a paused watch's frame must not block a large list. */
   #isWithinQuota(connection: ConnectionHandle): boolean {
     return this.#usedBytes(connection) < this.#quotaBytes;
   }
@@ -188,21 +192,23 @@ export class PendingResponses {
     return pending;
   }
 
-  #count({ connection, byteCount }: PendingResponse, sign: 1 | -1): void {
+  #count({ request, connection, byteCount }: PendingResponse, sign: 1 | -1): void {
     const bytes = sign * Math.min(byteCount, this.#quotaBytes);
-    this.#bytes += bytes;
+    const share = this.#pool.share(request.holder);
+    share.adjust(bytes);
     this.#bytesByConnection.set(connection, this.#usedBytes(connection) + bytes);
-    if (byteCount > this.#quotaBytes) this.#oversizedCount += sign;
+    if (byteCount > this.#quotaBytes) {
+      this.#oversizedCounts.set(share, (this.#oversizedCounts.get(share) ?? 0) + sign);
+    }
   }
 
   #admitWaiters(): void {
     for (const waiter of this.#waiters) {
-      if (this.#isFull) return;
       // Rebuilding thousands of responses for clients that have left would delay everyone behind them.
       if (waiter.request.isClosed) {
         this.#waiters.delete(waiter);
         waiter.reject(CANCELLED);
-      } else if (this.#hasCapacity(waiter.request.connection, waiter.byteCount)) {
+      } else if (this.#hasCapacity(waiter.request, waiter.byteCount)) {
         this.#waiters.delete(waiter);
         waiter.resolve(this.#add(waiter.request, waiter.byteCount, []));
       }
@@ -221,7 +227,7 @@ export class PendingResponses {
     for (const waiter of this.#waiters) {
       waiter.waitedMs += SWEEP_MS;
       if (waiter.waitedMs < REQUEST_TIMEOUT_MS) continue;
-      this.#reject(waiter, "clients are reading responses too slowly (limits.memory_bytes)");
+      this.#reject(waiter, this.#pool.share(waiter.request.holder).describeLimit());
     }
     this.#cancelSweep = this.#waiters.size === 0
       ? undefined
@@ -231,10 +237,13 @@ export class PendingResponses {
   /** Returns a predicate for responses that currently block a waiter. */
   #findBlockers(): (pending: PendingResponse) => boolean {
     // Ignore waiters that are blocked by their own connection's quota.
-    const hasWaiters = this.#waiters.values().some(({ request }) => this.#isWithinQuota(request.connection));
-    // If the budget is not exhausted, waiters need the single slot for an oversized response.
-    const minBytes = this.#isFull ? 0 : this.#quotaBytes + 1;
-    return ({ byteCount }) => hasWaiters && byteCount >= minBytes;
+    const waiters = this.#waiters.values().filter(({ request }) => this.#isWithinQuota(request.connection));
+    const blocked = new Set(waiters.map(({ request }) => this.#pool.share(request.holder)));
+    return ({ request, byteCount }) => {
+      const share = this.#pool.share(request.holder);
+      // If the share is not exhausted, its waiters need the single slot for an oversized response.
+      return blocked.has(share) && (isFull(share) || byteCount > this.#quotaBytes);
+    };
   }
 
   /** Returns whether the connection's large responses were cancelled. */
@@ -248,7 +257,7 @@ export class PendingResponses {
     for (const pending of [...this.#pending]) {
       if (pending.connection !== connection) continue;
       pending.request.abort(
-        `unread for ${limitMs / 1_000} s while blocking other clients (limits.frame_timeout_ms)`,
+        `unread for ${limitMs / 1_000} s, and ${this.#pool.share(pending.request.holder).describeLimit()}`,
       );
       pending.release();
     }
@@ -259,4 +268,9 @@ export class PendingResponses {
     this.#waiters.delete(waiter);
     waiter.reject(new HttpError("overloaded", `no capacity for a ${waiter.byteCount} B response: ${reason}`));
   }
+}
+
+/** Ignores the waiter's size, so that smaller responses cannot starve a large one. */
+function isFull({ used, limit }: Share): boolean {
+  return used > limit * (1 - CONNECTION_QUOTA_FRACTION);
 }

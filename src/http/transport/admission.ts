@@ -2,19 +2,20 @@
  * Connection limits of the HTTP port. HTTP/1.1 clients open a connection per concurrent call and do not retry if it is
  * closed, so a burst is queued.
  *
- * A connection takes one of the `http_connections` slots with its first authenticated request, and waits if there is
- * none. Until then it is in a larger table of its own, where health checks are served without waiting and a flood can
+ * A connection takes one of the `http_connections` slots with its first authenticated request.
+ * Until then it is in a larger table of its own, where health checks are served without waiting and a flood can
  * evict no authenticated client.
  *
  * @module
  */
 import type { Identity } from "../../auth/mod.ts";
-import { countQueuedHttpConnections, type Limits } from "../../config/mod.ts";
 import {
   type CloseKind,
   type ConnectionCounts,
   ConnectionTable,
-  getConnectionLimits,
+  countQueuedHttpConnections,
+  type NodeLimits,
+  type Pool,
   type Timers,
 } from "../../node/mod.ts";
 import type { HttpConnection } from "./connection.ts";
@@ -30,8 +31,6 @@ const MAX_FAILURES_PER_RETRY = 16;
 
 interface Waiter {
   readonly identity: Identity;
-  /** Waiters with the same key are subject to the same limits. */
-  readonly key: string;
   readonly deadlineMs: number;
   readonly exceededLimit: string;
   readonly onDone: (exceededLimit?: string) => void;
@@ -40,29 +39,35 @@ interface Waiter {
 export class Admission {
   readonly pending: ConnectionTable<HttpConnection>;
   readonly admitted: ConnectionTable<HttpConnection>;
-  readonly #limits: Limits;
+  readonly #limits: NodeLimits;
   readonly #timers: Timers;
   readonly #waiters = new Map<HttpConnection, Waiter>();
   #cancelRetry: (() => void) | undefined;
 
-  constructor(limits: Limits, timers: Timers, onWarning: (kind: string, message: string) => void) {
+  constructor(
+    limits: NodeLimits,
+    sharedPool: Pool,
+    timers: Timers,
+    onWarning: (kind: string, message: string) => void,
+  ) {
     this.#limits = limits;
     this.#timers = timers;
     const options = {
-      ...getConnectionLimits(limits, "http_connections"),
+      name: "http_connections" as const,
       maxNew: Infinity,
       maxIncompleteBytes: MAX_INCOMPLETE_BYTES,
       frameTimeoutMs: limits.frameTimeoutMs,
+      // A client that opens thousands of connections can take long to use the first.
+      firstFrameTimeoutMs: limits.idleTimeoutMs,
       // Closing an idle connection can lose a request that is on its way, so that happens only at capacity.
       idleTimeoutMs: Infinity,
       timers,
       onClosed: (kind: string, luid: string, detail: string) => onWarning(kind, `${luid}: closed, ${detail}`),
     };
-    this.admitted = new ConnectionTable(options);
+    this.admitted = new ConnectionTable({ ...options, maxConnections: limits.httpConnections, sharedPool });
     this.pending = new ConnectionTable({
       ...options,
       maxConnections: countQueuedHttpConnections(limits),
-      maxPerAddress: Infinity,
     });
   }
 
@@ -87,10 +92,11 @@ export class Admission {
     const exceededLimit = this.admitted.tryTransfer(connection, identity, this.pending);
     const isFull =
       this.#waiters.size >= Math.floor(countQueuedHttpConnections(this.#limits) * WAITING_FRACTION);
-    if (exceededLimit === undefined || isFull) return onDone(exceededLimit);
+    if (exceededLimit === undefined || isFull || connection.isMultiplexed || !this.#expectsSlot(identity)) {
+      return onDone(exceededLimit);
+    }
     this.#waiters.set(connection, {
       identity,
-      key: `${identity.name} ${connection.peerHost}`,
       deadlineMs: this.#timers.now() + this.#limits.frameTimeoutMs,
       exceededLimit,
       onDone: (limit) => connection.runInBudget(() => onDone(limit)),
@@ -118,16 +124,24 @@ export class Admission {
     }
   }
 
+  /** Requests end soon, but waiting for a watch to end is pointless. */
+  #expectsSlot(identity: Identity): boolean {
+    return this.admitted.rivals(identity).some((group) =>
+      group.values().some(({ streamingCount }) => streamingCount === 0)
+    );
+  }
+
   #retry(): void {
     const nowMs = this.#timers.now();
-    const blocked = new Set<string>();
-    for (const [connection, { identity, key, deadlineMs, exceededLimit }] of this.#waiters) {
-      if (!blocked.has(key) && blocked.size < MAX_FAILURES_PER_RETRY) {
+    /** For each token without a slot, whether it can expect one. */
+    const blocked = new Map<Identity, boolean>();
+    for (const [connection, { identity, deadlineMs, exceededLimit }] of this.#waiters) {
+      if (!blocked.has(identity) && blocked.size < MAX_FAILURES_PER_RETRY) {
         if (this.admitted.tryTransfer(connection, identity, this.pending) === undefined) {
           this.#finish(connection);
-        } else blocked.add(key);
+        } else blocked.set(identity, this.#expectsSlot(identity));
       }
-      if (nowMs >= deadlineMs) this.#finish(connection, exceededLimit);
+      if (nowMs >= deadlineMs || blocked.get(identity) === false) this.#finish(connection, exceededLimit);
     }
     this.#cancelRetry = this.hasQueue ? this.#timers.after(RETRY_MS, () => this.#retry()) : undefined;
   }

@@ -21,6 +21,8 @@ import { PREFACE } from "./http2_frames.ts";
 
 /** The read buffer of an admitted connection grows whenever a read fills it. */
 const INITIAL_READ_BYTES = 4 * 1024;
+/** Beyond this size, it needs one of the port's `largeBuffers`. */
+const OWN_READ_BYTES = 16 * 1024;
 const MAX_READ_BYTES = 64 * 1024;
 /** No HTTP/1.1 method starts like this. */
 const HTTP2_PREFIX = PREFACE.subarray(0, 3);
@@ -30,9 +32,6 @@ const STEP_COST_BYTES = 256;
 const LINGER_MS = 250;
 /** A client that was just served may be sending its next request, and could not tell whether that was applied. */
 const REUSE_GRACE_MS = 1_000;
-/** Beyond this multiple of the memory pool, a connection may buffer request data only within its reserve. */
-const MAX_OVERDRAFT_RATIO = 3 / 2;
-const RESERVED_BYTES = 128 * 1024;
 
 /** What the connections of a port share. */
 export interface PortContext {
@@ -41,6 +40,7 @@ export interface PortContext {
   readonly readBudget: LoopBudget;
   readonly writeBudget: LoopBudget;
   readonly buffers: ResponseBuffers;
+  readonly largeBuffers: Semaphore;
   readonly unauthenticatedMemory: Semaphore;
   formatDate(): string;
   hasQueue(): boolean;
@@ -74,6 +74,7 @@ export class HttpConnection extends TrackedConnection<ByteStream> implements Ses
   #outputBytes = 0;
   #lastWriteMs = -Infinity;
   #isFlushDue = false;
+  #releaseBuffer: (() => void) | undefined;
   #cancelLinger: (() => void) | undefined;
 
   constructor(luid: string, stream: ByteStream, certificate: HttpCertificate | undefined, port: PortContext) {
@@ -98,9 +99,12 @@ export class HttpConnection extends TrackedConnection<ByteStream> implements Ses
     return this.state === "admitted" && this.#port.hasQueue();
   }
 
-  get isOverdrawn(): boolean {
-    return this.chargedBytes > RESERVED_BYTES &&
-      this.#memory.used > this.#memory.capacity * MAX_OVERDRAFT_RATIO;
+  get memory(): Semaphore {
+    return this.#memory;
+  }
+
+  get isMultiplexed(): boolean {
+    return this.#session instanceof Http2Session;
   }
 
   now(): number {
@@ -150,21 +154,26 @@ export class HttpConnection extends TrackedConnection<ByteStream> implements Ses
     if (this.isClosed) return;
     super.close();
     this.#cancelLinger?.();
+    this.#releaseBuffer?.();
     this.#session?.close();
     // Don't return these to the pool: the OS may still be reading the write in flight.
     this.#nextWrite = this.#currentWrite = undefined;
     this.charge(-this.#outputBytes);
   }
 
+  /** Within the budget, like the end of the input: a proxy that fails ends thousands of connections together. */
   onError(): void {
-    this.close();
+    this.runInBudget(() => this.close());
   }
 
   onRead(byteCount: number | null): void {
     if (byteCount === null) {
-      this.#hasInputEnded = true;
-      this.#session?.receiveEnd();
-      return this.shutdown();
+      return this.runInBudget(() => {
+        if (this.isClosed) return;
+        this.#hasInputEnded = true;
+        this.#session?.receiveEnd();
+        this.shutdown();
+      });
     }
     this.#end += byteCount;
     if (this.#session === undefined) {
@@ -202,7 +211,8 @@ export class HttpConnection extends TrackedConnection<ByteStream> implements Ses
     if (this.isClosed || this.#isInputPaused) return;
     if (this.#start < this.#end) return this.#scheduleInput();
     if (this.#end === this.#input.length && this.#end < MAX_READ_BYTES && this.state === "admitted") {
-      this.#input = new Uint8Array(4 * this.#end);
+      if (this.#end === OWN_READ_BYTES) this.#releaseBuffer = this.#port.largeBuffers.tryAcquire(1);
+      if (this.#end < OWN_READ_BYTES || this.#releaseBuffer) this.#input = new Uint8Array(4 * this.#end);
     }
     this.#start = this.#end = 0;
     this.stream.read(this.#input);

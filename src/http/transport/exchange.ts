@@ -4,6 +4,7 @@
  * @module
  */
 import { ByteArena, ByteWriter } from "../../../packraft/mod.ts";
+import type { Holder, Semaphore, Share } from "../../node/mod.ts";
 import { HttpError } from "../http_error.ts";
 import {
   ByteParts,
@@ -17,6 +18,8 @@ import { validateFields } from "./fields.ts";
 
 /** Memory of an open request, excluding its fields and bodies. */
 const EXCHANGE_BYTES = 2 * 1024;
+/** What a connection may buffer even if its pool is overdrawn. */
+const RESERVED_BYTES = 128 * 1024;
 /** Target size of one write. */
 export const WRITE_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array();
@@ -60,15 +63,16 @@ export interface SessionHost extends ConnectionHandle {
   readonly date: string;
   /** Whether other connections are waiting for this one's slot. */
   readonly isSlotWanted: boolean;
-  /** Whether buffering more request data would take too much memory. */
-  readonly isOverdrawn: boolean;
+  /** What `charge` draws on, and how much it has drawn. */
+  readonly memory: Semaphore;
+  readonly chargedBytes: number;
   now(): number;
   /** Schedules `fill`, a write, and `receive` if it had applied backpressure. */
   wake(): void;
   /** Accounts for memory that was allocated (positive) or freed (negative). */
   charge(deltaBytes: number): void;
   onRequest(exchange: Exchange): void;
-  warn(kind: "protocol" | "stalled" | "internal", message: string): void;
+  warn(kind: "protocol" | "stalled" | "internal" | "overloaded", message: string): void;
 }
 
 export class Exchange implements HttpRequest {
@@ -80,6 +84,10 @@ export class Exchange implements HttpRequest {
   readonly contentLength: number | undefined;
   readonly connection: SessionHost;
   onProgress: (() => void) | undefined;
+  holder: Holder | undefined;
+  isLongLived = false;
+  /** Whether the handler has started to read the body. */
+  hasReader = false;
   isClosed = false;
   isRequestComplete = false;
   response: HttpResponse | undefined;
@@ -96,6 +104,10 @@ export class Exchange implements HttpRequest {
   #parts: Uint8Array[] | undefined;
   #chunks: AsyncIterator<Uint8Array> | undefined;
   #wakeReader: (() => void) | undefined;
+  /** The reader waits for more than this. */
+  #awaitedBytes = 0;
+  /** Set if it is not charged to its connection. */
+  #memory: Share | undefined;
   #chargedBytes = 0;
   #hasHungUp = false;
   #hangUpListener: (() => void) | undefined;
@@ -113,7 +125,46 @@ export class Exchange implements HttpRequest {
     this.#charge(EXCHANGE_BYTES + headerBytes);
   }
 
+  get memory(): Semaphore {
+    return this.#memory ?? this.connection.memory;
+  }
+
+  /** Whether the handler is blocked until more input arrives. */
+  get isAwaitingBody(): boolean {
+    return this.#wakeReader !== undefined;
+  }
+
+  /** Whether buffering more of the body would take too much memory. A request that is being read has reserved its own. */
+  get isOverdrawn(): boolean {
+    if (!this.memory.isOverdrawn || (this.hasReader && this.response === undefined)) return false;
+    return this.#memory === undefined ? this.connection.chargedBytes > RESERVED_BYTES : !this.isAwaitingBody;
+  }
+
+  chargeTo(memory: Share): void {
+    const bytes = this.#chargedBytes;
+    this.#charge(-bytes);
+    this.#memory = memory;
+    this.#charge(bytes);
+  }
+
+  keepOpen(memory: Share): void {
+    this.isLongLived = true;
+    this.chargeTo(memory);
+    this.connection.wake(); // its input may be paused until this request ends
+  }
+
+  measureBody(maxBytes: number): Promise<number | undefined> {
+    return new Promise((resolve) => {
+      const finish = () => resolve(this.isRequestComplete ? this.unreadBytes : undefined);
+      if (this.isRequestComplete || this.isClosed || this.unreadBytes > maxBytes) return finish();
+      this.#awaitedBytes = maxBytes;
+      this.#wakeReader = finish;
+      this.#session.onBodyRead(this);
+    });
+  }
+
   async read(): Promise<Uint8Array | undefined> {
+    this.hasReader = true;
     if (this.unreadBytes === 0 && !this.isRequestComplete && !this.isClosed) {
       this.#session.onBodyRead(this);
       await new Promise<void>((wake) => this.#wakeReader = wake);
@@ -146,7 +197,8 @@ export class Exchange implements HttpRequest {
   abort(reason: string): void {
     if (this.isClosed) return;
     this.connection.warn("stalled", `response cancelled, ${reason}`);
-    this.#session.reset(this, "cancel");
+    // etcd's clients resume a stream after an internal error, but not after a cancellation.
+    this.#session.reset(this, this.isLongLived && this.trailers ? "internalError" : "cancel");
   }
 
   get isFullyRead(): boolean {
@@ -162,7 +214,7 @@ export class Exchange implements HttpRequest {
   }
 
   /** Copies part of the request body. */
-  receiveBody(bytes: Uint8Array): void {
+  receiveBody(bytes: Uint8Array, isLast = false): void {
     if (this.isClosed || bytes.length === 0) return;
     const unread = this.#unread;
     if (unread.length === 0) this.#unread = arena.copy(bytes);
@@ -171,7 +223,7 @@ export class Exchange implements HttpRequest {
       (this.#unread as ByteWriter).raw(bytes);
     }
     this.#charge(bytes.length);
-    this.#notifyReader();
+    if (!isLast && this.unreadBytes > this.#awaitedBytes) this.#notifyReader();
   }
 
   receiveEnd(): void {
@@ -249,10 +301,12 @@ export class Exchange implements HttpRequest {
   #notifyReader(): void {
     this.#wakeReader?.();
     this.#wakeReader = undefined;
+    this.#awaitedBytes = 0;
   }
 
   #charge(deltaBytes: number): void {
     this.#chargedBytes += deltaBytes;
-    this.connection.charge(deltaBytes);
+    if (this.#memory === undefined) this.connection.charge(deltaBytes);
+    else this.#memory.adjust(deltaBytes);
   }
 }

@@ -72,7 +72,8 @@ export class Http1Session implements Session {
 
   receive(bytes: Uint8Array, start: number, end: number): number {
     const exchange = this.#exchange;
-    if (exchange !== undefined && (!this.#isInBody || exchange.unreadBytes >= MAX_UNREAD_BYTES)) return start;
+    const maxUnreadBytes = exchange?.memory.hasCapacity ? MAX_UNREAD_BYTES : PARSE_BYTES;
+    if (exchange !== undefined && (!this.#isInBody || exchange.unreadBytes >= maxUnreadBytes)) return start;
     try {
       return this.#parser.parse(bytes, start, Math.min(end, start + PARSE_BYTES));
     } catch (error) {

@@ -5,6 +5,7 @@
  */
 import { equals } from "@std/bytes";
 import { ByteWriter } from "../../../packraft/mod.ts";
+import { Share } from "../../node/mod.ts";
 import type { Fields, HttpResponse, RequestHead } from "../message.ts";
 import { Exchange, type Session, type SessionHost, WRITE_BYTES } from "./exchange.ts";
 import { appendField, isValidField, MAX_HEADER_BYTES, parseHead, writeLatin1 } from "./fields.ts";
@@ -32,6 +33,8 @@ export const MAX_STREAMS = 2_048;
 const DEFAULT_WINDOW_BYTES = 65_535;
 /** Replenished as the handler reads. */
 export const STREAM_WINDOW_BYTES = 256 * 1024;
+/** While memory is short, a stream gets this part of its window only once its handler reads. That costs a round trip. */
+const WITHHELD_BYTES = STREAM_WINDOW_BYTES - 6 * 1024;
 /** Replenished on receipt, so that a stalled stream cannot block others. The memory pools limit the total. */
 const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024;
 /**
@@ -76,7 +79,10 @@ const outgoingBlock = new ByteWriter();
 class Stream extends Exchange {
   id = 0;
   sendWindowBytes = 0;
+  /** As if nothing were withheld, which the client may not know yet, and without the compensation. */
   receiveWindowBytes = STREAM_WINDOW_BYTES;
+  /** Whether it has been granted `WITHHELD_BYTES` in addition. */
+  isCompensated = false;
   receivedBytes = 0;
   expectsContinue = this.headers.get("expect")?.toLowerCase() === "100-continue";
 }
@@ -107,6 +113,8 @@ export class Http2Session implements Session {
   /** The last stream id in the GOAWAY frame, once that has been sent. */
   #finalStreamId = Infinity;
   #hasSettings = false;
+  #isWithholding = false;
+  #isPaused = false;
   #isTableSizeUpdateDue = false;
   #initialWindowBytes = DEFAULT_WINDOW_BYTES;
   #sendWindowBytes = DEFAULT_WINDOW_BYTES;
@@ -139,6 +147,8 @@ export class Http2Session implements Session {
   }
 
   receive(bytes: Uint8Array, start: number, end: number): number {
+    this.#isPaused = !this.#host.memory.hasCapacity && this.#canPause();
+    if (this.#isPaused) return start;
     try {
       return this.#reader.read(bytes, start, end);
     } catch (error) {
@@ -161,6 +171,39 @@ export class Http2Session implements Session {
 
   close(): void {
     for (const stream of this.#streams.values()) this.#closeStream(stream);
+  }
+
+  // Backpressure
+
+  /** Input can wait in the socket if a response is certain to resume it, and nothing that holds memory depends on it. */
+  #canPause(): boolean {
+    let expectsResponse = false;
+    for (const stream of this.#streams.values()) {
+      if (stream.unsent.length > 0 && !this.#ready.has(stream)) return false; // it needs a WINDOW_UPDATE
+      if (stream.isLongLived || stream.isStreaming) continue;
+      if (stream.isAwaitingBody && stream.hasReader) return false;
+      expectsResponse ||= !stream.isAwaitingBody;
+    }
+    return expectsResponse;
+  }
+
+  /** Keeps the bodies of waiting requests at the client. The setting also changes the windows of open streams (6.9.2). */
+  #adaptWindows(): void {
+    const { used, available } = this.#host.memory;
+    // From a quarter of the token's share, until it is back at an eighth.
+    const isShort = available < used * (this.#isWithholding ? 7 : 3);
+    if (isShort === this.#isWithholding) return;
+    this.#isWithholding = isShort;
+    const output = this.#startFrame(FRAME.settings, 0, 0, SETTING_BYTES);
+    output.u16(SETTING.initialWindowSize);
+    output.u32(STREAM_WINDOW_BYTES - (isShort ? WITHHELD_BYTES : 0));
+    for (const stream of this.#streams.values()) this.#compensate(stream);
+  }
+
+  #compensate(stream: Stream): void {
+    if (!this.#isWithholding || !stream.hasReader || stream.isCompensated || stream.isRequestComplete) return;
+    stream.isCompensated = true;
+    this.#sendWindowUpdate(stream.id, WITHHELD_BYTES);
   }
 
   // Receiving
@@ -340,12 +383,20 @@ export class Http2Session implements Session {
     if (stream.isRequestComplete) return this.#failStream(streamId, "streamClosed");
     stream.receiveWindowBytes -= payload.length;
     stream.receivedBytes += data.length;
-    if (stream.receiveWindowBytes < 0) return this.#failStream(streamId, "flowControlError");
+    if (stream.receiveWindowBytes < (stream.isCompensated ? -WITHHELD_BYTES : 0)) {
+      return this.#failStream(streamId, "flowControlError");
+    }
     if (stream.receivedBytes > (stream.contentLength ?? Infinity)) {
       return this.#failStream(streamId, "protocolError");
     }
-    if (this.#host.isOverdrawn) return this.#sendReset(streamId, "enhanceYourCalm");
-    stream.receiveBody(data);
+    if (stream.isOverdrawn) {
+      if (stream.memory instanceof Share) {
+        this.#host.warn("overloaded", `stream reset: ${stream.memory.describeLimit()}`);
+      }
+      return this.#sendReset(streamId, "enhanceYourCalm");
+    }
+    stream.receiveBody(data, endsStream);
+    this.#adaptWindows();
     if (endsStream) this.#endRequest(stream);
     else this.#replenishWindow(stream); // no handler reads padding
   }
@@ -360,6 +411,8 @@ export class Http2Session implements Session {
       this.#sendFields(stream.id, { ":status": "100" }, false);
     }
     stream.expectsContinue = false;
+    if (this.#isPaused) this.#host.wake();
+    this.#compensate(stream);
     this.#replenishWindow(stream);
   }
 

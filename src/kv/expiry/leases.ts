@@ -106,6 +106,18 @@ export class Leases {
     return [...this.#byId.values()];
   }
 
+  /** The active leases as of this call. It copies only numbers, so that a long list can be encoded in slices. */
+  listActive(now: StoreTime): IteratorObject<{ lease: Lease; expiresAtMs: number; keyCount: number }> {
+    const active = this.all().filter((lease) => !lease.isExpired(now));
+    const deadlines = active.map(({ expiresAtMs }) => expiresAtMs);
+    const keyCounts = active.map(({ keyCount }) => keyCount);
+    return active.values().map((lease, at) => ({
+      lease,
+      expiresAtMs: deadlines[at]!,
+      keyCount: keyCounts[at]!,
+    }));
+  }
+
   get(id: number): Lease | undefined {
     return this.#byId.get(id);
   }

@@ -105,7 +105,7 @@ export function* listKeyHistory(
 export function* listAliasedLeases(query: AliasQuery, getState: () => KeyValueState): Generator<Uint8Array> {
   const read = () => ({
     header: reportHistory(getState().histories.get(query.database)),
-    reports: createAliasReports(query, getState()),
+    reports: query.alias === 0n ? listAliases(getState()) : createAliasReports(query, getState()),
   });
   const { header, reports } = read();
   if (header.length === 0) return;
@@ -120,19 +120,25 @@ export function* listAliasedLeases(query: AliasQuery, getState: () => KeyValueSt
   }
 }
 
+function listAliases({ leases, now }: KeyValueState): Iterable<AliasReport> {
+  const { elapsedMs } = now;
+  return leases.listActive(now).filter(({ lease }) => lease.alias !== 0n).map(
+    ({ lease: { alias, ttlMs }, expiresAtMs }) => ({
+      alias,
+      ttlMs,
+      remainingMs: expiresAtMs - elapsedMs,
+      keys: [],
+    }),
+  );
+}
+
 function createAliasReports({ database, alias, ranges }: AliasQuery, state: KeyValueState): AliasReport[] {
   const { leases, now } = state;
-  const entries = alias === 0n || ranges.length === 0 ? undefined : state.findEntries(database);
-  return (alias === 0n ? leases.all() : [leases.getByAlias(alias)]).flatMap((lease) => {
-    if (lease === undefined || lease.alias === 0n || lease.isExpired(now)) return [];
-    const keys = entries?.expiries.sortAttachedTo(lease).map(({ record }) =>
-      entryKey(entries.entryAt(record).bytes).slice()
-    );
-    return [{
-      alias: lease.alias,
-      ttlMs: lease.ttlMs,
-      remainingMs: lease.expiresAtMs - now.elapsedMs,
-      keys: keys ?? [],
-    }];
-  });
+  const lease = leases.getByAlias(alias);
+  if (lease === undefined || lease.isExpired(now)) return [];
+  const entries = ranges.length === 0 ? undefined : state.findEntries(database);
+  const keys = entries?.expiries.sortAttachedTo(lease).map(({ record }) =>
+    entryKey(entries.entryAt(record).bytes).slice()
+  );
+  return [{ alias, ttlMs: lease.ttlMs, remainingMs: lease.expiresAtMs - now.elapsedMs, keys: keys ?? [] }];
 }

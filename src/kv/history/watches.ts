@@ -8,7 +8,7 @@ import { isSingleKey, type KeyRange, nextKey, type Watch, WATCH_EVENTS } from ".
 import type { Subscription } from "../../state_machine/mod.ts";
 import { encodeRecord } from "../results.ts";
 import { KeyFilter, WatchIndex } from "../watch/watch_index.ts";
-import { WatchedKeys } from "../watch/watched_keys.ts";
+import { isInRanges, WatchedKeys } from "../watch/watched_keys.ts";
 import type { Watcher, WatcherSet } from "../watch/watcher_set.ts";
 import type { History } from "./history.ts";
 import { type Change, CREATED, NO_BYTES, parsePrevious, type UndoLog } from "./undo_log.ts";
@@ -16,7 +16,7 @@ import { type Change, CREATED, NO_BYTES, parsePrevious, type UndoLog } from "./u
 /** The number of changes examined before yielding. */
 const MAX_EXAMINED = 2_000;
 /** Approximate memory per watched key or range, excluding its bounds. */
-const RANGE_BYTES = 1_536;
+const RANGE_BYTES = 1_280;
 /** By kind of change. */
 const EVENT_KINDS = ["set", "deleted", "expired", "set"] as const;
 
@@ -33,9 +33,64 @@ interface WatchSpec extends Omit<Watch, "afterVersion"> {
   readonly after: number;
 }
 
+/** What the watchers of one database share. */
+interface WatchedDatabase {
+  readonly index: WatchIndex;
+  readonly watchers: Set<HistoryWatcher>;
+  readonly selections: Map<string, Selection>;
+  readonly findHistory: () => History | undefined;
+  readonly onEmpty: () => void;
+}
+
+/** The keys of a watch. Equal watches share them, so that a change reads them from memory only once. */
+class Selection {
+  /** Sorted and disjoint, with one for each single key. */
+  readonly ranges: readonly KeyRange[];
+  readonly sizeBytes: number;
+  readonly #hashes: readonly number[];
+  readonly #indexedRanges: readonly KeyRange[];
+  #watcherCount = 0;
+
+  constructor(
+    readonly database: WatchedDatabase,
+    readonly id: string,
+    { keys, ranges }: WatchSpec,
+    hashSeed: number,
+  ) {
+    const normalize = (keys: readonly Uint8Array[], ranges: readonly KeyRange[]) =>
+      new WatchedKeys({ database: "", keys, ranges, afterVersion: 0 }, hashSeed);
+    // Copies, because views would retain the first watcher's request.
+    const copies = ranges.map(({ from, before }) => ({ from: from.slice(), before: before.slice() }));
+    ({ hashes: this.#hashes, ranges: this.#indexedRanges } = normalize(keys, copies));
+    const all = [...copies, ...keys.map((key) => ({ from: key.slice(), before: nextKey(key) }))];
+    this.ranges = keys.length === 0 ? this.#indexedRanges : normalize([], all).ranges;
+    this.sizeBytes = all.reduce(
+      (sum, { from, before }) => sum + RANGE_BYTES + from.length + before.length,
+      id.length,
+    );
+  }
+
+  add(watcher: HistoryWatcher): void {
+    const { index, watchers, selections } = this.database;
+    if (this.#watcherCount++ === 0) selections.set(this.id, this);
+    watchers.add(watcher);
+    for (const hash of this.#hashes) index.addKey(watcher, hash);
+    for (const range of this.#indexedRanges) index.addRange(watcher, range);
+  }
+
+  remove(watcher: HistoryWatcher): void {
+    const { index, watchers, selections, onEmpty } = this.database;
+    if (!watchers.delete(watcher)) return;
+    if (--this.#watcherCount === 0) selections.delete(this.id);
+    for (const hash of this.#hashes) index.removeKey(watcher, hash);
+    for (const range of this.#indexedRanges) index.removeRange(watcher, range);
+    if (watchers.size === 0) onEmpty();
+  }
+}
+
 export class HistoryWatches {
   /** By database name. */
-  readonly #databases = new Map<string, { index: WatchIndex; watchers: Set<HistoryWatcher> }>();
+  readonly #databases = new Map<string, WatchedDatabase>();
   readonly #hashSeed: number;
   readonly #findHistory: (database: string) => History | undefined;
   #filter: KeyFilter | undefined;
@@ -85,39 +140,37 @@ export class HistoryWatches {
   }
 
   #add(spec: WatchSpec, changed: () => void): HistoryWatcher {
-    const { database } = spec;
-    const { index, watchers } = this.#databases.get(database) ??
-      { index: new WatchIndex(this.#filter ??= new KeyFilter()), watchers: new Set<HistoryWatcher>() };
-    this.#databases.set(database, { index, watchers });
-    const { hashes, ranges } = new WatchedKeys({ ...spec, afterVersion: 0 }, this.#hashSeed);
-    const watcher: HistoryWatcher = new HistoryWatcher(
-      spec,
-      () => this.#findHistory(database),
-      changed,
-      () => {
-        if (!watchers.delete(watcher)) return;
-        watcher.done = true;
-        for (const hash of hashes) index.removeKey(watcher, hash);
-        for (const range of ranges) index.removeRange(watcher, range);
-        if (watchers.size === 0) this.#databases.delete(database);
-      },
-    );
-    watchers.add(watcher);
-    for (const hash of hashes) index.addKey(watcher, hash);
-    for (const range of ranges) index.addRange(watcher, range);
+    const database = this.#databases.get(spec.database) ?? this.#addDatabase(spec.database);
+    const bounds = [...spec.keys, ...spec.ranges.flatMap(({ from, before }) => [from, before])];
+    const id = [spec.keys.length, ...bounds.map((bytes) => bytes.toBase64())].join();
+    const selection = database.selections.get(id) ?? new Selection(database, id, spec, this.#hashSeed);
+    const watcher = new HistoryWatcher(spec, selection, changed);
+    selection.add(watcher);
     return watcher;
+  }
+
+  #addDatabase(name: string): WatchedDatabase {
+    const database: WatchedDatabase = {
+      index: new WatchIndex(this.#filter ??= new KeyFilter()),
+      watchers: new Set(),
+      selections: new Map(),
+      findHistory: () => this.#findHistory(name),
+      onEmpty: () => this.#databases.delete(name),
+    };
+    this.#databases.set(name, database);
+    return database;
   }
 }
 
 /** A cursor: `peek` and `advance` step through the changes. `next` does so too, and encodes them for packraft. */
 export class HistoryWatcher implements Watcher, Subscription {
   done = false;
-  readonly sizeBytes: number;
   readonly wake: () => void;
-  readonly close: () => void;
-  readonly #spec: WatchSpec;
+  readonly #clock: WatchSpec["clock"];
+  readonly #minRevision: number;
+  readonly #wantsPrevious: boolean;
   readonly #findHistory: () => History | undefined;
-  readonly #filter: WatchedKeys;
+  readonly #selection: Selection;
   /** As of the start. Later compactions don't affect the watch until changes that it needs are trimmed. */
   readonly #compactedRevision: number;
   /** Everything up to this revision or version has been delivered. */
@@ -125,30 +178,38 @@ export class HistoryWatcher implements Watcher, Subscription {
   /** The positions of the first and last change that may be pending. `#from` is Infinity if there is none. */
   #from: number;
   #upTo: number;
-  #watcherSets: WatcherSet[] = [];
+  /** The sets that have notified it since the last `peek`. Most watches are in only one. */
+  #watcherSet: WatcherSet | undefined;
+  #otherSets: WatcherSet[] | undefined;
   #examinedCount = 0;
   #hasSentPrevious = false;
 
-  constructor(spec: WatchSpec, findHistory: () => History | undefined, wake: () => void, close: () => void) {
-    this.#spec = spec;
-    this.#findHistory = findHistory;
+  constructor(spec: WatchSpec, selection: Selection, wake: () => void) {
+    this.#clock = spec.clock;
+    this.#minRevision = spec.minRevision ?? 0;
+    this.#wantsPrevious = spec.previous === true;
+    this.#selection = selection;
+    this.#findHistory = selection.database.findHistory;
     this.wake = wake;
-    this.close = close;
-    const ranges = [...spec.ranges, ...spec.keys.map((key) => ({ from: key, before: nextKey(key) }))];
-    this.#filter = new WatchedKeys({ database: "", keys: [], ranges, afterVersion: 0 }, 0);
-    this.sizeBytes = ranges.reduce(
-      (sum, { from, before }) => sum + RANGE_BYTES + 2 * (from.length + before.length),
-      0,
-    );
-    const history = findHistory();
+    const history = this.#findHistory();
     this.#compactedRevision = spec.clock === "revision" ? history?.compactedRevision ?? 0 : 0;
     this.#after = spec.after;
     this.#from = 0;
     this.#upTo = history?.log.end ?? 0;
   }
 
+  get sizeBytes(): number {
+    return this.#selection.sizeBytes;
+  }
+
+  close(): void {
+    this.done = true;
+    this.#selection.remove(this);
+  }
+
   onChange(position: number, watcherSet?: WatcherSet): void {
-    if (watcherSet !== undefined) this.#watcherSets.push(watcherSet);
+    if (this.#watcherSet === undefined) this.#watcherSet = watcherSet;
+    else if (watcherSet !== undefined) (this.#otherSets ??= []).push(watcherSet);
     this.#upTo = Math.max(this.#upTo, position);
     if (this.#from < Infinity) return;
     this.#from = position;
@@ -160,15 +221,16 @@ export class HistoryWatcher implements Watcher, Subscription {
     const history = this.#findHistory();
     if (history === undefined || this.#after + 1 < this.#compactedRevision) return "compacted";
     const { log } = history;
-    const { clock, minRevision = 0 } = this.#spec;
+    const clock = this.#clock;
+    const minRevision = this.#minRevision;
     if (this.#from < log.start) {
       if (this.#after < history.trimmed[clock] && minRevision <= history.trimmed.revision) return "compacted";
       // After a failover thousands of watches resume, and this spares most of them a scan of the log.
       const start = log.positionAfter(clock, this.#after);
-      this.#from = Math.min(...this.#filter.ranges.map((range) => history.seek(range, start)));
+      this.#from = Math.min(...this.#selection.ranges.map((range) => history.seek(range, start)));
     }
-    for (let set = this.#watcherSets.pop(); set !== undefined; set = this.#watcherSets.pop()) {
-      this.#upTo = Math.max(this.#upTo, set.catchUp(this));
+    for (; this.#watcherSet !== undefined; this.#watcherSet = this.#otherSets?.pop()) {
+      this.#upTo = Math.max(this.#upTo, this.#watcherSet.catchUp(this));
     }
     for (; this.#hasPending(log); this.#from++) {
       if (++this.#examinedCount > MAX_EXAMINED) {
@@ -177,7 +239,7 @@ export class HistoryWatcher implements Watcher, Subscription {
       }
       const change = log.at(this.#from);
       const isNew = change[clock] > this.#after && change.revision >= minRevision;
-      if (isNew && this.#filter.isInRanges(change.key)) return change;
+      if (isNew && isInRanges(this.#selection.ranges, change.key)) return change;
     }
     this.#from = Infinity;
     this.#examinedCount = 0;
@@ -188,11 +250,11 @@ export class HistoryWatcher implements Watcher, Subscription {
   /** Moves past the result of `peek`. Returns whether its revision or version has another matching change. */
   advance(current: Change): boolean {
     const { log } = this.#findHistory()!;
-    const { clock } = this.#spec;
+    const clock = this.#clock;
     for (this.#from++; this.#hasPending(log); this.#from++, this.#examinedCount++) {
       const change = log.at(this.#from);
       if (change[clock] !== current[clock]) break;
-      if (this.#filter.isInRanges(change.key)) return true;
+      if (isInRanges(this.#selection.ranges, change.key)) return true;
     }
     this.#after = current[clock];
     return false;
@@ -206,7 +268,7 @@ export class HistoryWatcher implements Watcher, Subscription {
 
   /** As in etcd, an event has the key as of the preceding revision only if that is readable. */
   includesPrevious({ kind, revision }: Change): boolean {
-    return this.#spec.previous === true && kind !== CREATED && revision > this.#compactedRevision;
+    return this.#wantsPrevious && kind !== CREATED && revision > this.#compactedRevision;
   }
 
   /** Valid until the next write. */

@@ -13,6 +13,8 @@ import { disjoint, type KeyRange } from "./range_tree.ts";
 
 const ALL: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
 const encoder = new TextEncoder();
+/** Most watches are in the same database, and a copy of its name would take 200 B. */
+let lastDatabase = { name: "", bytes: new Uint8Array() };
 
 export class WatchedKeys implements ChangeFilter {
   /** The hashes of the individually watched keys. */
@@ -28,10 +30,11 @@ export class WatchedKeys implements ChangeFilter {
     this.hashes = keys.map((key) => keyHash(hashSeed, key, 0, key.length));
     this.ranges = keys.length + ranges.length === 0
       ? [ALL]
-      : disjoint(ranges.filter(({ from, before }) => isBeforeEnd(from, before)));
+      : disjoint(ranges.filter(({ from, before }) => isBeforeEnd(from, before))).slice(); // drops spare capacity
     this.afterVersion = afterVersion;
     this.#keys = keys;
-    this.#database = encoder.encode(database);
+    if (lastDatabase.name !== database) lastDatabase = { name: database, bytes: encoder.encode(database) };
+    this.#database = lastDatabase.bytes;
   }
 
   hasDatabase(bytes: Uint8Array, start: number, length: number): boolean {
@@ -46,17 +49,23 @@ export class WatchedKeys implements ChangeFilter {
         return true;
       }
     }
-    return this.isInRanges(bytes, start, length);
+    return isInRanges(this.ranges, bytes, start, length);
   }
+}
 
-  isInRanges(bytes: Uint8Array, start = 0, length = bytes.length): boolean {
-    for (let low = 0, high = this.ranges.length; low < high;) {
-      const middle = (low + high) >>> 1;
-      const { from, before } = this.ranges[middle] as KeyRange;
-      if (compareBytes(bytes, from, start, length) < 0) high = middle;
-      else if (before.length > 0 && compareBytes(bytes, before, start, length) >= 0) low = middle + 1;
-      else return true;
-    }
-    return false;
+/** @param ranges sorted and disjoint */
+export function isInRanges(
+  ranges: readonly KeyRange[],
+  bytes: Uint8Array,
+  start = 0,
+  length = bytes.length,
+): boolean {
+  for (let low = 0, high = ranges.length; low < high;) {
+    const middle = (low + high) >>> 1;
+    const { from, before } = ranges[middle] as KeyRange;
+    if (compareBytes(bytes, from, start, length) < 0) high = middle;
+    else if (before.length > 0 && compareBytes(bytes, before, start, length) >= 0) low = middle + 1;
+    else return true;
   }
+  return false;
 }

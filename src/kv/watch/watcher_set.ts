@@ -17,35 +17,44 @@ export interface Watcher {
 
 export class WatcherSet implements Watcher {
   /** The watchers to notify of the next change. */
-  #waiting = new Set<Watcher>();
+  #waiting: Watcher[] = [];
+  /** They leave `#waiting` in batches. A set in its place would cost more than the rest of a notification. */
+  #removed: Set<Watcher> | undefined;
   /** A watcher that lists a key twice counts twice. */
   #count = 0;
   #lastPosition = -1;
 
   add(watcher: Watcher): this {
-    this.#waiting.add(watcher);
+    this.#waiting.push(watcher);
     this.#count++;
     return this;
   }
 
   /** Returns whether any watchers remain. */
   remove(watcher: Watcher): boolean {
-    this.#waiting.delete(watcher);
+    if ((this.#removed ??= new Set()).add(watcher).size > this.#waiting.length / 8) this.#purge();
     return --this.#count > 0;
   }
 
   onChange(position: number): void {
     this.#lastPosition = position;
+    this.#purge();
     const waiting = this.#waiting;
-    if (waiting.size === 0) return;
-    this.#waiting = new Set();
+    if (waiting.length === 0) return;
+    this.#waiting = [];
     for (const watcher of waiting) watcher.onChange(position, this);
   }
 
   /** Re-arms the watcher's notification and returns the position of the last change. */
   catchUp(watcher: Watcher): number {
-    this.#waiting.add(watcher);
+    this.#waiting.push(watcher);
     return this.#lastPosition;
+  }
+
+  #purge(): void {
+    const removed = this.#removed;
+    if (removed !== undefined) this.#waiting = this.#waiting.filter((watcher) => !removed.has(watcher));
+    this.#removed = undefined;
   }
 }
 

@@ -10,8 +10,7 @@
 import { appendPacket, type ByteWriter, type ClientResponse } from "../../../packraft/mod.ts";
 import { ANONYMOUS, type Credentials, type Identity, IN_PROCESS } from "../../auth/mod.ts";
 import { free, type ResponseBuffers } from "./response_buffers.ts";
-import type { Semaphore } from "../net/semaphore.ts";
-import type { Limits } from "../../config/mod.ts";
+import type { Holder, Pool, Share } from "../net/pool.ts";
 import type { Principal } from "../../state_machine/mod.ts";
 import type { Cluster, WatchStream } from "../../replica/mod.ts";
 import type { Relay } from "./relay.ts";
@@ -24,6 +23,11 @@ import type { StallDetector } from "../loop/stall_detector.ts";
 
 /** Reading pauses once this many response bytes are buffered. */
 const MAX_BUFFERED_BYTES = 1024 * 1024;
+/** It also pauses at this many pending requests, or this many with streaming responses. */
+const MAX_REQUESTS_IN_FLIGHT = 4_096;
+const MAX_STREAMING_RESPONSES = 64;
+/** Clients without valid credentials count as one token. */
+const UNAUTHENTICATED: Holder = { name: "(unauthenticated)", role: "read" };
 /** Target size of one write of a streaming response. */
 const WRITE_BYTES = 256 * 1024;
 /** Budget charge for an empty page, which costs CPU time but almost no bytes. */
@@ -36,9 +40,10 @@ export interface WriteResources {
   /** Limits how much streaming output is encoded per event loop iteration. */
   readonly budget: LoopBudget;
   /** Accounts for the memory of encoded but unsent responses. */
-  readonly unsent: Semaphore;
+  readonly unsent: Pool;
+  /** Accounts for the requests of streaming responses, whose lifetime the client controls. */
+  readonly queuedReads: Pool;
   readonly buffers: ResponseBuffers;
-  readonly limits: Pick<Limits, "requestsInFlight" | "largeResponses">;
   /** Tracks the connections that are partway through a streaming response. */
   readonly readers?: Pick<SlowReaders<ClientConnection>, "add" | "delete">;
   readonly stallDetector: Pick<StallDetector, "measure">;
@@ -60,7 +65,8 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   readonly #timers: Pick<Timers, "soon">;
   readonly #subscriptions: Subscriptions;
   readonly #shared: WriteResources;
-  /** This connection's contribution to the shared `unsent` total. */
+  /** The current identity's share of the response pool, and this connection's contribution to it. */
+  #unsent: Share;
   #unsentBytes = 0;
   /** If set, the response to every request: the client expects another cluster or lacks the required TLS. */
   rejection: ClientResponse | undefined;
@@ -72,7 +78,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   relay: Relay | undefined;
   /** Set if another node forwarded the connection here: the client's address, as far as it can be trusted. */
   forwardedFor: string | undefined;
-  /** The requests read so far, including the current one and any that were too long. */
+  /** The requests read so far, including the current one. */
   requestCount = 0;
   /** Undefined while unauthenticated. */
   #identity: Identity | undefined;
@@ -109,6 +115,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     this.#timers = timers;
     this.#subscriptions = new Subscriptions(timers);
     this.#shared = shared;
+    this.#unsent = shared.unsent.share(this.holder);
   }
 
   get identity(): Identity | undefined {
@@ -119,6 +126,18 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
     this.#identity = identity;
     this.#principal = identity && toPrincipal(identity);
     if (identity !== undefined) this.identities.add(identity);
+    this.#unsent.adjust(-this.#unsentBytes);
+    this.#unsent = this.#shared.unsent.share(this.holder);
+    this.#unsent.adjust(this.#unsentBytes);
+  }
+
+  /** Whose shares of the pools this connection uses. */
+  get holder(): Holder {
+    return this.#identity ?? UNAUTHENTICATED;
+  }
+
+  get hasStreamingResponses(): boolean {
+    return this.#streamingResponses.length > 0;
   }
 
   /** The identity in the form that is logged with each write. */
@@ -276,11 +295,12 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
    * responses and subscriptions. Those can be idle for seconds, and capacity is rechecked only on a write.
    */
   #hasCapacity(): boolean {
-    const { requestsInFlight, largeResponses } = this.#shared.limits;
-    return this.#inFlight < requestsInFlight && this.#streamingResponses.length < largeResponses &&
+    if (this.hasStreamingResponses && !this.#shared.queuedReads.share(this.holder).hasCapacity) return false;
+    return this.#inFlight - this.#subscriptions.size < MAX_REQUESTS_IN_FLIGHT &&
+      this.#streamingResponses.length < MAX_STREAMING_RESPONSES &&
       this.bufferedBytes < MAX_BUFFERED_BYTES &&
       (this.#inFlight <= this.#streamingResponses.length + this.#subscriptions.size ||
-        this.#shared.unsent.hasCapacity);
+        this.#unsent.hasCapacity);
   }
 
   #updateUnsentBytes(): void {
@@ -289,7 +309,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
       : estimateBufferMemory(this.#nextWrite) + estimateBufferMemory(this.#currentWrite);
     const delta = bytes - this.#unsentBytes;
     this.#unsentBytes = bytes;
-    this.#shared.unsent.adjust(delta);
+    this.#unsent.adjust(delta);
   }
 
   /** Writes until no responses are left, including those queued in the meantime. */
@@ -334,9 +354,9 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
    */
   #encodeWithinBudget(): boolean {
     if (this.#streamingResponses.length === 0 && !this.#subscriptions.hasEvents) return true;
-    const { budget, unsent, stallDetector } = this.#shared;
+    const { budget, stallDetector } = this.#shared;
     // Recheck after waiting: another connection may have used up the capacity first.
-    if (!budget.hasCapacity || !unsent.hasCapacity) return this.bufferedBytes > 0;
+    if (!budget.hasCapacity || !this.#unsent.hasCapacity) return this.bufferedBytes > 0;
     const before = this.bufferedBytes;
     budget.measure(() =>
       stallDetector.measure(this.luid, "a streaming response chunk", () => this.#encodeChunks())
@@ -374,7 +394,7 @@ export class ClientConnection extends TrackedConnection<ByteStream> {
   #waitForCapacity(): void {
     if (this.#isThrottled) return;
     this.#isThrottled = true;
-    const { budget, unsent } = this.#shared;
+    const [{ budget }, unsent] = [this.#shared, this.#unsent];
     const resume = () => {
       this.#isThrottled = false;
       this.write();

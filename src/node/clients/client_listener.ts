@@ -10,36 +10,34 @@ import {
   type ClientResponse,
   countPutBytes,
   KEEP_ALIVE_FEATURE,
+  MAX_SUBSCRIPTIONS,
 } from "../../../packraft/mod.ts";
 import { type AccessPolicy, IN_PROCESS } from "../../auth/mod.ts";
-import type { Limits } from "../../config/mod.ts";
 import { MAX_SMALL_RESPONSE_BYTES, type Principal, readEstimate } from "../../state_machine/mod.ts";
 import { LabeledCounter, type PoolReport, type RequestTiming } from "../../observability/metrics/mod.ts";
 import type { Cluster, WatchStream } from "../../replica/mod.ts";
 import { ResponseBuffers } from "./response_buffers.ts";
-import { TokenLimit } from "../net/token_limit.ts";
-import { Semaphore } from "../net/semaphore.ts";
+import { type Holder, Pool, type Share } from "../net/pool.ts";
 import type { AuditResponse, ClientAudit } from "./client_audit.ts";
 import { ClientConnection, MEMORY_PER_BYTE, type WriteResources } from "./client_connection.ts";
 import {
   accessDenied,
+  busy,
   cannotForward,
   checkExpectedCluster,
-  memoryLimitReached,
+  createRejection,
   rejectIfPlaintext,
   rejectUntilUidKnown,
-  tokenWatchLimitReached,
   tooManyConnections,
-  tooManySubscriptions,
 } from "./client_rejections.ts";
-import { type ConnectionCounts, ConnectionTable, getConnectionLimits } from "../net/connection_table.ts";
+import { type ConnectionCounts, ConnectionTable } from "../net/connection_table.ts";
 import { Relay, type RelayOptions } from "./relay.ts";
 import { RequestReader } from "./request_reader.ts";
 import type { ThrottledLog } from "../throttled_log.ts";
 import { KeepAlives } from "./keep_alives.ts";
 import { SlowReaders, type SlowReadersOptions } from "./slow_readers.ts";
 import { formatLuid, type LuidSource } from "../luids.ts";
-import type { MemoryPools } from "../net/memory_pools.ts";
+import type { Capacity, MemoryPools, NodeLimits } from "../net/memory_pools.ts";
 import {
   EXEMPT_BYTES_PER_ITERATION,
   READ_BYTES_PER_ITERATION,
@@ -72,18 +70,11 @@ const READ_RESERVATION_BYTES = MEMORY_PER_BYTE * MAX_SMALL_RESPONSE_BYTES;
 const SUBSCRIPTION_OVERHEAD_BYTES = 1024;
 /** Estimated memory per queued streaming response, excluding its request. */
 const STREAMING_OVERHEAD_BYTES = 1536;
-/** Caps within the request pool, so that some of it is always left for ordinary requests. */
-const SUBSCRIPTION_FRACTION = 1 / 2;
-const STREAMING_FRACTION = 1 / 4;
-/** Per-connection reserves outside those caps: the largest query or 70 gets, and about 10 watches. */
-const STREAMING_RESERVE_BYTES = 128 * 1024;
-const SUBSCRIPTION_RESERVE_BYTES = 16 * 1024;
 /**
  * The request pool can be overdrawn: each connection finishes the request it is reading, and each new
- * connection reads one. Beyond this multiple of the pool size, large requests are rejected. Small ones are
+ * connection reads one. If it is far overdrawn, large requests are rejected. Small ones are
  * bounded by the connection limit.
  */
-const MAX_OVERDRAFT_RATIO = 3 / 2;
 const SMALL_REQUEST_BYTES = 4 * 1024;
 
 /**
@@ -103,7 +94,7 @@ export interface ClientListenerOptions {
   /** An uncached clock, so that budgets can measure time within an iteration. Defaults to `timers`. */
   readonly budgetTimers?: Timers;
   readonly pools: MemoryPools;
-  readonly limits: Limits;
+  readonly limits: NodeLimits;
   readonly machine: SlowReadersOptions<unknown>["machine"];
   /** This node's cluster. The UID is empty until known. */
   readonly cluster: () => Cluster;
@@ -126,6 +117,7 @@ export class ClientRequester {
   readonly client: ClientConnection;
   /** The identity that the request was authorized for. A later HelloRequest may change that of the connection. */
   readonly principal: Principal | undefined;
+  readonly holder: Holder;
   readonly transactionId: string;
   readonly bytes: number;
   /** Bytes reserved in the response pool. */
@@ -139,6 +131,7 @@ export class ClientRequester {
   constructor(client: ClientConnection, transactionId: string, bytes: number, number: number) {
     this.client = client;
     this.principal = client.principal;
+    this.holder = client.holder;
     this.transactionId = transactionId;
     this.bytes = bytes;
     this.#number = number;
@@ -158,11 +151,8 @@ export class ClientListener {
   /** Rejected connections that are still open, oldest first, each with the function that cancels its timer. */
   readonly #rejected = new Map<ClientConnection, () => void>();
   /** Memory of all pending requests. */
-  readonly requestMemory: Semaphore;
-  /** Sub-pools for requests whose lifetime the client controls. */
-  readonly #subscriptionMemory: Semaphore;
-  readonly #streamingMemory: Semaphore;
-  readonly #subscriptionMemoryPerToken: TokenLimit;
+  readonly requestMemory: Pool;
+  readonly capacity: Capacity;
   readonly #writeResources: WriteResources;
   readonly #readResources: ReadResources;
   readonly #responseBudget: LoopBudget;
@@ -177,39 +167,49 @@ export class ClientListener {
   constructor(options: ClientListenerOptions) {
     const { timers, budgetTimers = timers, stallDetector, limits, pools } = options;
     this.#options = options;
+    const createPool = (name: string, capacity: number) => new Pool(name, capacity, limits.tokenPercent);
     // Provides backpressure when requests arrive faster than they can be persisted.
-    this.requestMemory = new Semaphore(pools.requestBytes);
-    this.#subscriptionMemory = new Semaphore(pools.requestBytes * SUBSCRIPTION_FRACTION, {
-      parent: this.requestMemory,
-      reservePerHolder: SUBSCRIPTION_RESERVE_BYTES,
-    });
-    this.#subscriptionMemoryPerToken = new TokenLimit(this.#subscriptionMemory.capacity, limits.tokenPercent);
-    this.#streamingMemory = new Semaphore(pools.requestBytes * STREAMING_FRACTION, {
-      parent: this.requestMemory,
-      reservePerHolder: STREAMING_RESERVE_BYTES,
-    });
-    const unsent = new Semaphore(pools.responseBytes);
+    this.requestMemory = createPool("requests", pools.requestBytes);
+    const connections = createPool("connections", limits.connections);
+    this.capacity = { limits, pools, connections, watches: createPool("watches", pools.watchBytes) };
+    const unsent = createPool("responses", pools.responseBytes);
+    const queuedReads = createPool("queued_reads", pools.queuedReadBytes);
     const budget = new LoopBudget(STREAMING_BYTES_PER_ITERATION, budgetTimers, STREAMING_PAUSE_MS);
     const readers = new SlowReaders<ClientConnection>({
       machine: options.machine,
       limitBytes: pools.readViewBytes,
       timers,
+      getToken: ({ holder }) => holder.name,
       close(client, reason) {
-        options.warnings.warn("client slow", `${client.luid}: closed, ${reason}`);
+        options.warnings.warn(
+          "client slow",
+          `${client.luid}: closed, ${reason}; ${client.holder.name} has the most`,
+        );
         client.close();
       },
     });
-    this.#writeResources = { budget, unsent, buffers: new ResponseBuffers(), limits, stallDetector, readers };
+    this.#writeResources = {
+      budget,
+      unsent,
+      buffers: new ResponseBuffers(),
+      queuedReads,
+      stallDetector,
+      readers,
+    };
     this.#readResources = new ReadResources(new LoopBudget(READ_BYTES_PER_ITERATION, budgetTimers));
     this.#readResources.exemptBudget = new LoopBudget(EXEMPT_BYTES_PER_ITERATION, budgetTimers);
     this.#responseBudget = new LoopBudget(RESPONSE_BYTES_PER_ITERATION, budgetTimers);
     this.#keepAlives = new KeepAlives(timers);
     this.#table = new ConnectionTable({
-      ...getConnectionLimits(limits, "client_connections"),
+      name: "client_connections",
+      maxConnections: limits.clientConnections,
+      maxNew: limits.pendingConnections,
+      sharedPool: connections,
       maxIncompleteBytes: pools.clientFrameBytes,
       frameTimeoutMs: limits.frameTimeoutMs,
       idleTimeoutMs: limits.idleTimeoutMs,
-      hasMemoryPressure: () => unsent.hasWaiters || this.#streamingMemory.available < STREAMING_RESERVE_BYTES,
+      hasMemoryPressure: ({ holder }) =>
+        unsent.share(holder).isBlocking || !queuedReads.share(holder).hasCapacity,
       timers,
       reject: (client, detail) => this.#rejectConnection(client, detail),
       onClosed: (kind, luid, detail) => options.warnings.warn(`client ${kind}`, `${luid}: closed, ${detail}`),
@@ -236,12 +236,13 @@ export class ClientListener {
 
   /** Usage of the client memory pools. */
   get memory(): readonly PoolReport[] {
-    const { pools: { clientFrameBytes, requestBytes, responseBytes, readViewBytes }, machine } =
-      this.#options;
+    const { pools: { clientFrameBytes, readViewBytes }, machine } = this.#options;
     return [
       { pool: "client_frames", bytes: this.#table.counts.incompleteBytes, limitBytes: clientFrameBytes },
-      { pool: "requests", bytes: this.requestMemory.used, limitBytes: requestBytes },
-      { pool: "responses", bytes: this.#writeResources.unsent.used, limitBytes: responseBytes },
+      this.requestMemory.report,
+      this.#writeResources.queuedReads.report,
+      this.#writeResources.unsent.report,
+      this.capacity.watches.report,
       { pool: "read_views", bytes: readEstimate(machine, "retainedBytes"), limitBytes: readViewBytes },
     ];
   }
@@ -258,52 +259,60 @@ export class ClientListener {
 
   /** Sends the response, unless the client has disconnected, and releases the request's memory budget. */
   completeRequest(requester: ClientRequester, responses: Iterable<ClientResponse>): void {
-    const { client, transactionId, bytes, isCompleted } = requester;
+    const { client, transactionId, bytes, holder, isCompleted } = requester;
     if (isCompleted) return;
     requester.isCompleted = true;
     if (Array.isArray(responses)) requester.auditResponse?.(responses[0]);
     const responseBytes = Array.isArray(responses)
       ? this.#send(client, transactionId, responses)
       : this.#sendPages(requester, responses);
-    if (requester.reservedBytes > 0) this.#lastReadBytes = responseBytes;
-    this.#writeResources.unsent.adjust(-requester.reservedBytes);
-    this.requestMemory.adjust(-bytes);
+    if (requester.reservedBytes > 0) {
+      this.#lastReadBytes = responseBytes;
+      this.#writeResources.unsent.share(holder).adjust(-requester.reservedBytes);
+    }
+    this.requestMemory.share(holder).adjust(-bytes);
   }
 
   /** A streaming response keeps its request in memory while the client reads the responses ahead of it. */
-  #sendPages({ client, transactionId, bytes }: ClientRequester, responses: Iterable<ClientResponse>): number {
-    const release = this.#streamingMemory.tryAcquire(bytes + STREAMING_OVERHEAD_BYTES, client);
-    if (release !== undefined) return this.#send(client, transactionId, responses, release);
-    this.rejections.add("busy");
-    return this.#send(client, transactionId, [memoryLimitReached("streaming responses")]);
+  #sendPages(
+    { client, transactionId, bytes, holder }: ClientRequester,
+    responses: Iterable<ClientResponse>,
+  ): number {
+    const memory = this.#writeResources.queuedReads.share(holder);
+    if (memory.isOverdrawn && client.hasStreamingResponses) {
+      this.rejections.add("busy");
+      return this.#send(client, transactionId, [busy(this.#logLimit(memory))]);
+    }
+    const weight = bytes + STREAMING_OVERHEAD_BYTES;
+    memory.adjust(weight);
+    return this.#send(client, transactionId, responses, () => memory.adjust(-weight));
   }
 
   /** Turns a request into a subscription, or rejects it if a subscription limit is reached. */
   subscribe(requester: ClientRequester, events: WatchStream): void {
-    const { client, transactionId, bytes, principal } = requester;
-    const weight = bytes + SUBSCRIPTION_OVERHEAD_BYTES + events.sizeBytes;
-    const releaseForToken = this.#subscriptionMemoryPerToken.tryAcquire(weight, principal);
-    if (releaseForToken === undefined) {
-      const rejection = tokenWatchLimitReached(principal?.name ?? "", this.#subscriptionMemoryPerToken.limit);
-      this.#options.warnings.warn("client watches", `${client.luid}: ${rejection.message}`);
-      events.close();
-      return this.completeRequest(requester, [rejection]);
-    }
-    const isAtLimit = client.subscriptionCount >= this.#options.limits.subscriptions;
-    const release = isAtLimit ? undefined : this.#subscriptionMemory.tryAcquire(weight, client);
+    const { client, transactionId, bytes, holder } = requester;
+    const memory = this.capacity.watches.share(holder);
+    const isAtLimit = client.subscriptionCount >= MAX_SUBSCRIPTIONS;
+    const release = isAtLimit
+      ? undefined
+      : memory.tryAcquire(bytes + SUBSCRIPTION_OVERHEAD_BYTES + events.sizeBytes);
     if (release === undefined) {
-      releaseForToken();
+      const message = isAtLimit
+        ? `a connection can have ${MAX_SUBSCRIPTIONS} subscriptions; cancel some or open another connection`
+        : this.#logLimit(memory);
       events.close();
-      return this.completeRequest(requester, [
-        tooManySubscriptions(isAtLimit ? client.subscriptionCount : undefined),
-      ]);
+      return this.completeRequest(requester, [createRejection("failedPrecondition", message)]);
     }
     requester.isCompleted = true;
-    client.subscribe(transactionId, events, () => this.#writeSoon(client), () => {
-      release();
-      releaseForToken();
-    });
-    this.requestMemory.adjust(-bytes);
+    client.subscribe(transactionId, events, () => this.#writeSoon(client), release);
+    this.requestMemory.share(holder).adjust(-bytes);
+  }
+
+  /** Returns the message for the client. */
+  #logLimit(share: Share): string {
+    const message = share.describeLimit();
+    this.#options.warnings.warn("client overloaded", `client port: request rejected: ${message}`);
+    return message;
   }
 
   /** Writes the responses queued in this iteration. */
@@ -372,7 +381,7 @@ export class ClientListener {
   }
 
   #serve(stream: ByteStream): void {
-    const { luids, timers, limits, access, warnings } = this.#options;
+    const { luids, timers, access, warnings } = this.#options;
     const client = new ClientConnection(
       luids.next("client-connection"),
       stream,
@@ -382,7 +391,7 @@ export class ClientListener {
     client.rejection = rejectIfPlaintext(stream, this.#options.trust);
     client.credentials = { certificateName: getClientCertificateName(stream, this.#options.trust) };
     client.identity = stream.isAdmin === true ? IN_PROCESS : access.identify(client.credentials);
-    new RequestReader(client, this.#readResources, limits.frameBytes, {
+    new RequestReader(client, this.#readResources, {
       handle: (message, transactionId) => this.#handle(client, message, transactionId),
       // Deferred to avoid reentering the caller that released the capacity.
       whenCanRead: (run) => this.#whenCanRead(client, () => timers.soon(run)),
@@ -418,10 +427,12 @@ export class ClientListener {
     const { access, isKeyValueStore } = this.#options;
     if (message.type === "HelloRequest") this.#handleHello(client, message, transactionId);
     if (message.type === "ForwardRequest") this.#identifyForwarded(client, message);
-    if (!this.#admit(client)) return true;
+    const isRelayed = message.type === "ForwardRequest" && message.node !== this.#options.forwarding.node;
+    if (!this.#admit(client, isRelayed ? 2 : 1)) return true;
+    const memory = this.requestMemory.share(client.holder);
     client.startRequest();
     const rejection = client.rejection ?? this.#verifyCluster(client, message) ??
-      access.authorize(client.identity, message, isKeyValueStore) ?? this.checkOverdraft(bytes);
+      access.authorize(client.identity, message, isKeyValueStore) ?? this.checkOverdraft(memory, bytes);
     if (rejection !== undefined) {
       const response = "type" in rejection ? rejection : accessDenied(rejection, client.stream);
       if (response.type === "ErrorResponse") {
@@ -431,25 +442,22 @@ export class ClientListener {
       this.#send(client, transactionId, [response]);
       return client.canRead;
     }
-    if (message.type === "ForwardRequest" && message.node !== this.#options.forwarding.node) {
-      return this.#forward(client, message.node, transactionId);
-    }
+    if (isRelayed) return this.#forward(client, message.node, transactionId);
     if (message.type === "UnsubscribeRequest") client.unsubscribe(message.subscription);
     const requester = new ClientRequester(client, transactionId, bytes, number);
     requester.auditResponse = this.#options.audit?.onAccepted(client, message);
     if (message.type === "GetRequest" || message.type === "QueryRequest") this.#reserveForRead(requester);
-    this.requestMemory.adjust(bytes);
-    this.#writeResources.unsent.adjust(requester.reservedBytes);
+    memory.adjust(bytes);
     this.#options.request(requester, message);
-    return this.requestMemory.hasCapacity && client.canRead;
+    return memory.hasCapacity && client.canRead;
   }
 
   /** Applies the token's connection limits. Returns false if the connection was rejected. */
-  #admit(client: ClientConnection): boolean {
+  #admit(client: ClientConnection, socketCount: number): boolean {
     const { identity } = client;
     if (identity === undefined || identity === client.admittedAs) return true;
     client.admittedAs = identity;
-    const detail = this.#table.admit(client, identity);
+    const detail = this.#table.admit(client, identity, client.stream.isInProcess ? 0 : socketCount);
     if (detail !== undefined) this.#table.evict(client, detail);
     return detail === undefined;
   }
@@ -493,9 +501,8 @@ export class ClientListener {
     return false;
   }
 
-  checkOverdraft(bytes: number): ClientResponse | undefined {
-    const isOverdrawn = this.requestMemory.used > this.#options.pools.requestBytes * MAX_OVERDRAFT_RATIO;
-    return isOverdrawn && bytes > SMALL_REQUEST_BYTES ? memoryLimitReached("pending requests") : undefined;
+  checkOverdraft(memory: Share, bytes: number): ClientResponse | undefined {
+    return bytes > SMALL_REQUEST_BYTES && memory.isOverdrawn ? busy(this.#logLimit(memory)) : undefined;
   }
 
   /**
@@ -504,6 +511,7 @@ export class ClientListener {
    */
   #reserveForRead(requester: ClientRequester): void {
     requester.reservedBytes = READ_RESERVATION_BYTES;
+    this.#writeResources.unsent.share(requester.holder).adjust(READ_RESERVATION_BYTES);
     this.#readResources.budget.spend(
       this.#lastReadBytes * READ_BYTES_PER_ITERATION / RESPONSE_BYTES_PER_ITERATION,
     );
@@ -559,8 +567,9 @@ export class ClientListener {
 
   /** Calls `run` when both the request pool and the connection can take another request. */
   #whenCanRead(client: ClientConnection, run: () => void): void {
-    if (this.requestMemory.hasCapacity) return client.whenCanRead(run);
-    this.requestMemory.whenAvailable(() => this.#options.timers.soon(() => this.#whenCanRead(client, run)));
+    const memory = this.requestMemory.share(client.holder);
+    if (memory.hasCapacity) return client.whenCanRead(run);
+    memory.whenAvailable(() => this.#options.timers.soon(() => this.#whenCanRead(client, run)));
   }
 
   #reject(client: ClientConnection, transactionId: string, rejection: ClientResponse): void {

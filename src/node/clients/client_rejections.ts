@@ -55,26 +55,6 @@ export function accessDenied({ code, message }: AccessRejection, stream: ByteStr
   return createRejection(code, certificate === undefined ? message : `${message}; client ${certificate}`);
 }
 
-/**
- * @param count the connection's subscription count if it hit its own limit; undefined if the node's pool is
- * full
- */
-export function tooManySubscriptions(count: number | undefined): ClientResponse {
-  return createRejection(
-    "failedPrecondition",
-    count === undefined
-      ? "memory limit reached for subscriptions (limits.memory_bytes); try another node"
-      : `connection has reached its limit of ${count} subscriptions (limits.subscriptions); ` +
-        "cancel some or open another connection",
-  );
-}
-
-export function tokenWatchLimitReached(name: string, limitBytes: number): ErrorResponse {
-  const message = `token ${name} has reached its limit of ${limitBytes} B for watches on this node; ` +
-    "cancel some, or raise limits.token_percent or limits.memory_bytes";
-  return createRejection("failedPrecondition", message);
-}
-
 /** Keeps a system error or a certificate's name within the size limit of an error message. */
 const MAX_PROBLEM_LENGTH = 250;
 
@@ -85,8 +65,7 @@ export function cannotForward(node: number, problem: string): ClientResponse {
 
 const BUSY_RETRY_MS = 100;
 
-export function memoryLimitReached(what: string): ClientResponse {
-  const message = `memory limit reached for ${what} (limits.memory_bytes); retry after ${BUSY_RETRY_MS} ms`;
+export function busy(message: string): ClientResponse {
   return { ...createRejection("busy", message), retryAfterMs: BUSY_RETRY_MS };
 }
 
@@ -99,13 +78,6 @@ export function tooManyConnections(detail: string): ClientResponse {
 export function badRequest(error: PackraftError): ClientResponse {
   const message = `${error.code}: ${error.message}`;
   return createRejection("badRequest", message);
-}
-
-export function frameTooLong(frameBytes: number, maxFrameBytes: number): ClientResponse {
-  const message =
-    `request size ${frameBytes} B exceeds this node's limit of ${maxFrameBytes} B (limits.frame_bytes); ` +
-    "send smaller requests or raise the limit";
-  return createRejection("badRequest", message, "frameTooLong");
 }
 
 export function createRejection(code: ErrorResponse["code"], message: string, reason = ""): ErrorResponse {

@@ -18,7 +18,7 @@ import {
   type ClientRequester,
   estimateRequestBytes,
 } from "./client_listener.ts";
-import { createRejection, frameTooLong } from "./client_rejections.ts";
+import { createRejection } from "./client_rejections.ts";
 
 /** A node as `src/service` sees it. Callbacks run inside the replica, so they may only schedule work. */
 export interface LocalNode {
@@ -47,7 +47,7 @@ interface LocalRequester extends Pick<ClientRequester, "luid" | "principal" | "t
 
 export type Requester = ClientRequester | LocalRequester;
 
-interface LocalRequestsOptions extends Pick<ClientListenerOptions, "access" | "audit" | "limits"> {
+interface LocalRequestsOptions extends Pick<ClientListenerOptions, "access" | "audit"> {
   readonly replica: Replica<Requester>;
   readonly listener: ClientListener;
   readonly loop: EventLoop;
@@ -97,10 +97,10 @@ export class LocalRequests implements LocalNode {
   }
 
   request(identity: Identity, request: ClientRequest, respond: LocalRequester["respond"]): void {
-    const { audit, limits: { frameBytes }, listener, loop, replica } = this.#options;
+    const { audit, listener, loop, replica } = this.#options;
     const bytes = estimateRequestBytes(request);
-    const rejection = this.authorize(identity, request) ??
-      (bytes > frameBytes ? frameTooLong(bytes, frameBytes) : listener.checkOverdraft(bytes));
+    const memory = listener.requestMemory.share(identity);
+    const rejection = this.authorize(identity, request) ?? listener.checkOverdraft(memory, bytes);
     if (rejection !== undefined) return respond(rejection);
     const requester: LocalRequester = {
       luid: IN_LOG.luid,
@@ -108,13 +108,13 @@ export class LocalRequests implements LocalNode {
       principal: toPrincipal(identity),
       timed: undefined,
       respond(result) {
-        listener.requestMemory.adjust(-bytes);
+        memory.adjust(-bytes);
         if ("type" in result) auditResponse?.(result);
         respond(result);
       },
     };
     const auditResponse = audit?.onAccepted(requester, request);
-    listener.requestMemory.adjust(bytes);
+    memory.adjust(bytes);
     loop.handle(request.type, () => replica.request(requester, request));
   }
 

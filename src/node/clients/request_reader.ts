@@ -11,7 +11,7 @@ import {
   type PackraftError,
 } from "../../../packraft/mod.ts";
 import type { ClientConnection } from "./client_connection.ts";
-import { badRequest, frameTooLong } from "./client_rejections.ts";
+import { badRequest } from "./client_rejections.ts";
 import { type PacketHandler, PacketReceiver, type ReadResources } from "../net/packet_receiver.ts";
 import type { StreamHandler } from "../platform.ts";
 
@@ -19,7 +19,7 @@ interface RequestReaderHandler {
   /** Returns false if reading must pause. */
   handle(request: ClientRequest, transactionId: string): boolean;
   whenCanRead(run: () => void): void;
-  /** Sends an error response for a malformed or oversized frame. */
+  /** Sends an error response for a malformed frame. */
   reject(transactionId: string, rejection: ClientResponse): void;
   onProtocolError(error: PackraftError): void;
   /** Called after input was processed. */
@@ -37,18 +37,12 @@ export class RequestReader implements StreamHandler, PacketHandler {
   constructor(
     client: ClientConnection,
     resources: ReadResources,
-    maxFrameBytes: number,
     handler: RequestReaderHandler,
   ) {
     this.#client = client;
     this.#handler = handler;
-    const onTooLong = (transactionId: string, frameBytes: number) => {
-      client.requestCount++;
-      handler.reject(transactionId, frameTooLong(frameBytes, maxFrameBytes));
-      this.#receiver.recordSkippedFrame();
-    };
     // Zero-copy: the replica copies whatever it retains, so the next read may overwrite the request.
-    this.#reader = new PacketReader({ families: ["request"], maxFrameBytes, onTooLong });
+    this.#reader = new PacketReader({ families: ["request"] });
     this.#receiver = new PacketReceiver(client.stream, this.#reader, this, resources);
   }
 
@@ -95,13 +89,6 @@ export class RequestReader implements StreamHandler, PacketHandler {
     if (this.#reader.hasUnread) return this.#client.close();
     this.#client.recordRead(true, 0);
     this.#receiver.close();
-  }
-
-  /** Skipped frames need backpressure too, or unread rejections would pile up. */
-  onFrameSkipped(): boolean {
-    if (this.#client.canRead) return true;
-    this.#pause();
-    return false;
   }
 
   recordRead(completedFrame: boolean, pendingBytes: number): void {

@@ -3,11 +3,13 @@
  * overwritten in the meantime must be retained. Fifty readers could pin fifty copies of the data.
  *
  * Together, readers may pin one full copy (as a snapshot does) plus one memory pool. Beyond that, the oldest
- * is disconnected. The last reader is exempt, so that a large, busy store can still be exported.
+ * of the token with the most is disconnected. The last reader is exempt, so that a large, busy store can still be
+ * exported.
  *
  * @module
  */
 import { readEstimate, type StateMachine } from "../../state_machine/mod.ts";
+import { selectGreediest } from "../net/pool.ts";
 import type { Timers } from "../platform.ts";
 
 /** Writes add at most a few megabytes per interval. */
@@ -17,6 +19,7 @@ export interface SlowReadersOptions<Reader> {
   readonly machine: Pick<StateMachine, "retainedBytes">;
   readonly limitBytes: number;
   readonly timers: Pick<Timers, "after">;
+  readonly getToken?: (reader: Reader) => string;
   readonly close: (reader: Reader, reason: string) => void;
 }
 
@@ -51,10 +54,11 @@ export class SlowReaders<Reader> {
 
   #check(): void {
     this.#cancelCheck = undefined;
-    const { machine, limitBytes, close } = this.#options;
-    for (const reader of this.#readers) {
+    const { machine, limitBytes, close, getToken = () => "" } = this.#options;
+    while (this.#readers.size > 1) {
       const retainedBytes = readEstimate(machine, "retainedBytes");
-      if (retainedBytes <= limitBytes || this.#readers.size === 1) break;
+      if (retainedBytes <= limitBytes) break;
+      const reader = selectGreediest(this.#readers, getToken)[0]!;
       this.#readers.delete(reader);
       close(
         reader,

@@ -77,8 +77,9 @@ export class Subscriptions {
   fill(writer: ByteWriter, maxBytes: number, hasTime: () => boolean): number {
     let finishedCount = 0;
     // At most one message per subscription, for fairness.
-    for (const subscription of [...this.#ready]) {
-      if (writer.length >= maxBytes) break;
+    let leftCount = this.#ready.size;
+    for (const subscription of this.#ready) {
+      if (leftCount-- === 0 || writer.length >= maxBytes) break;
       const { transactionId, events } = subscription;
       const message = events.take();
       appendPacket(writer, { family: "response", envelope: { transactionId }, message });

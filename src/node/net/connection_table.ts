@@ -2,39 +2,38 @@
  * Tracks a listener's connections and enforces their limits and timeouts, so that thousands of idle or
  * trickling (slowloris) connections cannot lock out real clients.
  *
- * There are three connection limits: total, per address, and new (no complete frame accepted yet). A real
+ * There are two connection limits: total, and new (no complete frame accepted yet). A real
  * client sends a frame right away, so a flood of silent connections only evicts its own. At the total limit,
  * a connection from the address with the most connections is evicted.
  *
- * Authenticated connections also count against their token's limits (`admit`).
+ * Authenticated connections also count against their token's share (`admit`).
  *
  * @module
  */
-import type { Identity } from "../../auth/mod.ts";
-import type { Limits } from "../../config/mod.ts";
 import { toRateLimitKey } from "./addresses.ts";
+import { type Holder, Pool, selectGreediest, type Share } from "./pool.ts";
 import type { Timers } from "../platform.ts";
 import type { TrackedConnection } from "./tracked_connection.ts";
 
 export interface ConnectionTableOptions<Connection = TrackedConnection> {
-  /** The configuration key of `maxConnections`, for messages. */
-  readonly setting: "client_connections" | "peer_connections" | "http_connections";
+  /** For messages. On the ports for clients, it is also the setting for `maxConnections`. */
+  readonly name: "client_connections" | "peer_connections" | "http_connections";
   readonly maxConnections: number;
-  readonly maxPerAddress: number;
   readonly maxNew: number;
-  /** Percentage of `maxConnections` that one token may hold. Default: 100. */
-  readonly tokenPercent?: number;
+  /** The memory and descriptors that admitted connections share with those of the other port. */
+  readonly sharedPool?: Pool;
   /** Limit on buffered incomplete frames, across all connections. */
   readonly maxIncompleteBytes: number;
-  /** Timeout for the first frame to start, and for any frame to complete. */
+  /** Timeout for a frame to complete and, by default, for the first one to start. */
   readonly frameTimeoutMs: number;
+  readonly firstFrameTimeoutMs?: number;
   /** How long an established connection may be idle between frames or leave its responses unread. */
   readonly idleTimeoutMs: number;
   /**
    * Whether others are waiting for memory held by unfinished writes. If so, the frame timeout also applies to
    * writes.
    */
-  readonly hasMemoryPressure?: () => boolean;
+  readonly hasMemoryPressure?: (connection: Connection) => boolean;
   readonly timers: Pick<Timers, "now" | "after">;
   /** Closes a connection that exceeds a connection limit, after sending it `detail`. By default nothing is sent. */
   readonly reject?: (connection: Connection, detail: string) => void;
@@ -64,32 +63,6 @@ export interface ConnectionCounts {
   readonly incompleteBytes: number;
 }
 
-export function getConnectionLimits(
-  limits: Limits,
-  setting: ConnectionTableOptions["setting"],
-): Pick<ConnectionTableOptions, "setting" | "maxConnections" | "maxPerAddress" | "maxNew" | "tokenPercent"> {
-  const {
-    clientConnections,
-    peerConnections,
-    httpConnections,
-    connectionsPerAddress,
-    pendingConnections,
-    tokenPercent,
-  } = limits;
-  const maxConnections = {
-    client_connections: clientConnections,
-    peer_connections: peerConnections,
-    http_connections: httpConnections,
-  }[setting];
-  return {
-    setting,
-    maxConnections,
-    maxPerAddress: connectionsPerAddress,
-    maxNew: pendingConnections,
-    tokenPercent,
-  };
-}
-
 /** File descriptors to leave free for files, peer links and the runtime. */
 const RESERVED_DESCRIPTORS = 64;
 const SHORTAGE_MS = 60_000;
@@ -99,20 +72,19 @@ const SHED_COOLDOWN_MS = 40;
 const STALL_THRESHOLD_MS = 100;
 /** Each of these that arrives gives a frame another second, so a slow link is not mistaken for slowloris. */
 const MIN_BYTES_PER_SECOND = 64 * 1024;
-/** What all non-admin tokens together may hold. The rest is reserved for admins and health checks. */
-const NON_ADMIN_FRACTION = 15 / 16;
-/** What one token may hold of the per-address limit. Behind a proxy, all tokens have the same address. */
-const TOKEN_ADDRESS_FRACTION = 7 / 8;
+/** These bound the work of an eviction and of the sweeps in a large table. */
+const MAX_EXAMINED = 512;
+const SWEPT_PER_MS = 20;
 
 export class ConnectionTable<Connection extends TrackedConnection> {
   readonly #options: ConnectionTableOptions<Connection>;
   readonly #connections = new Set<Connection>();
   /** Connections that are not yet established, oldest first. */
   readonly #new = new Set<Connection>();
-  readonly #perAddress = new Map<string, number>();
-  /** The connections that count against each token limit, keyed by the limit's description. */
-  readonly #groups = new Map<string, Set<Connection>>();
-  readonly #groupNames = new Map<Connection, readonly string[]>();
+  readonly #byAddress = new Map<string, Set<Connection>>();
+  readonly #byToken = new Map<string, Set<Connection>>();
+  readonly #admissions = new Map<Connection, { readonly holder: Holder; readonly socketCount: number }>();
+  readonly #pool: Pool;
   #acceptedCount = 0;
   readonly #closedCounts: Record<CloseKind, number> = { capacity: 0, idle: 0, incomplete: 0, stalled: 0 };
   #cancelSweep: (() => void) | undefined;
@@ -123,6 +95,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
 
   constructor(options: ConnectionTableOptions<Connection>) {
     this.#options = options;
+    this.#pool = new Pool(options.name, options.maxConnections, options.sharedPool?.tokenPercent);
   }
 
   get size(): number {
@@ -146,40 +119,31 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     if (this.#isClosed) return connection.close();
     this.#connections.add(connection);
     if (!connection.isEstablished) this.#new.add(connection);
-    const address = toRateLimitKey(connection.stream.remoteHost);
-    const count = (this.#perAddress.get(address) ?? 0) + 1;
-    this.#perAddress.set(address, count);
+    addToGroup(this.#byAddress, toRateLimitKey(connection.stream.remoteHost), connection);
     connection.onIncompleteBytes = (bytes) => this.#trackIncompleteBytes(bytes);
     connection.onEstablished = () => void this.#new.delete(connection);
     if (this.#connections.size === 1) this.sweep();
-    this.#enforceLimits(connection, address, count);
+    this.#enforceLimits(connection);
   }
 
-  #enforceLimits(connection: Connection, address: string, count: number): void {
-    const { maxPerAddress, maxNew, reject } = this.#options;
-    if (count > maxPerAddress) {
-      const detail = this.#describeLimit(address);
-      return this.#close(this.#findEvictionCandidate(address) ?? connection, "capacity", detail, reject);
-    }
+  #enforceLimits(connection: Connection): void {
+    const { maxNew } = this.#options;
     if (this.#new.size > maxNew) {
       const oldest = this.#new.values().find((other) => !other.hasPendingResponses()) ?? connection;
-      const detail =
-        `more than ${maxNew} connections without a complete request (limits.pending_connections)`;
-      return this.#close(oldest, "capacity", detail, reject);
+      return this.evict(oldest, `more than ${maxNew} connections without a complete request`);
     }
     if (this.#connections.size <= this.#maxConnections) return;
-    const [busiestAddress] = [...this.#perAddress].reduce((a, b) => b[1] > a[1] ? b : a);
-    const candidate = this.#findEvictionCandidate(busiestAddress) ?? this.#findEvictionCandidate(undefined);
-    this.#close(candidate ?? connection, "capacity", this.#describeLimit(undefined), reject);
+    const busiest = this.#byAddress.values().reduce((a, b) => b.size > a.size ? b : a);
+    this.evict(findIdlest(busiest) ?? findIdlest(this.#connections) ?? connection, this.#describeLimit());
   }
 
   /**
-   * Charges a connection to the identity that it authenticated as. At a limit, evicts the idlest connection that counts
-   * against that limit. If all are busy, returns the reason with which the caller must reject this one.
+   * Charges a connection to the token that it authenticated with. At a limit, evicts the idlest of its `rivals`. If all
+   * are busy, returns the reason with which the caller must reject this one.
    */
-  admit(connection: Connection, identity: Pick<Identity, "name" | "role">): string | undefined {
-    this.#leaveGroups(connection);
-    return this.#connections.has(connection) ? this.#joinGroups(connection, identity) : undefined;
+  admit(connection: Connection, holder: Holder, socketCount = 1): string | undefined {
+    this.#release(connection);
+    return this.#connections.has(connection) ? this.#charge(connection, holder, socketCount) : undefined;
   }
 
   /**
@@ -188,58 +152,21 @@ export class ConnectionTable<Connection extends TrackedConnection> {
    */
   tryTransfer(
     connection: Connection,
-    identity: Pick<Identity, "name" | "role">,
+    holder: Holder,
     source: ConnectionTable<Connection>,
   ): string | undefined {
     connection.recordRead(true, 0);
-    const detail = this.#freeSlot(toRateLimitKey(connection.stream.remoteHost)) ??
-      this.#joinGroups(connection, identity);
+    const detail = this.#charge(connection, holder, 1);
     if (detail !== undefined) return detail;
     source.delete(connection);
     this.add(connection);
   }
 
-  #freeSlot(address: string): string | undefined {
-    const isAddressFull = (this.#perAddress.get(address) ?? 0) >= this.#options.maxPerAddress;
-    if (!isAddressFull && this.#connections.size < this.#maxConnections) return undefined;
-    const scope = isAddressFull ? address : undefined;
-    const idlest = this.#findEvictionCandidate(scope);
-    if (idlest === undefined) return this.#describeLimit(scope);
-    this.evict(idlest, this.#describeLimit(scope));
-  }
-
-  #describeLimit(address: string | undefined): string {
-    const { setting, maxPerAddress } = this.#options;
-    return address === undefined
-      ? `more than ${this.#maxConnections} connections (limits.${setting})`
-      : `more than ${maxPerAddress} connections from ${address} (limits.connections_per_address)`;
-  }
-
-  #joinGroups(connection: Connection, { name, role }: Pick<Identity, "name" | "role">): string | undefined {
-    if (role === "admin") return undefined;
-    const { setting, maxPerAddress, tokenPercent = 100 } = this.#options;
-    const from = `from ${toRateLimitKey(connection.stream.remoteHost)} (limits.connections_per_address)`;
-    const limits = new Map([
-      [
-        `token ${name} (limits.token_percent of limits.${setting})`,
-        this.#maxConnections * tokenPercent / 100,
-      ],
-      [`token ${name} ${from}`, maxPerAddress * TOKEN_ADDRESS_FRACTION],
-      [`non-admin tokens ${from}`, maxPerAddress * NON_ADMIN_FRACTION],
-      [`non-admin tokens (limits.${setting})`, this.#maxConnections * NON_ADMIN_FRACTION],
-    ]);
-    for (const [groupName, limit] of limits) {
-      const group = this.#groups.get(groupName);
-      if (group === undefined || group.size + 1 <= limit) continue;
-      const detail = `more than ${group.size} connections for ${groupName}`;
-      const idlest = this.#findEvictionCandidate(undefined, group);
-      if (idlest === undefined) return detail;
-      this.evict(idlest, detail);
-    }
-    this.#groupNames.set(connection, [...limits.keys()]);
-    for (const groupName of limits.keys()) {
-      this.#groups.set(groupName, (this.#groups.get(groupName) ?? new Set<Connection>()).add(connection));
-    }
+  /** The connections whose slots a token at its limit may take: its own and, for an admin, those of the greediest. */
+  rivals({ name, role }: Holder): Set<Connection>[] {
+    const own = this.#byToken.get(name) ?? new Set<Connection>();
+    const largest = this.#byToken.values().reduce((a, b) => b.size > a.size ? b : a, own);
+    return largest === own || role !== "admin" ? [own] : [largest, own];
   }
 
   /** Closes a connection that exceeds a connection limit. */
@@ -247,24 +174,39 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     this.#close(connection, "capacity", detail, this.#options.reject);
   }
 
-  #leaveGroups(connection: Connection): void {
-    for (const groupName of this.#groupNames.get(connection) ?? []) {
-      const group = this.#groups.get(groupName);
-      group?.delete(connection);
-      if (group?.size === 0) this.#groups.delete(groupName);
-    }
-    this.#groupNames.delete(connection);
+  #describeLimit(): string {
+    const { name } = this.#options;
+    return `more than ${this.#maxConnections} connections${
+      name === "peer_connections" ? "" : ` (limits.${name})`
+    }`;
   }
 
-  /** Finds the idlest connection without pending responses, optionally restricted to one address. */
-  #findEvictionCandidate(address: string | undefined, among = this.#connections): Connection | undefined {
-    let candidate: Connection | undefined;
-    for (const connection of among) {
-      if (candidate !== undefined && connection.lastContactMs >= candidate.lastContactMs) continue;
-      if (address !== undefined && toRateLimitKey(connection.stream.remoteHost) !== address) continue;
-      if (!connection.hasPendingResponses()) candidate = connection;
+  #charge(connection: Connection, holder: Holder, socketCount: number): string | undefined {
+    const [own, shared] = [this.#pool.share(holder), this.#options.sharedPool?.share(holder)];
+    const check = (share: Share | undefined, count: number, setting: string) =>
+      share && count > Math.max(0, share.available) ? share.describeLimit("connections", setting) : undefined;
+    const detail = check(own, 1, `limits.${this.#options.name}`) ??
+      check(shared, socketCount, "limits.memory_bytes and ulimit -n") ??
+      (this.#admissions.size >= this.#maxConnections ? this.#describeLimit() : undefined);
+    if (detail !== undefined) {
+      const idlest = this.rivals(holder).values().map(findIdlest).find(Boolean);
+      if (idlest === undefined) return detail;
+      this.evict(idlest, detail);
     }
-    return candidate;
+    own.adjust(1);
+    shared?.adjust(socketCount);
+    this.#admissions.set(connection, { holder, socketCount });
+    addToGroup(this.#byToken, holder.name, connection);
+  }
+
+  #release(connection: Connection): void {
+    const admission = this.#admissions.get(connection);
+    if (admission === undefined) return;
+    const { holder, socketCount } = admission;
+    this.#admissions.delete(connection);
+    this.#pool.share(holder).adjust(-1);
+    this.#options.sharedPool?.share(holder).adjust(-socketCount);
+    removeFromGroup(this.#byToken, holder.name, connection);
   }
 
   /**
@@ -300,30 +242,31 @@ export class ConnectionTable<Connection extends TrackedConnection> {
 
   /**
    * Bounds the memory held by clients that start large frames and never finish them. The oldest incomplete
-   * frame is evicted first, since a real client finishes quickly.
+   * frame of the token that holds the most is evicted first, since a real client finishes quickly.
    */
   #trackIncompleteBytes(bytes: number): void {
     this.#incompleteBytes += bytes;
     const { maxIncompleteBytes } = this.#options;
     while (this.#incompleteBytes > maxIncompleteBytes) {
       const sinceMs = ({ incomplete }: Connection) => incomplete?.sinceMs ?? Infinity;
-      const oldest = [...this.#connections].reduce((a, b) => sinceMs(b) < sinceMs(a) ? b : a);
+      const getToken = (connection: Connection) => this.#admissions.get(connection)?.holder.name;
+      const holders = this.#connections.values().filter(({ incomplete }) => incomplete !== undefined);
+      const oldest = selectGreediest(holders, getToken, ({ incomplete }) => incomplete?.bytes ?? 0)
+        .reduce((a, b) => sinceMs(b) < sinceMs(a) ? b : a);
+      const most = `${getToken(oldest) ?? "unauthenticated clients"} sent the most`;
       this.#close(
         oldest,
         "capacity",
-        `incomplete frames exceed ${maxIncompleteBytes} B (limits.memory_bytes)`,
+        `incomplete frames exceed ${maxIncompleteBytes} B (limits.memory_bytes); ${most}`,
       );
     }
   }
 
   delete(connection: Connection): void {
     if (!this.#connections.delete(connection)) return;
-    this.#leaveGroups(connection);
+    this.#release(connection);
     this.#new.delete(connection);
-    const address = toRateLimitKey(connection.stream.remoteHost);
-    const remaining = (this.#perAddress.get(address) ?? 0) - 1;
-    if (remaining > 0) this.#perAddress.set(address, remaining);
-    else this.#perAddress.delete(address);
+    removeFromGroup(this.#byAddress, toRateLimitKey(connection.stream.remoteHost), connection);
     connection.onIncompleteBytes = connection.onEstablished = () => {};
     this.#incompleteBytes -= connection.incomplete?.bytes ?? 0;
     if (this.#connections.size > 0) return;
@@ -349,15 +292,16 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     const nowMs = this.#options.timers.now();
     // A connection that goes idle after this sweep cannot expire before the shortest timeout.
     let waitMs = this.#options.frameTimeoutMs;
-    // Sample once: the first close wakes the waiters, which would spare the remaining slow readers.
-    const hasMemoryPressure = this.#options.hasMemoryPressure?.() === true;
-    for (const connection of [...this.#connections]) {
-      const timeout = this.#nextTimeout(connection, nowMs, hasMemoryPressure);
+    // Decide first: a close wakes the waiters, which would spare the remaining slow readers.
+    const timeouts = [...this.#connections].map((each) => [each, this.#nextTimeout(each, nowMs)] as const);
+    for (const [connection, timeout] of timeouts) {
       if (timeout === undefined) continue;
       if (timeout.remainingMs < 0) this.#close(connection, timeout.kind, timeout.detail);
       else waitMs = Math.min(waitMs, timeout.remainingMs);
     }
-    if (this.#connections.size > 0) this.#sweepAfter(Math.ceil(waitMs) + 1);
+    if (this.#connections.size > 0) {
+      this.#sweepAfter(Math.max(Math.ceil(waitMs) + 1, this.size / SWEPT_PER_MS));
+    }
   }
 
   /**
@@ -379,14 +323,13 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   #nextTimeout(
     connection: Connection,
     nowMs: number,
-    hasMemoryPressure: boolean,
   ): { readonly kind: CloseKind; readonly remainingMs: number; readonly detail: string } | undefined {
-    const { frameTimeoutMs, idleTimeoutMs } = this.#options;
+    const { frameTimeoutMs, firstFrameTimeoutMs = frameTimeoutMs, idleTimeoutMs, hasMemoryPressure } =
+      this.#options;
     const { incomplete, lastContactMs, isEstablished, writeProgressMs, writeStartMs } = connection;
-    if (writeStartMs !== undefined && hasMemoryPressure) {
+    if (writeStartMs !== undefined && hasMemoryPressure?.(connection)) {
       const remainingMs = writeStartMs + frameTimeoutMs - nowMs;
-      const detail = `response not read within ${frameTimeoutMs / 1000} s under memory pressure ` +
-        "(limits.frame_timeout_ms)";
+      const detail = `response not read within ${frameTimeoutMs / 1000} s under memory pressure`;
       return { kind: "stalled", remainingMs, detail };
     }
     if (writeProgressMs !== undefined) {
@@ -395,7 +338,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
       return {
         kind: "stalled",
         remainingMs,
-        detail: `responses not read for ${idleTimeoutMs / 1000} s (limits.idle_timeout_ms)`,
+        detail: `responses not read for ${idleTimeoutMs / 1000} s`,
       };
     }
     if (connection.hasPendingResponses()) return undefined;
@@ -403,11 +346,10 @@ export class ConnectionTable<Connection extends TrackedConnection> {
       const { sinceMs, progressMs, bytes } = incomplete;
       const creditMs = Math.min(Math.floor(bytes / MIN_BYTES_PER_SECOND) * 1_000, progressMs - sinceMs);
       const remainingMs = sinceMs + creditMs + frameTimeoutMs - nowMs;
-      const detail = `incomplete frame: ${bytes} B after ${frameTimeoutMs / 1000} s ` +
-        "(limits.frame_timeout_ms)";
+      const detail = `incomplete frame: ${bytes} B after ${frameTimeoutMs / 1000} s`;
       return { kind: "incomplete", remainingMs, detail };
     }
-    const remainingMs = lastContactMs + (isEstablished ? idleTimeoutMs : frameTimeoutMs) - nowMs;
+    const remainingMs = lastContactMs + (isEstablished ? idleTimeoutMs : firstFrameTimeoutMs) - nowMs;
     return { kind: "idle", remainingMs, detail: `idle for ${Math.round((nowMs - lastContactMs) / 1000)} s` };
   }
 
@@ -428,4 +370,24 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     else reject(connection, detail);
     this.#options.onClosed(kind, connection.luid, detail);
   }
+}
+
+/** The idlest connection without pending responses. Of a large group, each call examines the next part. */
+function findIdlest<Connection extends TrackedConnection>(group: Set<Connection>): Connection | undefined {
+  let idlest: Connection | undefined;
+  for (const connection of group.values().take(MAX_EXAMINED).toArray()) {
+    if (group.size > MAX_EXAMINED && group.delete(connection)) group.add(connection);
+    if (idlest !== undefined && connection.lastContactMs >= idlest.lastContactMs) continue;
+    if (!connection.hasPendingResponses()) idlest = connection;
+  }
+  return idlest;
+}
+
+function addToGroup<Item>(groups: Map<string, Set<Item>>, key: string, item: Item): void {
+  groups.set(key, (groups.get(key) ?? new Set<Item>()).add(item));
+}
+
+function removeFromGroup<Item>(groups: Map<string, Set<Item>>, key: string, item: Item): void {
+  const group = groups.get(key);
+  if (group?.delete(item) && group.size === 0) groups.delete(key);
 }

@@ -69,8 +69,6 @@ export interface PacketHandler {
    * handled. Returns false to pause until {@linkcode PacketReceiver.resume}.
    */
   handle(packet: Packet): boolean;
-  /** Called after a read in which an oversized frame was skipped. Returns false to pause, like `handle`. */
-  onFrameSkipped?(): boolean;
   /**
    * Called after each read, and on pausing partway through one. `pendingBytes` is the size of the incomplete
    * frame.
@@ -89,7 +87,6 @@ export class PacketReceiver {
   #largeBuffer: Uint8Array<ArrayBuffer> | undefined;
   #lastReadBytes = 0;
   #completedFrame = false;
-  #hasSkipped = false;
   /** Whether the last read drained the socket. */
   #isDrained = true;
   #exemptPacketsLeft = 0;
@@ -126,11 +123,6 @@ export class PacketReceiver {
     this.#completedFrame = false;
     this.#reader.push(buffer.subarray(0, byteCount));
     this.resume();
-  }
-
-  /** Records a skipped oversized frame, which counts as complete although it yields no packet. */
-  recordSkippedFrame(): void {
-    this.#completedFrame = this.#hasSkipped = true;
   }
 
   readonly resume = (): void => {
@@ -182,9 +174,7 @@ export class PacketReceiver {
       this.#completedFrame = true;
       if (!this.#handler.handle(packet) || this.#isClosed) return false;
     }
-    if (!this.#hasSkipped) return true;
-    this.#hasSkipped = false;
-    return this.#handler.onFrameSkipped?.() ?? true;
+    return true;
   }
 
   /** Stops reading and returns the buffers to their pools. */

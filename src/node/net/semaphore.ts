@@ -4,109 +4,100 @@
  * @module
  */
 
-export interface SemaphoreOptions {
-  /** Weight that each holder may acquire outside the shared capacity, so that one holder cannot starve the rest. */
-  readonly reservePerHolder?: number;
-  /** A larger budget that is also charged for the shared capacity in use. */
-  readonly parent?: Semaphore;
-}
-
 interface Waiter {
   readonly weight: number;
-  readonly urgent: boolean;
   readonly wake: () => void;
 }
 
 export class Semaphore {
   readonly capacity: number;
-  readonly #reservePerHolder: number;
-  readonly #parent: Semaphore | undefined;
-  readonly #reserveUsedByHolder = new WeakMap<object, number>();
-  readonly #waiters: Waiter[] = [];
-  #sharedUsed = 0;
-  #reserveUsed = 0;
+  readonly #urgentWaiters = new Set<Waiter>();
+  readonly #waiters = new Set<Waiter>();
+  #used = 0;
 
-  constructor(capacity: number, { reservePerHolder = 0, parent }: SemaphoreOptions = {}) {
+  constructor(capacity: number) {
     this.capacity = Math.floor(capacity);
-    this.#reservePerHolder = reservePerHolder;
-    this.#parent = parent;
   }
 
-  /** Total weight held, including the holders' reserves. */
   get used(): number {
-    return this.#sharedUsed + this.#reserveUsed;
+    return this.#used;
   }
 
-  /** Remaining shared capacity. Negative if `adjust` has overdrawn it. */
+  /** Negative if `adjust` has overdrawn it. */
   get available(): number {
-    return this.capacity - this.#sharedUsed;
+    return this.capacity - this.#used;
   }
 
   get hasCapacity(): boolean {
-    return this.available >= 1;
+    return this.fits(1);
+  }
+
+  /** Backpressure takes time to reach a client, so work is rejected only beyond this overdraft. */
+  get isOverdrawn(): boolean {
+    return this.available < -this.capacity / 2;
   }
 
   get hasWaiters(): boolean {
-    return this.#waiters.length > 0;
+    return this.#urgentWaiters.size + this.#waiters.size > 0;
+  }
+
+  /** Whether `whenAvailable` would not wait. */
+  canStart(weight: number, urgent = false): boolean {
+    return (urgent ? this.#urgentWaiters.size === 0 : !this.hasWaiters) && this.fits(weight);
   }
 
   /** Acquires without queueing. Returns a release function to call once, or undefined if the weight does not fit. */
-  tryAcquire(weight: number, holder?: object): (() => void) | undefined {
-    if (holder && (this.#reserveUsedByHolder.get(holder) ?? 0) + weight <= this.#reservePerHolder) {
-      this.#adjustReserve(holder, weight);
-      return () => this.#adjustReserve(holder, -weight);
-    }
+  tryAcquire(weight: number): (() => void) | undefined {
     if (weight > this.available) return undefined;
     this.adjust(weight);
     return () => this.adjust(-weight);
   }
 
   /**
-   * Holds `weight` while `task` runs. Tasks start in FIFO order, urgent ones first.
+   * Holds `weight` while `task` runs.
    *
    * @param weight at most the capacity; a task of weight 0 never waits
    */
   run<Result>(weight: number, task: () => Promise<Result>, urgent = false): Promise<Result> {
     return new Promise((resolve) => {
-      this.#enqueue({
-        weight,
-        urgent,
-        wake: () => {
-          this.adjust(weight);
-          resolve(Promise.try(task).finally(() => this.adjust(-weight)));
-        },
-      });
+      const start = () => {
+        this.adjust(weight);
+        resolve(Promise.try(task).finally(() => this.adjust(-weight)));
+      };
+      this.whenAvailable(start, weight, urgent);
     });
   }
 
   /** Acquires (positive) or releases (negative) unconditionally, to account for memory that is already allocated. */
   adjust(delta: number): void {
-    this.#sharedUsed += delta;
-    this.#parent?.adjust(delta);
-    if (delta >= 0) return;
-    while (this.#waiters[0] !== undefined && this.#waiters[0].weight <= this.available) {
-      this.#waiters.shift()?.wake();
-    }
+    this.#used += delta;
+    if (delta < 0) this.wakeWaiters();
   }
 
   /**
-   * Calls `wake` when there is capacity, without acquiring any. It runs inside the releasing call, so it should only
-   * schedule work, and that work must check the capacity again.
+   * Calls `wake` when `weight` fits, without acquiring it, in FIFO order with urgent waiters first. It runs inside the
+   * releasing call, so it should only acquire and schedule. Returns a function that cancels the wait.
    */
-  whenAvailable(wake: () => void): void {
-    this.#enqueue({ weight: 1, urgent: false, wake });
+  whenAvailable(wake: () => void, weight = 1, urgent = false): () => void {
+    const [waiter, queue] = [{ weight, wake }, urgent ? this.#urgentWaiters : this.#waiters];
+    if (weight === 0 || this.canStart(weight, urgent)) wake();
+    else queue.add(waiter);
+    return () => {
+      if (queue.delete(waiter)) this.wakeWaiters();
+    };
   }
 
-  #enqueue(waiter: Waiter): void {
-    const position = waiter.urgent
-      ? this.#waiters.findLastIndex(({ urgent }) => urgent) + 1
-      : this.#waiters.length;
-    if (waiter.weight === 0 || (position === 0 && waiter.weight <= this.available)) waiter.wake();
-    else this.#waiters.splice(position, 0, waiter);
+  protected fits(weight: number): boolean {
+    return weight <= this.available;
   }
 
-  #adjustReserve(holder: object, delta: number): void {
-    this.#reserveUsed += delta;
-    this.#reserveUsedByHolder.set(holder, (this.#reserveUsedByHolder.get(holder) ?? 0) + delta);
+  protected wakeWaiters(): void {
+    while (this.hasWaiters) {
+      const queue = this.#urgentWaiters.size > 0 ? this.#urgentWaiters : this.#waiters;
+      const first = queue.values().next().value!;
+      if (!this.fits(first.weight)) return;
+      queue.delete(first);
+      first.wake();
+    }
   }
 }

@@ -19,15 +19,14 @@ import {
   type PeerEnvelope,
   type PeerMessage,
 } from "../../../packraft/mod.ts";
-import type { Limits } from "../../config/mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
 import { type Cluster, formatClusterName, isSameCluster, senderMachineName } from "../../replica/mod.ts";
 import type { AuditLog } from "../audit_log.ts";
 import { isLoopback, isSameHost } from "../net/addresses.ts";
-import { type ConnectionCounts, ConnectionTable, getConnectionLimits } from "../net/connection_table.ts";
+import { type ConnectionCounts, ConnectionTable } from "../net/connection_table.ts";
 import type { ThrottledLog } from "../throttled_log.ts";
 import type { LuidSource } from "../luids.ts";
-import type { MemoryPools } from "../net/memory_pools.ts";
+import type { MemoryPools, NodeLimits } from "../net/memory_pools.ts";
 import { LargeBuffers } from "../net/large_buffers.ts";
 import { type PacketHandler, PacketReceiver, ReadResources } from "../net/packet_receiver.ts";
 import type { ByteStream, Port, StreamHandler, Timers } from "../platform.ts";
@@ -37,6 +36,8 @@ import { LoopBudget } from "../loop/loop_budget.ts";
 
 /** Must exceed the maximum linger. */
 const IDLE_TIMEOUT_MS = 5_000;
+/** A seven-node cluster needs six, or one per in-flight message in one-shot mode. */
+const MAX_CONNECTIONS = 256;
 const DISCARD_BUFFER_BYTES = 4 * 1024;
 /**
  * Peers are few and send large messages, so they get fewer and larger buffers than clients. Reassembling a
@@ -64,7 +65,7 @@ export interface PeerListenerOptions {
   /** An uncached clock, so that budgets can measure time within an iteration. Defaults to `timers`. */
   readonly budgetTimers?: Timers;
   readonly pools: MemoryPools;
-  readonly limits: Limits;
+  readonly limits: NodeLimits;
   readonly receive: (envelope: PeerEnvelope, message: PeerMessage) => void;
   /** Called for a message from a node of another cluster or with a different state machine. */
   readonly receiveForeign: (envelope: PeerEnvelope, message: PeerMessage) => void;
@@ -85,7 +86,9 @@ export class PeerListener {
       new LargeBuffers(BATCH_READ_BYTES, MAX_BATCH_READERS),
     );
     this.#table = new ConnectionTable({
-      ...getConnectionLimits(options.limits, "peer_connections"),
+      name: "peer_connections",
+      maxConnections: MAX_CONNECTIONS,
+      maxNew: MAX_CONNECTIONS,
       maxIncompleteBytes: options.pools.peerFrameBytes,
       frameTimeoutMs: options.limits.frameTimeoutMs,
       idleTimeoutMs: IDLE_TIMEOUT_MS,

@@ -94,3 +94,21 @@ export function getHostMemoryBytes(): number {
   const process: { constrainedMemory?(): number } | undefined = Reflect.get(globalThis, "process");
   return Math.min(Deno.systemMemoryInfo().total, process?.constrainedMemory?.() || Infinity);
 }
+
+let openFileLimit: number | undefined;
+
+/**
+ * Returns 0 without a shell or the permission to run it: Deno has no getrlimit, and reading /proc requires all
+ * permissions. The result is cached, so that the permission can be revoked afterwards.
+ */
+export function getOpenFileLimit(): number {
+  if (openFileLimit !== undefined) return openFileLimit;
+  try {
+    if (Deno.permissions.querySync({ name: "run" }).state !== "granted") return 0;
+    const { stdout } = new Deno.Command("/bin/sh", { args: ["-c", "ulimit -n"], clearEnv: true })
+      .outputSync();
+    return openFileLimit = Number(new TextDecoder().decode(stdout).replace("unlimited", "Infinity")) || 0;
+  } catch {
+    return 0;
+  }
+}

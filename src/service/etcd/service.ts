@@ -6,6 +6,7 @@
 import {
   ALIAS_REPORT,
   type AliasedLease,
+  type AliasReport,
   ETCD_DATABASE,
   HISTORY_REPORT,
   type HistoryEntry,
@@ -28,7 +29,7 @@ import {
   retryIfCompacted,
   toHistoryRead,
 } from "../../client/mod.ts";
-import { RangeRead } from "../../kv/mod.ts";
+import { Heap, RangeRead } from "../../kv/mod.ts";
 import type { ScanPermit, StoreService } from "../store_service.ts";
 import type {
   DeleteRangeRequest,
@@ -48,6 +49,7 @@ const database = ETCD_DATABASE;
 const MIN_TTL_SECONDS = 2;
 /** A larger response needs a permit. */
 const SMALL_RESPONSE_BYTES = 64 * 1024;
+const LEASES_PER_SLICE = 1_024;
 const SORTED_ENTRIES_PER_SLICE = 16;
 
 /** Converts a slice of a response while its bytes, which are views of the store, are valid. */
@@ -263,10 +265,11 @@ export class EtcdService<Kv> {
     options?: CallOptions,
   ): Promise<TimeToLiveResponse> {
     const ranges = keys === true ? [{ from: EMPTY, before: EMPTY }] : keys || [];
+    const reports: AliasReport[] = [];
     // The id of a key without a lease would select all leases.
-    const { revision, reports } = id === 0n
-      ? { revision: await this.readRevision(options), reports: [] }
-      : await this.#queryLeases(id, ranges, options);
+    const revision = id === 0n
+      ? await this.readRevision(options)
+      : await this.#visitLeases(id, ranges, options, (report) => reports.push(report));
     const [lease] = reports;
     if (lease?.alias !== id) return { revision, id, ttlSeconds: -1, grantedTtlSeconds: 0, keys: [] };
     return {
@@ -280,19 +283,42 @@ export class EtcdService<Kv> {
 
   /** Sorted by expiry. Needs access to the whole database. */
   async leases(options?: CallOptions): Promise<{ revision: number; ids: bigint[] }> {
-    const { revision, reports } = await this.#queryLeases(0n, [], options);
-    return { revision, ids: reports.sort((a, b) => a.remainingMs - b.remainingMs).map(({ alias }) => alias) };
+    // A heap can sort in slices.
+    const heap = new Heap<{ alias: bigint; remainingMs: number; order: number; heapIndex: number }>(
+      (a, b) => a.remainingMs - b.remainingMs || a.order - b.order,
+    );
+    const revision = await this.#visitLeases(0n, [], options, ({ alias, remainingMs }) => {
+      heap.add({ alias, remainingMs, order: heap.size, heapIndex: 0 });
+    });
+    const ids: bigint[] = [];
+    const takeSome = () => {
+      for (let count = 0; count < LEASES_PER_SLICE && heap.first !== undefined; count++) {
+        ids.push(heap.first.alias);
+        heap.remove(heap.first);
+      }
+    };
+    while (heap.size > 0) await this.#store.replica.runSlice("large", takeSome);
+    return { revision, ids };
   }
 
-  async #queryLeases(alias: bigint, ranges: readonly KeyRange[], options?: CallOptions) {
-    const { results: [header, ...leases] } = await this.#store.query("aliasedLeases", {
-      database,
-      alias,
-      ranges,
-    }, options);
-    if (header === undefined) throw historyError("noHistory");
-    const { revision } = decodeResult(HISTORY_REPORT, header);
-    return { revision, reports: leases.map((lease) => decodeResult(ALIAS_REPORT, lease)) };
+  /** Decodes a page at a time. Resolves to the revision. */
+  async #visitLeases(
+    alias: bigint,
+    ranges: readonly KeyRange[],
+    options: CallOptions | undefined,
+    visit: (report: AliasReport) => void,
+  ): Promise<number> {
+    let revision: number | undefined;
+    for await (
+      const { results } of this.#store.queryStream("aliasedLeases", { database, alias, ranges }, options)
+    ) {
+      for (const result of results) {
+        if (revision === undefined) revision = decodeResult(HISTORY_REPORT, result).revision;
+        else visit(decodeResult(ALIAS_REPORT, result));
+      }
+    }
+    if (revision === undefined) throw historyError("noHistory");
+    return revision;
   }
 
   async #changeLease(

@@ -23,6 +23,9 @@ const RESPONSE_BYTES = 32 * 1024;
 /** Each is less than a millisecond of work. */
 const SLICE_EVENTS = 128;
 const SLICE_BYTES = 256 * 1024;
+const SLICE_WATCHES = 128;
+/** The memory of a watch, excluding its cursor. */
+const WATCH_BYTES = 384;
 const MEMORY_RETRY_MS = 500;
 /** With `progressNotify`, a watch is notified at the second tick without a response. */
 const TICK_MS = 2_500;
@@ -46,8 +49,8 @@ export interface WatchSink<Event extends { readonly length: number }> {
   encode(event: RevisionEvent): Event;
   /** Asks for a call to `take`. It may run during an apply, so it must only schedule. */
   wake(): void;
-  /** Accounts for memory and watches. Returns false, and charges nothing, if an increase does not fit. */
-  tryCharge(deltaBytes: number, deltaWatches?: number): boolean;
+  /** Accounts for unsent events, or for watches. Returns false, and charges nothing, if an increase does not fit. */
+  tryCharge(eventBytes: number, watchBytes?: number): boolean;
 }
 
 interface CreateRequest extends WatchRequest {
@@ -59,7 +62,8 @@ interface CreateRequest extends WatchRequest {
 
 interface Watch {
   readonly id: bigint;
-  readonly request: CreateRequest;
+  /** Without the keys, which would retain the whole message. */
+  readonly request: Omit<CreateRequest, "key">;
   readonly cursor: HistoryWatcher;
   /** If it is in neither queue, it has caught up. */
   isQueued: boolean;
@@ -106,12 +110,17 @@ export class WatchSession<Event extends { readonly length: number }> {
 
   #add(request: CreateRequest, spec: HistoryWatch): Promise<void> {
     const { replica } = this.#store;
-    if (!this.#sink.tryCharge(0, 1)) throw new RejectedError("too many watches", "overloaded");
     if (!request.startRevision) spec = { ...spec, afterRevision: this.#revision };
+    const cursor = replica.machine.watchHistory(spec, () => this.#enqueue(watch));
+    if (!this.#sink.tryCharge(0, WATCH_BYTES + cursor.sizeBytes)) {
+      cursor.close();
+      throw new RejectedError("too many watches", "overloaded");
+    }
     while (this.#watches.has(this.#nextId)) this.#nextId++;
     const id = request.watchId || this.#nextId++;
-    const cursor = replica.machine.watchHistory(spec, () => this.#enqueue(watch));
-    const watch: Watch = { id, request, cursor, isQueued: false, idleTicks: 0 };
+    const { startRevision, noPut, noDelete, progressNotify, fragment } = request;
+    const options = { startRevision, noPut, noDelete, progressNotify, fragment };
+    const watch: Watch = { id, request: options, cursor, isQueued: false, idleTicks: 0 };
     this.#watches.set(id, watch);
     replica.node.watchCount++;
     replica.node.countObservers(1);
@@ -161,8 +170,15 @@ export class WatchSession<Event extends { readonly length: number }> {
     this.#isClosed = true;
     this.#cancelTick?.();
     this.#cancelRetry?.();
-    for (const id of this.#watches.keys()) this.#remove(id);
+    void this.#removeAll();
     this.#reply?.onTaken();
+  }
+
+  /** A stream can have hundreds of thousands of watches. */
+  async #removeAll(): Promise<void> {
+    const ids = this.#watches.keys();
+    const removeSome = () => ids.take(SLICE_WATCHES).forEach((id) => this.#remove(id));
+    while (this.#watches.size > 0) await this.#store.replica.runSlice("large", removeSome);
   }
 
   get #revision(): number {
@@ -256,11 +272,13 @@ export class WatchSession<Event extends { readonly length: number }> {
 
   #remove(id: bigint): boolean {
     const { node } = this.#store.replica;
-    this.#watches.get(id)?.cursor.close();
-    if (!this.#watches.delete(id)) return false;
+    const cursor = this.#watches.get(id)?.cursor;
+    if (cursor === undefined) return false;
+    cursor.close();
+    this.#watches.delete(id);
     node.watchCount--;
     node.countObservers(-1);
-    this.#sink.tryCharge(0, -1);
+    this.#sink.tryCharge(0, -WATCH_BYTES - cursor.sizeBytes);
     return true;
   }
 

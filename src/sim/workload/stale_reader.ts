@@ -5,14 +5,13 @@
  * @module
  */
 import type { ClientRequest, ClientResponse } from "../../../packraft/mod.ts";
-import { DEFAULT_LIMITS } from "../../config/mod.ts";
 import {
   type ByteStream,
   ClientConnection,
   ClientRequester,
   LoopBudget,
+  Pool,
   ResponseBuffers,
-  Semaphore,
 } from "../../node/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import type { HostWorld } from "../host_world.ts";
@@ -31,9 +30,9 @@ const NO_STREAM: ByteStream = {
 export const STALE_READER = new ClientRequester(
   new ClientConnection("", NO_STREAM, NO_TIMERS, {
     budget: new LoopBudget(0, NO_TIMERS),
-    unsent: new Semaphore(0),
+    unsent: new Pool("", 0),
     buffers: new ResponseBuffers(),
-    limits: DEFAULT_LIMITS,
+    queuedReads: new Pool("", 0),
     stallDetector: { measure: (_who, _what, step) => step() },
   }),
   "",

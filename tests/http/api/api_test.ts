@@ -26,7 +26,7 @@ async function listPages(cluster: ApiCluster, query: string, call?: Call): Promi
 async function waitForEmptyPools(cluster: ApiCluster): Promise<void> {
   await eventually("the memory pools to be released", WAIT_TIMEOUT_MS, async () => {
     const metrics = await (await cluster.send("GET /metrics")).text();
-    return metrics.match(/pool="http_(responses|watches)"} 0$/gm)?.length === 2;
+    return metrics.match(/pool="(http_responses|http_events|watches)"} 0$/gm)?.length === 3;
   });
 }
 
@@ -239,8 +239,8 @@ testOnLoopback("roles and scopes apply, and denials are audited without the key"
   await waitForEmptyPools(cluster);
 });
 
-testOnLoopback("one token cannot take all watches or pending requests", async () => {
-  await using cluster = await ApiCluster.start(1, "[limits]\ntoken_percent = 1");
+testOnLoopback("one token cannot take all watches, and its requests wait for its share", async () => {
+  await using cluster = await ApiCluster.start(1, "[limits]\ntoken_percent = 1\nmemory_bytes = 184549376");
   using client = Deno.createHttpClient({ http1: false, http2: true });
   const send = (path: string, init: RequestInit = {}) =>
     cluster.fetch(1, path, { ...init, ...{ client }, headers: { authorization: "Bearer shop-token" } });
@@ -252,7 +252,7 @@ testOnLoopback("one token cannot take all watches or pending requests", async ()
   const codes = await Promise.all(
     Array.from({ length: 100 }, async () => (await (await send("/v1/explain")).json()).code),
   );
-  assertEquals(new Set(codes), new Set([undefined, "overloaded"]));
+  assertEquals(new Set(codes), new Set([undefined]));
   assertEquals((await (await send("/v1/whoami")).json()).name, "shop");
 });
 

@@ -1,7 +1,10 @@
 /** What the comparison with etcd does not cover: authentication, limits, backpressure and failures. */
 import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertMatch } from "@std/assert";
+import { concat } from "@std/bytes";
 import { MIN_MEMORY_BYTES } from "../../../src/config/limits.ts";
 import { etcdError } from "../../../src/http/etcd/errors.ts";
+import { PutRequestSchema } from "../../../src/http/etcd/etcd_pb.ts";
+import { GRPC } from "../../../src/http/etcd/grpc.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
 import { HttpCluster } from "../http_node.ts";
@@ -131,19 +134,32 @@ testOnProcesses("reads and transactions with large responses do not deadlock", a
   for (const { message } of await Promise.all([...reads, ...transactions])) assertEquals(message, undefined);
 });
 
-testOnProcesses("a watch beyond its token's limit is rejected, and the others continue", async () => {
-  await using stack = new AsyncDisposableStack();
-  const path = stack.adopt(Deno.makeTempFileSync(), Deno.removeSync);
-  const token = "secret";
-  await writeTokens(path, [{ name: "app", role: "write", token }]);
-  const { client } = await start(stack, 1, `[access]\ntokens = "${path}"\n[limits]\ntoken_percent = 1`);
-  const watch = client.open("watch", { token });
-  let response = await watch.call({ create_request: { key, watch_id: 1 } });
-  while (!response.canceled) response = await watch.call({ create_request: { key: btoa("idle") } });
-  assertMatch(response.cancel_reason, /ResourceExhausted.*too many requests/);
-  await client.grpc("kv/put", { key }, { token });
-  assertEquals((await watch.next()).watch_id, "1");
-});
+testOnProcesses(
+  "a watch or stream beyond its token's limit is rejected, and the others continue",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const path = stack.adopt(Deno.makeTempFileSync(), Deno.removeSync);
+    const token = "secret";
+    await writeTokens(path, [{ name: "app", role: "write", token }]);
+    const { client } = await start(
+      stack,
+      1,
+      `[access]\ntokens = "${path}"\n[limits]\ntoken_percent = 1\nmemory_bytes = ${MIN_MEMORY_BYTES}`,
+    );
+    const watch = client.open("watch", { token });
+    let response = await watch.call({ create_request: { key, watch_id: 1 } });
+    while (!response.canceled) response = await watch.call({ create_request: { key: btoa("idle") } });
+    assertMatch(response.cancel_reason, /ResourceExhausted.*too many requests/);
+    for (const path of ["watch", "lease/keepalive"]) {
+      assertFails(
+        await client.open(path, { token }).next(),
+        "overloaded",
+      );
+    }
+    await client.grpc("kv/put", { key }, { token });
+    assertEquals((await watch.next()).watch_id, "1");
+  },
+);
 
 testOnProcesses("a serializable read sees the writes that its node has acknowledged", async () => {
   await using stack = new AsyncDisposableStack();
@@ -164,7 +180,7 @@ testOnProcesses(
     await using stack = new AsyncDisposableStack();
     const { cluster, client } = await start(stack, 1);
     const readPoolBytes = async () =>
-      Number(/used_bytes\{pool="http_watches"\} (\d+)/.exec((await cluster.get(1, "/metrics")).text)![1]);
+      Number(/used_bytes\{pool="http_events"\} (\d+)/.exec((await cluster.get(1, "/metrics")).text)![1]);
     const watch = client.open("watch");
     for (const each of [key, key, btoa("idle")]) await watch.call({ create_request: { key: each } });
     for (let i = 0; i < 25; i++) await client.json("kv/put", { key, value: "A".repeat(80_000) });
@@ -218,5 +234,22 @@ testOnProcesses(
     await client.grpc("kv/put", { key });
     while (response.events === undefined) response = await patient.next();
     assertEquals(response.events[0].kv.mod_revision, "3");
+  },
+);
+
+testOnProcesses(
+  "a burst of large puts on one connection waits through flow control, and none fails",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { client } = await start(stack, 1, `[limits]\nmemory_bytes = ${MIN_MEMORY_BYTES}`);
+    const http = stack.use(Deno.createHttpClient({ http1: false, http2: true }));
+    const body = concat([
+      ...GRPC.encode(PutRequestSchema, { key, value: new Uint8Array(300_000) }, false).parts,
+    ]);
+    await Promise.all(Array.from({ length: 160 }, async () => {
+      const init = { method: "POST", client: http, headers: GRPC.headers, body: ReadableStream.from([body]) };
+      await (await fetch(`${client.url}/etcdserverpb.KV/Put`, init)).bytes();
+    }));
+    assertEquals((await client.grpc("kv/range", { key })).header.revision, "161");
   },
 );

@@ -6,9 +6,8 @@
  */
 import { assertEquals } from "@std/assert";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
-import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { systemClock } from "../../../src/http/gateway/clock.ts";
-import { computeMemoryPools } from "../../../src/node/mod.ts";
+import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/node/mod.ts";
 import { HttpAuthenticator } from "../../../src/http/authenticator.ts";
 import { TestListener } from "../test_listener.ts";
 import { KvConnectGateway } from "../../../src/http/kv_connect/mod.ts";
@@ -23,7 +22,8 @@ function database(): { readonly url: string } & AsyncDisposable {
     createStore: () => store,
     databaseId: DATABASE_ID,
     pools: computeMemoryPools(undefined, 0),
-    limits: DEFAULT_LIMITS,
+    limits: FALLBACK_LIMITS,
+    watches: new Pool("watches", Infinity),
     authenticator: new HttpAuthenticator(new AccessPolicy()),
     clock: systemClock,
   });

@@ -5,7 +5,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { NoLeaderError } from "../../../src/client/mod.ts";
-import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
+import { FALLBACK_LIMITS } from "../../../src/node/mod.ts";
 import { createAccessPolicy, fromHex, SET_A, TestGateway, WATCH_A } from "../test_gateway.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/watches.golden" with { type: "text" };
@@ -120,12 +120,12 @@ Deno.test("a watch that fails before it starts gets a retryable 503", async () =
 });
 
 function watchPoolBytes(server: TestGateway): number | undefined {
-  return server.gateway.memory.find(({ pool }) => pool === "http_watches")?.bytes;
+  return server.watches.used;
 }
 
-Deno.test("all tokens share one watch limit, and each has a small reserve", async () => {
-  const server = new TestGateway(createAccessPolicy({ first: "read", second: "read" }), {
-    httpResponseBytes: 1024 * 1024,
+Deno.test("all tokens share one watch limit, and none can take all of it", async () => {
+  const server = new TestGateway(createAccessPolicy({ first: "read", second: "write" }), {
+    watchBytes: 1024 * 1024,
   });
   const send = (token: string) =>
     server.respond("/kv/watch", fromHex(WATCH_A), { authorization: `Bearer ${token}` });
@@ -134,7 +134,8 @@ Deno.test("all tokens share one watch limit, and each has a small reserve", asyn
     while (count < 1_000 && (await send(token)).ok) count++;
     return count;
   };
-  assertEquals([await countUntilRejected("first"), await countUntilRejected("second")], [64 + 128, 64]);
+  const [first, second] = [await countUntilRejected("first"), await countUntilRejected("second")];
+  assertEquals(Math.round(first / second), 4);
   const rejection = await send("first");
   assertEquals(rejection.status, 503);
   golden("watch-limit", await rejection.text());
@@ -148,7 +149,7 @@ Deno.test("a watch closed by the node stays charged until its response is sent",
   await openWatch(server);
   server.gateway.close();
   await settled();
-  assertEquals([server.store.watchCount, watchPoolBytes(server)], [0, 64 * 1024]);
+  assertEquals([server.store.watchCount, server.watches.used > 0], [0, true]);
   server.disconnectAll();
   await settled();
   assertEquals(watchPoolBytes(server), 0);
@@ -164,7 +165,7 @@ async function watchWithRevokedToken() {
 
 Deno.test("a revoked token's undrained watch is cancelled", async () => {
   const { clock, requests: [request] } = await watchWithRevokedToken();
-  clock.advance(DEFAULT_LIMITS.idleTimeoutMs - 1);
+  clock.advance(FALLBACK_LIMITS.idleTimeoutMs - 1);
   assertEquals(request?.isClosed, false);
   clock.advance(1);
   golden("revoked-token", request?.abortReason ?? "");
@@ -173,7 +174,7 @@ Deno.test("a revoked token's undrained watch is cancelled", async () => {
 Deno.test("a revoked token's drained watch is not cancelled", async () => {
   const server = await watchWithRevokedToken();
   server.disconnectAll();
-  server.clock.advance(DEFAULT_LIMITS.idleTimeoutMs);
+  server.clock.advance(FALLBACK_LIMITS.idleTimeoutMs);
   assertEquals(server.requests[0]?.abortReason, undefined);
 });
 

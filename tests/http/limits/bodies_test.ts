@@ -1,11 +1,9 @@
-import { assertEquals, assertRejects } from "@std/assert";
+import { assertEquals } from "@std/assert";
+import { setImmediate } from "node:timers/promises";
 import { BodyReader } from "../../../src/http/limits/bodies.ts";
-import { HttpError } from "../../../src/http/mod.ts";
-import { goldenFile } from "../../../tools/golden.ts";
-import expected from "./testdata/bodies.golden" with { type: "text" };
+import { Pool } from "../../../src/node/mod.ts";
+import { ManualClock } from "../test_gateway.ts";
 import { TestRequest } from "../test_request.ts";
-
-const golden = goldenFile(import.meta, expected);
 
 function createRequest(byteCount: number, body: BodyInit): TestRequest {
   return new TestRequest("http://node/", {
@@ -15,8 +13,9 @@ function createRequest(byteCount: number, body: BodyInit): TestRequest {
   });
 }
 
-function createReader(budgetBytes: number): BodyReader {
-  return new BodyReader({ wallMs: () => 0, nowMs: () => 0, after: () => () => {} }, budgetBytes);
+function createReader(budgetBytes: number) {
+  const [pool, clock] = [new Pool("http_requests", budgetBytes), new ManualClock()];
+  return Object.assign(new BodyReader(clock, pool, pool), { pool, clock });
 }
 
 const echo = (body: Uint8Array) => Promise.resolve(body);
@@ -24,9 +23,8 @@ const echo = (body: Uint8Array) => Promise.resolve(body);
 Deno.test("stalled large bodies cannot starve small ones", async () => {
   const reader = createReader(16 * 1024 * 1024);
   const stall = () => reader.withBody(createRequest(1_000_000, new ReadableStream()), echo);
-  for (let count = 0; count < 12; count++) void stall();
-  assertEquals(reader.bytes, 12 * (1_000_000 + 8 * 1024), "three quarters of the budget");
-  golden("overloaded", (await assertRejects(stall, HttpError)).message);
+  for (let count = 0; count < 20; count++) void stall();
+  assertEquals(reader.pool.used, 12 * (1_000_000 + 8 * 1024), "three quarters of the budget");
   assertEquals(await reader.withBody(createRequest(1, Uint8Array.of(7)), echo), Uint8Array.of(7));
 });
 
@@ -42,14 +40,12 @@ Deno.test("a request stays charged until it completes or fails", async () => {
     }));
     await hasBody.promise;
   }
-  golden(
-    "overloaded",
-    (await assertRejects(() => reader.withBody(createRequest(1, Uint8Array.of(7)), echo), HttpError)).message,
-  );
+  requests.push(reader.withBody(createRequest(1, Uint8Array.of(7)), echo));
+  assertEquals(reader.pool.share().hasWaiters, true);
   completions[0].resolve();
   completions[1].reject(new Error("no leader"));
   await Promise.allSettled(requests);
-  assertEquals(reader.bytes, 0);
+  assertEquals(reader.pool.used, 0);
 });
 
 Deno.test("the chunks of a body without Content-Length are not retained", async () => {
@@ -67,4 +63,25 @@ Deno.test("the chunks of a body without Content-Length are not retained", async 
   const request = new TestRequest("http://node/", { method: "POST", body });
   const read = await createReader(16 * 1024 * 1024).withBody(request, echo);
   assertEquals([read.toHex(), read.buffer.byteLength], [sent.toHex(), sent.length]);
+});
+
+Deno.test("admitted requests wait while earlier ones have outgrown the pool by being decoded", async () => {
+  const reader = createReader(1_000_000);
+  const unblocked = Promise.withResolvers<void>();
+  let decodedCount = 0;
+  const calls = Array.from(
+    { length: 4 },
+    () =>
+      reader.withBody(createRequest(1, Uint8Array.of(7)), (_, chargeBytes) => {
+        decodedCount++;
+        chargeBytes(800_000);
+        return unblocked.promise;
+      }),
+  );
+  await setImmediate();
+  assertEquals(decodedCount, 2);
+  unblocked.resolve();
+  await setImmediate();
+  reader.clock.advance(100);
+  await Promise.all(calls);
 });

@@ -6,6 +6,7 @@
 import { assert, assertEquals, assertInstanceOf } from "@std/assert";
 import { type ConnectionHandle, HttpError } from "../../../src/http/mod.ts";
 import { PendingResponse, PendingResponses } from "../../../src/http/limits/pending_responses.ts";
+import { Pool } from "../../../src/node/mod.ts";
 import { ManualClock } from "../test_gateway.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/pending_responses.golden" with { type: "text" };
@@ -42,7 +43,7 @@ interface TrackedRead {
 
 class Fixture {
   readonly clock = new ManualClock();
-  readonly responses = new PendingResponses(this.clock, BUDGET_BYTES, LIMITS);
+  readonly responses = new PendingResponses(this.clock, new Pool("http_responses", BUDGET_BYTES), LIMITS);
 
   /** @param size the response size in bytes, or a function of the 1-based build attempt */
   async request(

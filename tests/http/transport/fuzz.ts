@@ -11,7 +11,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
-import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
+import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/node/mod.ts";
 import { HttpAuthenticator } from "../../../src/http/authenticator.ts";
 import { GatewayResources } from "../../../src/http/gateway/resources.ts";
 import type { HttpRequest, HttpResponse } from "../../../src/http/mod.ts";
@@ -25,7 +25,7 @@ const ROUNDS = 6;
 /** Enough for a connection's pipelined requests to time out one after another. */
 const SETTLE_MS = 130_000;
 /** Makes the server queue, reject and evict. */
-const TIGHT_LIMITS = { ...DEFAULT_LIMITS, httpConnections: 7, frameTimeoutMs: 200 };
+const TIGHT_LIMITS = { ...FALLBACK_LIMITS, httpConnections: 7, frameTimeoutMs: 200 };
 const LARGE_BODY = new Uint8Array(17_000);
 const HUGE_BODY = new Uint8Array(400_000);
 
@@ -36,10 +36,11 @@ class Target {
   /** Open requests, running handlers and running generators. */
   #activeCount = 0;
   readonly #resources: GatewayResources;
+  readonly #watches: Pool;
   readonly #random: Random;
 
   constructor(random: Random, isTight: boolean) {
-    const [limits, poolBytes] = isTight ? [TIGHT_LIMITS, 80_000] : [DEFAULT_LIMITS, 2 ** 25];
+    const [limits, poolBytes] = isTight ? [TIGHT_LIMITS, 80_000] : [FALLBACK_LIMITS, 2 ** 25];
     this.#random = random;
     this.server = new VirtualServer((request) => {
       this.#activeCount += 2;
@@ -55,7 +56,13 @@ class Target {
       authenticator: new HttpAuthenticator(new AccessPolicy(), true),
       clock: { after: process.after, nowMs: () => process.now(), wallMs: () => process.wallNow() },
       createStore: () => ({} as StoreService), // no handler uses it
-      pools: { httpRequestBytes: poolBytes, httpResponseBytes: poolBytes },
+      pools: {
+        ...computeMemoryPools(undefined, 0),
+        httpRequestBytes: poolBytes,
+        httpResponseBytes: poolBytes,
+        httpEventBytes: poolBytes / 20,
+      },
+      watches: this.#watches = new Pool("watches", poolBytes),
       limits,
     });
   }
@@ -65,7 +72,7 @@ class Target {
     const { listener: { counts: { open, incompleteBytes }, memory }, timers } = this.server;
     return [
       ...Object.entries({ open, incompleteBytes, timers: timers.size, active: this.#activeCount }),
-      ...[...memory, ...this.#resources.memory].map(({ pool, bytes }) => [pool, bytes]),
+      ...[...memory, this.#watches.report, ...this.#resources.memory].map(({ pool, bytes }) => [pool, bytes]),
     ].filter(([, amount]) => amount !== 0);
   }
 
@@ -80,10 +87,10 @@ class Target {
         return { status, body: await resources.limitRead(request, () => Promise.resolve(body)) };
       }
       case "/watch": {
-        resources.principals.authenticate(request).watches.reserve(request, () => {});
+        const account = resources.principals.authenticate(request).streams.open(request, () => {});
         const sizes = [10, 2_000];
         const build = () => this.#pause().then(() => LARGE_BODY.subarray(0, sizes.pop() ?? 0));
-        return { status, body: resources.responses.stream(request, 1_000, build) };
+        return { status, body: resources.responses.stream(account, build) };
       }
       case "/duplex":
         return { status, body: this.#copy(request), trailers: { done: "yes" } };

@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { equals } from "@std/bytes";
 import { ANONYMOUS } from "../../../src/auth/mod.ts";
-import { DEFAULT_LIMITS, type Limits } from "../../../src/config/mod.ts";
+import { FALLBACK_LIMITS, type NodeLimits } from "../../../src/node/mod.ts";
 import type { HttpHandler } from "../../../src/http/mod.ts";
 import { TlsPort } from "../../../src/platform/deno/tls/tls_port.ts";
 import { HOST, pause, readToEnd, testOnLoopback, until } from "../../node/loopback.ts";
@@ -13,8 +13,12 @@ import { echo, TOKEN } from "./virtual_server.ts";
 const IDENTITY = await createTlsIdentity({ cluster: CLUSTER, node: 1 });
 const PARTIAL_HELLO = Uint8Array.of(0x16, 3, 1, 2, 0, 1);
 
-function start(handle: HttpHandler, overrides: Partial<Limits> = {}, { hasTls = true, http2 = false } = {}) {
-  const limits = { ...DEFAULT_LIMITS, frameTimeoutMs: 600_000, ...overrides };
+function start(
+  handle: HttpHandler,
+  overrides: Partial<NodeLimits> = {},
+  { hasTls = true, http2 = false } = {},
+) {
+  const limits = { ...FALLBACK_LIMITS, frameTimeoutMs: 600_000, idleTimeoutMs: 600_000, ...overrides };
   const listener = new TestListener(
     { handle, close() {} },
     { limits, identify: ({ headers }) => headers.has("authorization") ? ANONYMOUS : undefined },
@@ -76,7 +80,7 @@ testOnLoopback("a burst of handshakes from one address is queued", async () => {
 
 testOnLoopback("a handshake is closed when it times out or the client disconnects", async () => {
   for (const disconnects of [false, true]) {
-    await using server = start(hello, disconnects ? {} : { frameTimeoutMs: 50 });
+    await using server = start(hello, disconnects ? {} : { idleTimeoutMs: 50 });
     const anonymous = server.use(await server.listener.connect());
     await anonymous.write(PARTIAL_HELLO);
     if (disconnects) await anonymous.closeWrite();

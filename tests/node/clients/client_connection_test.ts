@@ -7,11 +7,11 @@ import {
   PacketReader,
   STORE_QUERIES,
 } from "../../../packraft/mod.ts";
-import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
+import { ANONYMOUS } from "../../../src/auth/mod.ts";
 import { Store } from "../../../src/kv/mod.ts";
 import { ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { ResponseBuffers } from "../../../src/node/clients/response_buffers.ts";
-import { Semaphore } from "../../../src/node/net/semaphore.ts";
+import { Pool } from "../../../src/node/net/pool.ts";
 import { ClientConnection, type WriteResources } from "../../../src/node/clients/client_connection.ts";
 import { LoopBudget } from "../../../src/node/loop/loop_budget.ts";
 import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
@@ -41,20 +41,22 @@ function createConnection(
   pair: SocketPair,
   {
     budget = new LoopBudget(Infinity, PLATFORM),
-    unsent = new Semaphore(Infinity),
+    unsent = new Pool("responses", Infinity),
     buffers = new ResponseBuffers(),
     stallDetector = NO_STALL_DETECTOR,
   }: Partial<
     WriteResources
   > = {},
 ): ClientConnection {
-  return createClientConnection(pair.near, {
+  const client = createClientConnection(pair.near, {
     budget,
     unsent,
     buffers,
-    limits: DEFAULT_LIMITS,
+    queuedReads: new Pool("queued_reads", Infinity),
     stallDetector,
   });
+  client.identity = ANONYMOUS;
+  return client;
 }
 
 /** Like the listener, flushes responses at the end of the iteration. */
@@ -264,13 +266,13 @@ testOnLoopback(
   async () => {
     using stalled = await SocketPair.open();
     using waiting = await SocketPair.open();
-    const shared = { unsent: new Semaphore(1), budget: new LoopBudget(Infinity, PLATFORM) };
+    const shared = { unsent: new Pool("responses", 1), budget: new LoopBudget(Infinity, PLATFORM) };
     const [first, second] = [createConnection(stalled, shared), createConnection(waiting, shared)];
     const [generated, generatedLater] = [{ count: 0 }, { count: 0 }];
     first.startRequest();
     respond(first, "stalled", flood(generated));
     await until(
-      () => !shared.unsent.hasCapacity && generated.count > 0,
+      () => !shared.unsent.share().hasCapacity && generated.count > 0,
       "the first client exhausts the pool",
     );
     // It keeps reacquiring the pool until its socket buffer is full.
@@ -286,7 +288,7 @@ testOnLoopback(
     stalled.near.close();
     await untilCalled((done) => second.whenIdle(done));
     assertEquals(generatedLater.count, FLOOD_BYTES / (64 * 1024));
-    assertEquals(shared.unsent.hasCapacity, true, "both clients released their memory");
+    assertEquals(shared.unsent.share().hasCapacity, true, "both clients released their memory");
     waiting.near.close();
     assertEquals(await all > FLOOD_BYTES, true);
   },
@@ -294,14 +296,14 @@ testOnLoopback(
 
 testOnLoopback("a client waiting for memory held by others is not considered stalled", async () => {
   using pair = await SocketPair.open();
-  const unsent = new Semaphore(FLOOD_BYTES);
+  const unsent = new Pool("responses", FLOOD_BYTES);
   const client = createConnection(pair, { unsent });
   const all = countToEnd(pair.far);
   client.startRequest();
   client.enqueue("long", flood({ count: 0 }));
   client.write();
-  unsent.adjust(FLOOD_BYTES);
-  await until(() => unsent.hasWaiters, "the client waits for memory");
+  unsent.share().adjust(FLOOD_BYTES);
+  await until(() => unsent.share().hasWaiters, "the client waits for memory");
   assertEquals([client.writeStartMs, client.writeProgressMs], [undefined, undefined]);
   client.close();
   await all;
@@ -353,7 +355,9 @@ testOnLoopback(
   "a watching client can send one request at a time when the response pool is exhausted",
   async () => {
     using pair = await SocketPair.open();
-    const client = createConnection(pair, { unsent: new Semaphore(0) });
+    const unsent = new Pool("responses", 1);
+    unsent.share().adjust(1);
+    const client = createConnection(pair, { unsent });
     const query = new ByteWriter();
     query.raw(Uint8Array.of(0, STORE_QUERIES.watch.number));
     STORE_QUERIES.watch.schema.write(query, {
@@ -375,7 +379,7 @@ testOnLoopback(
   "ClientConnection returns its buffer to the pool once drained",
   async () => {
     using pair = await SocketPair.open();
-    const shared = { buffers: new ResponseBuffers(), unsent: new Semaphore(Infinity) };
+    const shared = { buffers: new ResponseBuffers(), unsent: new Pool("responses", Infinity) };
     const client = createConnection(pair, shared);
     for (let i = 0; i < 1_000; i++) {
       client.startRequest();

@@ -10,10 +10,9 @@ import {
 } from "../../../packraft/mod.ts";
 import { AccessPolicy, type Grant } from "../../../src/auth/mod.ts";
 import { ClientListener, type ClientRequester } from "../../../src/node/clients/client_listener.ts";
-import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { ThrottledLog } from "../../../src/node/throttled_log.ts";
 import { LuidSource } from "../../../src/node/luids.ts";
-import { computeMemoryPools } from "../../../src/node/net/memory_pools.ts";
+import { computeMemoryPools, FALLBACK_LIMITS } from "../../../src/node/net/memory_pools.ts";
 import { AcceptingPort } from "../../../src/platform/deno/net/accepting_port.ts";
 import {
   closeIfOpen,
@@ -46,10 +45,11 @@ class Fixture implements AsyncDisposable {
   readonly #port: number;
   readonly #clients: Deno.TcpConn[] = [];
   autoRespond = false;
+  onRequest = (_requester: ClientRequester) => {};
   cluster = CLUSTER;
   nowMs = 0;
 
-  constructor(access = new AccessPolicy()) {
+  constructor(access = new AccessPolicy(), pools = {}) {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     this.#port = listener.addr.port;
     const now = () => this.nowMs;
@@ -64,14 +64,15 @@ class Fixture implements AsyncDisposable {
       luids: new LuidSource(),
       warnings: new ThrottledLog((line) => this.warnings.push(line), now),
       timers: { now, after: PLATFORM.after, soon: PLATFORM.soon },
-      pools: computeMemoryPools(undefined, 0),
-      limits: DEFAULT_LIMITS,
+      pools: { ...computeMemoryPools(undefined, 0), ...pools },
+      limits: FALLBACK_LIMITS,
       machine: {},
       cluster: () => this.cluster,
       access,
       trust: { clusterId: CLUSTER.clusterId, tls: undefined },
       request: (requester, request) => {
         this.requests.push({ requester, request });
+        this.onRequest(requester);
         if (this.autoRespond) this.listener.completeRequest(requester, [PONG]);
       },
     });
@@ -582,11 +583,12 @@ testOnLoopback(
     function* endless(): Generator<ClientResponse> {
       for (;;) yield { type: "QueryResponse", more: true, ...AGE, results: [payload] };
     }
-    const chargedBytes = () => fixture.listener.memory.find(({ pool }) => pool === "requests")?.bytes ?? 0;
-    const budgetBytes = computeMemoryPools(undefined, 0).requestBytes / 4;
+    const chargedBytes = () =>
+      fixture.listener.memory.find(({ pool }) => pool === "queued_reads")?.bytes ?? 0;
+    const budgetBytes = 1.5 * computeMemoryPools(undefined, 0).queuedReadBytes + payload.length;
     const stalled = await fixture.connect();
-    await writeAll(stalled, concat(Array.from({ length: 200 }, () => query(payload))));
-    for (const requester of await fixture.untilRequests(200)) fixture.respond(requester, endless());
+    await writeAll(stalled, concat(Array.from({ length: 250 }, () => query(payload))));
+    for (const requester of await fixture.untilRequests(250)) fixture.respond(requester, endless());
     assertEquals([chargedBytes() > budgetBytes - 2 * payload.length, chargedBytes() <= budgetBytes], [
       true,
       true,
@@ -595,13 +597,13 @@ testOnLoopback(
     const other = await fixture.connect();
     await writeAll(other, concat([query(payload), query(payload), query(payload)]));
     await other.closeWrite();
-    for (const requester of (await fixture.untilRequests(203)).slice(200)) {
+    for (const requester of (await fixture.untilRequests(253)).slice(250)) {
       fixture.respond(requester, [PONG].values());
     }
     const outcomes = parseResponses(await readToEnd(other)).map(({ message }) =>
       "code" in message ? message.code : message
     );
-    assertEquals(outcomes, ["busy", PONG, PONG], "each connection has a reserve of two queries");
+    assertEquals(outcomes, ["busy", "busy", PONG], "each connection has a reserve of one query");
 
     stalled.close();
     await until(() => chargedBytes() === 0, "the memory is released");
@@ -630,3 +632,30 @@ testOnLoopback("only a client that asked for keepalives gets them while its requ
   fixture.respond(requester, [PONG]);
   assertEquals(await readType(plain), "PingResponse");
 });
+
+for (const pool of ["requestBytes", "responseBytes", "queuedReadBytes"]) {
+  testOnLoopback(`a greedy token is paused at its share of ${pool}, while another is served`, async () => {
+    const access = new AccessPolicy({
+      grants: [grant("greedy", "read"), grant("normal", "read")],
+      ...IDENTITY_HASH,
+    });
+    await using fixture = new Fixture(access, { [pool]: pool === "responseBytes" ? 200_000 : 50_000 });
+    const message = { type: "GetRequest", key: new Uint8Array(1_000), mode: "leader" } as const;
+    const get = encodePacket({ family: "request", envelope: { transactionId: "t" }, message });
+    const page = { type: "QueryResponse", more: true, ...AGE, results: [new Uint8Array(60_000)] } as const;
+    if (pool === "queuedReadBytes") {
+      fixture.onRequest = (requester) => fixture.respond(requester, Array(1_000).fill(page).values());
+    }
+    const count = (name: string) =>
+      fixture.requests.filter(({ requester }) => requester.holder.name === name).length;
+    for (const [name, length] of [["greedy", 60], ["normal", 3]] as const) {
+      await writeAll(
+        await fixture.connect(),
+        concat([hello("", "", `token of ${name}`), ...Array(length).fill(get)]),
+      );
+      await until(() => count(name) > 3, `the requests of ${name} are received`);
+    }
+    await until(() => fixture.requests[0]!.requester.client.isPaused, "the greedy client is paused");
+    assertEquals([count("greedy") < 45, fixture.warnings], [true, []]);
+  });
+}

@@ -3,9 +3,8 @@
  */
 import { assertEquals } from "@std/assert";
 import { type ClientResponse, MAX_VALUE_BYTES, NO_METADATA, PacketReader } from "../../../packraft/mod.ts";
-import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { ResponseBuffers } from "../../../src/node/clients/response_buffers.ts";
-import { Semaphore } from "../../../src/node/net/semaphore.ts";
+import { Pool } from "../../../src/node/net/pool.ts";
 import { LoopBudget } from "../../../src/node/loop/loop_budget.ts";
 import { createClientConnection } from "./connection_fixture.ts";
 import { pause, PLATFORM, readToEnd, SocketPair, testOnLoopback, untilCalled } from "../loopback.ts";
@@ -79,8 +78,8 @@ for (const limit of LIMITS_BYTES) {
         const client = createClientConnection(pair.near, {
           budget: new LoopBudget(512 * 1024, PLATFORM),
           buffers: new ResponseBuffers(),
-          unsent: new Semaphore(1024 * 1024),
-          limits: DEFAULT_LIMITS,
+          unsent: new Pool("responses", 1024 * 1024),
+          queuedReads: new Pool("queued_reads", Infinity),
           stallDetector: { measure: (_luid, _operation, step) => step() },
         });
         const expected = createExpected(sizes);

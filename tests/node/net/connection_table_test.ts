@@ -1,5 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { ConnectionTable } from "../../../src/node/net/connection_table.ts";
+import { Pool } from "../../../src/node/net/pool.ts";
 import { TrackedConnection } from "../../../src/node/net/tracked_connection.ts";
 import { SocketStream } from "../../../src/platform/deno/net/socket_stream.ts";
 import { PLATFORM, SocketPair, testOnLoopback, until } from "../loopback.ts";
@@ -9,9 +10,9 @@ import expected from "./testdata/connection_table.golden" with { type: "text" };
 const golden = goldenFile(import.meta, expected);
 
 const LIMITS = {
-  setting: "client_connections",
+  name: "client_connections",
   maxConnections: 10,
-  maxPerAddress: 100,
+
   maxNew: 100,
   maxIncompleteBytes: 1_000,
   frameTimeoutMs: 5_000,
@@ -37,7 +38,7 @@ class Fixture implements Disposable {
 
   constructor(
     maxConnections = 100,
-    limits: { maxPerAddress?: number; maxNew?: number; maxIncompleteBytes?: number } = {},
+    limits: { maxNew?: number; maxIncompleteBytes?: number } = {},
   ) {
     this.table = new ConnectionTable({
       ...LIMITS,
@@ -284,7 +285,7 @@ testOnLoopback(
 );
 
 testOnLoopback("ConnectionTable.shedConnections() acts once per burst of failures", async () => {
-  using fixture = new Fixture(140, { maxPerAddress: 140, maxNew: 140 });
+  using fixture = new Fixture(140, { maxNew: 140 });
   for (let count = 1; count <= 140; count++) await fixture.add(`${count}`);
   fixture.table.shedConnections();
   fixture.table.shedConnections();
@@ -321,7 +322,7 @@ class SocketlessFixture {
   nowMs = 0;
 
   constructor(
-    limits: { readonly maxConnections: number; readonly maxPerAddress: number; readonly maxNew: number },
+    limits: { readonly maxConnections: number; readonly maxNew: number },
   ) {
     this.table = new ConnectionTable({
       ...LIMITS,
@@ -344,7 +345,7 @@ class SocketlessFixture {
 }
 
 Deno.test("a flood of silent connections evicts only its own", () => {
-  const fixture = new SocketlessFixture({ maxConnections: 100, maxPerAddress: 100, maxNew: 3 });
+  const fixture = new SocketlessFixture({ maxConnections: 100, maxNew: 3 });
   for (let i = 1; i <= 5; i++) fixture.add(`client ${i}`, "10.0.0.1", true);
   for (let i = 1; i <= 50; i++) fixture.add(`silent ${i}`, `10.0.1.${i}`, false);
   assertEquals(fixture.closed, Array.from({ length: 47 }, (_, i) => `silent ${i + 1}`));
@@ -353,18 +354,37 @@ Deno.test("a flood of silent connections evicts only its own", () => {
   assertEquals([open, isNew, accepted, closed.capacity], [8, 3, 55, 47]);
 });
 
-Deno.test("connections are limited per address, and an IPv6 /64 counts as one address", () => {
-  const fixture = new SocketlessFixture({ maxConnections: 100, maxPerAddress: 2, maxNew: 100 });
-  fixture.add("a", "2001:db8::1", true);
+Deno.test("an IPv6 /64 counts as one address", () => {
+  const fixture = new SocketlessFixture({ maxConnections: 2, maxNew: 100 });
   fixture.add("other", "2001:db8:0:1::1", true);
-  fixture.add("b", "2001:db8::2", true);
-  fixture.add("c", "2001:db8:0:0:5:6:7:8", true);
+  fixture.add("a", "2001:db8::1", true);
+  fixture.add("b", "2001:db8:0:0:5:6:7:8", true);
   assertEquals(fixture.closed, ["a"]);
-  golden("address-limit", fixture.details);
+});
+
+function admit(table: ConnectionTable<TrackedConnection>, name: string): TrackedConnection | undefined {
+  const connection = new PendingConnection(name, { remoteHost: "proxy", close() {} }, () => 0);
+  table.add(connection);
+  return table.admit(connection, { name, role: "read" }) === undefined ? connection : undefined;
+}
+
+Deno.test("connections: a token's share covers both ports", () => {
+  const limits = { maxConnections: 100, maxNew: 100, sharedPool: new Pool("connections", 16, 75) };
+  const [first, second] = [new SocketlessFixture(limits).table, new SocketlessFixture(limits).table];
+  while (admit(first, "greedy"));
+  assertEquals([admit(second, "greedy"), admit(second, "normal")?.luid], [undefined, "normal"]);
+  first.closeAll();
+  assertEquals(limits.sharedPool.used, 1);
+});
+
+Deno.test("client_frames: the greedy token loses a frame, although another token's is older", () => {
+  const { table, closed } = new SocketlessFixture({ maxConnections: 100, maxNew: 100 });
+  for (const name of ["normal", "greedy", "greedy"]) admit(table, name)?.recordRead(false, 400);
+  assertEquals(closed, ["greedy"]);
 });
 
 Deno.test("at the global limit, the address with the most connections is evicted first", () => {
-  const fixture = new SocketlessFixture({ maxConnections: 4, maxPerAddress: 100, maxNew: 100 });
+  const fixture = new SocketlessFixture({ maxConnections: 4, maxNew: 100 });
   fixture.add("quiet client", "10.0.0.1", true);
   for (let i = 1; i <= 5; i++) fixture.add(`busy ${i}`, "10.0.0.2", true);
   assertEquals(fixture.closed, ["busy 1", "busy 2"]);

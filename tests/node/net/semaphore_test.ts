@@ -49,23 +49,6 @@ Deno.test("urgent tasks run first, in FIFO order", async () => {
   assertEquals(started, ["first", "urgent 1", "urgent 2", "plain"]);
 });
 
-Deno.test("holders keep their reserve when the capacity is exhausted, and it is not charged to the parent", () => {
-  const parent = new Semaphore(1_000);
-  const child = new Semaphore(100, { parent, reservePerHolder: 10 });
-  const [greedy, modest] = [{}, {}];
-  for (let round = 0; round < 2; round++) {
-    const releases = [
-      child.tryAcquire(10, greedy),
-      child.tryAcquire(100, greedy),
-      child.tryAcquire(10, modest),
-    ];
-    assertEquals([parent.used, child.used, child.available], [100, 120, 0]);
-    assertEquals([child.tryAcquire(1, greedy), child.tryAcquire(1, modest)], [undefined, undefined]);
-    for (const release of releases) release?.();
-    assertEquals([parent.used, child.used, child.available], [0, 0, 100]);
-  }
-});
-
 Deno.test("whenAvailable() wakes every waiter once an overdraft is released", () => {
   const semaphore = new Semaphore(10);
   let woken = 0;

@@ -1,9 +1,8 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { encodePacket, type PeerEnvelope } from "../../../packraft/mod.ts";
-import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { ThrottledLog } from "../../../src/node/throttled_log.ts";
 import { LuidSource } from "../../../src/node/luids.ts";
-import { computeMemoryPools } from "../../../src/node/net/memory_pools.ts";
+import { computeMemoryPools, FALLBACK_LIMITS } from "../../../src/node/net/memory_pools.ts";
 import { PeerListener, restrictReplyAddress } from "../../../src/node/peers/peer_listener.ts";
 import { AcceptingPort } from "../../../src/platform/deno/net/accepting_port.ts";
 import { voteRequestFrame } from "../../packraft/peer_packets.ts";
@@ -48,7 +47,7 @@ class Fixture implements AsyncDisposable {
       warnings: new ThrottledLog((line) => this.warnings.push(line), now, 0),
       timers: { now, after: PLATFORM.after, soon: PLATFORM.soon },
       pools: computeMemoryPools(undefined, 0),
-      limits: DEFAULT_LIMITS,
+      limits: FALLBACK_LIMITS,
       receive: ({ from, luid }, message) => void this.received.push(`${message.type} of ${from}, ${luid}`),
       receiveForeign: ({ from, host, peerPort }) => {
         this.foreignNodes.push(from);

@@ -1,8 +1,7 @@
 /** Spoofed peer messages on the simulated network, with and without TLS. */
 import { assertEquals } from "@std/assert";
-import { DEFAULT_LIMITS } from "../../../src/config/mod.ts";
 import { LuidSource } from "../../../src/node/luids.ts";
-import { computeMemoryPools } from "../../../src/node/net/memory_pools.ts";
+import { computeMemoryPools, FALLBACK_LIMITS } from "../../../src/node/net/memory_pools.ts";
 import { PeerListener } from "../../../src/node/peers/peer_listener.ts";
 import type { CertificateVerification } from "../../../src/node/platform.ts";
 import { ThrottledLog } from "../../../src/node/throttled_log.ts";
@@ -46,7 +45,7 @@ function acceptedSenders(hasTls: boolean): string[] {
     node: 1,
     machine: "key-value",
     trust: { clusterId: CLUSTER, tls: hasTls ? { ca: "", optional: false } : undefined },
-    limits: DEFAULT_LIMITS,
+    limits: FALLBACK_LIMITS,
     luids: new LuidSource(),
     warnings: new ThrottledLog(() => {}, () => node.now()),
     onShortage: () => {},

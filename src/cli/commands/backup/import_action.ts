@@ -53,7 +53,6 @@ import { createStoreCalls, ignoreForbidden, requireCluster } from "../client/sto
 import { isKvUtilsEntry, parseKvUtilsEntry } from "./kv_utils_dump.ts";
 import { readChunks } from "./text_files.ts";
 import { checkFileKind, checkStreamKind } from "../../formats/file_kinds.ts";
-import { formatKey } from "../../formats/key_syntax.ts";
 
 /** JSON escaping can expand one byte to six characters. */
 const MAX_LINE_LENGTH = 6 * MAX_COMMAND_BYTES;
@@ -85,7 +84,7 @@ export async function importEntries(
       for await (const entry of readDenoKvEntries(path)) await batch.add(destination, entry, path);
       // Messages come last, because their handlers may read the keys.
       for await (const message of readDenoKvMessages(path)) {
-        await batch.addMessage(destination, message, path);
+        await batch.addMessage(destination, message);
       }
       await batch.flush();
       return reportImported(context, batch);
@@ -237,10 +236,8 @@ class Batch {
   readonly #context: ActionContext;
   readonly #progress: Progress;
   #database = "";
-  #pending: { readonly mutation: Mutation; readonly location: string }[] = [];
+  #pending: Mutation[] = [];
   #bytes = 0;
-  /** Shrinks when a node rejects a write as too large, since nodes do not advertise `limits.frame_bytes`. */
-  #maxBytes = BATCH_BYTES;
   #hasVersion = false;
   /** A `@deno/kv-utils` dump has no header, so versions advance batch by batch. */
   #highestLineVersion = 0;
@@ -335,10 +332,10 @@ class Batch {
     } catch (error) {
       throw error instanceof RequestError ? new UsageError(`${location}: ${error.message}`) : error;
     }
-    await this.#addMutation(database, toMutation({ key, value, expiry }), location);
+    await this.#addMutation(database, toMutation({ key, value, expiry }));
   }
 
-  async addMessage(database: string, message: ImportedMessage, location: string): Promise<void> {
+  async addMessage(database: string, message: ImportedMessage): Promise<void> {
     this.hasMessages = true;
     let mutation: Mutation;
     try {
@@ -347,54 +344,37 @@ class Batch {
       if (!(error instanceof RequestError)) throw error;
       return this.#skip(`from the queue (${error.message})`);
     }
-    await this.#addMutation(database, { ...mutation, expiresAtMs: message.dueAtMs }, location);
+    await this.#addMutation(database, { ...mutation, expiresAtMs: message.dueAtMs });
   }
 
-  async #addMutation(database: string, mutation: Mutation, location: string): Promise<void> {
+  async #addMutation(database: string, mutation: Mutation): Promise<void> {
     const bytes = mutation.key.length + mutation.value.length + ENTRY_OVERHEAD_BYTES;
-    const isFull = this.#pending.length === MAX_MUTATIONS || this.#bytes + bytes > this.#maxBytes;
+    const isFull = this.#pending.length === MAX_MUTATIONS || this.#bytes + bytes > BATCH_BYTES;
     if (database !== this.#database || isFull) {
       await this.flush();
       this.#database = database;
     }
-    this.#pending.push({ mutation, location });
+    this.#pending.push(mutation);
     this.#bytes += bytes;
   }
 
   async flush(): Promise<void> {
-    const [entries, bytes] = [this.#pending, this.#bytes];
-    const [first] = entries;
-    if (first === undefined) return;
+    const mutations = this.#pending;
+    if (mutations.length === 0) return;
     [this.#pending, this.#bytes] = [[], 0];
     if (this.#highestLineVersion > this.#advancedLineVersion && this.#versionProblem === undefined) {
       this.#advancedLineVersion = this.#highestLineVersion;
       await this.advanceVersion(this.#highestLineVersion);
     }
-    try {
-      const atomic = {
-        database: this.#database,
-        checks: [],
-        mutations: entries.map(({ mutation }) => mutation),
-      };
-      const { result } = await createStoreCalls(this.#context).write(atomic);
-      if (result.status !== "done") throw toRejectedError(result);
-    } catch (error) {
-      if (!(error instanceof RequestError && error.reason === "frameTooLong")) throw error;
-      if (entries.length === 1) {
-        // Include the key, because a Deno KV file has no line numbers.
-        const { kind, key } = first.mutation;
-        const item = kind === "enqueue" ? "a queued message" : `key ${formatKey(this.#database, key)}`;
-        throw new RequestError(`${first.location}, ${item}: ${error.message}`, error.reason);
-      }
-      this.#maxBytes = bytes / 2;
-      for (const { mutation, location } of entries) {
-        await this.#addMutation(this.#database, mutation, location);
-      }
-      return await this.flush();
-    }
-    const keyCount = entries.filter(({ mutation }) => mutation.kind === "set").length;
+    const { result } = await createStoreCalls(this.#context).write({
+      database: this.#database,
+      checks: [],
+      mutations,
+    });
+    if (result.status !== "done") throw toRejectedError(result);
+    const keyCount = mutations.filter(({ kind }) => kind === "set").length;
     this.count += keyCount;
-    this.messageCount += entries.length - keyCount;
+    this.messageCount += mutations.length - keyCount;
     this.#progress.update(this.#progress.done + keyCount, "keys imported");
   }
 

@@ -6,7 +6,13 @@
 import { ClientClosedError, RpcClient, type ServerAddress } from "../../../client/mod.ts";
 import { redactTokens } from "../../../config/secrets.ts";
 import { LOG_LEVELS, type LogLevel, type NodeExit, type RunningNode } from "../../../node/mod.ts";
-import { createLineLog, formatLogLine, type LineLog, type LogFormat } from "../../../platform/deno/mod.ts";
+import {
+  createLineLog,
+  formatLogLine,
+  getOpenFileLimit,
+  type LineLog,
+  type LogFormat,
+} from "../../../platform/deno/mod.ts";
 import type { StartNodeOptions } from "../../../server/mod.ts";
 import { VERSION } from "../../../version.ts";
 import type { Arguments } from "../../arguments.ts";
@@ -52,7 +58,8 @@ export async function runNode(args: Arguments, signals: StopSignals): Promise<nu
       `(${config.source}), data ${dataDirectory}`,
     { level: "info", fields: { event: "starting" } },
   );
-  for (const warning of Deno.build.standalone ? findCompiledWarnings(config.limits) : []) {
+  const openFileLimit = getOpenFileLimit(); // while the process still has the permission
+  for (const warning of Deno.build.standalone ? findCompiledWarnings(openFileLimit) : []) {
     log(`node ${node}: ${warning}`, { level: "warn", fields: { event: "runtime_limit" } });
   }
   signals.onDebuggerClosed = () =>

@@ -56,8 +56,8 @@ type Purpose = "peer" | "client" | "http";
  */
 const BIND_TIMEOUT_MS = 120_000;
 const BIND_RETRY_MS = 500;
-/** HTTP/1.1 clients open thousands of connections together, and those beyond the backlog are delayed by a second. */
-const HTTP_BACKLOG = 4_096;
+/** Thousands of clients can connect together, and those beyond the backlog are delayed by a second. */
+const CLIENT_BACKLOG = 4_096;
 
 /** A port that counts the bytes of its connections. */
 export interface CountingPort extends Port {
@@ -211,7 +211,7 @@ async function hasListener(address: string, port: number): Promise<boolean> {
 
 export function listenOn(host: string, port: number, purpose: Purpose): Deno.TcpListener {
   try {
-    return Deno.listen({ hostname: host, port, ...purpose === "http" && { tcpBacklog: HTTP_BACKLOG } });
+    return Deno.listen({ hostname: host, port, ...purpose !== "peer" && { tcpBacklog: CLIENT_BACKLOG } });
   } catch (error) {
     throw toListenError(error, host, port, purpose);
   }

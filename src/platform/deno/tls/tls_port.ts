@@ -7,9 +7,14 @@
  */
 import type { Server, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { countQueuedHttpConnections, type Limits } from "../../../config/mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { AcceptFailure, ByteStream, CertificateVerification } from "../../../node/mod.ts";
+import {
+  type AcceptFailure,
+  type ByteStream,
+  type CertificateVerification,
+  countQueuedHttpConnections,
+  type NodeLimits,
+} from "../../../node/mod.ts";
 import { acceptAll } from "../net/accepting_port.ts";
 import type { Credentials } from "./credentials.ts";
 import type { CountingPort } from "../net/listen.ts";
@@ -45,13 +50,13 @@ export class TlsPort implements CountingPort {
   /** The keys of those whose handshake has started. */
   readonly #started = new Set<string>();
   readonly #queue = new HandshakeQueue();
-  readonly #https: Limits | undefined;
+  readonly #https: NodeLimits | undefined;
   #acceptLoops: Promise<unknown> = Promise.resolve();
   #serve: ((stream: ByteStream) => void) | undefined;
   #onError: (failure: AcceptFailure) => void = () => {};
 
   /** @param https set for the HTTP port, which negotiates its protocol and queues bursts of connections */
-  constructor(listeners: readonly Deno.TcpListener[], identity: TlsIdentity, https?: Limits) {
+  constructor(listeners: readonly Deno.TcpListener[], identity: TlsIdentity, https?: NodeLimits) {
     this.#https = https;
     this.#listeners = listeners;
     this.#identity = identity;
@@ -89,7 +94,7 @@ export class TlsPort implements CountingPort {
     const drop = () => {
       if (this.#pending.get(key)?.socket === socket) this.#drop(key);
     };
-    const timeoutMs = this.#https?.frameTimeoutMs ?? HANDSHAKE_TIMEOUT_MS;
+    const timeoutMs = this.#https?.idleTimeoutMs ?? HANDSHAKE_TIMEOUT_MS;
     const pending: PendingHandshake = { socket, timeout: setTimeout(drop, timeoutMs) };
     this.#pending.set(key, pending);
     const startHandshake = () => {

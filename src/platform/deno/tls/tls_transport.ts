@@ -3,8 +3,7 @@
  *
  * @module
  */
-import type { Limits } from "../../../config/mod.ts";
-import type { Log, NodeCertificate, TlsConfig } from "../../../node/mod.ts";
+import type { Log, NodeCertificate, NodeLimits, TlsConfig } from "../../../node/mod.ts";
 import { type Dialer, dialPlaintext } from "../net/connecting.ts";
 import { type CredentialPaths, CredentialsError, readCredentials } from "./credentials.ts";
 import type { PortFactory } from "../net/listen.ts";
@@ -63,7 +62,7 @@ export class TlsTransport implements NodeCertificate {
 
   readonly createPort: PortFactory = (listeners) => new TlsPort(listeners, this.#identity);
 
-  createHttpsPort(limits: Limits): PortFactory {
+  createHttpsPort(limits: NodeLimits): PortFactory {
     return (listeners) => new TlsPort(listeners, this.#identity, limits);
   }
 

@@ -1,7 +1,7 @@
 /** Several chunks may be buffered before a TLS port inspects a connection's first bytes. */
 import { assertEquals } from "@std/assert";
 import { Socket } from "node:net";
-import { DEFAULT_LIMITS } from "../../../../src/config/mod.ts";
+import { FALLBACK_LIMITS } from "../../../../src/node/mod.ts";
 import { hello, TestListener } from "../../../http/test_listener.ts";
 import { TlsPort } from "../../../../src/platform/deno/tls/tls_port.ts";
 import { HOST, readToEnd, testOnLoopback, untilCalled } from "../../../node/loopback.ts";
@@ -44,7 +44,7 @@ testOnLoopback("the HTTPS port survives fragmented garbage and serves a fragment
   await using listener = new TestListener(
     { handle: hello, close() {} },
     {},
-    (sockets) => new TlsPort(sockets, identity, DEFAULT_LIMITS),
+    (sockets) => new TlsPort(sockets, identity, FALLBACK_LIMITS),
   );
   await sendGarbage(listener.port);
   using client = Deno.createHttpClient({ caCerts: [TRUSTED_CA.cert] });

@@ -3,9 +3,8 @@ import { assertEquals, assertLess, assertMatch, assertRejects } from "@std/asser
 import type { CertificateIdentity } from "../../../../packraft/mod.ts";
 import { readLines } from "../../../../src/cli/terminal/lines.ts";
 import { tlsPlatform } from "../../../../src/client/mod.ts";
-import { DEFAULT_LIMITS } from "../../../../src/config/mod.ts";
 import { LuidSource } from "../../../../src/node/luids.ts";
-import { computeMemoryPools } from "../../../../src/node/net/memory_pools.ts";
+import { computeMemoryPools, FALLBACK_LIMITS } from "../../../../src/node/net/memory_pools.ts";
 import { PeerLink } from "../../../../src/node/peers/peer_link.ts";
 import { PeerListener } from "../../../../src/node/peers/peer_listener.ts";
 import type { AcceptFailure, ByteStream } from "../../../../src/node/platform.ts";
@@ -67,7 +66,7 @@ class PeerPair implements AsyncDisposable {
       warnings: new ThrottledLog((line) => this.warnings.push(line), now, 0),
       timers: { now, after, soon },
       pools: computeMemoryPools(undefined, 0),
-      limits: DEFAULT_LIMITS,
+      limits: FALLBACK_LIMITS,
       receive: ({ from }) => void this.received.push(from),
       receiveForeign: () => {},
     });

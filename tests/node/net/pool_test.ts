@@ -1,0 +1,56 @@
+import { assertEquals } from "@std/assert";
+import { SlowReaders } from "../../../src/node/clients/slow_readers.ts";
+import { Pool } from "../../../src/node/mod.ts";
+
+const token = (name: string) => ({ name, role: name === "admin" ? "admin" : "write" } as const);
+
+Deno.test("each token gets three quarters of what the others leave, and admins keep a reserve", () => {
+  const pool = new Pool("things", 160, 75);
+  const fill = (name: string) => {
+    while (pool.share(token(name)).tryAcquire(1));
+    return pool.share(token(name)).used;
+  };
+  assertEquals(["first", "second", "third", "admin"].map(fill), [120, 30, 0, 10]);
+});
+
+Deno.test("one token's overdraft and queue do not affect another", () => {
+  const pool = new Pool("things", 160, 75);
+  const [greedy, normal] = [pool.share(token("greedy")), pool.share(token("normal"))];
+  greedy.adjust(1_000);
+  greedy.whenAvailable(() => {});
+  normal.adjust(1);
+  assertEquals([greedy.isOverdrawn, greedy.isBlocking, normal.isBlocking, normal.canStart(29)], [
+    true,
+    true,
+    false,
+    true,
+  ]);
+});
+
+Deno.test("a waiter is woken by another token's release, a cancellation, or an empty share", () => {
+  const pool = new Pool("things", 160, 75);
+  const [own, other] = [pool.share(token("own")), pool.share(token("other"))];
+  const woken: number[] = [];
+  const wait = (weight: number) => own.whenAvailable(() => woken.push(weight), weight);
+  other.adjust(100);
+  own.adjust(40);
+  const [, cancel] = [10, 500, 1, 600].map(wait);
+  const steps = [() => {}, () => other.adjust(-100), cancel!, () => own.adjust(-40)];
+  assertEquals(steps.map((step) => (step(), woken.splice(0))), [[], [10], [1], [600]]);
+});
+
+Deno.test("read_views: the greedy token loses a reader, although another token's is older", () => {
+  const machine = { retainedBytes: 2 };
+  const closed: string[] = [];
+  let check = () => {};
+  const readers = new SlowReaders<string>({
+    machine,
+    limitBytes: 1,
+    timers: { after: (_, run) => (check = run, () => {}) },
+    getToken: (reader) => reader.slice(0, -2),
+    close: (reader) => (machine.retainedBytes--, closed.push(reader)),
+  });
+  for (const reader of ["normal 1", "greedy 1", "greedy 2"]) readers.add(reader);
+  check();
+  assertEquals(closed, ["greedy 1"]);
+});
