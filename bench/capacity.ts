@@ -7,7 +7,8 @@
  * Last, the token creates leases and lists them. The run fails if there is an election.
  *
  * ```sh
- * deno task acceptance:capacity [--api etcd|native|json|deno-kv] [--connections 10000] [--watches 100000] [--leases 100000] [--tls]
+ * deno task acceptance:capacity [--api etcd|native|json|deno-kv] [--connections 10000] [--watches 100000]
+ *   [--leases 100000] [--tls] [--program ./drafty]
  * ```
  *
  * @module
@@ -33,6 +34,7 @@ import type { NodeProcess } from "../tests/chaos/node_process.ts";
 import { watchRequest } from "../tests/chaos/non_reading_clients.ts";
 import { eventually } from "../tests/chaos/waiting.ts";
 import { writeTokens } from "../tests/http/token_files.ts";
+import { build } from "../tools/build.ts";
 import { readMemoryBytes } from "./process_usage.ts";
 import { TlsFiles } from "./tls_files.ts";
 
@@ -282,7 +284,7 @@ export class CapacityCluster extends TestCluster {
 }
 
 if (import.meta.main) {
-  const { api = "etcd", connections = 10_000, watches = 100_000, leases = 100_000, tls } = parseArgs(
+  const { api = "etcd", connections = 10_000, watches = 100_000, leases = 100_000, tls, program } = parseArgs(
     Deno.args,
   );
   const selected = APIS[`${api}`];
@@ -290,9 +292,15 @@ if (import.meta.main) {
     throw new Error(`--api must be one of ${Object.keys(APIS).join(", ")}, got ${api}`);
   }
   await using cluster = new CapacityCluster(console.log);
+  // Unlike a test's node, the executable may query the host's memory and open file limit.
+  const executable = `${program ?? `${cluster.directory}/drafty`}`;
+  if (program === undefined) await build(executable);
+  for (const node of cluster.nodes) node.executable = executable;
   try {
     await cluster.launch(tls === true);
-    const roles = await Promise.all(cluster.nodes.map((node) => cluster.readMetric(node, "is_leader")));
+    const roles = await Promise.all(
+      cluster.nodes.map((node) => cluster.readMetric(node, 'role{role="leader"}')),
+    );
     const [leader, follower] = [cluster.nodes[roles.indexOf(1)]!, cluster.nodes[roles.indexOf(0)]!];
     const term = await cluster.readMetric(leader, "term");
     const sizes = { connections: Number(connections), watches: Number(watches) };

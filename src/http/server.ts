@@ -67,7 +67,7 @@ export async function startHttpServer(
   const metrics = new DatabaseMetrics();
   const warnings = new ThrottledLog(node.log, () => performance.now());
   const replica = new LocalReplica(node.local, node.platform);
-  const { limits, pools, watches, connections } = node.capacity;
+  const { limits, pools, connections } = node.capacity;
   const shared = {
     authenticator,
     audit,
@@ -78,9 +78,7 @@ export async function startHttpServer(
         servers: [own.address],
         insecure: true,
       }),
-    pools,
-    watches,
-    limits,
+    ...node.capacity,
     clock: systemClock,
     metrics,
     onOverload: (reason: string) => warnings.warn("overloaded", `http port: request rejected: ${reason}`),

@@ -289,12 +289,6 @@ export class Node {
       const fields = { event: "storage_quota", quota_bytes: this.#quota.bytes };
       this.#log(`${this.#loop.iteration} ${this.#quota.message}`, { level: "info", fields });
     }
-    if (this.#deps.openFileLimit !== undefined) {
-      const { connections, watches } = this.capacity;
-      const message = `allows ${connections.capacity} connections and ${watches.capacity} B of watches ` +
-        `(open file limit: ${this.#deps.openFileLimit || "unknown"})`;
-      this.#log(`${this.#loop.iteration} ${message}`, { level: "info", fields: { event: "capacity" } });
-    }
     // A UID mismatch is detected only on commit, which the last node left of a new cluster never sees.
     if (config.expectedUid !== undefined && !this.#isUidChecked) {
       this.#log(`${this.#loop.iteration} ${formatExpectedUidNotice(config)}`, namedEvent("cluster_pinned"));

@@ -117,8 +117,9 @@ export async function startNode(options: BareNodeOptions): Promise<BareNode> {
     await monitor.measureFreeSpace();
     ports ??= await open(node.address);
     const client = new LocalPort(ports.client, platform);
-    node.listen({ peer: ports.peer, client });
     const { internals, capacity } = node;
+    nodeLog(describeCapacity(capacity), { level: "info", fields: { event: "capacity" } });
+    node.listen({ peer: ports.peer, client });
     const traffic = { peer: [ports.peer.traffic, platform.traffic], client: [ports.client.traffic] };
     const metricsSource = {
       recent: metrics.recent,
@@ -158,6 +159,11 @@ async function createTlsTransport({ config, node }: NodeOptions, nodeLog: Log) {
   if (tls === undefined) return undefined;
   const { TlsTransport } = await import("../platform/deno/tls/tls_transport.ts");
   return new TlsTransport({ tls, clusterId, node, log: nodeLog });
+}
+
+function describeCapacity({ connections, watches }: BareNode["capacity"]): string {
+  return `allows ${connections.capacity} connections and ${watches.capacity} B of watches ` +
+    `(open file limit: ${getOpenFileLimit() || "unknown"})`;
 }
 
 function certificateExpiryGauge(expiresAtMs: number): Family {

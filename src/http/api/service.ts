@@ -36,6 +36,8 @@ const HEADERS = {
 };
 /** The second header stops nginx from buffering events. */
 const EVENT_HEADERS = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
+/** What a watch or long poll holds beyond a stream of the other APIs. */
+const STREAM_STATE_BYTES = 1_280;
 const INDEX_PATHS = ["/", "/v1", "/v1/"];
 
 export interface JsonApiOptions extends ClusterOptions {
@@ -139,7 +141,7 @@ export class JsonApi implements Gateway {
     const { resources } = this.#options;
     const { streams } = request.principal;
     // The keys are also in the parsed parameters, the cursor and the index.
-    const retainedBytes = bodyBytes + 4 * (http.path.length + http.query.length);
+    const retainedBytes = STREAM_STATE_BYTES + bodyBytes + 4 * (http.path.length + http.query.length);
     if ("open" in operation) {
       const events = await operation.open(request);
       http.onClose(() => events.close());

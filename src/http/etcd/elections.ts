@@ -13,6 +13,8 @@ import { toKeyValue } from "./kv.ts";
 import { type Call, defineMethod, type Method, type Response, type StreamMethod } from "./method.ts";
 import type { Outgoing } from "./stream.ts";
 
+/** An estimate for the cursor, the signal and the suspended calls, excluding the stream. */
+const WAITER_BYTES = 8 * 1024;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export const ELECTION_METHODS = [
@@ -126,7 +128,11 @@ function defineWaitingMethod<Input extends DescMessage, Output extends DescMessa
       let message: MessageShape<Input> | undefined;
       for await (const each of stream.readRequests()) message ??= each;
       if (stream.isEnded) return;
-      if (!stream.tryCharge(0, 1)) throw etcdError("overloaded");
+      const { name, value } = (message ?? {}) as Partial<pb.CampaignRequest>;
+      // The name is also in the waiter's key, its queue's bounds and its cursor.
+      if (!stream.tryCharge(0, WAITER_BYTES + 8 * (name?.length ?? 0) + (value?.length ?? 0))) {
+        throw etcdError("overloaded");
+      }
       const send = async (response: Response<Output>, chargedBytes = 0) => {
         if (!stream.tryCharge(chargedBytes)) return false;
         unsent.push({ responses: [response], chargedBytes });

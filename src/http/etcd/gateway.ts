@@ -243,7 +243,9 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     const report = (error: unknown) => this.#report(request, error);
     const account = principal.streams.open(request, () => stream.end(etcdError("clientClosed")));
     const stream: MessageStream<DescMessage> = new MessageStream({
-      ...method,
+      input: method.input,
+      output: method.output,
+      isUnary: method.isUnary,
       request,
       protocol,
       account,

@@ -53,9 +53,15 @@ export const WATCH = defineMethod({
   },
 });
 
-function parseCreate({ filters, ...request }: pb.WatchCreateRequest) {
+function parseCreate(request: pb.WatchCreateRequest) {
+  const { key, rangeEnd, watchId, prevKv, progressNotify, fragment, filters } = request;
   return {
-    ...request,
+    key,
+    rangeEnd,
+    watchId,
+    prevKv,
+    progressNotify,
+    fragment,
     startRevision: Number(request.startRevision),
     noPut: filters.includes(pb.WatchCreateRequest_Filter.NOPUT),
     noDelete: filters.includes(pb.WatchCreateRequest_Filter.NODELETE),
@@ -72,7 +78,7 @@ function encodeEvent(protocol: Protocol, { kind, kv, prevKv }: RevisionEvent): E
 
 function toResponses(message: WatchMessage<Encoded>, header: Encoded): Outgoing {
   const { watchId, events, mayFragment } = message;
-  if (events === undefined) return { responses: [{ ...message, header }], chargedBytes: 0 };
+  if (events === undefined) return { responses: [{ header, ...message }], chargedBytes: 0 };
   const responses: Init[] = [];
   let [start, fragmentBytes, chargedBytes] = [0, 0, 0];
   events.forEach(({ length }, at) => {

@@ -109,8 +109,11 @@ export class HistoryWatches {
     changed: () => void,
   ): HistoryWatcher {
     const range = { from, before };
-    const watched = isSingleKey(range) ? { keys: [from], ranges: [] } : { keys: [], ranges: [range] };
-    return this.#add({ database, ...watched, clock: "revision", after, previous: includePrevious }, changed);
+    const [keys, ranges] = isSingleKey(range) ? [[from], []] : [[], [range]];
+    return this.#add(
+      { database, keys, ranges, clock: "revision", after, previous: includePrevious },
+      changed,
+    );
   }
 
   /** Serves a watch query that needs history, or that starts before the watch buffer and within the history. */

@@ -31,8 +31,8 @@ const TRANSIT_UNITS = {
 const MIN_UNIT_BYTES = 16 * MIB;
 /** Of what those pools leave. Connections get the rest. */
 const WATCH_FRACTION = 3 / 5;
-/** Watches are on V8's heap, whose limit does not keep growing with the host's memory. */
-const MAX_DEFAULT_BYTES = 3_072 * MIB;
+/** Watches are on V8's heap, whose limit is 2 to 4 GB however large the host is. */
+const MAX_DEFAULT_BYTES = 2_600 * MIB;
 /** For a process that may not query its host. The second is the limit in `deploy/drafty.service`. */
 const FALLBACK_BYTES = 512 * MIB;
 const FALLBACK_DESCRIPTORS = 65_536;

@@ -98,9 +98,11 @@ export class WatchSession<Event extends { readonly length: number }> {
     if (request.watchId && this.#watches.has(request.watchId)) {
       return this.reject("mvcc: duplicate watch ID provided on the WatchStream");
     }
+    const { from, before } = toWatchedRange(request);
     const spec = {
       database: ETCD_DATABASE,
-      ...toWatchedRange(request),
+      from,
+      before,
       afterRevision: toUnsigned((request.startRevision ?? 0) - 1),
       includePrevious: request.prevKv === true,
     };
@@ -258,7 +260,7 @@ export class WatchSession<Event extends { readonly length: number }> {
 
   #send(fields: Omit<WatchMessage<Event>, "revision">, isBarrier = false): Promise<void> {
     return new Promise((onTaken) => {
-      this.#reply = { message: { ...fields, revision: this.#revision }, isBarrier, onTaken };
+      this.#reply = { message: { revision: this.#revision, ...fields }, isBarrier, onTaken };
       this.#sink.wake();
     });
   }

@@ -11,7 +11,7 @@ function totalMib(limitBytes: number | undefined, hostBytes: number): number {
 }
 
 Deno.test("the memory budget defaults to what a full store leaves, within bounds", () => {
-  assertEquals([400e6, 8e9, 64e9].map((bytes) => totalMib(undefined, bytes)), [176, 2_720e6 / MIB, 3_072]);
+  assertEquals([400e6, 8e9, 64e9].map((bytes) => totalMib(undefined, bytes)), [176, 2_720e6 / MIB, 2_600]);
   assertEquals(totalMib(undefined, 0), 512);
 });
 
