@@ -23,6 +23,11 @@ export const REQUEST_TIMEOUT_MS = 20_000;
 /** How often deadlines and signals are checked, and a rejected barrier is retried. */
 const SWEEP_MS = 20;
 const WORK_MS_PER_ITERATION = 4;
+/** A woken cursor runs a chain of promises that no budget measures, and one write can wake 100,000. */
+const WAKES_PER_ITERATION = 1_024;
+/** Idle streams together send about this many keepalives, but each within the timeout of a typical proxy. */
+const KEEP_ALIVES_PER_SECOND = 2_000;
+const MAX_KEEP_ALIVE_MS = 25_000;
 /** A node that lags by more than this, because of its disk for example, acknowledges writes before it applies them. */
 const MAX_APPLY_WAIT_MS = { etcd: 500, other: 40 };
 /** It reads nothing. Once it succeeds, the local state has every write that was committed before it started. */
@@ -50,6 +55,7 @@ export class LocalReplica {
   readonly timers: Timers;
   /** Separate, so that small reads never wait behind the slices of large ones. */
   readonly #budgets: { readonly small: LoopBudget; readonly large: LoopBudget };
+  readonly #wakes: LoopBudget;
   /** Reads that arrive during a barrier need the next one. */
   #nextReads = new Set<Wait>();
   #barrierReads = new Set<Wait>();
@@ -68,6 +74,7 @@ export class LocalReplica {
       small: new LoopBudget(Infinity, timers, 0, WORK_MS_PER_ITERATION),
       large: new LoopBudget(Infinity, timers, 0, WORK_MS_PER_ITERATION),
     };
+    this.#wakes = new LoopBudget(WAKES_PER_ITERATION, timers);
     node.onFlush = () => this.#conditions.size > 0 && timers.soon(this.#checkConditions);
   }
 
@@ -104,6 +111,21 @@ export class LocalReplica {
   /** Runs about a millisecond of work within the event loop budget. */
   runSlice<Result>(size: "small" | "large", work: () => Result): Promise<Result> {
     return new Promise((resolve, reject) => runInBudget(this.#budgets[size], work, resolve, reject));
+  }
+
+  /** Calls `wake`, which may only schedule, now or in a later iteration. */
+  paceWake(wake: () => void): void {
+    if (!this.#wakes.hasCapacity) return this.#wakes.whenAvailable(() => this.paceWake(wake));
+    this.#wakes.spend(1);
+    wake();
+  }
+
+  /** How long an idle stream may stay silent. */
+  scaleKeepAliveMs(minMs: number): number {
+    return Math.max(
+      minMs,
+      Math.min(MAX_KEEP_ALIVE_MS, 1_000 * this.node.watchCount / KEEP_ALIVES_PER_SECOND),
+    );
   }
 
   /** One attempt at a write. A follower responds with a redirect. */

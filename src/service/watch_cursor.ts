@@ -33,7 +33,7 @@ export class WatchCursor {
     const { onClose } = this.#stream = result;
     this.#replica = replica;
     replica.node.watchCount++;
-    result.onEvents = () => this.#wake();
+    result.onEvents = () => replica.paceWake(this.#wake);
     result.onClose = () => {
       onClose();
       replica.node.watchCount--;
@@ -42,15 +42,15 @@ export class WatchCursor {
   }
 
   /**
-   * Waits for events, or reports progress after `maxWaitMs`. The first call does not wait. Resolves to undefined once
-   * the cursor is closed, and rejects if the node is cut off from its cluster.
+   * Waits for events, or reports progress after `maxWaitMs`, or later on a node with very many watches. The first call
+   * does not wait. Resolves to undefined once the cursor is closed, and rejects if the node is cut off from its cluster.
    */
   async next(maxWaitMs?: number): Promise<WatchResponse | undefined> {
     const stream = this.#stream;
     if (!stream.hasEvents && !stream.isClosed) {
       const cancelTimer = maxWaitMs === undefined
         ? undefined
-        : this.#replica.timers.after(maxWaitMs, () => this.#wake());
+        : this.#replica.timers.after(this.#replica.scaleKeepAliveMs(maxWaitMs), () => this.#wake());
       await new Promise<void>((wake) => this.#wake = wake);
       cancelTimer?.();
     }

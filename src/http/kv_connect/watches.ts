@@ -7,6 +7,7 @@
  * @module
  */
 import { Fifo } from "../../../packraft/mod.ts";
+import type { LocalReplica } from "../../service/mod.ts";
 import type { Clock } from "../gateway/clock.ts";
 import type { Principal } from "../gateway/principals.ts";
 import type { PendingResponses } from "../limits/pending_responses.ts";
@@ -73,6 +74,7 @@ export class Watches {
     body = new WatchBody(this.#getSharedWatch(database, keys), {
       throttle: this.#throttle,
       clock: this.#clock,
+      replica: this.#principal.store.replica,
     });
     request.onClose(() => body.end());
     // Without a quorum this fails with a status, after which clients back off.
@@ -97,6 +99,7 @@ export class Watches {
 interface WatchBodyOptions {
   readonly throttle: FrameThrottle;
   readonly clock: Clock;
+  readonly replica: LocalReplica;
 }
 
 /** The response body of one client. */
@@ -114,7 +117,7 @@ class WatchBody {
   constructor(shared: SharedWatch, options: WatchBodyOptions) {
     this.#shared = shared;
     this.#options = options;
-    this.#unsubscribe = shared.subscribe(() => this.#wake?.());
+    this.#unsubscribe = shared.subscribe(() => this.#wake && options.replica.paceWake(this.#wake));
   }
 
   /** Ends the body cleanly so that clients reopen the watch. Some treat an aborted body as an error. */
@@ -136,7 +139,7 @@ class WatchBody {
       if (this.#changeCount !== this.#shared.changeCount) {
         const frame = await this.#buildFrame();
         if (frame !== undefined) return frame;
-      } else if (!await this.#isWokenWithin(PING_MS)) return PING;
+      } else if (!await this.#isWokenWithin(this.#options.replica.scaleKeepAliveMs(PING_MS))) return PING;
     }
     return NO_FRAME;
   }
