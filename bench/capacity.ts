@@ -227,7 +227,9 @@ export class CapacityCluster extends TestCluster {
       });
       if (value === "first-value") await fail?.();
       sockets.dispose();
-      if (node.isRunning) await waitForWatches(node, 0);
+      if (node.isRunning) {
+        await this.#measure(node, connections, "disconnections", () => waitForWatches(node, 0));
+      }
     }
   }
 
@@ -270,7 +272,7 @@ export class CapacityCluster extends TestCluster {
     { id, pid }: NodeProcess,
     count: number,
     what: string,
-    step: () => Promise<void>,
+    step: () => Promise<unknown>,
   ): Promise<void> {
     const readBytes = () => Deno.build.os === "linux" ? readMemoryBytes(pid) : NaN;
     const [startMs, startBytes] = [performance.now(), readBytes()];

@@ -32,6 +32,7 @@ export class RequestReader implements StreamHandler, PacketHandler {
   readonly #client: ClientConnection;
   readonly #reader: PacketReader;
   readonly #receiver: PacketReceiver;
+  readonly #budget: ReadResources["budget"];
   readonly #handler: RequestReaderHandler;
 
   constructor(
@@ -40,6 +41,7 @@ export class RequestReader implements StreamHandler, PacketHandler {
     handler: RequestReaderHandler,
   ) {
     this.#client = client;
+    this.#budget = resources.budget;
     this.#handler = handler;
     // Zero-copy: the replica copies whatever it retains, so the next read may overwrite the request.
     this.#reader = new PacketReader({ families: ["request"] });
@@ -56,7 +58,9 @@ export class RequestReader implements StreamHandler, PacketHandler {
   }
 
   onRead(byteCount: number | null): void {
-    (this.#client.relay ?? this.#receiver).onRead(byteCount);
+    const reader = this.#client.relay ?? this.#receiver;
+    if (byteCount === null) this.#end(() => reader.onRead(null));
+    else reader.onRead(byteCount);
   }
 
   onWritten(bytesLeft: number): void {
@@ -64,7 +68,13 @@ export class RequestReader implements StreamHandler, PacketHandler {
   }
 
   onError(): void {
-    this.#client.close();
+    this.#end(() => this.#client.close());
+  }
+
+  /** A proxy that fails ends thousands of connections together, each with its subscriptions. */
+  #end(work: () => void): void {
+    if (this.#budget.hasCapacity) this.#budget.measure(work);
+    else this.#budget.whenAvailable(work, true);
   }
 
   handle({ family, envelope, message }: Packet): boolean {

@@ -9,6 +9,10 @@
  * not enough, since follow-up work or V8's GC marking can keep the loop busy throughout, so a pause also
  * lasts 61 ticks. The queue is per thread because all nodes in a thread share its loop.
  *
+ * One poll completes at most 128 reads, in order of arrival. When 10,000 clients sent or disconnected together, a peer's
+ * message waited 1.3 s behind them. A pause therefore continues while there is such a backlog. That is quick, because
+ * the listeners only queue their input once their budgets are spent.
+ *
  * @module
  */
 
@@ -21,6 +25,16 @@ const MAX_WAIT_MS = 20;
  * idle.
  */
 const TICKS_PER_IO_POLL = 61;
+/** Fewer sockets cannot form a backlog that is worth the additional polls. */
+const MIN_BACKLOG_SOCKETS = 1_024;
+const MIN_BACKLOG_READS = 100;
+/** Only every second poll delivers reads. */
+const QUIET_POLLS = 3;
+/** With a heartbeat interval, this stays well below an election timeout. */
+const MAX_BACKLOG_MS = 60;
+
+/** Maintained by the sockets. A read that fails or finds the end counts too. */
+export const socketActivity = { openCount: 0, readCount: 0 };
 
 type RealTimers = typeof import("node:timers");
 
@@ -28,6 +42,8 @@ type RealTimers = typeof import("node:timers");
 const dueTimers = new Map<{ readonly run: () => void }, number>();
 let isRunning = false;
 let workedMs = 0;
+/** A backlog is assumed for this many more polls. */
+let backlogPolls = 0;
 let emptySinceMs = 0;
 /** Not the globals: a test may fake those and discard pending timers, which would block the queue forever. */
 let realTimers: RealTimers | undefined;
@@ -65,9 +81,17 @@ async function runDueTimers(): Promise<void> {
 
 async function yieldToIo(real: RealTimers): Promise<void> {
   const timeout = new Promise((resolve) => real.setTimeout(resolve, 0));
-  const endMs = performance.now() + MAX_WAIT_MS; // in a busy process, the ticks could take seconds
-  for (let tick = 0; tick <= TICKS_PER_IO_POLL && performance.now() < endMs; tick++) await nextTick(real);
-  await timeout;
+  const startMs = performance.now();
+  // In a busy process, the ticks could take seconds.
+  const hasTime = () => performance.now() < startMs + (backlogPolls > 0 ? MAX_BACKLOG_MS : MAX_WAIT_MS);
+  do {
+    for (let tick = 0; tick <= TICKS_PER_IO_POLL && hasTime(); tick++) await nextTick(real);
+    await timeout;
+    const { openCount, readCount } = socketActivity;
+    socketActivity.readCount = 0;
+    const isBacklog = openCount >= MIN_BACKLOG_SOCKETS && readCount >= MIN_BACKLOG_READS;
+    backlogPolls = isBacklog ? QUIET_POLLS : Math.max(0, backlogPolls - 1);
+  } while (backlogPolls > 0 && hasTime());
 }
 
 function nextTick(real: RealTimers): Promise<void> {

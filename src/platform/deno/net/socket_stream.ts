@@ -5,6 +5,7 @@
  */
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import type { ByteStream, StreamHandler } from "../../../node/mod.ts";
+import { socketActivity } from "../timers.ts";
 
 export class SocketStream implements ByteStream {
   readonly remoteHost: string;
@@ -15,9 +16,11 @@ export class SocketStream implements ByteStream {
   /** The write in flight. */
   #bytes: Uint8Array = new Uint8Array();
   #sentBytes = 0;
+  #isClosed = false;
 
   /** @param traffic byte counters, shared with other connections */
   constructor(connection: Deno.TcpConn, traffic: Traffic = { receivedBytes: 0, sentBytes: 0 }) {
+    socketActivity.openCount++;
     this.#connection = connection;
     this.#traffic = traffic;
     this.remoteHost = normalizeHost(connection.remoteAddr);
@@ -39,11 +42,15 @@ export class SocketStream implements ByteStream {
   }
 
   close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    socketActivity.openCount--;
     this.#handler = undefined;
     closeQuietly(this.#connection);
   }
 
   readonly #onRead = (byteCount: number | null): void => {
+    socketActivity.readCount++;
     this.#traffic.receivedBytes += byteCount ?? 0;
     this.#handler?.onRead(byteCount);
   };
@@ -63,6 +70,7 @@ export class SocketStream implements ByteStream {
 
   readonly #onError = (error: unknown): void => {
     if (!(error instanceof Error) || !isSocketError(error)) throw error;
+    socketActivity.readCount++;
     const handler = this.#handler;
     if (handler === undefined) return; // already closed; closing again would allocate another error
     this.close();

@@ -11,6 +11,7 @@ import {
   ReceiveBuffer,
   type StreamHandler,
 } from "../../../node/mod.ts";
+import { socketActivity } from "../timers.ts";
 import { setTlsReading } from "../workarounds/node_sockets.ts";
 
 /** Writes are chunked to report progress, so that a slow reader is not mistaken for a stalled one. */
@@ -33,6 +34,7 @@ export class NetStream implements ByteStream {
 
   /** @param traffic byte counters, shared with other connections */
   constructor(socket: Socket, verification: CertificateVerification | undefined, traffic: Traffic) {
+    socketActivity.openCount++;
     this.#socket = socket;
     this.#traffic = traffic;
     this.verification = verification;
@@ -62,6 +64,7 @@ export class NetStream implements ByteStream {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    socketActivity.openCount--;
     this.#handler = undefined;
     this.#unread.clear();
     // Unless a write is in flight, flush and close gracefully.
@@ -93,6 +96,7 @@ export class NetStream implements ByteStream {
   }
 
   #fail(error: Error): void {
+    socketActivity.readCount++;
     const handler = this.#handler;
     this.close();
     handler?.onError(error);
@@ -104,6 +108,7 @@ export class NetStream implements ByteStream {
     const byteCount = this.#unread.readInto(buffer);
     if (byteCount === 0 && !this.#isEof) return;
     this.#buffer = undefined;
+    socketActivity.readCount++;
     this.#traffic.receivedBytes += byteCount;
     this.#handler?.onRead(byteCount === 0 ? null : byteCount);
   };
