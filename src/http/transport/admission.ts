@@ -126,7 +126,7 @@ export class Admission {
 
   /** Requests end soon, but waiting for a watch to end is pointless. */
   #expectsSlot(identity: Identity): boolean {
-    return this.admitted.rivals(identity).some((group) =>
+    return this.admitted.findReplaceable(identity).some((group) =>
       group.values().some(({ streamingCount }) => streamingCount === 0)
     );
   }

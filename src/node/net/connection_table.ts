@@ -138,7 +138,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   }
 
   /**
-   * Charges a connection to the token that it authenticated with. At a limit, evicts the idlest of its `rivals`. If all
+   * Charges a connection to the token that it authenticated with. At a limit, evicts the idlest of those it may replace. If all
    * are busy, returns the reason with which the caller must reject this one.
    */
   admit(connection: Connection, holder: Holder, socketCount = 1): string | undefined {
@@ -163,7 +163,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   }
 
   /** The connections whose slots a token at its limit may take: its own and, for an admin, those of the greediest. */
-  rivals({ name, role }: Holder): Set<Connection>[] {
+  findReplaceable({ name, role }: Holder): Set<Connection>[] {
     const own = this.#byToken.get(name) ?? new Set<Connection>();
     const largest = this.#byToken.values().reduce((a, b) => b.size > a.size ? b : a, own);
     return largest === own || role !== "admin" ? [own] : [largest, own];
@@ -189,7 +189,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
       check(shared, socketCount, "limits.memory_bytes and ulimit -n") ??
       (this.#admissions.size >= this.#maxConnections ? this.#describeLimit() : undefined);
     if (detail !== undefined) {
-      const idlest = this.rivals(holder).values().map(findIdlest).find(Boolean);
+      const idlest = this.findReplaceable(holder).values().map(findIdlest).find(Boolean);
       if (idlest === undefined) return detail;
       this.evict(idlest, detail);
     }

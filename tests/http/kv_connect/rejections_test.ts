@@ -4,6 +4,7 @@
  * @module
  */
 import { assertEquals, assertMatch } from "@std/assert";
+import { setImmediate } from "node:timers";
 import { NoLeaderError, OutcomeUnknownError } from "../../../src/client/mod.ts";
 import fc from "../../../tools/fast_check.ts";
 import { createAccessPolicy, DATABASE_ID, fromHex, TestGateway } from "../test_gateway.ts";
@@ -212,15 +213,16 @@ Deno.test("pending writes are charged per mutation, and large ones cannot starve
     return new Promise((resolve) => {
       onPending = () => resolve("pending");
       void response.then(({ status }) => resolve(status));
+      setImmediate(() => resolve("waiting"));
     });
   };
   await send(1_000);
   assertEquals(server.gateway.memory[0]?.bytes, 8 * 1024 + 2 * 7_000 + 1_000 * 640);
   let outcome;
   for (let count = 0; count < 40; count++) outcome = await send(1_000);
-  assertEquals([outcome, await send(1)], [503, "pending"]);
+  assertEquals([outcome, await send(1)], ["waiting", "pending"]);
   leader.resolve();
-  await Promise.all(responses);
+  for (const { status } of await Promise.all(responses)) assertEquals(status, 200);
   assertEquals(server.gateway.memory[0]?.bytes, 0);
 });
 

@@ -403,7 +403,7 @@ testOnProcesses(
   async () => {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     const env = { PORT: `${listener.addr.port}` };
-    const port = new TlsPort([listener], await createTlsIdentity(nodeIdentity(1)), DEFAULT_LIMITS);
+    const port = new TlsPort([listener], await createTlsIdentity(nodeIdentity(1)), FALLBACK_LIMITS);
     const names: (CertificateIdentity | string | undefined)[] = [];
     port.start((stream) => {
       names.push(stream.verification?.name ?? stream.verification?.commonName);
