@@ -74,7 +74,8 @@ function http2(fieldBlock: string): Promise<string> {
 }
 
 const put = (type: string, body: string | Uint8Array) => send("PUT", `/v1/kv/k?db=default&as=${type}`, body);
-const txn = (write: string, db = "default") => send("POST", `/v1/txn?db=${db}`, `{"writes":[${write}]}`);
+const txn = (write: string, db = "default") =>
+  send("POST", `/v1/txn${db && `?db=${db}`}`, `{"writes":[${write}]}`);
 const etcd = (path: string, body: string) => send("POST", `/v3/kv/${path}`, body);
 const grpc = (method: string, body: string) =>
   send("POST", `/etcdserverpb.KV/${method}`, concat([Uint8Array.of(0), u32(body.length), latin1(body)]), {
@@ -89,7 +90,7 @@ async function listKeys(db: string, key: (i: number) => string, query = "") {
   for (let at = 0; at < 300; at += 10) {
     await txn(`${list(10, (i) => `{"set":${key(at + i)},"value":""}`)}`, db);
   }
-  return await getMany(`/v1/kv?db=${db}&limit=1000${query}`);
+  return await getMany(`/v1/kv?limit=1000${db && `&db=${db}`}${query}`);
 }
 
 async function watchMany(): Promise<string> {

@@ -126,11 +126,9 @@ export function isNodeId(text: string): boolean {
   return /^[1-9]\d{0,4}$/.test(text);
 }
 
-export function parseRevision(text: string, min = 1): number {
-  if (/^\d{1,15}$/.test(text) && Number(text) >= min) return Number(text);
-  const problem = /^[0-9a-f]{20}$/.test(text)
-    ? "this is a version"
-    : `expected an integer of at least ${min}`;
+export function parseRevision(text: string): number {
+  if (/^\d{1,15}$/.test(text) && Number(text) >= 1) return Number(text);
+  const problem = /^[0-9a-f]{20}$/.test(text) ? "this is a version" : "expected an integer of at least 1";
   throw new UsageError(
     `invalid revision ${text}: ${problem}; drafty history show K prints a key's revisions`,
   );

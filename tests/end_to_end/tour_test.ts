@@ -28,7 +28,7 @@ function parseExamples(): Example[] {
 /** Removes output that varies between runs. */
 function normalize(text: string): string {
   return text.replaceAll(/redirecting to node \d\n/g, "").replaceAll(/\b[0-9a-f]{16}0000\b/g, "VERSION")
-    .replaceAll(/[\d-]+T[\d:]+Z/g, "TIME")
+    .replaceAll(/[\d-]+T[\d:.]+Z/g, "TIME")
     .replaceAll(/\s+$/gm, "");
 }
 

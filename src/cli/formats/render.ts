@@ -92,7 +92,7 @@ function hexByte(byte: number): string {
   return `\\x${byte.toString(16).padStart(2, "0")}`;
 }
 
-/** A Unix time in UTC, rounded down to the second: "2030-01-31T12:00:05Z". */
+/** A Unix time in UTC. It is not rounded, because `revert --to` would then select another revision. */
 export function formatTime(timeMs: number): string {
-  return new Date(timeMs).toISOString().replace(/\.\d+/, "");
+  return new Date(timeMs).toISOString();
 }

@@ -75,7 +75,9 @@ export class ApiRequest {
   /** "" for plain keys. */
   get database(): string {
     const name = this.text("db");
-    return name ? checkedDatabase(name) : "";
+    // An unset variable must not redirect a write, or a delete of all keys, to the plain keys.
+    if (name === "") throw new UsageError("db is empty; name a database, or omit db for the plain keys");
+    return name === undefined ? "" : checkedDatabase(name);
   }
 
   bytes(name: Name): Uint8Array | undefined {

@@ -8,7 +8,7 @@ import { writeTokens } from "../token_files.ts";
 import { ApiCluster, type Call, readChanges, TOKENS } from "./api_cluster.ts";
 
 function setAll(cluster: ApiCluster, keys: readonly unknown[], db = "") {
-  return cluster.json(`POST /v1/txn?db=${db}`, {
+  return cluster.json(`POST /v1/txn${db && `?db=${db}`}`, {
     json: { writes: keys.map((set) => ({ set, value: "x" })) },
   });
 }

@@ -186,7 +186,7 @@ function formatServers({ servers }: HttpCluster): string {
 const APIS: Record<string, (cluster: HttpCluster, db: Client) => Api> = {
   "library": (_, db) => createLibrary(db),
   "CLI": (cluster, db) => createCli(formatServers(cluster), db.databaseName || undefined),
-  "JSON API": (cluster, db) => createHttp(cluster, db.databaseName),
+  "JSON API": (cluster, db) => createHttp(cluster, db.databaseName || undefined),
 };
 
 for (const [name, create] of Object.entries(APIS)) {
@@ -222,6 +222,7 @@ testOnLoopback(
         [await api.get("k"), ...await api.list("k")].every(({ ttl_ms }) => ttl_ms < 599_900);
       await eventually("the TTL to decrease", WAIT_TIMEOUT_MS, hasDecreased);
     }
+    await assertRejects(() => createHttp(cluster, "").deleteRange({ all: true }), Error, "db is empty");
     await cluster.stop(2);
     assertEquals((await createHttp(cluster).list("", { stale: true }))[0].value, "9");
   },

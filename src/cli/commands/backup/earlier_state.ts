@@ -57,7 +57,8 @@ export function parseTarget(text: string, nowMs: number): PointInTime | Date {
   if (/^[0-9a-f]{16}0000$/.test(text)) return text;
   if (/^[1-9]\d{0,14}$/.test(text)) return { revision: Number(text) };
   // The zone is required, because logs are in UTC and people often are not.
-  const isTime = /^\d{4}-\d\d-\d\d[T ][\d:.]+(Z|[+-]\d\d:\d\d)$/.test(text);
+  const date = /^(\d{4}-\d\d-\d\d)[T ][\d:.]+(Z|[+-]\d\d:\d\d)$/.exec(text)?.[1];
+  const isTime = date && new Date(date).toJSON()?.startsWith(date); // February 30 would become a day in March
   const timeMs = isTime ? Date.parse(text) : Math.round(nowMs - durationToMs(text));
   if (timeMs <= nowMs) return new Date(Math.max(0, timeMs));
   throw new UsageError(

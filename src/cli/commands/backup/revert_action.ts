@@ -155,10 +155,10 @@ function isUnchanged(earlier: EarlierEntry, current: StoredEntry): boolean {
     compareBytes(earlier.value, current.value) === 0;
 }
 
-/** A leased key stands for a running process, so it is neither brought back nor deleted. */
+/** A leased key stands for a running process, so it is not brought back, overwritten or deleted. */
 function classify({ earlier, current }: Step, nowMs: number): keyof Plan {
-  if (earlier === undefined) return current?.lease ? "leased" : "delete";
-  if (earlier.leased) return "leased";
+  if (earlier?.leased || current?.lease) return "leased";
+  if (earlier === undefined) return "delete";
   if (earlier.expiresAtMs > 0 && earlier.expiresAtMs <= nowMs) return "expired";
   return current === undefined ? "create" : "change";
 }

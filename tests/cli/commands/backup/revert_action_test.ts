@@ -42,7 +42,7 @@ class Cluster extends HttpCluster {
   async transcript(line: string, io?: Parameters<typeof runWith>[0]): Promise<string> {
     const { exitCode, out, err } = await this.run(line, io);
     return `> ${line} (exit code ${exitCode})\n` + (out + err).replaceAll(`${this.folder}/`, "")
-      .replaceAll(/[\d-]+T[\d:]+Z/g, "TIME").replaceAll(/^[\d/]+ keys .*\n/gm, "");
+      .replaceAll(/[\d-]+T[\d:.]+Z/g, "TIME").replaceAll(/^[\d/]+ keys .*\n/gm, "");
   }
 
   override async [Symbol.asyncDispose](): Promise<void> {
@@ -61,14 +61,14 @@ for (const source of ["history", "a backup"]) {
     await using client = await cluster.open();
     await using lease = await client.lease({ ttlMs: 3_600_000 });
     const expiresAt = new Date(Date.now() + 3_600_000);
-    for (const key of ["a", "b/changed", "b/deleted", "b/same"]) await client.put(key, "old");
+    for (const key of ["a", "b/changed", "b/deleted", "b/same", "b/taken"]) await client.put(key, "old");
     await client.put("b/dated", "old", { expiresAt });
     await client.put("b/leased", "old", { lease });
     for (const key of ["b/ttl", "b/ttl-same"]) await client.put(key, "old", { ttlMs: 3_600_000 });
     await cluster.json(source === "history" ? "history enable" : "backup shop.backup");
     const { version } = await client.put("b/ttl", "old");
     for (const key of ["a", "b/changed", "b/new"]) await client.put(key, "new");
-    await client.put("b/new-leased", "new", { lease });
+    for (const key of ["b/new-leased", "b/taken"]) await client.put(key, "new", { lease });
     for (const key of ["b/deleted", "b/dated", "b/leased"]) await client.delete(key);
 
     const line = `revert --prefix b/ ${source === "history" ? "--to 1" : "--from shop.backup"}`;
@@ -87,7 +87,7 @@ for (const source of ["history", "a backup"]) {
     golden(source, await cluster.transcript(line, answer("yes")) + await cluster.transcript(line));
     assertEquals(
       await readAll(client),
-      "a=new b/changed=old b/dated=old b/deleted=old b/new-leased=new b/same=old b/ttl=old b/ttl-same=old",
+      "a=new b/changed=old b/dated=old b/deleted=old b/new-leased=new b/same=old b/taken=new b/ttl=old b/ttl-same=old",
     );
     assertEquals((await client.get("b/dated"))?.expiresAt, expiresAt);
     const entry = (await client.get("b/ttl"))!;
@@ -148,6 +148,7 @@ testOnLoopback("the commands of the undo guide bring a prefix back", async () =>
   await client.put("orders/2", "table");
   const [{ time }] = await cluster.json("history show orders/2");
   assertEquals(JSON.parse((await cluster.get(1, "/v1/history/orders/2")).text).entries[0].time, time);
+  assertEquals(/ at (\S+):/.exec((await cluster.run("history show orders/2")).out)?.[1], time);
   assert(Math.abs(Date.parse(time) - Date.now()) < 600_000, time);
   for (const line of GUIDE.match(/(?<=^drafty ).*/gm)!) {
     if (line.startsWith("revert")) await client.deleteRange({ prefix: "orders/" });
@@ -174,6 +175,7 @@ testOnLoopback("mistaken arguments and files name the fix", async () => {
       "revert k --to 10m",
       "revert k --to 9",
       "revert k --to 2020-01-01T10:00",
+      "revert k --to 2021-02-30T10:00Z",
       "revert k --to 2999-01-01T10:00Z",
       "revert --all --db shop --to 1",
       "revert --all --db drafty.locks --to 1",
