@@ -114,8 +114,6 @@ export const MAX_FAILED_CHECKS = 32;
 export const MAX_RANGES = 10;
 /** The most increments whose results a transaction returns. They must fit in `MAX_RESULT_BYTES`. */
 export const MAX_SUMS = 64;
-/** Maximum number of keys that one command deletes. More would stall other requests. */
-export const MAX_DELETED_KEYS = 2_000;
 /** Maximum number of keys, and separately of ranges, in a watch. */
 export const MAX_WATCHED = 100;
 /** Maximum number of active leases. Each also counts against the storage quota, which follows the host. */
@@ -136,7 +134,3 @@ export const MAX_CLAIMS = 100;
 export const MAX_HISTORIES = 16;
 /** Maximum number of operations, and separately of comparisons, in a Transaction. Its outcomes must fit in a result. */
 export const MAX_TRANSACTION_STEPS = 768;
-/** Maximum number of keys that a Transaction deletes or compares by range, and that it attaches to one lease. */
-export const MAX_REVISION_KEYS = 10_000;
-/** Maximum size of the old entries that one revision copies into history. */
-export const MAX_REVISION_BYTES = 64 * 1024 * 1024;

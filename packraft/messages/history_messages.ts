@@ -187,8 +187,6 @@ export type HistoryRead = KeyRange & {
   /** Marks a transaction's read, which may use history that is compacted but still retained. */
   readonly position: number;
   readonly limit: number;
-  /** The read fails if its pages exceed this size. */
-  readonly maxBytes: number;
   readonly reverse: boolean;
   readonly select: "entries" | "keys" | "count";
   readonly minModRevision: number;
@@ -208,7 +206,6 @@ export const HISTORY_READ: Schema<HistoryRead> = withOptional(
     revision: varint,
     position: varint,
     limit: varint,
-    maxBytes: varint,
     reverse: bool,
     select: oneOf("entries", "keys", "count"),
     minModRevision: varint,
@@ -224,7 +221,7 @@ export const HISTORY_READ: Schema<HistoryRead> = withOptional(
 
 /** A page of entries. The other fields are final on the last page. */
 export type HistoryPage = {
-  readonly status: "ok" | "noHistory" | "compacted" | "futureRevision" | "responseTooLarge";
+  readonly status: "ok" | "noHistory" | "compacted" | "futureRevision";
   /** The database's revision when the read started. */
   readonly revision: number;
   readonly entries: readonly HistoryEntry[];
@@ -240,7 +237,7 @@ export type HistoryPage = {
 /** Schema for {@linkcode HistoryPage}. */
 export const HISTORY_PAGE: Schema<HistoryPage> = withOptional(
   record({
-    status: oneOf("ok", "noHistory", "compacted", "futureRevision", "responseTooLarge"),
+    status: oneOf("ok", "noHistory", "compacted", "futureRevision"),
     revision: varint,
     entries: list(HISTORY_ENTRY, { max: 65_536 }),
     count: varint,

@@ -256,8 +256,6 @@ export type AtomicResult = {
     /** The lease has expired or does not exist. */
     | "noSuchLease"
     | "keyTooLong"
-    /** The delete exceeds `MAX_DELETED_KEYS`. Use `deleteSome` to delete incrementally. */
-    | "tooManyKeys"
     | "tooManyRanges"
     | "tooManyDatabases"
     | "tooManyLeases"
@@ -269,15 +267,11 @@ export type AtomicResult = {
     | "compacted"
     | "futureRevision"
     | "keyNotFound"
-    | "leaseExists"
-    | "leaseFull"
-    | "revisionTooLarge";
+    | "leaseExists";
   /** The 0-based position of the rejected mutation. */
   readonly mutation: number;
   /** The number of keys deleted. */
   readonly deletedCount: number;
-  /** For `deleteSome`, whether keys remain in the range. */
-  readonly hasMore: boolean;
   /** The results of the first `MAX_SUMS` increments, as V8 bigints. */
   readonly sums: readonly Uint8Array[];
 };
@@ -300,7 +294,6 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
     "outOfRange",
     "noSuchLease",
     "keyTooLong",
-    "tooManyKeys",
     "tooManyRanges",
     "tooManyDatabases",
     "tooManyLeases",
@@ -311,12 +304,9 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
     "futureRevision",
     "keyNotFound",
     "leaseExists",
-    "leaseFull",
-    "revisionTooLarge",
   ),
   mutation: varint,
   deletedCount: varint,
-  hasMore: bool,
   sums: list(bytes({ max: 12 }), { max: MAX_SUMS }),
 });
 
@@ -332,8 +322,8 @@ export type StoreCommands = {
   readonly revokeLease: { readonly lease: number };
   /** Deletes a database and all its keys. */
   readonly dropDatabase: { readonly database: string };
-  /** Deletes up to `MAX_DELETED_KEYS` keys from the start of a range. Repeat while `hasMore` is set. */
-  readonly deleteSome: { readonly database: string; readonly from: Uint8Array; readonly before: Uint8Array };
+  /** Deletes a range of any size. Unlike a transaction, it can delete queued messages. */
+  readonly deleteRange: { readonly database: string; readonly from: Uint8Array; readonly before: Uint8Array };
   /** Gives all later writes a version above this one, which is at most `MAX_ADVANCED_VERSION`. Needs the admin role. */
   readonly advanceVersion: { readonly version: number };
   /** Records that a backup has just been saved. Needs the admin role. */
@@ -360,7 +350,7 @@ export const STORE_COMMANDS: Numbered<StoreCommands> = {
   renewLease: { number: 4, schema: record({ lease: varint }) },
   revokeLease: { number: 5, schema: record({ lease: varint }) },
   dropDatabase: { number: 6, schema: record({ database: DATABASE_NAME }) },
-  deleteSome: { number: 7, schema: record({ database: DATABASE_NAME, from: BOUND, before: BOUND }) },
+  deleteRange: { number: 7, schema: record({ database: DATABASE_NAME, from: BOUND, before: BOUND }) },
   advanceVersion: { number: 8, schema: record({ version: varint }) },
   consume: { number: 9, schema: CONSUME },
   setHistory: {

@@ -113,8 +113,8 @@ function coversCommand(identity: Identity, command: Uint8Array): boolean {
         STORE_COMMANDS.atomic.schema,
         (atomic) => coversAtomic(identity, atomic),
       );
-    case STORE_COMMANDS.deleteSome.number: {
-      const { schema } = STORE_COMMANDS.deleteSome;
+    case STORE_COMMANDS.deleteRange.number: {
+      const { schema } = STORE_COMMANDS.deleteRange;
       return decodeAndCheck(reader, schema, (range) => coversRange(identity, range.database, range));
     }
     case STORE_COMMANDS.dropDatabase.number: {
@@ -161,13 +161,13 @@ function isAdminCommand(request: ClientRequest): boolean {
 function dropsInternalData(request: ClientRequest): boolean {
   if (request.type !== "SubmitRequest" || request.command[0] !== 0) return false;
   const { command } = request;
-  const { dropDatabase, deleteSome } = STORE_COMMANDS;
+  const { dropDatabase, deleteRange } = STORE_COMMANDS;
   if (command[1] === dropDatabase.number) {
     const database = tryRead(new ByteReader(command, 2), dropDatabase.schema)?.database;
     return database === QUEUE_DATABASE || database === LOCK_DATABASE;
   }
-  if (command[1] !== deleteSome.number) return false;
-  const range = tryRead(new ByteReader(command, 2), deleteSome.schema);
+  if (command[1] !== deleteRange.number) return false;
+  const range = tryRead(new ByteReader(command, 2), deleteRange.schema);
   if (range?.database !== QUEUE_DATABASE) return range?.database === LOCK_DATABASE;
   const [owner] = tryDecodeTupleKey(range.from) ?? [];
   return typeof owner !== "string" ||

@@ -224,7 +224,7 @@ export class HttpListener {
       exchange.respond(this.#toErrorResponse(error));
     }
     connection.handlerCount--;
-    const counter = exchange.isStreaming ? "streamingCount" : "responseCount";
+    const counter = exchange.isOpenEnded ? "streamingCount" : "responseCount";
     connection[counter]++;
     exchange.onClose(() => connection[counter]--);
   }

@@ -93,6 +93,8 @@ export interface HttpResponse {
    * {@linkcode HttpRequest.onClose}: a generator that is waiting, or never started, does not run its `finally`.
    */
   readonly body?: string | Uint8Array | ByteParts | AsyncIterable<Uint8Array>;
+  /** Whether a streamed body ends by itself. Like a complete one, it is then sent despite a half-close or shutdown. */
+  readonly isFinite?: boolean;
   /** Read after the body has ended, so a stream may fill them in late. HTTP/1.1 sends them only after a stream. */
   readonly trailers?: Fields;
 }

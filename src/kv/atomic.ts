@@ -15,7 +15,6 @@ import {
   formatVersionstamp,
   isBetween,
   KEY,
-  MAX_DELETED_KEYS,
   MAX_FAILED_CHECKS,
   MAX_KEY_BYTES,
   MAX_QUEUE_KEY_BYTES,
@@ -25,7 +24,7 @@ import {
   type Mutation,
   VALUE,
 } from "../../packraft/mod.ts";
-import { encodeV8Number } from "../encodings/mod.ts";
+import { encodeV8Number, type Sliced } from "../encodings/mod.ts";
 import { hashBytes } from "../state_machine/mod.ts";
 import { ENCODINGS, type EntryStore, type ScanRange, splitEntry } from "./engine/entry_store.ts";
 import { keyHash } from "./engine/key_index.ts";
@@ -34,6 +33,7 @@ import { expiryAfter, type Leases, type StoreTime } from "./expiry/leases.ts";
 import { calculate, type EncodedValue, increment, type MutationRejection } from "./numbers.ts";
 import { computeEntryBytes, estimateHistoryBytes } from "./quota.ts";
 import type { KeyValueState } from "./state.ts";
+import { MAX_UNSLICED_WRITES } from "./work.ts";
 
 /** The effect of a mutation. */
 type Step =
@@ -84,6 +84,8 @@ export class AtomicPlan {
   readonly enqueues: Mutation[] = [];
   /** The encoded results of the increments so far. */
   readonly sums: Uint8Array[] = [];
+  /** The keys that `execute` has deleted. */
+  deletedCount = 0;
   readonly #entries: EntryStore | undefined;
   readonly #leases: Leases;
   readonly #now: StoreTime;
@@ -95,7 +97,6 @@ export class AtomicPlan {
   readonly #lastStepByKey: KeyMap<number> | undefined;
   /** Deleted ranges with their step indexes. */
   readonly #deleted: { readonly range: ScanRange; readonly at: number }[] = [];
-  #deletedKeyCount = 0;
 
   constructor(
     { mutations }: Atomic,
@@ -134,12 +135,12 @@ export class AtomicPlan {
   }
 
   /** The quota usage of the entries that it overwrites or deletes. Each counts once, at the last step that affects it. */
-  measureFreedBytes(): number {
+  *measureFreedBytes(): Sliced<number> {
     if (this.#entries === undefined) return 0;
     let bytes = 0;
     for (const [at, step] of this.#steps.entries()) {
       if (step.kind === "deleteRange") {
-        bytes += this.#entries.measureRange(step.range, (key) => this.#isSuperseded(key, at));
+        bytes += yield* this.#entries.measureRange(step.range, (key) => this.#isSuperseded(key, at));
       } else if (!this.#isSuperseded(step.key, at)) bytes += this.#entries.measureKey(step.key);
     }
     return bytes;
@@ -165,19 +166,28 @@ export class AtomicPlan {
   }
 
   /**
-   * Executes the plan and returns the number of keys deleted. Each key is written only once, so that watchers
+   * Executes a short plan, and returns the work of a long one. Each key is written only once, so that watchers
    * never see intermediate values.
    */
-  execute(entries: EntryStore): number {
-    let deletedCount = 0;
-    for (const [at, step] of this.#steps.entries()) {
-      if (step.kind === "deleteRange") {
-        deletedCount += entries.deleteRange(step.range, Infinity, this.#now, (key) => this.#hasFinalPut(key));
-      } else if (this.#isSuperseded(step.key, at)) continue;
-      else if (step.kind === "put") this.#put(entries, step);
-      else deletedCount += entries.delete(step.key, this.#now) ? 1 : 0;
+  execute(entries: EntryStore): Sliced | undefined {
+    if (this.#deleted.length > 0 || this.#steps.length > MAX_UNSLICED_WRITES) {
+      return this.#executeSliced(entries);
     }
-    return deletedCount;
+    this.#steps.forEach((step, at) => this.#writeKey(entries, step, at));
+  }
+
+  *#executeSliced(entries: EntryStore): Sliced {
+    for (const [at, step] of this.#steps.entries()) {
+      if (step.kind !== "deleteRange") yield this.#writeKey(entries, step, at);
+      else {this.deletedCount += yield* entries.deleteRange(step.range, this.#now, (key) =>
+          this.#hasFinalPut(key));}
+    }
+  }
+
+  #writeKey(entries: EntryStore, step: Step, at: number): void {
+    if (step.kind === "deleteRange" || this.#isSuperseded(step.key, at)) return;
+    if (step.kind === "put") this.#put(entries, step);
+    else if (entries.delete(step.key, this.#now)) this.deletedCount++;
   }
 
   #hasFinalPut(key: Uint8Array): boolean {
@@ -227,8 +237,6 @@ export class AtomicPlan {
   }
 
   #deleteRange(range: ScanRange): Step | MutationRejection {
-    this.#deletedKeyCount += this.#entries?.countIn(range) ?? 0;
-    if (this.#deletedKeyCount > MAX_DELETED_KEYS) return "tooManyKeys";
     if (this.#deleted.push({ range, at: this.#steps.length }) > MAX_RANGES) return "tooManyRanges";
     return { kind: "deleteRange", range };
   }

@@ -28,7 +28,7 @@ export function formatStoreCommand(command: Uint8Array, format: FormatBytes): st
 }
 
 function formatByOpcode(command: Uint8Array, format: FormatBytes): string | undefined {
-  const { atomic, grantLease, renewLease, revokeLease, dropDatabase, deleteSome } = STORE_COMMANDS;
+  const { atomic, grantLease, renewLease, revokeLease, dropDatabase, deleteRange } = STORE_COMMANDS;
   const decode = <T>(schema: Schema<T>) => schema.read(new ByteReader(command, 2));
   switch (command[1]) {
     case atomic.number:
@@ -71,9 +71,9 @@ function formatByOpcode(command: Uint8Array, format: FormatBytes): string | unde
       const { action, alias } = decode(STORE_COMMANDS.aliasedLease.schema);
       return `${action} lease with alias ${alias.toString(16)}`;
     }
-    case deleteSome.number: {
-      const { database, from, before } = decode(deleteSome.schema);
-      return `${formatDatabase(database)}delete a batch of ${formatRange(from, before, format)}`;
+    case deleteRange.number: {
+      const { database, from, before } = decode(deleteRange.schema);
+      return `${formatDatabase(database)}delete ${formatRange(from, before, format)}`;
     }
   }
 }

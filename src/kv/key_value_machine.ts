@@ -16,16 +16,15 @@ import {
   ByteArena,
   ByteReader,
   CONSUME,
+  ETCD_DATABASE,
   KEY,
   KEY_VALUE_NAME,
   type KeyValue,
   LOCK_DATABASE,
   MAX_ADVANCED_VERSION,
-  MAX_DELETED_KEYS,
   MAX_LEASES,
   MAX_LEASES_PER_OWNER,
   MAX_NON_ADMIN_LEASES,
-  MAX_REVISION_BYTES,
   type Numbered,
   PackraftError,
   QUEUE_DATABASE,
@@ -35,7 +34,6 @@ import {
   STORE_QUERIES,
   type StoreCommands,
   type StoredEntry,
-  type TypeOf,
 } from "../../packraft/mod.ts";
 import {
   type CommandContext,
@@ -45,11 +43,14 @@ import {
   ownerName,
   PAUSE,
   type Principal,
+  Slicer,
   type StateMachine,
   type Subscription,
 } from "../state_machine/mod.ts";
+import type { Sliced } from "../encodings/mod.ts";
 import { AtomicPlan, failedChecks, isValidMutation } from "./atomic.ts";
 import { isKey, isValidPut, OPCODE_MARKER, parseDeleteKey } from "./command.ts";
+import type { Database } from "./engine/databases.ts";
 import { type EntryStore, splitEntry } from "./engine/entry_store.ts";
 import { withPauses } from "./engine/live_entries.ts";
 import { estimateCopyBytes } from "./engine/read_views.ts";
@@ -72,6 +73,7 @@ import {
   reportHistory,
 } from "./history/queries.ts";
 import { readRange } from "./history/range_read.ts";
+import { HistoryReaders } from "./history/retention.ts";
 import { isValidTransaction } from "./history/transaction.ts";
 import { type HistoryWatch, type HistoryWatcher, HistoryWatches } from "./history/watches.ts";
 import {
@@ -90,9 +92,10 @@ import {
   encodeResult,
   INVALID_COMMAND,
 } from "./results.ts";
-import { EXPIRY_BATCH_SIZE, KeyValueState } from "./state.ts";
+import { KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
 import { Watches } from "./watch/watches.ts";
+import { andThen, type CommandWork } from "./work.ts";
 import {
   changeMessages,
   consume,
@@ -114,7 +117,7 @@ const LEVELS: { readonly [Name in keyof StoreCommands]: (fields: StoreCommands[N
   renewLease: () => FIRST_VERSION,
   revokeLease: () => FIRST_VERSION,
   dropDatabase: ({ database }) => database !== "" ? FIRST_VERSION : UNKNOWN,
-  deleteSome: () => FIRST_VERSION,
+  deleteRange: () => FIRST_VERSION,
   consume: () => FIRST_VERSION,
   changeMessages: (change) => isValidChange(change) ? FIRST_VERSION : UNKNOWN,
   setHistory: (setting) => isValidHistorySetting(setting) ? FIRST_VERSION : UNKNOWN,
@@ -132,16 +135,26 @@ const NAMES = new Map(
 export const NOT_FOUND = Uint8Array.of(0);
 export const DELETED = Uint8Array.of(1);
 
+/** What status reports show, which must not wait for a long command. */
+type Totals = Pick<
+  KeyValueMachine,
+  "sizeBytes" | "usedBytes" | "compactableBytes" | "itemCount" | "leaseCounts" | "etcdRevision"
+>;
+
 export class KeyValueMachine implements StateMachine {
   readonly name = KEY_VALUE_NAME;
   /** Must be the same on every node at each log index. */
   quota: { readonly effectiveBytes: number } = { effectiveBytes: Infinity };
   /** See `ReplicatedState.estimateElapsedMs`. */
   estimateElapsedMs: () => number = () => 0;
+  readonly slicer: Slicer = new Slicer();
   readonly #watches: Watches;
   readonly #historyWatches: HistoryWatches;
   readonly #retainedData = new RetainedData<EntryStore>();
-  #state: KeyValueState;
+  readonly #historyReaders = new HistoryReaders((name) => this.#historyWatches.findOldestPending(name));
+  /** May include part of a command. */
+  #uncheckedState: KeyValueState;
+  #totalsAtStart: Totals | undefined;
   /** Backs the copies returned by reads. */
   readonly #copies = new ByteArena();
 
@@ -151,8 +164,25 @@ export class KeyValueMachine implements StateMachine {
    */
   constructor(hashSeed = 0, changeLogBytes = CHANGE_LOG_BYTES) {
     this.#watches = new Watches(changeLogBytes, hashSeed, () => this.#state.now);
-    this.#historyWatches = new HistoryWatches(hashSeed, (name) => this.#state.histories.get(name));
-    this.#state = this.#createState(hashSeed);
+    this.#historyWatches = new HistoryWatches(hashSeed, (name) => this.#uncheckedState.histories.get(name));
+    this.#uncheckedState = this.#createState(hashSeed);
+  }
+
+  get #state(): KeyValueState {
+    this.slicer.assertReadable();
+    return this.#uncheckedState;
+  }
+
+  /** While a command is partly applied, the totals from before it. */
+  get #frozen(): Totals | undefined {
+    return this.slicer.isPaused ? this.#totalsAtStart : undefined;
+  }
+
+  #run(work: CommandWork): Uint8Array {
+    if (work instanceof Uint8Array) return work;
+    const { sizeBytes, usedBytes, compactableBytes, itemCount, leaseCounts, etcdRevision } = this;
+    this.#totalsAtStart = { sizeBytes, usedBytes, compactableBytes, itemCount, leaseCounts, etcdRevision };
+    return this.slicer.run(work);
   }
 
   #createState(hashSeed: number): KeyValueState {
@@ -160,6 +190,7 @@ export class KeyValueMachine implements StateMachine {
       hashSeed,
       watches: this.#watches,
       historyWatches: this.#historyWatches,
+      historyReaders: this.#historyReaders,
       retainedData: this.#retainedData,
       estimateElapsedMs: () => this.estimateElapsedMs(),
       getQuotaBytes: () => this.quota.effectiveBytes,
@@ -168,25 +199,35 @@ export class KeyValueMachine implements StateMachine {
 
   /** The size of all keys and values in bytes, including history. */
   get sizeBytes(): number {
-    return this.#state.databases.contentBytes + this.#state.histories.total("contentBytes");
+    return this.#frozen?.sizeBytes ??
+      this.#state.databases.contentBytes + this.#state.histories.total("contentBytes");
   }
 
   /** The bytes that count towards the storage quota. */
   get usedBytes(): number {
-    return this.#state.usedBytes;
+    return this.#frozen?.usedBytes ?? this.#state.usedBytes;
+  }
+
+  get compactableBytes(): number {
+    return this.#frozen?.compactableBytes ?? this.#state.histories.compactableBytes;
+  }
+
+  get etcdRevision(): number {
+    return this.#frozen?.etcdRevision ?? this.#state.histories.get(ETCD_DATABASE)!.revision;
   }
 
   get retainedBytes(): number {
-    const recordCount = this.itemCount + this.#state.histories.total("size");
+    const recordCount = this.itemCount + this.#uncheckedState.histories.total("size");
     return this.#retainedData.retainedBytes(estimateCopyBytes(recordCount, this.sizeBytes));
   }
 
   get itemCount(): number {
-    return this.#state.databases.size;
+    return this.#frozen?.itemCount ?? this.#state.databases.size;
   }
 
   /** For metrics. Includes expired leases and locks that await removal. */
   get leaseCounts(): { readonly leases: number; readonly locks: number; readonly lockWaiters: number } {
+    if (this.#frozen !== undefined) return this.#frozen.leaseCounts;
     const queues = this.#state.databases.get(LOCK_DATABASE)?.entries;
     const locks = queues?.expiries.lockCount ?? 0;
     return { leases: this.#state.leases.count, locks, lockWaiters: (queues?.size ?? 0) - locks };
@@ -203,7 +244,7 @@ export class KeyValueMachine implements StateMachine {
   }
 
   get lastBackupMs(): number {
-    return this.#state.lastBackupMs;
+    return this.#uncheckedState.lastBackupMs;
   }
 
   get digest(): number {
@@ -216,7 +257,7 @@ export class KeyValueMachine implements StateMachine {
 
   /** The version of the entry at `index`, which must not precede the last `advanceVersion`. */
   versionAt(index: number): number {
-    return index + this.#state.versionOffset;
+    return index + this.#uncheckedState.versionOffset;
   }
 
   /** Called when a restore or recovery starts a new cluster from this state, at log index `index`. */
@@ -232,7 +273,7 @@ export class KeyValueMachine implements StateMachine {
 
   advanceTime(context: EntryContext): void {
     this.#state.advance(context);
-    this.#state.runExpiry();
+    this.#run(andThen(this.#state.runExpiry(), () => NO_RESULT));
   }
 
   /** Prefetches only puts. Other commands are rarer or would have to be decoded first. */
@@ -260,17 +301,19 @@ export class KeyValueMachine implements StateMachine {
       if (key === undefined) return INVALID_COMMAND;
       return native.entries.delete(key, this.#state.now) ? DELETED : NOT_FOUND;
     }
+    let work: CommandWork;
     try {
-      return this.#applyOther(command, this.#state.now, context.principal);
+      work = this.#applyOther(command, this.#state.now, context.principal);
     } catch (error) {
       if (error instanceof PackraftError) return INVALID_COMMAND;
       throw error;
     }
+    return this.#run(work);
   }
 
   /** @throws PackraftError for a malformed command, before changing any state */
-  #applyOther(command: Uint8Array, now: StoreTime, principal: Principal | undefined): Uint8Array {
-    const { atomic, grantLease, renewLease, revokeLease, dropDatabase, deleteSome } = STORE_COMMANDS;
+  #applyOther(command: Uint8Array, now: StoreTime, principal: Principal | undefined): CommandWork {
+    const { atomic, grantLease, renewLease, revokeLease, dropDatabase, deleteRange } = STORE_COMMANDS;
     switch (command[1]) {
       case atomic.number:
         return this.#atomic(read(ATOMIC, command), now, ownerName(principal));
@@ -279,18 +322,19 @@ export class KeyValueMachine implements StateMachine {
       case renewLease.number:
         return this.#changeLease(read(renewLease.schema, command).lease, now, principal, (lease) => {
           this.#state.leases.renew(lease, now.elapsedMs);
+          return DONE;
         });
       case revokeLease.number:
         return this.#changeLease(
           read(revokeLease.schema, command).lease,
           now,
           principal,
-          (lease) => this.#revoke(lease),
+          (lease) => andThen(this.#revoke(lease), () => DONE),
         );
       case dropDatabase.number:
         return this.#dropDatabase(read(dropDatabase.schema, command).database, now);
-      case deleteSome.number:
-        return this.#deleteSome(read(deleteSome.schema, command), now);
+      case deleteRange.number:
+        return this.#deleteRange(read(deleteRange.schema, command), now);
       case STORE_COMMANDS.consume.number:
         return encodeQueueResult(consume(this.#state, read(CONSUME, command)));
       case STORE_COMMANDS.changeMessages.number: {
@@ -356,19 +400,6 @@ export class KeyValueMachine implements StateMachine {
     return this.#checkQuota(computeEntryBytes(key.length + value.length, false) - freedBytes);
   }
 
-  #checkPlanQuota(
-    plan: AtomicPlan,
-    isNewDatabase: boolean,
-    queueBytes: number,
-    hasHistory: boolean,
-  ): Uint8Array | undefined {
-    const entryBytes = plan.measureAddedBytes(hasHistory);
-    const addedBytes = queueBytes + entryBytes +
-      (isNewDatabase && entryBytes > 0 ? DATABASE_OVERHEAD_BYTES : 0);
-    if (hasHistory) return this.#checkQuota(addedBytes); // old entries are freed only by compaction
-    return this.#fits(addedBytes) ? undefined : this.#checkQuota(addedBytes - plan.measureFreedBytes());
-  }
-
   /** The target is absolute, so repeating an import does not use up more versions. */
   #advanceVersion(target: number, current: number): Uint8Array {
     if (target > MAX_ADVANCED_VERSION) return INVALID_COMMAND;
@@ -382,7 +413,7 @@ export class KeyValueMachine implements StateMachine {
     return DONE;
   }
 
-  #atomic(atomic: Atomic, now: StoreTime, owner: string): Uint8Array {
+  #atomic(atomic: Atomic, now: StoreTime, owner: string): CommandWork {
     const { databases } = this.#state;
     // The queue code relies on the format of these keys and values.
     if (atomic.database === QUEUE_DATABASE) return INVALID_COMMAND;
@@ -395,40 +426,47 @@ export class KeyValueMachine implements StateMachine {
       if (rejection !== undefined) return encodeRejection(rejection, number);
     }
     const hasHistory = this.#state.histories.get(atomic.database) !== undefined;
-    if (hasHistory && plan.measureFreedBytes() > MAX_REVISION_BYTES) {
-      return encodeRejection("revisionTooLarge");
-    }
     const isNewDatabase = atomic.database !== "" && (known?.entries.size ?? 0) === 0;
-    const queueBytes = measureEnqueues(this.#state, atomic.database, plan.enqueues);
-    const overQuota = this.#checkPlanQuota(plan, isNewDatabase, queueBytes, hasHistory);
-    if (overQuota !== undefined) return overQuota;
-    const database = plan.hasPuts ? databases.open(atomic.database) : known;
-    if (database === undefined && plan.hasPuts) return encodeRejection("tooManyDatabases");
-    enqueue(this.#state, atomic.database, plan.enqueues);
-    if (database === undefined) return DONE;
-    const deletedCount = plan.execute(database.entries);
-    databases.updateTotals(database);
-    // Remove one expired key per expiring key written, so that fast writers cannot outpace cleanup.
-    const timedCount = plan.countExpiring(WALL_CLOCK) + plan.countExpiring(ELAPSED);
-    if (timedCount > 0) this.#state.removeExpired([database], timedCount);
-    this.#state.removeExpiredLeases(plan.countExpiring(LEASE));
-    const { sums } = plan;
-    return deletedCount === 0 && sums.length === 0 ? DONE : encodeResult({ deletedCount, sums });
+    const entryBytes = plan.measureAddedBytes(hasHistory);
+    const addedBytes = measureEnqueues(this.#state, atomic.database, plan.enqueues) + entryBytes +
+      (isNewDatabase && entryBytes > 0 ? DATABASE_OVERHEAD_BYTES : 0);
+    // With history, old entries are freed only by compaction.
+    return andThen(
+      hasHistory || this.#fits(addedBytes) ? undefined : plan.measureFreedBytes(),
+      (freedBytes = 0) =>
+        this.#checkQuota(addedBytes - freedBytes) ?? this.#executePlan(plan, atomic.database),
+    );
   }
 
-  #deleteSome({ database: name, from, before }: DeleteSome, now: StoreTime): Uint8Array {
-    const database = this.#state.databases.get(name);
-    if (database === undefined) return DONE;
-    const range = { from, before };
-    const history = this.#state.histories.get(name);
-    const deletedCount = database.entries.deleteRange(
-      range,
-      MAX_DELETED_KEYS,
-      now,
-      history && (() => history.isRevisionFull),
+  #executePlan(plan: AtomicPlan, name: string): CommandWork {
+    const { databases } = this.#state;
+    const database = plan.hasPuts ? databases.open(name) : databases.get(name);
+    if (database === undefined && plan.hasPuts) return encodeRejection("tooManyDatabases");
+    return andThen(database && plan.execute(database.entries), () => {
+      if (database !== undefined) databases.updateTotals(database);
+      enqueue(this.#state, name, plan.enqueues);
+      const { deletedCount, sums } = plan;
+      const result = deletedCount === 0 && sums.length === 0 ? DONE : encodeResult({ deletedCount, sums });
+      if (database === undefined || !this.#state.mayHaveExpiredKeys(database.entries)) return result;
+      return andThen(this.#cleanUpAfter(plan, database), () => result);
+    });
+  }
+
+  /** Removes one expired key per expiring key written, so that fast writers cannot outpace cleanup. */
+  *#cleanUpAfter(plan: AtomicPlan, database: Database): Sliced {
+    yield* this.#state.removeExpired(
+      [database],
+      plan.countExpiring(WALL_CLOCK) + plan.countExpiring(ELAPSED),
     );
+    yield* this.#state.removeExpiredLeases(plan.countExpiring(LEASE));
+  }
+
+  *#deleteRange(range: StoreCommands["deleteRange"], now: StoreTime): Sliced<Uint8Array> {
+    const database = this.#state.databases.get(range.database);
+    if (database === undefined) return DONE;
+    const deletedCount = yield* database.entries.deleteRange(range, now);
     this.#state.databases.updateTotals(database);
-    return encodeResult({ deletedCount, hasMore: database.entries.countIn(range) > 0 });
+    return encodeResult({ deletedCount });
   }
 
   /** The native database cannot be dropped. */
@@ -457,13 +495,12 @@ export class KeyValueMachine implements StateMachine {
     return DONE;
   }
 
-  #revoke(lease: Lease): void {
+  #revoke(lease: Lease): Sliced {
     this.#state.leases.revoke(lease, this.#state.now.index);
-    // History shows keys until they are removed, so they must not wait behind other leases.
-    if (this.#state.removeFromHistories(lease, EXPIRY_BATCH_SIZE) > 0) this.#state.runExpiry();
+    return this.#state.removeLease(lease);
   }
 
-  #applyAliasedLease(command: AliasedLease, now: StoreTime, principal: Principal | undefined): Uint8Array {
+  #applyAliasedLease(command: AliasedLease, now: StoreTime, principal: Principal | undefined): CommandWork {
     if (!isValidAliasedLease(command)) return INVALID_COMMAND;
     const { database, action, alias, ttlMs } = command;
     const { leases, histories } = this.#state;
@@ -471,16 +508,16 @@ export class KeyValueMachine implements StateMachine {
     if (history === undefined) return encodeRejection("noHistory");
     const known = leases.getByAlias(alias);
     if (action === "grant" && known !== undefined) return encodeRejection("leaseExists");
-    const change = (lease: Lease) =>
-      action === "renew" ? leases.renew(lease, now.elapsedMs) : this.#revoke(lease);
-    const result = action === "grant"
-      ? this.#grantLease(ttlMs, now, principal, alias)
-      : this.#changeLease(known?.id ?? 0, now, principal, change);
-    if (result !== DONE) return result;
-    return encodeHistoryResult({
-      revision: history.revision,
-      position: 0,
-      outcomes: [known?.ttlMs ?? ttlMs],
+    const finish = () =>
+      encodeHistoryResult({ revision: history.revision, position: 0, outcomes: [known?.ttlMs ?? ttlMs] });
+    if (action === "grant") {
+      const result = this.#grantLease(ttlMs, now, principal, alias);
+      return result === DONE ? finish() : result;
+    }
+    return this.#changeLease(known?.id ?? 0, now, principal, (lease) => {
+      if (action === "revoke") return andThen(this.#revoke(lease), finish);
+      leases.renew(lease, now.elapsedMs);
+      return finish();
     });
   }
 
@@ -488,14 +525,13 @@ export class KeyValueMachine implements StateMachine {
     id: number,
     now: StoreTime,
     principal: Principal | undefined,
-    change: (lease: Lease) => void,
-  ): Uint8Array {
+    change: (lease: Lease) => CommandWork,
+  ): CommandWork {
     const lease = this.#state.leases.get(id);
     if (lease === undefined || lease.isExpired(now)) return encodeRejection("noSuchLease");
     const isAllowed = principal === undefined || principal.isAdmin || principal.name === lease.owner;
     if (!isAllowed) return encodeRejection("notLeaseOwner");
-    change(lease);
-    return DONE;
+    return change(lease);
   }
 
   query(query: Uint8Array): Iterable<Uint8Array> {
@@ -585,7 +621,11 @@ export class KeyValueMachine implements StateMachine {
   subscribe(query: Uint8Array, changed: () => void): Subscription {
     const { watch } = STORE_QUERIES;
     if (query[0] === OPCODE_MARKER && query[1] === watch.number) {
-      const fields = read(watch.schema, query);
+      let fields = read(watch.schema, query);
+      // A watch from now on must not get the second half of a command.
+      if (this.slicer.isPaused && fields.afterVersion === 0 && !fields.minRevision) {
+        fields = { ...fields, afterVersion: this.#uncheckedState.now.index };
+      }
       return this.#historyWatches.trySubscribe(fields, this.#watches.log.compactedVersion, changed) ??
         this.#watches.subscribe(fields, changed);
     }
@@ -596,11 +636,22 @@ export class KeyValueMachine implements StateMachine {
     return this.#historyWatches.subscribe(watch, changed);
   }
 
+  /** Keeps a history readable on this node from `position` on, within a bound, until the result is called. */
+  retainHistory(database: string, position: number): () => void {
+    return this.#historyReaders.add(database, position);
+  }
+
+  /** See `ReplicatedState.releaseRetained`. */
+  releaseRetained(nowMs: number): void {
+    if (!this.slicer.isPaused) this.#historyReaders.sweep(this.#state.histories.inUse, nowMs);
+  }
+
   restore(pages: Iterable<Uint8Array>, lastApplied = 0): void {
+    this.slicer.reset();
     this.#state.databases.discardAll();
     for (const store of this.#state.histories.inUse.flatMap(({ stores }) => stores)) store.discard();
     this.#historyWatches.markEnd();
-    this.#state = this.#createState(this.#state.hashSeed);
+    this.#uncheckedState = this.#createState(this.#state.hashSeed);
     loadPages(pages, this.#state);
     this.#historyWatches.markEnd();
     this.#watches.restart(this.versionAt(lastApplied));
@@ -614,8 +665,6 @@ function read<T>(schema: Schema<T>, bytes: Uint8Array): T {
   if (reader.remaining === 0) return value;
   throw new PackraftError("trailingBytes", `${reader.remaining} trailing bytes`);
 }
-
-type DeleteSome = TypeOf<typeof STORE_COMMANDS.deleteSome.schema>;
 
 /**
  * The feature level that a command requires; `Infinity` if this version does not fully understand it.

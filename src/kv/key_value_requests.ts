@@ -10,7 +10,6 @@ import {
   type ByteWriter,
   type ClientResponse,
   isSingleKey,
-  MAX_DELETED_KEYS,
   NO_METADATA,
   STORE_COMMANDS,
   type StoredEntry,
@@ -34,6 +33,9 @@ import { EXPIRY_BATCH_SIZE } from "./state.ts";
 
 /** Decoding a larger transaction to weigh it may cost more than giving it its own batch. */
 const MAX_WEIGHED_BYTES = 8 * 1024;
+
+/** A weight that exceeds any batch. */
+const OWN_BATCH = 2_000;
 
 const NO_VALUE = new Uint8Array();
 
@@ -120,8 +122,8 @@ export class KeyValueRequests implements NativeRequests {
 }
 
 /**
- * Estimates a command's cost, measured in puts. A batch is applied without yielding, so 200 range deletes in
- * one would stall every node for half a second. Overestimating is cheap, because batches proposed together
+ * Estimates a command's cost, measured in puts. A batch pauses only within a long command, and readers run only
+ * between batches. Overestimating is cheap, because batches proposed together
  * share an fsync.
  *
  * @param command must have been accepted by `requiredCommandLevel`
@@ -131,26 +133,26 @@ function weighCommand(command: Uint8Array): number {
   switch (command[1]) {
     case STORE_COMMANDS.compact.number:
     case STORE_COMMANDS.setHistory.number:
-    case STORE_COMMANDS.deleteSome.number:
+    case STORE_COMMANDS.deleteRange.number:
     case STORE_COMMANDS.dropDatabase.number: // visits every lease of the database
-      return MAX_DELETED_KEYS;
+      return OWN_BATCH;
     case STORE_COMMANDS.changeMessages.number:
     case STORE_COMMANDS.consume.number:
     case STORE_COMMANDS.revokeLease.number:
       return EXPIRY_BATCH_SIZE;
     case STORE_COMMANDS.atomic.number: {
-      if (command.length > MAX_WEIGHED_BYTES) return MAX_DELETED_KEYS;
+      if (command.length > MAX_WEIGHED_BYTES) return OWN_BATCH;
       const { checks, mutations } = ATOMIC.read(new ByteReader(command, 2));
       const isHeavy = mutations.some(({ kind }) => kind === "deleteRange" || kind === "touch");
-      return Math.max(1, checks.length, isHeavy ? MAX_DELETED_KEYS : mutations.length);
+      return Math.max(1, checks.length, isHeavy ? OWN_BATCH : mutations.length);
     }
     case STORE_COMMANDS.aliasedLease.number:
-      return ALIASED_LEASE.read(new ByteReader(command, 2)).action === "revoke" ? MAX_DELETED_KEYS : 1;
+      return ALIASED_LEASE.read(new ByteReader(command, 2)).action === "revoke" ? OWN_BATCH : 1;
     case STORE_COMMANDS.transaction.number: {
       const { comparisons, operations } = TRANSACTION.read(new ByteReader(command, 2));
       const isSmall = comparisons.every(isSingleKey) &&
         operations.every((each) => each.kind === "delete" ? isSingleKey(each) : !each.keepValue);
-      return isSmall ? Math.max(1, comparisons.length, operations.length) : MAX_DELETED_KEYS;
+      return isSmall ? Math.max(1, comparisons.length, operations.length) : OWN_BATCH;
     }
     default:
       return 1;

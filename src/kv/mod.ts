@@ -5,6 +5,7 @@
  */
 export { type Command, decodeCommand, encodeCommand, isSingleWrite } from "./command.ts";
 export { formatStoreCommand } from "./command_text.ts";
+export type { History } from "./history/history.ts";
 export { RangeRead } from "./history/range_read.ts";
 export { type Change, isDeletion } from "./history/undo_log.ts";
 export type { HistoryWatch, HistoryWatcher } from "./history/watches.ts";

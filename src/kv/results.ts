@@ -25,7 +25,6 @@ const DEFAULT_RESULT: AtomicResult = {
   rejection: "none",
   mutation: 0,
   deletedCount: 0,
-  hasMore: false,
   sums: [],
 };
 /** Encoded once, because it is the most common result. */

@@ -10,10 +10,12 @@ import type { ExpiryIndex, KeyExpiry } from "./expiry/key_expiry.ts";
 import { EntryStore } from "./engine/entry_store.ts";
 import { type Database, Databases } from "./engine/databases.ts";
 import type { Watches } from "./watch/watches.ts";
-import { MAX_REVISION_KEYS, QUEUE_DATABASE } from "../../packraft/mod.ts";
+import type { Sliced } from "../encodings/mod.ts";
+import { QUEUE_DATABASE } from "../../packraft/mod.ts";
 import { expireQueueKey } from "./queues.ts";
 import { Histories } from "./history/histories.ts";
 import type { HistoryHost } from "./history/history.ts";
+import type { HistoryReaders } from "./history/retention.ts";
 import type { HistoryWatches } from "./history/watches.ts";
 import { LEASE_OVERHEAD_BYTES } from "./quota.ts";
 import type { WatchIndex } from "./watch/watch_index.ts";
@@ -28,6 +30,7 @@ export interface StateContext {
   readonly hashSeed: number;
   readonly watches: Watches;
   readonly historyWatches: HistoryWatches;
+  readonly historyReaders: HistoryReaders;
   readonly retainedData: RetainedData<EntryStore>;
   readonly getQuotaBytes: () => number;
   readonly estimateElapsedMs: () => number;
@@ -77,6 +80,10 @@ export class KeyValueState implements HistoryHost {
 
   findWatchers(database: string): WatchIndex | undefined {
     return this.#context.historyWatches.indexOf(database);
+  }
+
+  isNeeded(database: string, position: number): boolean {
+    return this.#context.historyReaders.isNeeded(database, position);
   }
 
   createStore(): EntryStore {
@@ -165,60 +172,48 @@ export class KeyValueState implements HistoryHost {
    * Runs one cleanup step. Leases have a separate budget, so that a backlog of expired keys does not delay
    * lock waiters.
    */
-  runExpiry(): void {
+  *runExpiry(): Sliced {
     const { now, databases } = this;
-    if (this.#beforeElection !== undefined) Array.from(this.leases.extendAliased(this.#beforeElection, now));
+    if (this.#beforeElection !== undefined) yield* this.leases.extendAliased(this.#beforeElection, now);
     this.#beforeElection = undefined;
     const isDue = databases.dueTimeMs <= now.timeMs || databases.dueElapsedMs <= now.elapsedMs;
-    if (isDue) this.removeExpired(databases.inUse(), EXPIRY_BATCH_SIZE);
-    this.removeExpiredLeases(EXPIRY_BATCH_SIZE);
-    this.histories.trim(EXPIRY_BATCH_SIZE);
+    if (isDue) yield* this.removeExpired(databases.inUse(), EXPIRY_BATCH_SIZE);
+    yield* this.removeExpiredLeases(EXPIRY_BATCH_SIZE);
+    yield* this.histories.trim(EXPIRY_BATCH_SIZE);
   }
 
-  removeExpired(databases: readonly Database[], limit: number): void {
-    this.#removeKeys(databases, limit, (expiries) => expiries.firstExpired(this.now));
+  *removeExpired(databases: readonly Database[], limit: number): Sliced {
+    yield* this.#removeKeys(databases, limit, (expiries) => expiries.firstExpired(this.now));
   }
 
-  /** Removes each expired or revoked lease after its keys. Both count towards `limit`. */
-  removeExpiredLeases(limit: number): void {
+  /** Removes whole leases until they and their keys have reached `limit`. */
+  *removeExpiredLeases(limit: number): Sliced {
     const { now, leases } = this;
-    for (let left = limit; left > 0 && leases.first?.isExpired(now); left--) {
-      const lease = leases.first;
-      left = this.#removeKeys(
-        this.databases.attachedTo(lease),
-        this.removeFromHistories(lease, left),
-        (expiries) => expiries.firstAttachedTo(lease),
-      );
-      if (left > 0) leases.remove(lease);
+    for (let left = limit; left > 0 && leases.first?.isExpired(now);) {
+      left -= 1 + leases.first.keyCount;
+      yield* this.removeLease(leases.first);
     }
   }
 
-  /**
-   * Deletes an expired lease's keys from databases with history: as in etcd, in key order and in one revision each,
-   * which may exceed `limit`. Returns the unused part of `limit`.
-   */
-  removeFromHistories(lease: Lease, limit: number): number {
-    if (this.histories.inUse.length === 0 || lease.keyCount > MAX_REVISION_KEYS) return limit;
-    let left = limit;
-    for (const database of this.databases.attachedTo(lease)) {
-      if (database.entries.observer === undefined || left === 0) continue;
-      const keys = database.entries.expiries.sortAttachedTo(lease).reverse();
-      const unused = this.#removeKeys([database], MAX_REVISION_KEYS, () => keys.pop());
-      left = Math.max(0, left - (MAX_REVISION_KEYS - unused));
-    }
-    return left;
+  /** Removes an expired or revoked lease, and its keys in one revision per database. */
+  *removeLease(lease: Lease): Sliced {
+    yield* this.#removeKeys(
+      this.databases.attachedTo(lease),
+      Infinity,
+      (expiries) => expiries.firstAttachedTo(lease),
+    );
+    this.leases.remove(lease);
   }
 
-  /** Returns the unused part of `limit`. */
-  #removeKeys(
+  *#removeKeys(
     databases: Iterable<Database>,
     limit: number,
     next: (expiries: ExpiryIndex) => KeyExpiry | undefined,
-  ): number {
+  ): Sliced {
     let left = limit;
     for (const database of databases) {
       const { entries } = database;
-      const leftBefore = left;
+      if (next(entries.expiries) === undefined) continue;
       const history = entries.observer && this.histories.get(database.name);
       history?.closeRevision();
       for (
@@ -228,12 +223,12 @@ export class KeyValueState implements HistoryHost {
       ) {
         if (database.name === QUEUE_DATABASE) expireQueueKey(this, entries, expiry);
         else entries.deleteExpired(expiry, this.now);
-        left = history?.isRevisionFull ? 0 : left - 1;
+        left--;
+        yield;
       }
       history?.closeRevision();
-      if (left < leftBefore) this.databases.updateTotals(database);
+      this.databases.updateTotals(database);
       if (left === 0) break;
     }
-    return left;
   }
 }

@@ -15,7 +15,7 @@ export class Store extends ReplicatedState<KeyValueMachine> {
   /** See {@linkcode KeyValueMachine} for `hashSeed` and `changeLogBytes`. */
   constructor(sessions: Sessions = new Sessions(), hashSeed = 0, changeLogBytes?: number) {
     const machine = new KeyValueMachine(hashSeed, changeLogBytes);
-    super(machine, sessions, new KeyValueRequests(machine));
+    super(machine, sessions, new KeyValueRequests(machine), machine.slicer);
     machine.quota = this.quotas;
     machine.estimateElapsedMs = () => this.estimateElapsedMs();
   }
@@ -25,7 +25,7 @@ export class Store extends ReplicatedState<KeyValueMachine> {
   }
 
   override get compactableBytes(): number {
-    return this.machine.histories.compactableBytes;
+    return this.machine.compactableBytes;
   }
 
   override get lastBackupMs(): number {
@@ -39,6 +39,10 @@ export class Store extends ReplicatedState<KeyValueMachine> {
   /** Skips the defensive copy: tests verify that this state machine never modifies a command. */
   override isolateCommand(this: void, command: Uint8Array): Uint8Array {
     return command;
+  }
+
+  override releaseRetained(nowMs: number): void {
+    this.machine.releaseRetained(nowMs);
   }
 
   override versionAt(index: number): number {

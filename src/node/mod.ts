@@ -67,6 +67,6 @@ export { ClientRequester } from "./clients/client_listener.ts";
 export type { ReplicaFactory } from "./dependencies.ts";
 export { ResponseBuffers } from "./clients/response_buffers.ts";
 export { ClientConnection } from "./clients/client_connection.ts";
-export { LoopBudget } from "./loop/loop_budget.ts";
+export { GatedBudget, LoopBudget } from "./loop/loop_budget.ts";
 export { AuditLog } from "./audit_log.ts";
 export type { LocalNode, Requester } from "./clients/local_requests.ts";

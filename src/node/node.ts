@@ -572,6 +572,7 @@ export class Node {
       ...shared,
       stallDetector: this.#stallDetector,
       machine,
+      gate: store.slicer,
       access,
       audit,
       isKeyValueStore: nativeRequests !== undefined,

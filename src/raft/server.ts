@@ -158,7 +158,13 @@ export class RaftServer {
         handleNewState(state, input.role);
         break;
       case "time":
-        this.#stepTime(input.nowMs, input.monotonicMs ?? input.nowMs, input.stalledMs ?? 0);
+        state.isInLongApply = (input.applyingMs ?? 0) > state.options.electionTimeoutMs.min;
+        this.#stepTime(
+          input.nowMs,
+          input.monotonicMs ?? input.nowMs,
+          input.stalledMs ?? 0,
+          input.applyWaitMs ?? 0,
+        );
         if (input.wallMs !== undefined) state.clocks.recordWallClock(state.id, input.wallMs);
         break;
       case "persisted":
@@ -337,7 +343,7 @@ export class RaftServer {
     return this.#state.electionTimeout.maxMs;
   }
 
-  #stepTime(clockMs: number, monotonicMs: number, stalledMs: number): void {
+  #stepTime(clockMs: number, monotonicMs: number, stalledMs: number, applyWaitMs: number): void {
     const state = this.#state;
     // Accumulate deltas, so that a backward clock jump does not suspend heartbeats until the clock catches
     // up.
@@ -349,7 +355,7 @@ export class RaftServer {
     state.monotonicMs += passedMs;
     // The cluster rides out a stall below the election timeout, so a busy host must not slow down replicated time.
     const toleratedMs = stalledMs < state.electionTimeout.minMs ? stalledMs : 0;
-    advanceElapsedTime(state, Math.min(runningMs + toleratedMs, passedMs));
+    advanceElapsedTime(state, Math.min(runningMs + toleratedMs, passedMs), applyWaitMs);
     state.log.unload(state.options.loadedLogBytes ?? Infinity, state.lastApplied);
     if (stalledMs > 0) maybeWaitForLeader(state);
     if (state.role.name === "leader") {

@@ -60,6 +60,9 @@ export class ServerState {
   applyingIndex: number;
   /** The highest index that the application has reported as applied. */
   lastApplied: number;
+  isInLongApply = false;
+  /** When the state would last have been current but for a long apply, on the monotonic clock. */
+  excusedMs = 0;
   role: Role = newFollower();
   readonly stateHashes = new StateHashes();
   readonly clocks = new Clocks();

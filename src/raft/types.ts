@@ -178,6 +178,10 @@ export type Input =
     readonly nowMs: number;
     readonly monotonicMs?: number;
     readonly stalledMs?: number;
+    /** How long committed entries have been waiting for a long command. */
+    readonly applyWaitMs?: number;
+    /** How long ago a partly applied entry was started. */
+    readonly applyingMs?: number;
     readonly wallMs?: number | undefined;
   }
   /** All `Ready.persist` up to this sequence are durable. `latencyMs` is how long a write currently takes. */

@@ -2,7 +2,7 @@
  * Adapts the batch size to the speed of the state machine. Applying blocks the event loop, so 512 commands of
  * 1 ms each would depose the leader, and then its successor.
  *
- * A batch is applied as a whole, so the throttle limits the batches that a leader creates. Between batches,
+ * Only long commands can pause, so the throttle limits the batches that a leader creates. Between batches,
  * it decides whether the flush continues.
  *
  * @module
@@ -67,6 +67,11 @@ export class ApplyThrottle {
 
   endFlush(commitIndex: number): void {
     this.#flushedCommitIndex = commitIndex;
+  }
+
+  /** Part of a long command, which says nothing about the cost of others. */
+  recordSlice(): void {
+    this.#shouldYield = true;
   }
 
   /**

@@ -68,9 +68,9 @@ export class ExpiryTicker {
   /** When the next time entry is due; `Infinity` if this node is not the leader or has unapplied entries. */
   dueMs(nowMs: number): number {
     // Called several times per iteration, so the cheapest check comes first.
-    if (!this.#raft.isLeader) return Infinity;
-    const { nextDeadline: due, time, lastApplied } = this.#store;
-    if (due === undefined || lastApplied < this.#raft.lastLogIndex) return Infinity;
+    if (!this.#raft.isLeader || this.#store.lastApplied < this.#raft.lastLogIndex) return Infinity;
+    const { nextDeadline: due, time } = this.#store;
+    if (due === undefined) return Infinity;
     if (due.timeMs === Infinity && due.elapsedMs === Infinity) return Infinity;
     const { timeMs, passedMs } = this.#raft.timestamp;
     const remainingMs = due.elapsedMs - time.elapsedMs;

@@ -37,7 +37,7 @@ import {
   type SenderInfo,
   withAddresses,
 } from "../raft/mod.ts";
-import { type ReplicatedState, UpgradeRequiredError } from "../state_machine/mod.ts";
+import { type ReplicatedState, UpgradeRequiredError, type WriteResult } from "../state_machine/mod.ts";
 import { type EntriesRead, runSync } from "../storage/mod.ts";
 import { ApplyThrottle } from "./apply_throttle.ts";
 import { Backlog } from "./backlog.ts";
@@ -60,6 +60,17 @@ import { DiskTasks } from "./disk_tasks.ts";
 import { TimeoutChanges } from "./timeout_changes.ts";
 import { describeSlowDisk, isLeaderDiskSlow, StepDownPolicy } from "./step_down.ts";
 import type { ReplicaEvent } from "./events.ts";
+
+/** A long command pauses after this much work. */
+const APPLY_SLICE_MS = 10;
+
+/** An entry whose first slice has been applied. */
+interface Applying {
+  readonly entry: Entry;
+  readonly sinceMs: number;
+  readonly stateHashes: number[];
+  executedCount: number;
+}
 
 /** `Requester` is an opaque handle that the caller passes with a request and gets back with the response. */
 export class Replica<Requester = string, State extends ReplicatedState = ReplicatedState> {
@@ -85,6 +96,11 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   readonly #clockJumps: ClockJumpDetector;
   readonly #timeoutChanges: TimeoutChanges;
   #backlog: Backlog | undefined;
+  #applying: Applying | undefined;
+  #sliceStartMs = 0;
+  /** When a command paused, and what was committed by then. Cleared once that is applied. */
+  #delayed: { readonly sinceMs: number; readonly upTo: number } | undefined;
+  readonly #shouldPause = (): boolean => this.isSliceOver();
   #isStopping = false;
   /** Never decreases, unlike `#clockMs`, the last value passed to `advance`. */
   #nowMs: number;
@@ -231,6 +247,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   /** The deadline for the next call to {@linkcode Replica.advance}. */
   nextWakeMs(): number {
+    if (this.#applying !== undefined) return this.#clockMs;
     if (this.#requests.reads.hasReadable || this.#disk.hasResults) return this.#clockMs;
     const dueMs = Math.min(this.#batches.retryMs, this.#expiryTicker.dueMs(this.#nowMs));
     return Math.min(this.#raft.nextWakeMs(), this.#clockMs + (dueMs - this.#nowMs));
@@ -282,7 +299,12 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     const lateMs = nowMs - this.#dueMs;
     this.#dueMs = Infinity;
     const stalledMs = lateMs > this.#options.raft.heartbeatMs / 2 ? lateMs : 0;
-    this.#raft.step({ kind: "time", nowMs, monotonicMs, stalledMs, wallMs });
+    if (this.#delayed !== undefined && this.#store.lastApplied >= this.#delayed.upTo) {
+      this.#delayed = undefined;
+    }
+    const applyWaitMs = this.#delayed === undefined ? 0 : this.#nowMs - this.#delayed.sinceMs;
+    const applyingMs = this.#applying === undefined ? 0 : this.#nowMs - this.#applying.sinceMs;
+    this.#raft.step({ kind: "time", nowMs, monotonicMs, stalledMs, wallMs, applyWaitMs, applyingMs });
   }
 
   /** Handles a peer message. The caller has verified its cluster and sender. */
@@ -392,16 +414,24 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#requests.reads.beginFlush();
     this.#expiryTicker.maybeLog(this.#nowMs, this.#quotas);
     this.#throttle.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
-    while (this.#processReady() && this.#mayContinue());
+    if (this.#applying !== undefined) this.#resumeApplying(this.#applying.entry);
+    else while (this.#processReady() && this.#mayContinue());
     if (!this.isApplyPaused) this.#throttle.endFlush(this.#raft.commitIndex);
     const isBehind = this.#store.lastApplied < this.#raft.commitIndex && !this.#raft.isLeader;
     this.#backlog = isBehind ? this.#backlog ?? new Backlog(this.#store) : undefined;
     this.#installer.abortIfObsolete(this.#store.lastApplied);
     this.#requests.handOverWatchersIfIsolated();
+    this.#store.releaseRetained(this.#nowMs);
     // A snapshot taken during replay would retain every value that the rest of the log overwrites.
     if (this.#raft.isReplaying) this.#snapshots.recordSize();
     else if (!this.#isStopping) this.#snapshots.maybeStart();
     this.#dueMs = Math.max(this.nextWakeMs(), this.#busyUntilMs());
+  }
+
+  /** Starts no further entry, so that the readers who have waited run between two long commands. */
+  #resumeApplying(entry: Entry): void {
+    if (!this.isApplyPaused) this.applySlice(entry);
+    this.#processReady(false);
   }
 
   /** The flush's own duration must not count as a stall, or Raft's timers would freeze during a backlog. */
@@ -414,6 +444,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * scheduled.
    */
   #mayContinue(): boolean {
+    if (this.#applying !== undefined) return false;
     const { lastApplied } = this.#store;
     return lastApplied >= this.#raft.commitIndex ||
       this.#throttle.mayContinue(lastApplied, this.#isIterationLong);
@@ -470,7 +501,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   #applyAndRespond(ready: Ready): void {
     for (const accepted of ready.accepted) this.#requests.accepted(accepted);
-    this.applyAll(ready.committed);
+    if (ready.committed[0] !== undefined) this.applySlice(ready.committed[0]);
     for (const token of ready.reads) this.#requests.readable(token);
     for (const rejected of ready.rejected) this.#requests.rejected(rejected);
     for (const transferred of ready.transferred) this.#requests.cluster.transferred(transferred);
@@ -482,26 +513,38 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     }
   }
 
-  protected applyAll(committed: readonly Entry[]): void {
-    if (committed.length === 0) return;
-    const stateHashes: number[] = [];
-    const startMs = this.#output.now?.() ?? 0;
-    let executedCount = 0;
-    for (const entry of committed) {
-      this.#store.apply(entry, (index, result) => {
-        if (entry.kind === "configuration") this.#updateClusterUid();
-        this.#output.applied?.(entry, index, result);
-        this.#requests.writes.applied(entry, index, result);
-        if (result?.kind === "done" && result.index === this.store.versionAt(index)) executedCount++;
-        stateHashes.push(this.#store.digest);
-      });
-      const jump = this.#clockJumps.observe(entry, this.#store.time, this.#nowMs);
-      if (jump !== undefined) this.#output.emit(jump);
-    }
-    const durationMs = (this.#output.now?.() ?? 0) - startMs;
-    this.#throttle.recordBatch(executedCount, durationMs);
-    this.#backlog?.onApplied(committed, durationMs);
-    this.#raft.step({ kind: "applied", upTo: this.#store.lastApplied, stateHashes });
+  /** Starts or continues applying an entry. Almost all entries take one slice. */
+  protected applySlice(entry: Entry): void {
+    const isResumed = this.#applying !== undefined;
+    const applying = this.#applying ??= { entry, sinceMs: this.#nowMs, stateHashes: [], executedCount: 0 };
+    this.#sliceStartMs = this.#output.now?.() ?? 0;
+    if (isResumed) this.#store.resume();
+    else {this.#store.apply(entry, (index, result) =>
+        this.#onApplied(applying, index, result), this.#shouldPause);}
+    const { isPaused } = this.#store.slicer;
+    const durationMs = (this.#output.now?.() ?? 0) - this.#sliceStartMs;
+    if (isPaused || isResumed) this.#throttle.recordSlice();
+    else this.#throttle.recordBatch(applying.executedCount, durationMs);
+    this.#backlog?.onApplied(isPaused ? [] : [entry], durationMs);
+    if (isPaused) return void (this.#delayed ??= { sinceMs: this.#nowMs, upTo: this.#raft.commitIndex });
+    this.#applying = undefined;
+    const jump = this.#clockJumps.observe(entry, this.#store.time, this.#nowMs);
+    if (jump !== undefined) this.#output.emit(jump);
+    this.#raft.step({ kind: "applied", upTo: this.#store.lastApplied, stateHashes: applying.stateHashes });
+  }
+
+  /** Called after each step of a long command. */
+  protected isSliceOver(): boolean {
+    return (this.#output.now?.() ?? 0) - this.#sliceStartMs >= APPLY_SLICE_MS;
+  }
+
+  #onApplied(applying: Applying, index: number, result: WriteResult | undefined): void {
+    const { entry, stateHashes } = applying;
+    if (entry.kind === "configuration") this.#updateClusterUid();
+    this.#output.applied?.(entry, index, result);
+    this.#requests.writes.applied(entry, index, result);
+    if (result?.kind === "done" && result.index === this.store.versionAt(index)) applying.executedCount++;
+    stateHashes.push(this.#store.digest);
   }
 
   // --------------------------------------------------------------------------------------- snapshots
@@ -512,6 +555,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   };
 
   readonly #onInstalled = (from: NodeId, position: LogPosition, keepsLog: boolean): void => {
+    this.#applying = undefined; // the snapshot includes it
     const { configuration } = this.#store;
     if (configuration === undefined) throw new Error("snapshot has no configuration");
     checkInitialMembers(configuration, this.#options.raft.configuration);

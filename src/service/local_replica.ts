@@ -16,7 +16,7 @@ import {
   TimeoutError,
 } from "../client/mod.ts";
 import type { KeyValueMachine } from "../kv/mod.ts";
-import { type LocalNode, LoopBudget, type Timers } from "../node/mod.ts";
+import { GatedBudget, type LocalNode, LoopBudget, type Timers } from "../node/mod.ts";
 
 /** Must be below typical proxy timeouts (30 s or more), whose 5xx would make clients resend a write. */
 export const REQUEST_TIMEOUT_MS = 20_000;
@@ -71,14 +71,17 @@ export class LocalReplica {
     this.node = node;
     this.timers = timers;
     this.#budgets = {
-      small: new LoopBudget(Infinity, timers, 0, WORK_MS_PER_ITERATION),
-      large: new LoopBudget(Infinity, timers, 0, WORK_MS_PER_ITERATION),
+      small: new GatedBudget(node.store.slicer, Infinity, timers, 0, WORK_MS_PER_ITERATION),
+      large: new GatedBudget(node.store.slicer, Infinity, timers, 0, WORK_MS_PER_ITERATION),
     };
     this.#wakes = new LoopBudget(WAKES_PER_ITERATION, timers);
     node.onFlush = () => this.#conditions.size > 0 && timers.soon(this.#checkConditions);
   }
 
-  /** Bytes from it are views, and a snapshot install replaces its parts, so keep neither across an `await`. */
+  /**
+   * Use it within `read` or `runSlice`, which wait while a command is partly applied. Bytes from it are views, and a
+   * snapshot install replaces its parts, so keep neither across an `await`.
+   */
   get machine(): KeyValueMachine {
     if (this.node.isStopped) throw clientClosed();
     return this.node.store.machine as KeyValueMachine;

@@ -4,8 +4,15 @@
  *
  * @module
  */
-export { copyEntries, type EntryEncoder, type EtcdOptions, EtcdService } from "./etcd/service.ts";
 export { Elections } from "./etcd/elections.ts";
+export {
+  copyEntries,
+  type EntryEncoder,
+  type EntryStreamer,
+  type EtcdOptions,
+} from "./etcd/response_reader.ts";
+export { readRange, RetainedRead } from "./etcd/retained_read.ts";
+export { EtcdService } from "./etcd/service.ts";
 export type * from "./etcd/requests.ts";
 export { FlatTransaction } from "./etcd/transaction.ts";
 export { type WatchMessage, WatchSession } from "./etcd/watch_session.ts";

@@ -46,8 +46,8 @@ export class StoreService extends StoreCalls {
   /** These bound the results that have been read but not yet charged to a response pool. */
   readonly pools = {
     scans: new Semaphore(2),
-    /** Not `scans`: a write waits here for the response pool, part of which the reads that wait there have reserved. */
-    writeResponses: new Semaphore(1),
+    /** Not `scans`: its holders wait for the response pool, part of which the reads that wait there have reserved. */
+    etcdScans: new Semaphore(2),
     /** Of up to 1.5 MiB each. */
     values: new Semaphore(32),
     /** Deno KV's, of up to 67 KB each. A single list may request 1,000. */
@@ -226,24 +226,20 @@ class QueryRequest<Name extends keyof StoreQueries> {
   }
 }
 
-/** A slot in one of the pools, which a request takes only if its response turns out to be large. */
+/** Allows a request to hold a long list in memory: sorted keys, leases, or the keys of a lease. */
 export class ScanPermit {
   /** Undefined until the slot is taken. */
   release: (() => void) | undefined;
 
   constructor(
     readonly store: StoreService,
-    readonly pool: Semaphore,
     readonly request: { readonly isClosed: boolean },
   ) {}
 
-  tryAcquire(): boolean {
-    return (this.release ??= this.pool.tryAcquire(1)) !== undefined;
-  }
-
   acquire(): Promise<void> {
+    if (this.release !== undefined) return Promise.resolve();
     return new Promise((resolve, reject) =>
-      this.store.limit(this.pool, 1, () => {
+      this.store.limit(this.store.pools.etcdScans, 1, () => {
         if (this.request.isClosed) throw new TimeoutError("the request was cancelled");
         resolve();
         return new Promise<void>((release) => this.release = release);

@@ -267,6 +267,7 @@ export class Host {
         hooks: this.#hooks,
         trueMs: () => process.trueMs,
         onApplied: () => process.wait(this.msPerCommand),
+        onApplyStep: () => process.wait(settings.applyStepMs * (1 + (this.id - 1) % 3)),
         onEvent: (event) => this.#onEvent(event),
       },
     );

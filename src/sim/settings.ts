@@ -81,6 +81,8 @@ export interface Settings {
   readonly maxAppendBytes: number;
   readonly maxInflightAppends: number;
   readonly maxBatchCommands: number;
+  /** How long each key of a long command takes. Nodes multiply it by 1 to 3, so their slices differ. */
+  readonly applyStepMs: number;
   readonly shortWrite: number;
   /** How long an fsync takes. The longer, the more faults find one in flight. */
   readonly syncMs: number;
@@ -183,6 +185,7 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
     leaderIsolation: new Random(seed, "ambushes").pick([0, 0, 0, 0, 0, 0, 0.5, 0.9]),
     loadedLogBytes: new Random(seed, "loaded").pick([0, 1_000, 1_000_000]),
     maxBatchCommands: new Random(seed, "at once").pick([1, 3, 512, 512]),
+    applyStepMs: new Random(seed, "slices").pick([0, 0, 3, 10]),
     syncMs: new Random(seed, "fsync").pick([SYNC_MS, SYNC_MS, 5, 50]),
     lingerMs: random.chance(0.05) ? 0 : 10_000,
     maxAppendBytes: random.pick([64, 1_000, 1_000_000]),

@@ -35,6 +35,7 @@ import { MemberQuotas } from "./member_quotas.ts";
 import type { NativeRequests } from "./native_requests.ts";
 import { checksumPages, PageSource } from "./page_source.ts";
 import { type AppliedWrite, mixResult, Sessions, type WriteResult } from "./sessions.ts";
+import { Slicer, UNFINISHED } from "./slicer.ts";
 import {
   decodeHeaderPage,
   encodeHeaderPage,
@@ -59,6 +60,8 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** The elapsed time including what has not been logged yet. It is local, so no command may depend on it. */
   estimateElapsedMs: () => number = () => this.#time.elapsedMs;
   readonly quotas = new MemberQuotas();
+  /** Only the key-value store pauses commands. */
+  readonly slicer: Slicer;
   protected readonly sessions: Sessions;
   /** Avoids allocating a closure per write. */
   readonly #execute = (write: LoggedCommand) => this.execute(write);
@@ -67,8 +70,18 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   #time = NO_TIME;
   #configuration: Configuration | undefined;
   #hasDigestMismatch = false;
+  /** Applies the rest of the paused entry, given the result of the work that paused. */
+  #continueEntry: ((result: Uint8Array) => void) | undefined;
+  /** That result, until its write has been recorded. */
+  #slicedResult: Uint8Array | undefined;
 
-  constructor(machine: Machine, sessions: Sessions = new Sessions(), nativeRequests?: NativeRequests) {
+  constructor(
+    machine: Machine,
+    sessions: Sessions = new Sessions(),
+    nativeRequests?: NativeRequests,
+    slicer: Slicer = new Slicer(),
+  ) {
+    this.slicer = slicer;
     this.machine = machine;
     this.sessions = sessions;
     this.nativeRequests = nativeRequests;
@@ -92,6 +105,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     return new Uint8Array(command); // Buffer.slice() would not copy
   }
 
+  /** Excludes a partly applied command. */
   get lastApplied(): number {
     return this.#lastApplied;
   }
@@ -186,14 +200,38 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /**
    * Applies the next log entry, which may be a batch, and returns the result of its last command.
    *
+   * @param shouldPause lets a long command pause. The caller must then call `resume` while `slicer.isPaused`.
    * @throws StateMachineError
    */
-  apply(entry: Entry, onApplied?: OnApplied): WriteResult | undefined {
+  apply(entry: Entry, onApplied?: OnApplied, shouldPause?: () => boolean): WriteResult | undefined {
+    this.slicer.shouldPause = shouldPause;
     if (entry.index !== this.#lastApplied + 1) {
       throw new RangeError(`entry ${entry.index} applied after entry ${this.#lastApplied}`);
     }
-    this.#lastApplied = entry.index;
     if (entry.headers !== undefined) this.#readHeaders(entry.index, entry.headers);
+    if (!this.slicer.isPaused) return this.#applyContent(entry, onApplied);
+    this.#continueEntry = () => this.#applyContent(entry, onApplied);
+  }
+
+  /** Applies another slice of the paused entry. @throws StateMachineError */
+  resume(): void {
+    let result: Uint8Array;
+    try {
+      result = this.slicer.resume();
+    } catch (error) {
+      throw this.#violation(`failed in apply() at entry ${this.#lastApplied + 1}`, error);
+    }
+    if (result === UNFINISHED) return;
+    const continueEntry = this.#continueEntry;
+    this.#continueEntry = undefined;
+    continueEntry?.(result);
+  }
+
+  /** Frees what the node keeps for readers that no longer need it. It changes no replicated state. */
+  releaseRetained(_nowMs: number): void {}
+
+  #applyContent(entry: Entry, onApplied: OnApplied | undefined): WriteResult | undefined {
+    this.#lastApplied = entry.index;
     if (entry.kind === "configuration") this.#applyConfiguration(entry);
     // After the configuration: before the first one, a node that joined later has different members.
     const quotas = entry.headers && decodeMemberQuotas(entry.headers);
@@ -203,20 +241,34 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   }
 
   /** Works in short runs, so that prefetched data is still cached when it is used. */
-  #applyCommands(entry: Entry, onApplied: OnApplied | undefined): WriteResult | undefined {
+  #applyCommands(
+    entry: Entry,
+    onApplied: OnApplied | undefined,
+    from = entry.index,
+  ): WriteResult | undefined {
     const cursor = new BatchCursor(entry);
+    for (let index = entry.index; index < from; index++) cursor.advance();
     const end = entry.index + (entry.count ?? 1);
     let result: WriteResult | undefined;
-    for (let index = entry.index; index < end;) {
+    for (let index = from; index < end;) {
       for (
         const write of this.#nextRun(entry.data, cursor, index, Math.min(end, index + PREFETCH_BATCH_SIZE))
       ) {
         this.#lastApplied = index++;
         result = write instanceof LoggedCommand ? this.#applyWrite(write) : this.#skipMalformed(write);
+        if (this.slicer.isPaused) return this.#pauseAt(entry, onApplied, this.#lastApplied);
         onApplied?.(this.#lastApplied, result);
       }
     }
     return result;
+  }
+
+  #pauseAt(entry: Entry, onApplied: OnApplied | undefined, index: number): undefined {
+    this.#lastApplied = index - 1;
+    this.#continueEntry = (result) => {
+      this.#slicedResult = result;
+      this.#applyCommands(entry, onApplied, index);
+    };
   }
 
   /** Decodes and prefetches the writes in `[from, end)`. Malformed writes are returned as raw bytes. */
@@ -246,6 +298,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 
   #applyWrite(write: LoggedCommand): WriteResult {
     const result = this.sessions.once(write, this.#execute);
+    if (this.slicer.isPaused) return result;
     const history = write.digestAfter(mixNumber(this.#historyDigest, write.index));
     this.#historyDigest = finalizeHash(mixResult(history, result));
     return result;
@@ -303,7 +356,8 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** Executes a write that has already passed deduplication. */
   protected execute(write: LoggedCommand): AppliedWrite {
     if (this.nativeRequests === undefined) this.#requireKnown(write); // leaders don't level-check native requests
-    let result = this.#callApply(write);
+    let result = this.#slicedResult ?? this.#callApply(write);
+    this.#slicedResult = undefined;
     if (!(result instanceof Uint8Array)) {
       throw this.#violation(
         `returned ${describeType(result)} for entry ${write.index}; ` +

@@ -31,6 +31,7 @@ import { byteStringEquals, fromByteString, toByteString } from "./byte_strings.t
 import { mixNumber } from "./digests.ts";
 import { ResultCache } from "./result_cache.ts";
 import { ownerName, type SessionFields } from "./logged_command.ts";
+import { UNFINISHED } from "./slicer.ts";
 import type { Principal } from "./state_machine.ts";
 
 export const MAX_CLIENTS = 65_536;
@@ -220,6 +221,7 @@ export class Sessions {
     }
     if (write.sequence <= session.evictedUpTo) return { kind: "stale" };
     const result = execute(write);
+    if (result.result === UNFINISHED) return result; // the caller repeats this call with the final result
     const bytesBefore = table.bytes;
     const mutable = this.#mutableSession(client);
     const cached = toCachedResult(result);

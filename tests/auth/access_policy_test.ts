@@ -144,7 +144,7 @@ Deno.test("a scoped identity can access exactly the keys in its scopes, with eve
       checks: [],
       mutations: [mutation("deleteRange", from, before)],
     }),
-    commandRequest("deleteSome", { database: "", ...range(from, before) }),
+    commandRequest("deleteRange", { database: "", ...range(from, before) }),
     queryRequest("read", { database: "", ranges: [{ ...range(from, before), ...FULL_RANGE }] }),
     queryRequest("watch", { database: "", keys: [], ranges: [range(from, before)], afterVersion: 0 }),
   ];
@@ -296,14 +296,14 @@ Deno.test("only an admin can drop or empty the lock and queue databases", () => 
     );
   const locks = { database: LOCK_DATABASE, from: bytes(""), before: bytes("") };
   assertEquals(allowedRoles(commandRequest("dropDatabase", locks)), ["admin"]);
-  assertEquals(allowedRoles(commandRequest("deleteSome", locks)), ["admin"]);
+  assertEquals(allowedRoles(commandRequest("deleteRange", locks)), ["admin"]);
   const database = QUEUE_DATABASE;
   assertEquals(allowedRoles(commandRequest("dropDatabase", { database })), ["admin"]);
   assertEquals(allowedRoles(commandRequest("dropDatabase", { database: "db" })), ["write", "admin"]);
   const oneDatabase = { database, ...tuplePrefixRange(queueKeyPrefix("db")) };
-  assertEquals(allowedRoles(commandRequest("deleteSome", oneDatabase)), ["write", "admin"]);
+  assertEquals(allowedRoles(commandRequest("deleteRange", oneDatabase)), ["write", "admin"]);
   for (const wider of [{ from: bytes("") }, { before: bytes("") }, { from: encodeTupleKey(["a"]) }]) {
-    assertEquals(allowedRoles(commandRequest("deleteSome", { ...oneDatabase, ...wider })), ["admin"]);
+    assertEquals(allowedRoles(commandRequest("deleteRange", { ...oneDatabase, ...wider })), ["admin"]);
   }
 });
 

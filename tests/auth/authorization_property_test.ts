@@ -204,10 +204,10 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
     });
     return submit(atomic(mutations, { database, checks }));
   },
-  deleteSome(fields) {
+  deleteRange(fields) {
     const database = fields.database();
     fields.needsAdmin = database === LOCK_DATABASE;
-    return submit(encodeStoreCommand("deleteSome", { database, ...fields.range() }));
+    return submit(encodeStoreCommand("deleteRange", { database, ...fields.range() }));
   },
   dropDatabase(fields) {
     const database = fields.database();
@@ -295,7 +295,7 @@ const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
   readHistory: (fields) =>
     query(
       encodeStoreQuery("readHistory", {
-        ...toHistoryRead(fields.database(), { key: hex("00") }, 0, 0),
+        ...toHistoryRead(fields.database(), { key: hex("00") }, 0),
         ...fields.range(),
       }),
     ),

@@ -1,10 +1,9 @@
 /** Transactions, ranges, databases, expiry and leases, checked against a sorted-array model. */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertThrows } from "@std/assert";
 import fc from "../../tools/fast_check.ts";
 import {
   type Atomic,
   formatVersionstamp,
-  MAX_DELETED_KEYS,
   MAX_KEY_BYTES,
   MAX_RANGES,
   type Range,
@@ -101,7 +100,7 @@ const STEP = fc.oneof(
   },
   {
     weight: 1,
-    arbitrary: fc.record({ kind: fc.constant("deleteSome" as const), from: BOUND, before: BOUND }),
+    arbitrary: fc.record({ kind: fc.constant("deleteRange" as const), from: BOUND, before: BOUND }),
   },
   {
     weight: 1,
@@ -147,12 +146,12 @@ function applyToBoth(
         isDone ? "none" : "noSuchLease",
       ];
     }
-    case "deleteSome": {
+    case "deleteRange": {
       const [from, before] = [bytes(step.from), bytes(step.before)];
       const deletion = mutation("deleteRange", step.from, "", { before });
       const expected = model.atomic({ database: "", checks: [], mutations: [deletion] });
       return [
-        decodeOutcome(submit(encodeStoreCommand("deleteSome", { database: "", from, before }))),
+        decodeOutcome(submit(encodeStoreCommand("deleteRange", { database: "", from, before }))),
         expected,
       ];
     }
@@ -346,21 +345,29 @@ Deno.test("a deferred read does not see a dropped database or state replaced by 
   }
 });
 
-Deno.test("large deletions and mass expiry proceed in batches", () => {
-  const machine = createFilledStore(5_000);
-  const all = atomic([mutation("deleteRange", "")]);
-  assertEquals(decodeOutcome(apply(machine, all, { ...context, index: 9_000 })), {
-    rejected: "tooManyKeys",
-    mutation: 0,
-  });
-  const some = encodeStoreCommand("deleteSome", { database: "", from: bytes(""), before: bytes("") });
-  const results = [1, 2, 3].map((i) => decodeResult(apply(machine, some, { ...context, index: 9_000 + i })));
-  assertEquals(results.map(({ deletedCount, hasMore }) => [deletedCount, hasMore]), [
-    [MAX_DELETED_KEYS, true],
-    [MAX_DELETED_KEYS, true],
-    [1_000, false],
-  ]);
+Deno.test("a range of any size is deleted in slices, even beyond the quota, and cannot be read meanwhile", () => {
+  const commands = [
+    atomic([mutation("deleteRange", ""), mutation("set", "new")]),
+    encodeStoreCommand("deleteRange", { database: "", from: bytes(""), before: bytes("") }),
+  ];
+  for (const command of commands) {
+    const machine = createFilledStore(5_000);
+    machine.quota = { effectiveBytes: 1 };
+    let stepCount = 0;
+    machine.slicer.shouldPause = () => ++stepCount % 700 === 0;
+    let result = apply(machine, command, { ...context, index: 9_000 });
+    for (; machine.slicer.isPaused; result = machine.slicer.resume()) {
+      assertEquals(machine.itemCount, 5_000);
+      for (const read of [() => machine.digest, () => machine.get(bytes("new")), () => machine.snapshot()]) {
+        assertThrows(read, Error, "partly applied");
+      }
+    }
+    assert(stepCount >= 5_000);
+    assertEquals(decodeResult(result).deletedCount, 5_000);
+  }
+});
 
+Deno.test("mass expiry proceeds in batches", () => {
   const expiring = createFilledStore(5_000, { ttlMs: 10 });
   expiring.advanceTime({ index: 9_000, timeMs: 0, elapsedMs: 10 });
   assert((expiring.itemCount ?? 0) > 3_000);

@@ -16,7 +16,7 @@ const COMMANDS: fc.Arbitrary<Command> = fc.record({
   value: fc.uint8Array({ maxLength: 300 }),
 }).map((command) => command.kind === "put" ? command : { ...command, value: NO_VALUE });
 
-const INVALID_COMMAND = [2, 0, 1, 0, 0, 0, 0];
+const INVALID_COMMAND = [2, 0, 1, 0, 0, 0];
 const context = { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 };
 
 function isCommand(data: Uint8Array): boolean {

@@ -23,7 +23,7 @@ const FIELDS: StoreCommands = {
   renewLease: { lease: 1 },
   revokeLease: { lease: 1 },
   dropDatabase: { database: "db" },
-  deleteSome: { database: "", from: bytes("k1"), before: bytes("k2") },
+  deleteRange: { database: "", from: bytes("k1"), before: bytes("k2") },
   advanceVersion: { version: 1_000 },
   recordBackup: {},
   consume: consumeFields(),

@@ -292,7 +292,7 @@ Deno.test("removing the keys of expired leases keeps up with writes, and each ex
   assertEquals(watcher.take().filter((change) => change.includes("expired")).length, 9_000);
 });
 
-Deno.test("a lease's keys are removed in database order, also after databases are dropped and recreated", () => {
+Deno.test("a lease's keys are removed from all databases together, also after databases are dropped and recreated", () => {
   const machine = new KeyValueMachine();
   const sets = Array.from({ length: 400 }, (_, i) => set(`${i}`, "", { lease: 1 }));
   const commands = [
@@ -304,7 +304,7 @@ Deno.test("a lease's keys are removed in database order, also after databases ar
   commands.forEach((command, at) => apply(machine, at + 1, command));
   const watchers = ["b", "c", "d"].map((database) => new Watcher(machine, { database }));
   apply(machine, 9, encodeStoreCommand("revokeLease", { lease: 1 }));
-  assertEquals(watchers.map((watcher) => watcher.take().length), [400, 100, 0]);
+  assertEquals(watchers.map((watcher) => watcher.take().length), [400, 400, 400]);
 });
 
 Deno.test("removing expired keys keeps up with writes, and each expiry is reported", () => {
@@ -320,17 +320,16 @@ Deno.test("removing expired keys keeps up with writes, and each expiry is report
 
 Deno.test("an expiry is reported even if the key is set again before it is removed", () => {
   const machine = new KeyValueMachine();
-  apply(machine, 1, encodeStoreCommand("grantLease", { ttlMs: 10 }));
-  apply(machine, 2, atomic(Array.from({ length: 1_000 }, (_, i) => set(`${i}`, "", { lease: 1 }))));
+  apply(machine, 2, atomic(Array.from({ length: 1_000 }, (_, i) => set(`${i}`, "", { ttlMs: 10 }))));
   const watcher = new Watcher(machine, { keys: [bytes("998"), bytes("999")] });
+  machine.advanceTime({ index: 3, timeMs: 0, elapsedMs: 100 });
   const commands = [
-    encodeStoreCommand("revokeLease", { lease: 1 }),
     atomic([set("998", "again")]),
     Uint8Array.of(3, ...bytes("999"), 0),
   ];
   // As in one batch: no time passes between them.
   commands.forEach((command, at) => {
-    machine.apply(command, { index: 3 + at, timeMs: 0, elapsedMs: 0, digest: hashBytes(command) });
+    machine.apply(command, { index: 4 + at, timeMs: 0, elapsedMs: 100, digest: hashBytes(command) });
   });
   assertEquals(watcher.take(), ["4 expired 998", "4 set 998=again", "5 expired 999", "5 set 999="]);
 });

@@ -52,7 +52,7 @@ export default [
     test: "tests/auth/authorization_property_test.ts",
   },
   {
-    name: "deleteSome is authorized against the wrong database",
+    name: "deleteRange is authorized against the wrong database",
     file: "src/auth/authorization.ts",
     find: "range.database",
     replace: '""',

@@ -34,7 +34,7 @@ export default [
   },
   {
     name: "a range skips authorization",
-    file: "src/service/etcd/service.ts",
+    file: "src/service/etcd/response_reader.ts",
     find: 'this.#store.authorize("readHistory", read);',
     replace: "",
     test: "tests/kv/history/history_test.ts",

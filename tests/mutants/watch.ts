@@ -10,6 +10,20 @@ export default [
     test: "tests/kv/watch_test.ts",
   },
   {
+    name: "a large revision counts towards the retention bound",
+    file: "src/kv/history/retention.ts",
+    find: "? this.#largest.sizeBytes : 0",
+    replace: "? 0 : 0",
+    test: "tests/kv/history/retention_test.ts",
+  },
+  {
+    name: "a retained read misses the keys that were deleted since",
+    file: "src/kv/history/undo_log.ts",
+    find: "position >= this.start || this.#retained === undefined",
+    replace: "true",
+    test: "tests/kv/history/retention_test.ts",
+  },
+  {
     name: "watch-backlog-unbounded",
     file: "src/kv/watch/change_log.ts",
     find: "<= hardLimitBytes",

@@ -120,7 +120,7 @@ Deno.test("a replica yields after a slow batch, and still sends and fsyncs while
 const ALL = { database: "", from: new Uint8Array(), before: new Uint8Array() };
 const sets = (count: number) => atomic(Array.from({ length: count }, (_, i) => mutation("set", `${i}`)));
 const BATCHES: readonly [string, Uint8Array, number[]][] = [
-  ["range deletes", encodeStoreCommand("deleteSome", ALL), [1, 1, 1, 1]],
+  ["range deletes", encodeStoreCommand("deleteRange", ALL), [1, 1, 1, 1]],
   ["database drops", encodeStoreCommand("dropDatabase", { database: "d" }), [1, 1, 1, 1]],
   ["transactions with a range delete", atomic([mutation("deleteRange", "")]), [1, 1, 1, 1]],
   ["lease revocations", encodeStoreCommand("revokeLease", { lease: 1 }), [1, 1, 1, 1]],

@@ -13,7 +13,7 @@ async function setUp() {
   const time = new FakeTime();
   const node = new FakeNode(time);
   const store = node.createService();
-  const etcd = new EtcdService(store, copyEntries, 1e6);
+  const etcd = new EtcdService(store, copyEntries);
   const elections = new Elections(store, etcd);
   for (const id of [1n, 2n, 3n]) await etcd.grantLease(id, 999);
   const join = async (lease: bigint) => {

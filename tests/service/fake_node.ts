@@ -11,7 +11,13 @@ import { LocalReplica, StoreService } from "../../src/service/mod.ts";
 type Time = Pick<ClientPlatform, "now" | "after">;
 
 export class FakeNode implements LocalNode {
-  readonly store = { machine: new KeyValueMachine(1), lastApplied: 0, versionAt: (index: number) => index };
+  readonly #machine = new KeyValueMachine(1);
+  readonly store = {
+    machine: this.#machine,
+    slicer: this.#machine.slicer,
+    lastApplied: 0,
+    versionAt: (index: number) => index,
+  };
   readonly view: { role: "leader" | "follower"; leader: number } = { role: "leader", leader: 1 };
   readonly replica: LocalReplica;
   readonly clientOptions;

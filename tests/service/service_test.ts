@@ -45,15 +45,15 @@ Deno.test("a lagging node acknowledges a write only if it has a leader, and stal
   assertEquals(await pass(0), ["read"]);
 });
 
-Deno.test("a large range waits for a permit and is encoded once, and a small one overtakes it", async () => {
+Deno.test("a large sorted range waits for a permit and is encoded once, and a small one overtakes it", async () => {
   const { store, track, pass, put } = createNode();
-  for (let i = 0; i < 10; i++) put(`k${i}`, "x".repeat(50_000));
+  for (let i = 0; i < 10; i++) put(`k${i}`, "x".repeat(5_000));
   let encodedCount = 0;
-  const etcd = new EtcdService(store, ({ length }) => [encodedCount += length], 1e6);
-  const release = store.pools.scans.tryAcquire(2)!;
+  const etcd = new EtcdService(store, ({ length }) => [encodedCount += length]);
+  const release = store.pools.etcdScans.tryAcquire(2)!;
   for (const [name, end] of [["cancelled", "l"], ["large", "l"], ["small", "k1"]] as const) {
-    const permit = new ScanPermit(store, store.pools.scans, { isClosed: name === "cancelled" });
-    track(name, etcd.range({ key: bytes("k"), rangeEnd: bytes(end) }, { permit }));
+    const permit = new ScanPermit(store, { isClosed: name === "cancelled" });
+    track(name, etcd.range({ key: bytes("k"), rangeEnd: bytes(end), sortTarget: "modRevision" }, { permit }));
   }
   assertEquals(await pass(0), ["small"]);
   release();
@@ -66,6 +66,7 @@ Deno.test("an event is encoded once for 100 watches, and their progress request 
   const session = new WatchSession(store, {
     cache: new EventCache(),
     encode: () => [counts.encoded++],
+    measure: () => 1,
     wake() {},
     tryCharge: () => true,
   });
@@ -88,7 +89,7 @@ Deno.test("an event is encoded once for 100 watches, and their progress request 
 Deno.test("a read that was waiting when its token was revoked returns nothing", async () => {
   const { node, store, track, pass, put } = createNode();
   node.onBarrier = (confirm) => (store.close(), put("k", "secret"), confirm());
-  track("range", new EtcdService(store, () => [], 1e6).range({ key: bytes("k") }));
+  track("range", new EtcdService(store, () => []).range({ key: bytes("k") }));
   track("query", store.version());
   assertEquals((await pass(0)).sort(), ["query clientClosed", "range clientClosed"]);
 });
@@ -124,7 +125,7 @@ Deno.test("an urgent task skips the queue, and a task that is dequeued close to 
 
 Deno.test("read-only transactions and lease queries do not wait behind large reads", async () => {
   const { store, track, pass } = createNode();
-  const etcd = new EtcdService(store, () => [], 1e6);
+  const etcd = new EtcdService(store, () => []);
   store.pools.queries.adjust(store.pools.queries.capacity);
   track("txn", etcd.txn({ success: [{ range: { key: bytes("k") } }] }));
   track("ttl", etcd.timeToLive(1n, false));
@@ -132,7 +133,7 @@ Deno.test("read-only transactions and lease queries do not wait behind large rea
 });
 
 Deno.test("leases are listed by expiry across pages", async () => {
-  const etcd = new EtcdService(createNode().store, () => [], 1e6);
+  const etcd = new EtcdService(createNode().store, () => []);
   const ids = Array.from({ length: 1_100 }, (_, at) => BigInt(at + 1));
   for (const id of ids) await etcd.grantLease(id, 10_000 - Number(id));
   assertEquals((await etcd.leases()).ids, ids.toReversed());

@@ -29,6 +29,7 @@ slowTest("the etcd workload covers rejections, expiry, compaction and snapshot i
       "automatic compaction",
       "election with leases",
       "progress response",
+      "streamed events",
       "outcomeUnknown",
       "snapshotInstalled",
     ],

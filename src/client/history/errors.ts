@@ -30,7 +30,7 @@ const MESSAGES = {
   tooManySteps:
     `a transaction can have ${MAX_TRANSACTION_STEPS} operations and as many comparisons across all nesting levels; split it`,
   requestTooLarge: `the values of a request can have ${MAX_VALUE_BYTES} B in total; split it`,
-  responseTooLarge: "the response is too large; set a limit and read the range in pages",
+  responseTooLarge: "a response can have at most 2 GiB; set a limit and read the range in pages",
   sortTooLarge:
     `at most ${MAX_SORTED_KEYS} keys can be sorted by anything but their key, and ${MAX_SORTED_VALUE_BYTES} B by value; narrow the range`,
   ttlTooLarge: `a lease's TTL can be at most ${MAX_TTL_SECONDS} s`,

@@ -87,7 +87,6 @@ export function toPastRead(
     version,
     revision,
     position: 0,
-    maxBytes: 0,
     skipCount: true,
   };
 }

@@ -80,7 +80,6 @@ export function toHistoryRead(
   database: string,
   request: RangeRequest,
   position: number,
-  maxBytes: number,
 ): HistoryRead {
   const { from, before } = toKeyRange(request);
   // No revision is below a negative maximum.
@@ -92,7 +91,6 @@ export function toHistoryRead(
     revision: toUnsigned(request.revision),
     position,
     limit: toUnsigned(request.limit),
-    maxBytes,
     reverse: request.sortOrder === "descend",
     select: request.countOnly || matchesNothing ? "count" : request.keysOnly ? "keys" : "entries",
     minModRevision: toUnsigned(request.minModRevision),

@@ -108,7 +108,7 @@ export class AtomicOperation {
     return this.#add({ kind: "delete", key: keyBytes(this.#database, key) });
   }
 
-  /** Deletes a range atomically. For large ranges, which the store rejects, use `client.deleteRange()`. */
+  /** Deletes a range of any size. */
   deleteRange(selector: DeleteSelector, options?: never): this {
     validateOptions("deleteRange()", options, {});
     const { from, before } = boundsToDelete(this.#database, selector);

@@ -9,8 +9,6 @@ import {
   MAX_LEASES,
   MAX_LEASES_PER_OWNER,
   MAX_NON_ADMIN_LEASES,
-  MAX_REVISION_BYTES,
-  MAX_REVISION_KEYS,
 } from "../../../packraft/mod.ts";
 import { ClientError, RejectedError, SessionLostError } from "../errors.ts";
 
@@ -24,7 +22,6 @@ export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], stri
   outOfRange: "the sum is out of range: counters are limited to 64 bits, and JavaScript numbers to 2^53 - 1",
   noSuchLease: "the lease has expired or was revoked",
   keyTooLong: "the key is too long with the versionstamp appended",
-  tooManyKeys: "too many keys to delete in one transaction; client.deleteRange() deletes in batches",
   tooManyRanges: "a transaction can delete at most 10 ranges",
   tooManyDatabases: "too many databases",
   tooManyLeases:
@@ -38,9 +35,6 @@ export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], stri
   futureRevision: "the revision does not exist yet",
   keyNotFound: "the key does not exist, so it has no value or lease to keep",
   leaseExists: "a lease with this id already exists",
-  leaseFull: `a lease can have at most ${MAX_REVISION_KEYS} keys; use another lease`,
-  revisionTooLarge:
-    `a transaction can delete, replace or compare at most ${MAX_REVISION_KEYS} keys and ${MAX_REVISION_BYTES} B; split the range`,
 };
 
 /** Says which mutation was rejected only if the caller sent several. */

@@ -14,7 +14,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { Cluster } from "../cluster.ts";
 import type { StateMachineClient } from "../state_machine.ts";
-import { ClientError, OutcomeUnknownError, RequestError, TimeoutError } from "../errors.ts";
+import { RequestError, TimeoutError } from "../errors.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
@@ -209,7 +209,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Deletes a database and all its keys, and then its queued messages in batches.
+   * Deletes a database and all its keys, and then its queued messages.
    *
    * @throws {RequestError} for the internal lock database
    *
@@ -235,7 +235,7 @@ export class Client implements AsyncDisposable {
       options,
     );
     if (result.status !== "done") throw toRejectedError(result);
-    await this.#deleteInBatches(
+    await this.#deleteRange(
       { database: QUEUE_DATABASE, ...tuplePrefixRange(queueKeyPrefix(name)) },
       options,
     );
@@ -473,10 +473,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Deletes a range in batches, so readers may see it partly deleted. Resolves to the number of deleted keys.
-   * `timeoutMs` applies per batch. Deleting every key takes `{ all: true }`.
-   *
-   * @throws {OutcomeUnknownError} if it fails after deleting some keys
+   * Deletes a range of any size atomically, and resolves to the number of deleted keys. Other requests wait meanwhile.
+   * Deleting every key takes `{ all: true }`.
    *
    * @example
    * ```ts ignore
@@ -487,24 +485,13 @@ export class Client implements AsyncDisposable {
   async deleteRange(selector: DeleteSelector, options?: CallOptions): Promise<number> {
     validateOptions("deleteRange()", options, CALL_OPTIONS);
     const range = { database: this.databaseName, ...boundsToDelete(this.databaseName, selector) };
-    return await this.#deleteInBatches(range, options);
+    return await this.#deleteRange(range, options);
   }
 
-  async #deleteInBatches(range: StoreCommands["deleteSome"], options?: CallOptions): Promise<number> {
-    let count = 0;
-    try {
-      for (;;) {
-        const { result } = await this.#calls.command("deleteSome", range, options);
-        if (result.status !== "done") throw toRejectedError(result);
-        count += result.deletedCount;
-        if (!result.hasMore) return count;
-      }
-    } catch (error) {
-      if (count === 0 || !(error instanceof ClientError)) throw error;
-      throw new OutcomeUnknownError(
-        `deleteRange() failed after deleting ${count} keys, and others may remain: ${error.message}`,
-      );
-    }
+  async #deleteRange(range: StoreCommands["deleteRange"], options?: CallOptions): Promise<number> {
+    const { result } = await this.#calls.command("deleteRange", range, options);
+    if (result.status !== "done") throw toRejectedError(result);
+    return result.deletedCount;
   }
 
   /**

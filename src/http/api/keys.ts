@@ -120,7 +120,7 @@ export const KEY_OPERATIONS: readonly Operation[] = [{
   id: "deleteRange",
   method: "DELETE",
   path: "/v1/kv",
-  summary: "Delete the keys with a prefix, or all keys, in batches",
+  summary: "Delete the keys with a prefix, or all keys, atomically",
   role: "write",
   parameters: ["db", "prefix", "all", "key_encoding"],
   response: jsonContent(object({ deleted: INTEGER })),

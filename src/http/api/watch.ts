@@ -166,6 +166,11 @@ export class ChangeStream implements EventStream {
     try {
       if (isRetry) this.#rewind(this.#lastStart);
       const previous = this.#position;
+      // Within a version, moving back would skip all its earlier changes again.
+      if (this.#changeCount > 0) {
+        this.#lastStart = previous;
+        return await this.#readInTurn();
+      }
       return await this.#take().then((events) => {
         // While this watch was idle, changes to other keys may have pushed its previous position out of the history.
         const version = (events[0]?.position.version ?? 0) - 1;
@@ -188,6 +193,10 @@ export class ChangeStream implements EventStream {
   /** Thousands of watches must not each hold a large value while they wait. */
   #readLater(start: Position): Promise<Uint8Array<ArrayBuffer>> {
     this.#rewind(start);
+    return this.#readInTurn();
+  }
+
+  #readInTurn(): Promise<Uint8Array<ArrayBuffer>> {
     return this.#converter.watchBacklog.run(1, async () => this.#convert(await this.#take()));
   }
 

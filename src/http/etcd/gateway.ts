@@ -5,7 +5,6 @@
  */
 import type { DescMessage } from "@bufbuild/protobuf";
 import { NoLeaderError } from "../../client/mod.ts";
-import type { MemoryPools } from "../../node/mod.ts";
 import { Elections, EtcdService, EventCache, REQUEST_TIMEOUT_MS, ScanPermit } from "../../service/mod.ts";
 import type { DatabaseMetrics } from "../admin/metrics.ts";
 import type { HttpAudit } from "../audit.ts";
@@ -32,13 +31,14 @@ import * as pb from "./etcd_pb.ts";
 import { GRPC, parseTimeoutMs } from "./grpc.ts";
 import { HEALTH_PATH, serveHealth } from "./health.ts";
 import { JSON_GATEWAY } from "./json.ts";
-import { createEntryEncoder, KV_METHODS } from "./kv.ts";
+import { createEntryEncoder, KeyValueStreamer, KV_METHODS } from "./kv.ts";
 import { LEASE_METHODS } from "./lease.ts";
 import { LocalMember, type MemberOptions } from "./local_member.ts";
 import { type Call, type Method, type StreamMethod, toGrpcPath, type UnaryMethod } from "./method.ts";
-import { decodeRequest, type Encoded, OUTPUT, type Protocol } from "./protocol.ts";
+import { decodeRequest, type Encoded, type Protocol } from "./protocol.ts";
 import { runInBudget } from "../limits/slicing.ts";
 import { MessageStream } from "./stream.ts";
+import { StreamedResponse } from "./streaming.ts";
 import { WATCH } from "./watch.ts";
 
 /** The gateway serves it itself, since it has no principal. */
@@ -66,8 +66,6 @@ const GRPC_PATH = /^\/(etcdserverpb|v3lockpb|v3electionpb|grpc)\./;
 
 /** Unauthenticated bodies are not charged to the request pool. */
 const MAX_AUTHENTICATE_BYTES = 2_048;
-/** The largest response, as a multiple of the response pool. */
-const MAX_RESPONSE_RATIO = 4;
 /** Forwarded writes share a client, which would take a shorter timeout as a sign that the leader is unresponsive. */
 const MIN_TIMEOUT_MS = 1_000;
 /** How long a call with a later deadline, or none, waits for memory. */
@@ -76,7 +74,6 @@ const LEADER_CHECK_MS = 1_000;
 
 export interface EtcdGatewayOptions extends MemberOptions {
   readonly resources: GatewayResources;
-  readonly pools: Pick<MemoryPools, "httpResponseBytes">;
   readonly authenticator: HttpAuthenticator;
   readonly audit: HttpAudit;
   readonly metrics: DatabaseMetrics;
@@ -200,38 +197,30 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     const timeoutMs = Math.min(Math.max(wantedMs, MIN_TIMEOUT_MS), REQUEST_TIMEOUT_MS);
     const { store } = principal;
     const call = this.#getCall(principal, protocol);
-    const handle = (bytes: Uint8Array, chargeBytes: (byteCount: number) => void) => {
+    const permit = new ScanPermit(store, request);
+    const options = { timeoutMs, permit, streamer: new KeyValueStreamer(protocol, request) };
+    // A write's error must not suggest that it had no effect.
+    const report = (error: unknown) => method.readOnly ? toGrpcError(error) : etcdError("timeout");
+    const handle = async (bytes: Uint8Array, chargeBytes: (byteCount: number) => void) => {
       chargeBytes(bytes.length); // the command is a copy
       const message = decodeRequest(protocol, method.input, bytes);
-      const run = async () => {
-        const permit = new ScanPermit(
-          store,
-          method.readOnly ? store.pools.scans : store.pools.writeResponses,
-          request,
-        );
-        try {
-          const response = protocol.encode(
-            method.output,
-            await method.handle(message, call, { timeoutMs, permit }),
-            false,
-          );
-          if (method.readOnly || response.length <= SMALL_RESPONSE_BYTES) return response;
-          // A write cannot run again, so its response waits for the pool. Its error must not suggest that it had no effect.
-          return await resources.limitRead(request, () => Promise.resolve(response))
-            .catch(() => Promise.reject(etcdError("timeout")));
-        } finally {
-          permit.release?.();
-        }
-      };
-      return method.readOnly ? resources.limitRead(request, run) : run();
+      const encoded = protocol.encode(method.output, await method.handle(message, call, options), false);
+      const body = encoded.isComplete ? encoded : new StreamedResponse(protocol, encoded, report);
+      if (body.length <= SMALL_RESPONSE_BYTES) return body;
+      // It need not be built again: a response that waits for the pool holds little, or has a permit.
+      return await resources.limitRead(request, () => Promise.resolve(body))
+        .catch((error) => Promise.reject(method.readOnly ? error : report(error)));
     };
-    const body = await resources.bodies.withBody(request, handle, {
-      readOnly: method.readOnly,
-      maxBytes: protocol.maxBodyBytes,
-      maxWaitMs: protocol === GRPC ? Math.min(wantedMs, MAX_WAIT_MS) : undefined,
-    });
-    if (body.parts.length > 1) request.onClose(() => OUTPUT.recycle(body));
-    return toResponse(protocol, body);
+    try {
+      const body = await resources.bodies.withBody(request, handle, {
+        readOnly: method.readOnly,
+        maxBytes: protocol.maxBodyBytes,
+        maxWaitMs: protocol === GRPC ? Math.min(wantedMs, MAX_WAIT_MS) : undefined,
+      });
+      return body instanceof StreamedResponse ? body : toResponse(protocol, body);
+    } finally {
+      permit.release?.();
+    }
   }
 
   #openStream(
@@ -249,6 +238,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
       request,
       protocol,
       account,
+      responses: this.#options.resources.responses,
       report,
     });
     if (requiresLeader(request)) {
@@ -279,8 +269,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     const { events, calls } = this.#contexts.get(protocol)!;
     let call = calls.get(principal);
     if (call === undefined) {
-      const maxResponseBytes = MAX_RESPONSE_RATIO * this.#options.pools.httpResponseBytes;
-      const etcd = new EtcdService(principal.store, createEntryEncoder(protocol), maxResponseBytes);
+      const etcd = new EtcdService(principal.store, createEntryEncoder(protocol));
       const elections = new Elections(principal.store, etcd);
       calls.set(principal, call = { principal, protocol, etcd, elections, events, member: this.#member });
     }

@@ -12,6 +12,7 @@ import type { Fields } from "../message.ts";
 import { readU32 } from "../transport/http2_frames.ts";
 import { GrpcError } from "./errors.ts";
 import {
+  Deferred,
   Encoded,
   type Init,
   MAX_COPIED_BYTES,
@@ -23,6 +24,7 @@ import {
 } from "./protocol.ts";
 
 const PREFIX_BYTES = 5;
+const PADDING_FIELD = 15;
 const HEADERS = Object.freeze({ "content-type": "application/grpc" });
 const READ_OPTIONS = { readUnknownFields: false, recursionLimit: MAX_DEPTH };
 /** A message of this size is cheap to decode whatever it contains. */
@@ -65,9 +67,28 @@ export const GRPC: Protocol = {
     }
     return OUTPUT.finish();
   },
-  encodeItems(field, items) {
+  separatorBytes: 0,
+  measureItems(field, items) {
     const sizeBytes = addField(field.number, field.message, items);
-    const writer = sizeBytes > MAX_COPIED_BYTES ? OUTPUT.createWriter(sizeBytes) : OUTPUT.writer;
+    tokens.fill(0, 0, tokenCount);
+    tokenCount = 0;
+    return sizeBytes;
+  },
+  pad(sizeBytes) {
+    // A field that no response has, with a length of five bytes. Any entry is longer than that.
+    const length = sizeBytes - 6;
+    const digits = [0, 7, 14, 21].map((shift) => length >>> shift & 0x7f | 0x80);
+    const parts = [Uint8Array.of(PADDING_FIELD << 3 | WireType.LengthDelimited, ...digits, length >>> 28)];
+    const zeros = new Uint8Array(Math.min(length, MAX_COPIED_BYTES));
+    for (let left = length; left > 0; left -= zeros.length) {
+      parts.push(left < zeros.length ? zeros.subarray(0, left) : zeros);
+    }
+    return parts;
+  },
+  encodeItems(field, items, buffer) {
+    const sizeBytes = addField(field.number, field.message, items);
+    const writer = buffer || sizeBytes > MAX_COPIED_BYTES ? new ByteWriter(sizeBytes) : OUTPUT.writer;
+    if (buffer && sizeBytes <= buffer.length) writer.recycle(buffer);
     writeTokens(writer);
     return new Encoded(writer === OUTPUT.writer ? OUTPUT.take() : writer.view());
   },
@@ -90,7 +111,7 @@ function formatStatus({ code, message }: GrpcError): Fields {
 
 // The library cannot embed encoded items, and copies a value once per level of nesting. This encoder knows only the
 // types in etcd.proto. A length precedes its message, so the first pass lists the varints and byte strings to write.
-const tokens: (number | Uint8Array | Encoded)[] = [];
+const tokens: (number | Uint8Array | Encoded | Deferred)[] = [];
 let tokenCount = 0;
 
 /** Like the other `add` functions, returns the encoded size. */
@@ -112,7 +133,7 @@ function addField(number: number, schema: DescMessage | undefined, value: unknow
     const isSafe = integer >= 0 && integer <= Number.MAX_SAFE_INTEGER;
     return addVarint(number << 3) + (isSafe ? addVarint(integer) : addBytes(encodeInt64(value as bigint)));
   }
-  if (value instanceof Encoded) return addBytes(value);
+  if (value instanceof Encoded || value instanceof Deferred) return addBytes(value);
   if (Array.isArray(value)) return value.reduce((sum, item) => sum + addField(number, schema, item), 0);
   const tagBytes = addVarint(number << 3 | WireType.LengthDelimited);
   const lengthAt = tokenCount;
@@ -121,7 +142,7 @@ function addField(number: number, schema: DescMessage | undefined, value: unknow
   return tagBytes + addVarint(length, lengthAt) + length;
 }
 
-function addBytes(bytes: Uint8Array | Encoded): number {
+function addBytes(bytes: Uint8Array | Encoded | Deferred): number {
   tokens[tokenCount++] = bytes;
   return bytes.length;
 }
@@ -138,8 +159,8 @@ function writeTokens(writer: ByteWriter): void {
     const token = tokens[at]!;
     tokens[at] = 0; // so that it retains no bytes
     if (typeof token === "number") writer.varint(token);
-    else if (token instanceof Encoded) OUTPUT.append(token.bytes);
-    else writer.raw(token);
+    else if (token instanceof Uint8Array) writer.raw(token);
+    else OUTPUT.append(token instanceof Encoded ? token.bytes : token);
   }
   tokenCount = 0;
 }

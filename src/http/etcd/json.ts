@@ -8,7 +8,16 @@ import { type DescField, type DescMessage, fromJson, ScalarType } from "@bufbuil
 import { REASON_PHRASES } from "../transport/http1.ts";
 import type { GrpcError } from "./errors.ts";
 import { file_etcd_etcd } from "./etcd_pb.ts";
-import { Encoded, type Init, MAX_DEPTH, MAX_FIELDS, OUTPUT, type Protocol, tooComplex } from "./protocol.ts";
+import {
+  Deferred,
+  Encoded,
+  type Init,
+  MAX_DEPTH,
+  MAX_FIELDS,
+  OUTPUT,
+  type Protocol,
+  tooComplex,
+} from "./protocol.ts";
 
 const HEADERS = {
   "content-type": "application/json",
@@ -18,6 +27,8 @@ const HEADERS = {
 const READ_OPTIONS = { ignoreUnknownFields: true, recursionLimit: MAX_DEPTH };
 /** Parsing a bigint takes more than linear time. */
 const MAX_NUMBER_LENGTH = 32;
+/** A typical name and number. */
+const FIELD_BYTES = 24;
 const FIELDS_BY_NAME = new Map(
   file_etcd_etcd.messages.filter(({ name }) => !name.endsWith("Response")).flatMap(({ fields }) => fields)
     .flatMap((field) => [[field.name, field], [field.jsonName, field]] as const),
@@ -47,6 +58,8 @@ export const JSON_GATEWAY: Protocol = {
     return OUTPUT.finish();
   },
   encodeItems: (field, items) => new Encoded(encoder.encode(appendItems(",", field, items))),
+  measureItems: (_, items) => items.reduce((sum, item) => sum + estimateBytes(item), 0),
+  separatorBytes: 1,
   reject: (error, isStream) => ({
     status: error.httpStatus,
     headers: HEADERS,
@@ -97,6 +110,12 @@ function revive(schema: DescMessage, name: string, value: unknown, context?: { s
   return typeof value === "number" && !Number.isSafeInteger(value) ? source : value;
 }
 
+function estimateBytes(value: unknown): number {
+  if (value instanceof Uint8Array) return FIELD_BYTES + 4 * Math.ceil(value.length / 3);
+  if (typeof value !== "object") return value ? FIELD_BYTES : 0;
+  return Object.values(value!).reduce((sum: number, field) => sum + estimateBytes(field), FIELD_BYTES);
+}
+
 function write(text: string): void {
   if (text !== "") OUTPUT.append(encoder.encode(text));
 }
@@ -119,10 +138,11 @@ function appendMessage(text: string, schema: DescMessage, message: Init): string
 
 function appendItems(text: string, field: DescField, items: readonly unknown[]): string {
   for (const [at, item] of items.entries()) {
-    if (item instanceof Encoded) {
+    if (item instanceof Encoded || item instanceof Deferred) {
       write(text);
       text = "";
-      OUTPUT.append(at > 0 ? item.bytes : item.bytes.subarray(1)); // it starts with a comma
+      if (item instanceof Deferred) OUTPUT.append(item);
+      else OUTPUT.append(at > 0 ? item.bytes : item.bytes.subarray(1)); // it starts with a comma
       continue;
     }
     if (at > 0) text += ",";

@@ -9,16 +9,20 @@ import type {
   Compare,
   DeleteRangeResponse,
   EntryEncoder,
+  EntryStreamer,
   PutResponse,
   RequestOp,
+  RetainedRead,
   TxnRequest,
   TxnResponse,
 } from "../../service/mod.ts";
+import type { HttpRequest } from "../message.ts";
 import { etcdError, GrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import type { LocalMember } from "./local_member.ts";
 import { defineMethod } from "./method.ts";
-import type { Encoded, Init, Protocol } from "./protocol.ts";
+import type { Deferred, Encoded, Init, Protocol } from "./protocol.ts";
+import { StreamedItems } from "./streaming.ts";
 
 /** Indexed by the values of the protobuf enums. */
 const SORT_ORDERS = ["none", "ascend", "descend"] as const;
@@ -134,8 +138,26 @@ function parseOperation(
   return requestTxn ? { txn: parseTxn(requestTxn) } : {};
 }
 
-export function createEntryEncoder(protocol: Protocol): EntryEncoder<Encoded> {
+export function createEntryEncoder(protocol: Protocol): EntryEncoder<Encoded | Deferred> {
   return (entries, kind) => [protocol.encodeItems(ENTRY_FIELDS[kind], entries.map(toKeyValue))];
+}
+
+export class KeyValueStreamer implements EntryStreamer<Deferred> {
+  constructor(readonly protocol: Protocol, readonly request: Pick<HttpRequest, "isClosed" | "onClose">) {}
+
+  get isClosed(): boolean {
+    return this.request.isClosed;
+  }
+
+  measure(entries: readonly HistoryEntry[], kind: keyof typeof ENTRY_FIELDS): number {
+    return this.protocol.measureItems(ENTRY_FIELDS[kind], entries.map(toKeyValue));
+  }
+
+  defer(read: RetainedRead<HistoryEntry>, kind: keyof typeof ENTRY_FIELDS): Deferred {
+    const items = new StreamedItems(this.protocol, ENTRY_FIELDS[kind], read, toKeyValue);
+    this.request.onClose(() => items.close());
+    return items;
+  }
 }
 
 export function toKeyValue(
@@ -144,19 +166,25 @@ export function toKeyValue(
   return { key, createRevision, modRevision, version: writeCount, value, lease };
 }
 
-function toRangeResponse({ revision, kvs, more, count }: RangeResponse<Encoded>, member: LocalMember) {
+function toRangeResponse(
+  { revision, kvs, more, count }: RangeResponse<Encoded | Deferred>,
+  member: LocalMember,
+) {
   return { header: member.createHeader(revision), kvs, more, count };
 }
 
-function toPutResponse({ revision, prevKv }: PutResponse<Encoded>, member: LocalMember) {
+function toPutResponse({ revision, prevKv }: PutResponse<Encoded | Deferred>, member: LocalMember) {
   return { header: member.createHeader(revision), prevKv };
 }
 
-function toDeleteResponse({ revision, deleted, prevKvs }: DeleteRangeResponse<Encoded>, member: LocalMember) {
+function toDeleteResponse(
+  { revision, deleted, prevKvs }: DeleteRangeResponse<Encoded | Deferred>,
+  member: LocalMember,
+) {
   return { header: member.createHeader(revision), deleted, prevKvs };
 }
 
-function toTxnResponse(result: TxnResponse<Encoded>, member: LocalMember): Init {
+function toTxnResponse(result: TxnResponse<Encoded | Deferred>, member: LocalMember): Init {
   const responses = result.responses.map(({ range, put, deleteRange, txn }) => ({
     responseRange: range && toRangeResponse(range, member),
     responsePut: put && toPutResponse(put, member),

@@ -7,14 +7,14 @@ import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { Elections, EtcdOptions, EtcdService, EventCache } from "../../service/mod.ts";
 import type { Principal } from "../gateway/principals.ts";
 import type { LocalMember } from "./local_member.ts";
-import type { Encoded, Protocol } from "./protocol.ts";
+import type { Deferred, Encoded, Protocol } from "./protocol.ts";
 import type { MessageStream } from "./stream.ts";
 
 /** What a principal's calls over one protocol share. */
 export interface Call {
   readonly principal: Principal;
   readonly protocol: Protocol;
-  readonly etcd: EtcdService<Encoded>;
+  readonly etcd: EtcdService<Encoded | Deferred>;
   readonly elections: Elections;
   /** Shared by the watches of this protocol. */
   readonly events: EventCache<Encoded>;
@@ -38,12 +38,12 @@ export interface UnaryMethod<
   Input extends DescMessage = DescMessage,
   Output extends DescMessage = DescMessage,
 > extends Signature<Input, Output> {
-  /** Whether it may run again if there is no memory for its response. */
+  /** Whether it counts as a read, and has no effect if it fails. */
   readonly readOnly?: boolean;
   handle(
     request: MessageShape<Input>,
     call: Call,
-    options: Required<EtcdOptions>,
+    options: Required<EtcdOptions<Encoded | Deferred>>,
   ): Response<Output> | Promise<Response<Output>>;
 }
 

@@ -16,11 +16,7 @@ export const MAX_DEPTH = 400;
 /** Encoded items are copied into a message up to this size. */
 export const MAX_COPIED_BYTES = 96 * 1024;
 
-/** Fits a full slice of a range. Such buffers are reused, because allocating them triggers major garbage collections. */
-const PAGE_BYTES = 256 * 1024;
-const MAX_FREE_PAGES = 16;
-
-/** The fields of a message by their local names. A 64-bit integer may be a number, and any item may be `Encoded`. */
+/** The fields of a message by their local names. A 64-bit integer may be a number, and any item may be `Encoded` or `Deferred`. */
 export type Init = Readonly<Record<string, unknown>>;
 
 /** One or more items of a field, in their final form. */
@@ -32,32 +28,45 @@ export class Encoded {
   }
 }
 
+/** All items of a field, which are encoded while the message is sent. */
+export abstract class Deferred {
+  /** The result of `Protocol.measureItems`. */
+  abstract readonly length: number;
+  /** The memory that sending them takes. */
+  abstract readonly bufferBytes: number;
+  /** The memory that is in use until then. */
+  abstract readonly heldBytes: number;
+  /** Resolves to bytes that are valid until the next call, or to undefined at the end. */
+  abstract next(): Promise<Uint8Array | undefined>;
+  /** Idempotent. */
+  abstract close(): void;
+}
+
+export type Piece = Uint8Array | Deferred;
+
+/** Encoded messages. `parts` and `length` lack the deferred pieces. */
+export class Messages extends ByteParts {
+  constructor(readonly pieces: readonly Piece[]) {
+    super(pieces.filter((piece) => piece instanceof Uint8Array));
+  }
+
+  get isComplete(): boolean {
+    return this.parts.length === this.pieces.length;
+  }
+}
+
 /** Assembles one message at a time. */
 class Output {
   readonly writer = new ByteWriter(4_096);
   /** Its blocks are small, because an unsent response retains its whole block. */
   readonly #arena = new ByteArena(8 * 1024);
-  readonly #parts: Uint8Array[] = [];
-  readonly #freePages: Uint8Array<ArrayBuffer>[] = [];
+  readonly #parts: Piece[] = [];
 
-  createWriter(sizeBytes: number): ByteWriter {
-    if (sizeBytes <= PAGE_BYTES / 2 || sizeBytes > PAGE_BYTES) return new ByteWriter(sizeBytes);
-    const writer = new ByteWriter(0);
-    writer.recycle(this.#freePages.pop() ?? new Uint8Array(PAGE_BYTES));
-    return writer;
-  }
-
-  /** Nothing else may refer to the response's parts, so this is not for watch events. */
-  recycle({ parts }: ByteParts): void {
-    for (const part of parts as Uint8Array<ArrayBuffer>[]) {
-      if (part.buffer.byteLength === PAGE_BYTES && this.#freePages.length < MAX_FREE_PAGES) {
-        this.#freePages.push(part);
-      }
-    }
-  }
-
-  append(bytes: Uint8Array): void {
-    if (this.#parts.length === 0 && this.writer.length + bytes.length <= MAX_COPIED_BYTES) {
+  append(bytes: Piece): void {
+    if (
+      bytes instanceof Uint8Array && this.#parts.length === 0 &&
+      this.writer.length + bytes.length <= MAX_COPIED_BYTES
+    ) {
       return this.writer.raw(bytes);
     }
     if (this.writer.length > 0) this.#parts.push(this.take());
@@ -70,9 +79,9 @@ class Output {
     return bytes;
   }
 
-  finish(): ByteParts {
+  finish(): Messages {
     if (this.writer.length > 0) this.#parts.push(this.take());
-    return new ByteParts(this.#parts.splice(0));
+    return new Messages(this.#parts.splice(0));
   }
 }
 
@@ -88,8 +97,15 @@ export interface Protocol {
   findEnd(bytes: Uint8Array): number | undefined;
   decode<Schema extends DescMessage>(schema: Schema, bytes: Uint8Array): MessageShape<Schema>;
   /** Runs in one step, so long lists must have gone through `encodeItems` in slices. */
-  encode(schema: DescMessage, messages: Init | Init[], isStream: boolean): ByteParts;
-  encodeItems(field: DescField, items: readonly unknown[]): Encoded;
+  encode(schema: DescMessage, messages: Init | Init[], isStream: boolean): Messages;
+  /** @param buffer may be used for the result */
+  encodeItems(field: DescField, items: readonly unknown[], buffer?: Uint8Array<ArrayBuffer>): Encoded;
+  /** The length of that result. An estimate will do if messages do not state their length. */
+  measureItems(field: DescField, items: readonly Init[]): number;
+  /** The bytes at the start of encoded items that a field's first ones omit. */
+  readonly separatorBytes: number;
+  /** Bytes that take the place of missing items, so that a client reads on to the status. */
+  pad?(sizeBytes: number): Uint8Array[];
   /** The response to a call that fails before its first message. */
   reject(error: GrpcError, isStream?: boolean): HttpResponse;
   /** The end of a stream that fails later. */

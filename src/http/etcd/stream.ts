@@ -7,17 +7,20 @@ import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { concat } from "@std/bytes";
 import { Fifo } from "../../../packraft/mod.ts";
 import type { StreamAccount } from "../gateway/streams.ts";
+import { PendingResponse, type PendingResponses } from "../limits/pending_responses.ts";
 import type { HttpRequest, HttpResponse } from "../message.ts";
 import { WRITE_BYTES } from "../transport/exchange.ts";
 import { etcdError, type GrpcError } from "./errors.ts";
 import { GRPC } from "./grpc.ts";
-import { decodeRequest, type Init, type Protocol } from "./protocol.ts";
+import { decodeRequest, Deferred, type Init, type Piece, type Protocol } from "./protocol.ts";
 import { runInBudget } from "../limits/slicing.ts";
 
 /** A request has at most two keys. */
 const MAX_REQUEST_BYTES = 16 * 1024;
 /** The approximate size of a response without events. */
 const ENVELOPE_BYTES = 64;
+/** Streamed items up to this size never wait for the response pool. */
+const FREE_BYTES = 1_024;
 
 export interface StreamOptions<Input> {
   readonly request: HttpRequest;
@@ -26,6 +29,8 @@ export interface StreamOptions<Input> {
   readonly output: DescMessage;
   readonly isUnary?: boolean;
   readonly account: StreamAccount;
+  /** Charged for the buffer of a streamed message. */
+  readonly responses: Pick<PendingResponses, "build">;
   /** Logs an error if necessary, and converts it. */
   readonly report: (error: unknown) => GrpcError;
 }
@@ -34,6 +39,8 @@ export interface Outgoing {
   readonly responses: readonly Init[];
   /** Released once they have been sent. */
   readonly chargedBytes: number;
+  /** Whether they have deferred items. */
+  readonly isStreamed?: boolean;
 }
 
 export class MessageStream<Input extends DescMessage> {
@@ -42,7 +49,9 @@ export class MessageStream<Input extends DescMessage> {
   onEnd = () => {};
   readonly report: (error: unknown) => GrpcError;
   readonly #options: StreamOptions<Input>;
-  readonly #unsent = new Fifo<Uint8Array>();
+  readonly #unsent = new Fifo<Piece>();
+  /** Set while the first unsent piece is being streamed. */
+  #reserved: { release(): void } | undefined;
   readonly #waiters: (() => void)[] = [];
   readonly #trailers: Record<string, string>;
   #failure: GrpcError | undefined;
@@ -54,7 +63,10 @@ export class MessageStream<Input extends DescMessage> {
     this.#options = options;
     this.report = options.report;
     this.#trailers = { ...options.protocol.trailers };
-    options.request.onClose(() => this.end());
+    options.request.onClose(() => {
+      this.end();
+      this.#discardUnsent();
+    });
   }
 
   get request(): HttpRequest {
@@ -157,9 +169,9 @@ export class MessageStream<Input extends DescMessage> {
       if (typeof outgoing !== "object") break;
       this.#sendingBytes += outgoing.chargedBytes;
       responses.push(...outgoing.responses);
-      leftBytes -= ENVELOPE_BYTES + outgoing.chargedBytes;
+      leftBytes -= outgoing.isStreamed ? Infinity : ENVELOPE_BYTES + outgoing.chargedBytes;
     }
-    for (const part of protocol.encode(output, responses, !this.#options.isUnary).parts) {
+    for (const part of protocol.encode(output, responses, !this.#options.isUnary).pieces) {
       this.#unsent.push(part);
     }
     this.#notify();
@@ -167,16 +179,57 @@ export class MessageStream<Input extends DescMessage> {
 
   async #nextChunk(): Promise<IteratorResult<Uint8Array>> {
     await this.#fill();
+    while (this.#unsent.first instanceof Deferred) {
+      const value = await this.#readDeferred(this.#unsent.first);
+      if (value !== undefined) return { value };
+      await this.#fill();
+    }
     const parts: Uint8Array[] = [];
-    for (let sizeBytes = 0, next = this.#unsent.first; next !== undefined; next = this.#unsent.first) {
+    for (
+      let sizeBytes = 0, next = this.#unsent.first;
+      next instanceof Uint8Array;
+      next = this.#unsent.first
+    ) {
       if ((sizeBytes += next.length) > 2 * WRITE_BYTES && parts.length > 0) break;
-      parts.push(this.#unsent.shift()!);
+      parts.push(next);
+      this.#unsent.shift();
     }
     if (parts[0] !== undefined) return { value: parts.length === 1 ? parts[0] : concat(parts) };
     const end = this.#failure && this.#options.protocol.interrupt(this.#failure);
     this.#failure = undefined;
     Object.assign(this.#trailers, end?.trailers);
     return end?.chunk ? { value: end.chunk } : { done: true, value: undefined };
+  }
+
+  /** A failure truncates the message, so that no client takes it for a whole revision. They resume on a new stream. */
+  async #readDeferred(items: Deferred): Promise<Uint8Array | undefined> {
+    const { request, responses } = this.#options;
+    try {
+      if (this.#reserved === undefined) {
+        const buffer = await responses.build(
+          request,
+          FREE_BYTES,
+          () => Promise.resolve({ length: items.bufferBytes }),
+        )
+          .catch(() => Promise.reject(etcdError("timeout")));
+        if (buffer instanceof PendingResponse) this.#reserved = buffer;
+      }
+      const bytes = await items.next();
+      if (bytes !== undefined) return bytes;
+      this.#discardUnsent(1);
+    } catch (error) {
+      this.end(error);
+      this.#discardUnsent();
+    }
+  }
+
+  #discardUnsent(count = this.#unsent.length): void {
+    this.#reserved?.release();
+    this.#reserved = undefined;
+    for (; count > 0; count--) {
+      const piece = this.#unsent.shift();
+      if (piece instanceof Deferred) piece.close();
+    }
   }
 
   #notify(): void {

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
 import { isRejection, type RevisionEvent } from "../../client/mod.ts";
 import { type WatchMessage, WatchSession } from "../../service/mod.ts";
 import * as pb from "./etcd_pb.ts";
@@ -11,6 +10,9 @@ import { toKeyValue } from "./kv.ts";
 import { defineMethod } from "./method.ts";
 import { Encoded, type Init, type Protocol } from "./protocol.ts";
 import type { Outgoing } from "./stream.ts";
+import { StreamedItems } from "./streaming.ts";
+
+const EVENTS = pb.WatchResponseSchema.field.events;
 
 export const WATCH = defineMethod({
   name: "Watch/Watch",
@@ -21,6 +23,7 @@ export const WATCH = defineMethod({
     const session = new WatchSession(principal.store, {
       cache: events,
       encode: (event) => encodeEvent(protocol, event),
+      measure: (event) => protocol.measureItems(EVENTS, [toEvent(event)]),
       wake: stream.wake,
       tryCharge: stream.tryCharge,
     });
@@ -36,7 +39,7 @@ export const WATCH = defineMethod({
         ]);
         last = { revision, header };
       }
-      return toResponses(message, last.header);
+      return toResponses(protocol, message, last.header);
     };
     const reject = (error: unknown) => {
       if (isRejection(error, "emptyRange")) return session.reject("mvcc: watcher range is empty");
@@ -68,27 +71,33 @@ function parseCreate(request: pb.WatchCreateRequest) {
   };
 }
 
-function encodeEvent(protocol: Protocol, { kind, kv, prevKv }: RevisionEvent): Encoded {
+function toEvent({ kind, kv, prevKv }: RevisionEvent): Init {
   const type = kind === "set" ? pb.Event_Type.PUT : pb.Event_Type.DELETE;
-  const event = { type, kv: toKeyValue(kv), prevKv: prevKv && toKeyValue(prevKv) };
-  const { bytes } = protocol.encodeItems(pb.WatchResponseSchema.field.events, [event]);
+  return { type, kv: toKeyValue(kv), prevKv: prevKv && toKeyValue(prevKv) };
+}
+
+function encodeEvent(protocol: Protocol, event: RevisionEvent): Encoded {
+  const { bytes } = protocol.encodeItems(EVENTS, [toEvent(event)]);
   // A cached event must not retain an arena block.
   return new Encoded(bytes.length < bytes.buffer.byteLength ? bytes.slice() : bytes);
 }
 
-function toResponses(message: WatchMessage<Encoded>, header: Encoded): Outgoing {
-  const { watchId, events, mayFragment } = message;
-  if (events === undefined) return { responses: [{ header, ...message }], chargedBytes: 0 };
-  const responses: Init[] = [];
-  let [start, fragmentBytes, chargedBytes] = [0, 0, 0];
-  events.forEach(({ length }, at) => {
-    if (mayFragment && at > start && fragmentBytes + length > MAX_VALUE_BYTES) {
-      responses.push({ header, watchId, fragment: true, events: events.slice(start, start = at) });
-      fragmentBytes = 0;
+function toResponses(protocol: Protocol, message: WatchMessage<Encoded>, header: Encoded): Outgoing {
+  const { watchId, events, streamed } = message;
+  if (events !== undefined) {
+    return {
+      responses: [{ header, watchId, events }],
+      chargedBytes: events.reduce((sum, { length }) => sum + length, 0),
+    };
+  }
+  if (streamed === undefined) return { responses: [{ header, ...message }], chargedBytes: 0 };
+  const responses = streamed.map((read, at) => (
+    {
+      header,
+      watchId,
+      fragment: at < streamed.length - 1,
+      events: [new StreamedItems(protocol, EVENTS, read, toEvent)],
     }
-    fragmentBytes += length;
-    chargedBytes += length;
-  });
-  responses.push({ header, watchId, fragment: false, events: start > 0 ? events.slice(start) : events });
-  return { responses, chargedBytes };
+  ));
+  return { responses, chargedBytes: 0, isStreamed: true };
 }

@@ -205,6 +205,10 @@ export class Exchange implements HttpRequest {
     return this.isRequestComplete && this.unreadBytes === 0;
   }
 
+  get isOpenEnded(): boolean {
+    return this.isStreaming && !this.response?.isFinite;
+  }
+
   get unreadBytes(): number {
     return this.#unread.length;
   }

@@ -86,7 +86,7 @@ export class Http1Session implements Session {
   /** A client may half-close and wait for its response. For a stream, this is the only sign that it has left. */
   receiveEnd(): void {
     this.#hasInputEnded = this.#isLastRequest = true;
-    if (this.#isInBody || this.#exchange?.isStreaming) this.close();
+    if (this.#isInBody || this.#exchange?.isOpenEnded) this.close();
     else this.#exchange?.receiveHangUp();
   }
 
@@ -113,12 +113,12 @@ export class Http1Session implements Session {
     this.#host.wake();
   }
 
-  sendHead({ isStreaming }: Exchange, response: HttpResponse, length: number | undefined): void {
+  sendHead({ isStreaming, isOpenEnded }: Exchange, response: HttpResponse, length: number | undefined): void {
     if (isStreaming) this.#sendContinue();
     // Without a 100 response the client may or may not send its body, so the next request cannot be found.
     this.#isLastRequest ||= this.#expectsContinue || this.#host.isSlotWanted;
     this.#writeHead(response, length, isStreaming && !this.#isHttp10);
-    if (isStreaming && this.#hasInputEnded) this.close();
+    if (isOpenEnded && this.#hasInputEnded) this.close();
   }
 
   fill(): void {

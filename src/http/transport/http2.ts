@@ -512,7 +512,7 @@ export class Http2Session implements Session {
 
   #sendNextFrame(stream: Stream): void {
     const { id, unsent, trailers, sendWindowBytes } = stream;
-    const sharedBytes = this.#sendWindowBytes - (stream.isStreaming ? this.#reserveBytes : 0);
+    const sharedBytes = this.#sendWindowBytes - (stream.isOpenEnded ? this.#reserveBytes : 0);
     const byteCount = Math.max(0, Math.min(unsent.length, sendWindowBytes, sharedBytes, MAX_PAYLOAD_BYTES));
     const isLast = stream.isLastChunk && byteCount === unsent.length;
     const endsStream = isLast && trailers === undefined;

@@ -7,11 +7,12 @@
  *
  * @module
  */
-import type { Encoding } from "../../../packraft/mod.ts";
+import { type Encoding, nextKey } from "../../../packraft/mod.ts";
+import type { Sliced } from "../../encodings/mod.ts";
 import { type ReadView, type ReadViewMemory, ReadViews } from "./read_views.ts";
 import { DELETED, EXPIRED, SET } from "../watch/change_log.ts";
 import { KeyIndex } from "./key_index.ts";
-import { KeyOrder, sliceRuns } from "./key_order.ts";
+import { KeyOrder, LEAF_RECORDS, sliceRuns } from "./key_order.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import { RetainedData } from "./retained_data.ts";
 import { ExpiryIndex, type ExpirySpec, KeyExpiry } from "../expiry/key_expiry.ts";
@@ -118,13 +119,23 @@ export class EntryStore {
   }
 
   /** A range's part of `usedBytes`. */
-  measureRange({ from, before }: ScanRange, shouldSkip: (key: Uint8Array) => boolean): number {
+  *measureRange(range: ScanRange, shouldSkip: (key: Uint8Array) => boolean): Sliced<number> {
     let bytes = 0;
-    for (const record of this.#order.firstIn(this.#order.spanOf(from, before), Infinity)) {
+    yield* this.#forEachIn(range, (record) => {
       const key = this.#records.keyOf(record);
       if (!shouldSkip(key)) bytes += this.#measureRecord(record, key.length);
-    }
+    });
     return bytes;
+  }
+
+  /** `visit` may delete its record. Nothing else may write meanwhile. */
+  *#forEachIn({ from, before }: ScanRange, visit: (record: number) => void): Sliced {
+    for (;;) {
+      const records = this.recordsIn({ from, before }, LEAF_RECORDS);
+      if (records.length === 0) return;
+      from = nextKey(this.#records.keyOf(records.at(-1)!));
+      for (const record of records) yield visit(record);
+    }
   }
 
   #measureRecord(record: number, keyLength: number): number {
@@ -264,21 +275,15 @@ export class EntryStore {
   }
 
   /**
-   * Deletes up to `limit` keys from the start of a range. Returns how many of them had not expired.
+   * Deletes a range in key order. Returns how many of its keys had not expired.
    *
    * @param shouldKeep exempts a key from deletion
    */
-  deleteRange(
-    range: ScanRange,
-    limit: number,
-    now: StoreTime,
-    shouldKeep?: (key: Uint8Array) => boolean,
-  ): number {
-    const records = this.#order.firstIn(this.#order.spanOf(range.from, range.before), limit);
+  *deleteRange(range: ScanRange, now: StoreTime, shouldKeep?: (key: Uint8Array) => boolean): Sliced<number> {
     let count = 0;
-    for (const record of records) {
+    yield* this.#forEachIn(range, (record) => {
       if (shouldKeep?.(this.#records.keyOf(record)) !== true && this.#remove(record, now)) count++;
-    }
+    });
     return count;
   }
 

@@ -64,6 +64,10 @@ export class KeyOrder {
   readonly #records: EntryRecords;
   #leaves: Leaf[] = [];
   #epoch = 0;
+  #removedLeaf = 0;
+  #removedOffset = 0;
+  /** Whether the last key was added at the end, as every key of an undo log is. */
+  #isAppending = false;
   /** Shared by read views until the next change. Separate copies for 5,000 range reads took 480 MB. */
   #frozen: readonly RecordRun[] | undefined;
 
@@ -138,13 +142,20 @@ export class KeyOrder {
   }
 
   add(record: number, bytes: Uint8Array, start: number, length: number, version = 0): void {
+    const last = this.#isAppending ? this.#leaves.at(-1) : undefined;
+    if (
+      last !== undefined && this.#records.compareKey(last.records[last.count - 1]!, bytes, start, length) < 0
+    ) {
+      return this.append(record, version);
+    }
     const number = this.#findLeaf(bytes, start, length);
     let leaf = this.#leaves[number];
     if (leaf === undefined) return this.append(record, version);
     let offset = this.#lowerBound(leaf, bytes, start, length);
+    // Sequential inserts start a new leaf. Splitting would leave every leaf half empty.
+    this.#isAppending = number === this.#leaves.length - 1 && offset === leaf.count;
+    if (this.#isAppending) return this.append(record, version);
     if (leaf.count === LEAF_RECORDS) {
-      // For sequential inserts, start a new leaf. Splitting would leave every leaf half empty.
-      if (number === this.#leaves.length - 1 && offset === leaf.count) return this.append(record, version);
       const next = this.#split(number, leaf, LEAF_RECORDS / 2);
       if (offset > leaf.count) {
         offset -= leaf.count;
@@ -159,10 +170,16 @@ export class KeyOrder {
   }
 
   remove(record: number, bytes: Uint8Array, start: number, length: number): void {
-    const number = this.#findLeaf(bytes, start, length);
+    // Ranges are deleted in key order, so the next key is usually where the last one was.
+    const last = this.#leaves[this.#removedLeaf];
+    const isNext = last !== undefined && this.#removedOffset < last.count &&
+      last.records[this.#removedOffset] === record;
+    const number = isNext ? this.#removedLeaf : this.#findLeaf(bytes, start, length);
     const leaf = this.#leaves[number];
     if (leaf === undefined) return;
-    const offset = this.#lowerBound(leaf, bytes, start, length);
+    const offset = isNext ? this.#removedOffset : this.#lowerBound(leaf, bytes, start, length);
+    this.#removedLeaf = number;
+    this.#removedOffset = offset;
     if (leaf.records[offset] !== record) {
       throw new RangeError(`corrupt key order: record ${record} is not at its key's position`);
     }

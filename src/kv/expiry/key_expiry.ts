@@ -2,16 +2,11 @@
  * Indexes keys by expiry. Relatively few keys expire, so an object for each is affordable.
  *
  * The order is deterministic, even after a snapshot restore: by time, then version, then key. Keys that
- * expired before the wall clock moved back come first.
+ * expired before the wall clock moved back come first. A lease's keys are in key order, as etcd deletes them.
  *
  * @module
  */
-import {
-  LOCK_DATABASE,
-  MAX_KEY_BYTES,
-  MAX_REVISION_KEYS,
-  MAX_USER_KEY_BYTES,
-} from "../../../packraft/mod.ts";
+import { LOCK_DATABASE, MAX_KEY_BYTES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
 import { Heap, type HeapItem } from "./heap.ts";
 import type { ExpiryCutoff, Lease, StoreTime } from "./leases.ts";
@@ -84,6 +79,7 @@ export class ExpiryIndex {
    */
   cutoffs: readonly ExpiryCutoff[] = [];
   readonly #compare: (a: KeyExpiry, b: KeyExpiry) => number;
+  readonly #compareKeys = (a: KeyExpiry, b: KeyExpiry) => this.#records.compareRecords(a.record, b.record);
   readonly #byWallClock: Heap<KeyExpiry>;
   readonly #byElapsed: Heap<KeyExpiry>;
   readonly #byLease = new Map<Lease, Heap<KeyExpiry>>();
@@ -172,17 +168,16 @@ export class ExpiryIndex {
     return this.#byLease.get(lease)?.first;
   }
 
-  /** A lease's keys in key order. Beyond `MAX_REVISION_KEYS` it returns an arbitrary subset, which differs between nodes. */
+  /** A lease's keys in key order. The sort takes one step, so the lease must be small. */
   sortAttachedTo(lease: Lease): KeyExpiry[] {
-    const keys = this.#byLease.get(lease)?.items().slice(0, MAX_REVISION_KEYS) ?? [];
-    return keys.sort((a, b) => this.#records.compareRecords(a.record, b.record));
+    return this.#byLease.get(lease)?.items().toSorted(this.#compareKeys) ?? [];
   }
 
   #heapOf({ kind, lease }: KeyExpiry): Heap<KeyExpiry> {
     if (lease === undefined) return kind === WALL_CLOCK ? this.#byWallClock : this.#byElapsed;
     let heap = this.#byLease.get(lease);
     if (heap === undefined) {
-      this.#byLease.set(lease, heap = new Heap(this.#compare));
+      this.#byLease.set(lease, heap = new Heap(this.#compareKeys));
       lease.attach(this.#databaseName);
     }
     return heap;

@@ -2,8 +2,8 @@
  * Leases. Unless its holder renews it, a lease expires after its TTL in replicated time, along with all
  * attached keys.
  *
- * The keys of an expired or revoked lease become invisible immediately and are removed in batches. The lease
- * itself is removed last.
+ * A lease is removed together with its keys. If many expire together, some wait for a later log entry, but their
+ * keys are invisible immediately.
  *
  * @module
  */

@@ -7,7 +7,6 @@ import {
   type AliasedLease,
   ETCD_DATABASE,
   LOCK_DATABASE,
-  MAX_DELETED_KEYS,
   QUEUE_DATABASE,
   type StoreCommands,
   type Transaction,
@@ -15,7 +14,11 @@ import {
 import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
 import { DONE, encodeHistoryResult, encodeRejection, INVALID_COMMAND } from "../results.ts";
 import type { KeyValueState } from "../state.ts";
-import { isValidTransaction, TransactionPlan } from "./transaction.ts";
+import { andThen, type CommandWork } from "../work.ts";
+import { compareRanges, isValidTransaction, TransactionPlan } from "./transaction.ts";
+
+/** The changes that a compaction trims itself. Later log entries trim the rest, so that other commands need not wait. */
+const COMPACTION_BATCH_SIZE = 2_000;
 
 /** @param checkQuota returns the command's result if the store cannot grow by this much */
 export function applyTransaction(
@@ -23,30 +26,33 @@ export function applyTransaction(
   transaction: Transaction,
   owner: string,
   checkQuota: (growthBytes: number) => Uint8Array | undefined,
-): Uint8Array {
+): CommandWork {
   if (!isValidTransaction(transaction)) return INVALID_COMMAND;
   const history = state.histories.use(transaction.database);
   if (history === undefined) return encodeRejection("noHistory");
-  const plan = new TransactionPlan(state, history);
-  const rejection = plan.prepare(transaction, owner);
-  if (rejection !== undefined) return encodeRejection(rejection);
-  if (plan.addedBytes > 0) {
-    const newStoreCount = (history.entries?.size ? 0 : 1) + (history.usedBytes > 0 ? 0 : 2);
-    const overQuota = checkQuota(plan.addedBytes + newStoreCount * DATABASE_OVERHEAD_BYTES);
-    if (overQuota !== undefined) return overQuota;
-    if (state.databases.open(history.name) === undefined) return encodeRejection("tooManyDatabases");
-  }
-  if (plan.readPosition < Infinity) history.hold(plan.readPosition);
   const position = history.log.end;
-  const outcomes = plan.execute();
-  state.databases.updateTotals(history);
-  return encodeHistoryResult({ revision: history.revision, position, outcomes });
+  return andThen(compareRanges(transaction, () => history, position), (failed) => {
+    const plan = new TransactionPlan(state, history);
+    const rejection = plan.prepare(transaction, owner, failed);
+    if (rejection !== undefined) return encodeRejection(rejection);
+    if (plan.addedBytes > 0) {
+      const newStoreCount = (history.entries?.size ? 0 : 1) + (history.usedBytes > 0 ? 0 : 2);
+      const overQuota = checkQuota(plan.addedBytes + newStoreCount * DATABASE_OVERHEAD_BYTES);
+      if (overQuota !== undefined) return overQuota;
+      if (state.databases.open(history.name) === undefined) return encodeRejection("tooManyDatabases");
+    }
+    if (plan.readPosition < Infinity) history.hold(plan.readPosition);
+    return andThen(plan.execute(), () => {
+      state.databases.updateTotals(history);
+      return encodeHistoryResult({ revision: history.revision, position, outcomes: plan.outcomes });
+    });
+  });
 }
 
 export function compact(
   { histories }: KeyValueState,
   { database, revision }: StoreCommands["compact"],
-): Uint8Array {
+): CommandWork {
   const history = histories.use(database);
   if (history === undefined) return encodeRejection("noHistory");
   if (revision > history.revision) return encodeRejection("futureRevision");
@@ -54,8 +60,8 @@ export function compact(
     return encodeRejection("compacted");
   }
   history.compactedRevision = revision;
-  history.trim(MAX_DELETED_KEYS);
-  return encodeHistoryResult({ revision: history.revision, position: 0, outcomes: [] });
+  const result = encodeHistoryResult({ revision: history.revision, position: 0, outcomes: [] });
+  return andThen(history.trim(COMPACTION_BATCH_SIZE), () => result);
 }
 
 export function isValidHistorySetting({ database, enabled }: StoreCommands["setHistory"]): boolean {

@@ -4,6 +4,7 @@
  * @module
  */
 import { ETCD_DATABASE, MAX_HISTORIES, RESTORE_VERSION_MARGIN } from "../../../packraft/mod.ts";
+import type { Sliced } from "../../encodings/mod.ts";
 import type { Databases } from "../engine/databases.ts";
 import { History, type HistoryHost } from "./history.ts";
 
@@ -91,9 +92,9 @@ export class Histories {
     this.#updateObserver(history.name);
   }
 
-  trim(limit: number): void {
+  *trim(limit: number): Sliced {
     let left = limit;
-    for (const history of this.inUse) left = history.trim(left);
+    for (const history of this.inUse) left = yield* history.trim(left);
   }
 
   /** Skips every revision that a lost cluster may have used after this state. `version` is the new cluster's first. */

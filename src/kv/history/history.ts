@@ -13,10 +13,9 @@ import {
   ETCD_DATABASE,
   type HistoryEntry,
   isSingleKey,
-  MAX_REVISION_BYTES,
-  MAX_REVISION_KEYS,
   type Retention,
 } from "../../../packraft/mod.ts";
+import type { Sliced } from "../../encodings/mod.ts";
 import { finalizeHash, mixNumber, mixText } from "../../state_machine/mod.ts";
 import { entryKey, keyPrefixBytes } from "../engine/entry_records.ts";
 import {
@@ -50,6 +49,8 @@ export interface HistoryHost {
   readonly quotaBytes: number;
   findEntries(database: string): EntryStore | undefined;
   findWatchers(database: string): WatchIndex | undefined;
+  /** Whether a reader on this node may need a change. It must not affect the replicated state. */
+  isNeeded(database: string, position: number): boolean;
   createStore(): EntryStore;
 }
 
@@ -70,8 +71,8 @@ export class History implements WriteObserver {
   readonly #host: HistoryHost;
   /** Each keeps the log from `position` on. Sorted by time, with at most one per second. */
   #holds: { readonly untilMs: number; position: number }[] = [];
-  /** The revision that further changes of the same log entry join. */
-  #open: { readonly version: number; keyCount: number; copiedBytes: number } | undefined;
+  /** Further changes of this log entry join the current revision. */
+  #openVersion: number | undefined;
 
   /** @param first the initial revision and position */
   constructor(name: string, host: HistoryHost, first = 1, version = 0, startMs = 0) {
@@ -164,7 +165,7 @@ export class History implements WriteObserver {
 
   /** The position of a key's last change; below `log.start` if the log has none. */
   #findLast(key: Uint8Array, metadata: EntryView | undefined): number {
-    return (metadata ?? this.log.tombstones.peek(key))?.version ?? 0;
+    return metadata?.version ?? this.log.findDeletion(key);
   }
 
   /** Like `#findLast`, among the changes before `position`. */
@@ -200,7 +201,7 @@ export class History implements WriteObserver {
     // Otherwise every slice would search the tombstones of all later slices.
     const last = records.length === limit && entryKey(entries!.entryAt(records.at(-1)!).bytes);
     const slice = last ? { ...range, [range.isReverse ? "from" : "before"]: last } : range;
-    const deleted = this.log.tombstones.keysAddedSince(position, slice, limit).reverse();
+    const deleted = this.log.keysDeletedSince(position, slice, limit).reverse();
     for (let at = 0, count = 0; count < limit; count++) {
       const current = at < records.length ? entries?.entryAt(records[at]!) : undefined;
       const key = current && entryKey(current.bytes);
@@ -235,12 +236,8 @@ export class History implements WriteObserver {
 
   beforeWrite(kind: number, hash: number, entry: Uint8Array, old: EntryView | undefined): void {
     const { now } = this.#host;
-    if (this.#open?.version !== now.index) {
-      this.#open = { version: now.index, keyCount: 0, copiedBytes: 0 };
-      this.revision++;
-    }
-    this.#open.keyCount++;
-    this.#open.copiedBytes += old?.bytes.length ?? 0;
+    if (this.#openVersion !== now.index) this.revision++;
+    this.#openVersion = now.index;
     const key = entryKey(entry);
     const position = this.log.end;
     const metadata = this.metadata.peek(key);
@@ -250,7 +247,7 @@ export class History implements WriteObserver {
     if (kind === SET) putEntry(this.metadata, key, this.writtenRevisions, position);
     else this.metadata.delete(key, now);
     this.#host.findWatchers(this.name)?.notify(hash, entry, position);
-    this.trim(1); // so that fast writers cannot outpace compaction
+    this.#trimOldest(); // so that fast writers cannot outpace compaction
   }
 
   #encodeRevisions(exists: boolean, previous: HistoryEntry | undefined): Uint8Array {
@@ -263,14 +260,7 @@ export class History implements WriteObserver {
 
   /** Makes the next change start a new revision, even within the same log entry. */
   closeRevision(): void {
-    this.#open = undefined;
-  }
-
-  /** Whether work that can be split should leave its remaining keys to a later log entry. */
-  get isRevisionFull(): boolean {
-    const open = this.#open;
-    return open?.version === this.#host.now.index &&
-      (open.keyCount >= MAX_REVISION_KEYS || open.copiedBytes >= MAX_REVISION_BYTES);
+    this.#openVersion = undefined;
   }
 
   /** Keeps the state at `position` and later readable for {@linkcode HOLD_MS}, even if it is compacted. */
@@ -309,17 +299,21 @@ export class History implements WriteObserver {
   }
 
   /** Removes up to `limit` changes that are due, which compacts their revisions. Returns the unused part of `limit`. */
-  trim(limit: number): number {
-    const { now } = this.#host;
+  *trim(limit: number): Sliced<number> {
     let left = limit;
-    for (; left > 0 && this.log.oldest !== undefined && this.dueMs <= now.elapsedMs; left--) {
-      const { revision, version, timeMs } = this.log.oldest;
-      this.startMs = timeMs;
-      this.trimmed = { revision, version: Math.max(version, this.trimmed.version) };
-      this.compactedRevision = Math.max(this.compactedRevision, revision);
-      this.log.removeOldest(now);
-    }
+    for (; left > 0 && this.#trimOldest(); left--) yield;
     return left;
+  }
+
+  #trimOldest(): boolean {
+    const { now } = this.#host;
+    if (this.log.oldest === undefined || this.dueMs > now.elapsedMs) return false;
+    const { revision, version, timeMs } = this.log.oldest;
+    this.startMs = timeMs;
+    this.trimmed = { revision, version: Math.max(version, this.trimmed.version) };
+    this.compactedRevision = Math.max(this.compactedRevision, revision);
+    this.log.removeOldest(now, this.#host.isNeeded(this.name, this.log.start));
+    return true;
   }
 
   /** Advances the revision and discards all changes, which cancels every watch. */

@@ -12,17 +12,21 @@ import {
   HISTORY_REPORT,
   type HistoryPage,
   isBetween,
+  KEY,
   type StoreQueries,
   type Transaction,
 } from "../../../packraft/mod.ts";
 import { PAUSE } from "../../state_machine/mod.ts";
 import { entryKey } from "../engine/entry_records.ts";
+import type { EntryView } from "../engine/entry_store.ts";
 import { encodeHistoryResult, encodeRecord, encodeRejection, INVALID_COMMAND } from "../results.ts";
 import type { KeyValueState } from "../state.ts";
 import type { History } from "./history.ts";
-import { TransactionPlan } from "./transaction.ts";
+import { compareRanges, TransactionPlan } from "./transaction.ts";
 
 const KEYS_PER_REPORT = 256;
+/** The keys of a larger lease are found by a scan, which unlike a sort can pause. */
+const MAX_SORTED_LEASE_KEYS = 4_096;
 const SLICE_REVISIONS = 64;
 
 export function reportHistory(history: History | undefined): Uint8Array[] {
@@ -49,22 +53,29 @@ export function* queryTransaction(
   transaction: Transaction,
   getState: () => KeyValueState,
 ): Generator<Uint8Array> {
-  const evaluate = () => {
-    if (transaction.operations.some(({ kind }) => kind === "put" || kind === "delete")) {
-      return INVALID_COMMAND;
-    }
-    const history = getState().histories.get(transaction.database);
-    if (history === undefined) return encodeRejection("noHistory");
-    const plan = new TransactionPlan(getState(), history);
-    const rejection = plan.prepare(transaction, "");
+  if (transaction.operations.some(({ kind }) => kind === "put" || kind === "delete")) {
+    return yield INVALID_COMMAND;
+  }
+  const findHistory = () => getState().histories.get(transaction.database);
+  const readEnd = (history = findHistory()) =>
+    history && { position: history.log.end, revision: history.revision };
+  const start = readEnd();
+  if (start === undefined) return yield encodeRejection("noHistory");
+  const isCompacted = () => (findHistory()?.log.start ?? Infinity) > start.position;
+  const comparing = compareRanges(transaction, () => findHistory()!, start.position);
+  let step = comparing?.next();
+  for (; step !== undefined && !step.done; step = comparing?.next()) {
+    yield PAUSE;
+    if (isCompacted()) return yield encodeRejection("compacted");
+  }
+  const evaluate = (failed?: ReadonlySet<number>) => {
+    const plan = new TransactionPlan(getState(), findHistory()!, start.position, start.revision);
+    const rejection = plan.prepare(transaction, "", failed);
     if (rejection !== undefined) return encodeRejection(rejection);
-    return encodeHistoryResult({
-      revision: history.revision,
-      position: history.log.end,
-      outcomes: plan.execute(),
-    });
+    plan.execute();
+    return encodeHistoryResult({ ...start, outcomes: plan.outcomes });
   };
-  yield evaluate();
+  yield evaluate(step?.value);
 }
 
 /** Lists a key's states, newest first and one per page, back to its state at the compacted revision. */
@@ -105,18 +116,31 @@ export function* listKeyHistory(
 export function* listAliasedLeases(query: AliasQuery, getState: () => KeyValueState): Generator<Uint8Array> {
   const read = () => ({
     header: reportHistory(getState().histories.get(query.database)),
-    reports: query.alias === 0n ? listAliases(getState()) : createAliasReports(query, getState()),
+    report: reportLease(query, getState()),
+    candidates: findCandidates(query, getState()),
+    all: query.alias === 0n ? listAliases(getState()) : [],
   });
-  const { header, reports } = read();
-  if (header.length === 0) return;
-  yield* header;
-  for (const report of reports) {
-    for (let at = 0; at === 0 || at < report.keys.length; at += KEYS_PER_REPORT) {
-      if (at > 0) yield PAUSE;
-      const keys = report.keys.slice(at, at + KEYS_PER_REPORT)
-        .filter((key) => query.ranges.some(({ from, before }) => isBetween(key, from, before)));
-      yield encodeRecord(ALIAS_REPORT, { ...report, keys });
+  const { header, report, candidates, all } = read();
+  try {
+    if (header.length === 0) return;
+    yield* header;
+    for (const each of all) yield encodeRecord(ALIAS_REPORT, each);
+    if (report === undefined) return;
+    let keys: Uint8Array[] = [];
+    let count = 0;
+    for (const { bytes, expiry } of candidates) {
+      const key = entryKey(bytes);
+      const isListed = expiry?.lease?.alias === query.alias &&
+        query.ranges.some(({ from, before }) => isBetween(key, from, before));
+      if (isListed) keys.push(key.slice());
+      if (++count % KEYS_PER_REPORT > 0) continue;
+      if (keys.length > 0) yield encodeRecord(ALIAS_REPORT, { ...report, keys });
+      keys = [];
+      yield PAUSE;
     }
+    yield encodeRecord(ALIAS_REPORT, { ...report, keys });
+  } finally {
+    candidates.return?.(); // closes a scan's read view
   }
 }
 
@@ -132,13 +156,24 @@ function listAliases({ leases, now }: KeyValueState): Iterable<AliasReport> {
   );
 }
 
-function createAliasReports({ database, alias, ranges }: AliasQuery, state: KeyValueState): AliasReport[] {
-  const { leases, now } = state;
+function reportLease(
+  { alias }: AliasQuery,
+  { leases, now }: KeyValueState,
+): Omit<AliasReport, "keys"> | undefined {
   const lease = leases.getByAlias(alias);
-  if (lease === undefined || lease.isExpired(now)) return [];
-  const entries = ranges.length === 0 ? undefined : state.findEntries(database);
-  const keys = entries?.expiries.sortAttachedTo(lease).map(({ record }) =>
-    entryKey(entries.entryAt(record).bytes).slice()
-  );
-  return [{ alias, ttlMs: lease.ttlMs, remainingMs: lease.expiresAtMs - now.elapsedMs, keys: keys ?? [] }];
+  if (lease === undefined || lease.isExpired(now)) return undefined;
+  return { alias, ttlMs: lease.ttlMs, remainingMs: lease.expiresAtMs - now.elapsedMs };
+}
+
+/** A superset of the lease's keys, in order and unaffected by later writes. */
+function findCandidates(
+  { database, alias, ranges }: AliasQuery,
+  state: KeyValueState,
+): IterableIterator<Pick<EntryView, "bytes" | "expiry">> {
+  const [lease, entries] = [state.leases.getByAlias(alias), state.findEntries(database)];
+  if (!lease || !entries || ranges.length === 0 || lease.isExpired(state.now)) return [].values();
+  if (lease.keyCount > MAX_SORTED_LEASE_KEYS) return entries.scan();
+  return entries.expiries.sortAttachedTo(lease).map((expiry) => (
+    { bytes: encodeRecord(KEY, entryKey(entries.entryAt(expiry.record).bytes)), expiry }
+  )).values();
 }

@@ -66,6 +66,25 @@ export class RangeRead {
     this.#rest = { from: read.from, before: read.before, isReverse: read.reverse };
   }
 
+  /** Fixed by the first slice. */
+  get position(): number {
+    return this.#position;
+  }
+
+  /** Returns a read of the same entries. Its bounds are copies, so that a slow response does not retain its request. */
+  repeat(changes: Partial<Pick<HistoryRead, "select" | "skipCount">>): RangeRead {
+    const [from, before] = [this.#read.from.slice(), this.#read.before.slice()];
+    return new RangeRead({
+      ...this.#read,
+      ...changes,
+      from,
+      before,
+      version: 0,
+      revision: 0,
+      position: this.#position,
+    });
+  }
+
   /** The entries are valid until the next write. */
   next(history: History | undefined): HistoryPage {
     const entries: HistoryEntry[] = [];
@@ -91,7 +110,7 @@ export class RangeRead {
 
   #step(history: History, page: HistoryEntry[]): HistoryPage["status"] {
     const { log } = history;
-    const { version, position, select, maxBytes, skipCount } = this.#read;
+    const { version, position, select, skipCount } = this.#read;
     if (this.#revision === 0) {
       this.#revision = history.revision;
       const revision = version ? history.findRevision(version) : this.#read.revision;
@@ -101,13 +120,13 @@ export class RangeRead {
       if (problem !== undefined && !isRetained) return problem;
       this.#position = revision > 0 ? log.positionAfter("revision", revision) : position || log.end;
     }
-    if (this.#position < log.start) return "compacted";
+    if (this.#position < log.readableStart) return "compacted";
     if ((this.#countPosition ?? this.#position) > log.end) return "futureRevision";
     const onlyCounts = select === "count" && !isSingleKey(this.#read);
     if (!onlyCounts && !this.#hasMore) this.#list(history, page);
     if (this.#hasMore && skipCount) this.done = true;
     else if (onlyCounts || this.#hasMore) this.#countBackwards(history);
-    return maxBytes > 0 && this.returnedBytes > maxBytes ? "responseTooLarge" : "ok";
+    return "ok";
   }
 
   #list(history: History, page: HistoryEntry[]): void {

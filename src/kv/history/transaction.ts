@@ -11,26 +11,29 @@ import {
   type HistoryEntry,
   isSingleKey,
   MAX_KEY_BYTES,
-  MAX_REVISION_BYTES,
-  MAX_REVISION_KEYS,
+  nextKey,
   type Operation,
   type Transaction,
 } from "../../../packraft/mod.ts";
+import type { Sliced } from "../../encodings/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
-import { entryKey } from "../engine/entry_records.ts";
-import { type EntryStore, splitEntry } from "../engine/entry_store.ts";
+import { splitEntry } from "../engine/entry_store.ts";
 import { type ExpirySpec, LEASE } from "../expiry/key_expiry.ts";
 import type { MutationRejection } from "../numbers.ts";
 import { computeEntryBytes, estimateHistoryBytes } from "../quota.ts";
 import type { KeyValueState } from "../state.ts";
+import { MAX_UNSLICED_WRITES } from "../work.ts";
 import type { History } from "./history.ts";
+
+/** A slice of range comparisons ends after about this many keys, or compared bytes. */
+const COMPARED_KEYS = 256;
+const COMPARED_BYTES = 256 * 1024;
 
 interface Step {
   readonly operation: Operation;
   /** The result of a nested transaction's comparisons. */
   readonly succeeded: boolean;
   /** What a put writes. */
-  value: Uint8Array;
   encoding: number;
   expiry: ExpirySpec | undefined;
 }
@@ -41,102 +44,158 @@ export function isValidTransaction({ operations }: Transaction): boolean {
   );
 }
 
+/**
+ * Evaluates the comparisons of more than one key, if there are any. The result has the numbers of the transactions in
+ * which one failed.
+ *
+ * @param findHistory called for every slice. It must still reach back to `position`.
+ */
+export function compareRanges(
+  { comparisons }: Transaction,
+  findHistory: () => History,
+  position: number,
+): Sliced<ReadonlySet<number>> | undefined {
+  return comparisons.every(isSingleKey) ? undefined : findFailures(comparisons, findHistory, position);
+}
+
+function* findFailures(
+  comparisons: readonly Comparison[],
+  findHistory: () => History,
+  position: number,
+): Sliced<ReadonlySet<number>> {
+  const failed = new Set<number>();
+  let workBytes = 0;
+  for (const comparison of comparisons.filter((each) => !isSingleKey(each))) {
+    const { parent, before, value } = comparison;
+    let { from } = comparison;
+    let isEmpty = true;
+    const visit = (key: Uint8Array, entry?: HistoryEntry) => {
+      from = key;
+      isEmpty &&= entry === undefined;
+      if (entry !== undefined && !satisfies(entry, comparison)) failed.add(parent);
+      workBytes += COMPARED_BYTES / COMPARED_KEYS + value.length;
+      return workBytes < COMPARED_BYTES && !failed.has(parent);
+    };
+    while (!failed.has(parent) && !findHistory().walk({ from, before }, position, COMPARED_KEYS, visit)) {
+      from = nextKey(from);
+      if (workBytes < COMPARED_BYTES) continue;
+      workBytes = 0;
+      yield;
+    }
+    if (isEmpty && !satisfies(undefined, comparison)) failed.add(parent);
+  }
+  return failed;
+}
+
 export class TransactionPlan {
   /** An upper bound for the quota usage of the puts; 0 if there are none. */
   addedBytes = 0;
   /** The earliest position that a read needs; Infinity if there is no read. */
   readPosition = Infinity;
+  /** Those of a HistoryResult, once the plan has been executed. */
+  readonly outcomes: number[] = [];
   readonly #state: KeyValueState;
   readonly #history: History;
+  readonly #position: number;
+  readonly #revision: number;
   readonly #steps: Step[] = [];
-  #succeeded = false;
-  /** The keys compared or deleted, and the bytes compared or copied. */
-  #keyCount = 0;
-  #workBytes = 0;
-  #attachedCount = 0;
+  /** Infinity if it deletes a range. */
+  #writeCount = 0;
 
-  constructor(state: KeyValueState, history: History) {
+  /** Only a transaction without writes can be evaluated at an earlier position and revision. */
+  constructor(
+    state: KeyValueState,
+    history: History,
+    position = history.log.end,
+    revision = history.revision,
+  ) {
     this.#state = state;
     this.#history = history;
+    this.#position = position;
+    this.#revision = revision;
   }
 
-  /** Like etcd, reports an invalid put before an invalid read. `owner` is the identity that submitted it. */
-  prepare(transaction: Transaction, owner: string): MutationRejection | undefined {
-    this.#chooseBranches(transaction);
+  /**
+   * Like etcd, reports an invalid put before an invalid read.
+   *
+   * @param owner the identity that submitted it
+   * @param failed the result of {@linkcode compareRanges}
+   */
+  prepare(
+    transaction: Transaction,
+    owner: string,
+    failed?: ReadonlySet<number>,
+  ): MutationRejection | undefined {
+    this.#chooseBranches(transaction, failed);
     let readRejection: MutationRejection | undefined;
     for (const step of this.#steps) {
-      if (this.#isTooLarge) break;
       const { operation } = step;
       if (operation.kind === "read") readRejection ??= this.#prepareRead(operation);
-      if (operation.kind === "delete") this.#prepareDelete(operation);
+      if (operation.kind === "delete") this.#writeCount += isSingleKey(operation) ? 1 : Infinity;
       const rejection = operation.kind === "put" ? this.#preparePut(step, owner) : undefined;
       if (rejection !== undefined) return rejection;
     }
-    return this.#isTooLarge ? "revisionTooLarge" : readRejection;
+    return readRejection;
   }
 
-  /** Returns the outcomes of a HistoryResult. The database must be open if there are puts. */
-  execute(): number[] {
-    const { entries } = this.#history;
-    const outcomes = [Number(this.#succeeded)];
-    for (const step of this.#steps) outcomes.push(this.#executeStep(step, entries));
-    return outcomes;
+  /** Executes a short plan, and returns the work of a long one. The database must be open if there are puts. */
+  execute(): Sliced | undefined {
+    if (this.#writeCount > MAX_UNSLICED_WRITES) return this.#executeSliced();
+    for (const step of this.#steps) this.outcomes.push(this.#executeStep(step));
   }
 
-  #executeStep(
-    { operation, succeeded, value, encoding, expiry }: Step,
-    entries: EntryStore | undefined,
-  ): number {
-    if (operation.kind === "nested") return Number(succeeded);
-    if (operation.kind === "read") {
-      return Number(operation.revision > 0 || (entries?.countIn(operation) ?? 0) > 0);
+  *#executeSliced(): Sliced {
+    const { entries, log } = this.#history;
+    for (const step of this.#steps) {
+      if (step.operation.kind === "delete" && entries !== undefined) {
+        const position = log.end;
+        yield* entries.deleteRange(step.operation, this.#state.now);
+        this.outcomes.push(log.end - position);
+      } else yield void this.outcomes.push(this.#executeStep(step));
+    }
+  }
+
+  /** A delete must be of a single key. */
+  #executeStep({ operation, succeeded, encoding, expiry }: Step): number {
+    const { entries, log } = this.#history;
+    const { kind, from: key } = operation;
+    const position = log.end;
+    if (kind === "nested") return Number(succeeded);
+    if (kind === "read") {
+      const isPast = operation.revision > 0 || (this.#writeCount === 0 && this.#position < position);
+      return Number(isPast || (entries?.countIn(operation) ?? 0) > 0);
     }
     const { now } = this.#state;
-    const position = this.#history.log.end;
-    if (operation.kind === "delete") entries?.deleteRange(operation, Infinity, now);
+    if (kind === "delete") entries?.delete(key, now);
     else {
       writer.reset();
-      writer.bytes(operation.from);
-      writer.bytes(value);
+      writer.bytes(key);
+      writer.bytes((operation.keepValue ? this.#history.get(key, this.#position)! : operation).value);
       const entry = writer.view();
       entries?.put(entry, hashBytes(entry), now.index, encoding, expiry);
     }
-    return this.#history.log.end - position;
+    return log.end - position;
   }
 
-  get #isTooLarge(): boolean {
-    return this.#keyCount > MAX_REVISION_KEYS || this.#workBytes > MAX_REVISION_BYTES;
-  }
-
-  #chooseBranches({ comparisons, operations }: Transaction): void {
+  #chooseBranches({ comparisons, operations }: Transaction, failed: ReadonlySet<number> | undefined): void {
     const passes = (number: number) =>
-      comparisons.every((each) => each.parent !== number || this.#compare(each));
-    this.#succeeded = passes(0);
+      !failed?.has(number) && comparisons.every((each) => each.parent !== number || this.#compareKey(each));
     // By transaction number; undefined for one that does not run.
-    const results: (boolean | undefined)[] = [this.#succeeded];
+    const results: (boolean | undefined)[] = [passes(0)];
+    this.outcomes.push(Number(results[0]));
     for (const operation of operations) {
       const runs = results[operation.parent] === operation.onSuccess;
       const succeeded = runs && operation.kind === "nested" && passes(results.length);
       if (operation.kind === "nested") results.push(runs ? succeeded : undefined);
       if (runs) {
-        this.#steps.push({ operation, succeeded, value: operation.value, encoding: 0, expiry: undefined });
+        this.#steps.push({ operation, succeeded, encoding: 0, expiry: undefined });
       }
     }
   }
 
-  #compare(comparison: Comparison): boolean {
-    const history = this.#history;
-    if (isSingleKey(comparison)) return satisfies(history.get(comparison.from), comparison);
-    const count = history.entries?.countIn(comparison) ?? 0;
-    if (count === 0) return satisfies(undefined, comparison);
-    // Testing whether a large range is empty is common, and its first key decides that.
-    const passes = (limit: number) =>
-      (history.entries?.firstIn(comparison, limit, Infinity) ?? [])
-        .every(({ bytes }) => satisfies(history.get(entryKey(bytes)), comparison));
-    if (!passes(1)) return false;
-    this.#keyCount += count;
-    this.#workBytes += count * comparison.value.length;
-    return !this.#isTooLarge && passes(count);
+  #compareKey(comparison: Comparison): boolean {
+    return !isSingleKey(comparison) ||
+      satisfies(this.#history.get(comparison.from, this.#position), comparison);
   }
 
   #prepareRead({ revision }: Operation): MutationRejection | undefined {
@@ -145,35 +204,24 @@ export class TransactionPlan {
       this.readPosition,
       revision === 0 ? log.end : log.positionAfter("revision", revision),
     );
-    return this.#history.checkRevision(revision);
-  }
-
-  #prepareDelete(range: Operation): void {
-    const { entries } = this.#history;
-    this.#keyCount += entries?.countIn(range) ?? 0;
-    if (!this.#isTooLarge) this.#workBytes += entries?.measureRange(range, () => false) ?? 0;
+    return revision > this.#revision ? "futureRevision" : this.#history.checkRevision(revision);
   }
 
   #preparePut(step: Step, owner: string): MutationRejection | undefined {
     const { from: key, lease: alias, keepValue, keepLease } = step.operation;
     const old = this.#history.entries?.peek(key);
     if (old === undefined && (keepValue || keepLease)) return "keyNotFound";
-    if (old !== undefined && keepValue) {
-      step.value = splitEntry(old.bytes).value.slice();
-      step.encoding = old.encoding;
-    }
+    const { value } = old && keepValue ? splitEntry(old.bytes) : step.operation;
+    if (old && keepValue) step.encoding = old.encoding;
     if (keepLease) step.expiry = old?.expiry;
     else if (alias !== 0n) {
       const lease = this.#state.leases.getByAlias(alias);
       if (lease === undefined || lease.isExpired(this.#state.now)) return "noSuchLease";
       if (lease.owner !== owner) return "notLeaseOwner";
-      if (old?.expiry?.lease !== lease && lease.keyCount + ++this.#attachedCount > MAX_REVISION_KEYS) {
-        return "leaseFull";
-      }
       step.expiry = { kind: LEASE, atMs: 0, lease };
     }
-    this.#workBytes += old?.bytes.length ?? 0;
-    this.addedBytes += computeEntryBytes(key.length + step.value.length, step.expiry !== undefined) +
+    this.#writeCount++;
+    this.addedBytes += computeEntryBytes(key.length + value.length, step.expiry !== undefined) +
       estimateHistoryBytes(key.length);
   }
 }

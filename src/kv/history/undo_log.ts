@@ -13,11 +13,19 @@
  *
  * @module
  */
-import { bool, ByteReader, ByteWriter, type HistoryEntry, int64 } from "../../../packraft/mod.ts";
+import {
+  bool,
+  ByteReader,
+  ByteWriter,
+  compareBytes,
+  type HistoryEntry,
+  int64,
+} from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
-import { ENCODINGS, type EntryStore, type EntryView } from "../engine/entry_store.ts";
+import { ENCODINGS, type EntryStore, type EntryView, type ScanRange } from "../engine/entry_store.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import { SET } from "../watch/change_log.ts";
+import { RetainedChanges } from "./retention.ts";
 
 /** A kind of change, besides the watch buffer's `SET` (here an overwrite), `DELETED` and `EXPIRED`. */
 export const CREATED = 3;
@@ -55,11 +63,19 @@ export class UndoLog {
   /** In chunks, so that neither end ever copies the whole log. */
   readonly #chunks = new Map<number, Uint32Array>();
   #oldest: ChangeTime | undefined;
+  readonly #host: { createStore(): EntryStore };
+  #retained: RetainedChanges | undefined;
 
   constructor(host: { createStore(): EntryStore }, start: number) {
+    this.#host = host;
     this.store = host.createStore();
     this.tombstones = host.createStore();
     this.start = start;
+  }
+
+  /** Like `start`, but includes what this node retains for readers that have begun. */
+  get readableStart(): number {
+    return this.#retained?.start ?? this.start;
   }
 
   /** The position of the next change. */
@@ -97,18 +113,54 @@ export class UndoLog {
     this.#index(
       position,
       putEntry(this.store, encodePosition(position), valueWriter.view(), position, kind),
-      distance,
+      last < this.readableStart ? 0 : position - last,
     );
+    if (kind === CREATED) this.#retained?.tombstones.delete(key, now);
     if (isDeletion(kind)) putEntry(this.tombstones, key, NO_BYTES, position);
     else if (kind === CREATED && distance > 0) this.tombstones.delete(key, now);
   }
 
-  removeOldest(now: StoreTime): void {
-    const key = this.#findTombstone(this.start);
+  removeOldest(now: StoreTime, shouldRetain: boolean): void {
+    const { start, readableStart } = this;
+    const key = this.#findTombstone(start);
+    if (shouldRetain) {
+      const retained = this.#retained ??= new RetainedChanges(start, this.#host.createStore());
+      retained.add(this.#entryAt(start), this.oldest!.revision);
+      if (key !== undefined) putEntry(retained.tombstones, key, NO_BYTES, start);
+    } else this.#retained = undefined;
     if (key !== undefined) this.tombstones.delete(key, now);
-    this.store.delete(encodePosition(this.start), now);
+    this.store.delete(encodePosition(start), now);
     this.#oldest = undefined;
-    if (++this.start % CHUNK_POSITIONS === 0) this.#chunks.delete(this.start / CHUNK_POSITIONS - 1);
+    this.start++;
+    this.#dropChunksFrom(readableStart);
+  }
+
+  /** Frees the retained changes before a position. */
+  releaseBefore(position: number): void {
+    const { readableStart } = this;
+    if (position >= this.start || this.#retained?.checkExcess()) this.#retained = undefined;
+    this.#retained?.dropBefore(position);
+    this.#dropChunksFrom(readableStart);
+  }
+
+  #dropChunksFrom(position: number): void {
+    const end = Math.floor(this.readableStart / CHUNK_POSITIONS);
+    for (let number = Math.floor(position / CHUNK_POSITIONS); number < end; number++) {
+      this.#chunks.delete(number);
+    }
+  }
+
+  /** The position at which a missing key was deleted; below `readableStart` if the log lacks it. */
+  findDeletion(key: Uint8Array): number {
+    return (this.tombstones.peek(key) ?? this.#retained?.tombstones.peek(key))?.version ?? 0;
+  }
+
+  /** The first missing keys of a range that were deleted at `position` or later. */
+  keysDeletedSince(position: number, range: ScanRange, limit: number): Uint8Array[] {
+    const keys = this.tombstones.keysAddedSince(position, range, limit);
+    if (position >= this.start || this.#retained === undefined) return keys;
+    return keys.concat(this.#retained.tombstones.keysAddedSince(position, range, limit))
+      .sort((a, b) => range.isReverse ? compareBytes(b, a) : compareBytes(a, b)).slice(0, limit);
   }
 
   /** Call after loading the store from a snapshot, which numbers the records from 0. */
@@ -118,12 +170,19 @@ export class UndoLog {
     }
   }
 
-  /** The position must be in `[start, end)`. */
+  /** The position must be in `[readableStart, end)`. */
   at(position: number): Change {
-    return parseChange(this.store.entryAt(this.#word(position, RECORD)));
+    return parseChange(this.#entryAt(position));
+  }
+
+  #entryAt(position: number): EntryView {
+    return position < this.start
+      ? this.#retained!.at(position)
+      : this.store.entryAt(this.#word(position, RECORD));
   }
 
   kindAt(position: number): number {
+    if (position < this.start) return this.#entryAt(position).encoding;
     return this.store.encodingAt(this.#word(position, RECORD));
   }
 
@@ -143,8 +202,8 @@ export class UndoLog {
   }
 
   /** The position of the first change after a revision, version or time. */
-  positionAfter(clock: keyof ChangeTime, value: number): number {
-    let [low, high] = [this.start, this.end];
+  positionAfter(clock: keyof ChangeTime, value: number, start = this.start): number {
+    let [low, high] = [start, this.end];
     while (low < high) {
       const middle = low + Math.floor((high - low) / 2);
       if (this.at(middle)[clock] <= value) low = middle + 1;
@@ -160,7 +219,7 @@ export class UndoLog {
 
   /** 0 for a trimmed position. */
   #word(position: number, word: number): number {
-    if (position < this.start) return 0;
+    if (position < this.readableStart) return 0;
     return this.#chunks.get(
       Math.floor(position / CHUNK_POSITIONS),
     )![position % CHUNK_POSITIONS * WORDS + word]!;
@@ -168,7 +227,7 @@ export class UndoLog {
 
   #follow(position: number, link: number): number {
     const target = position - this.#word(position, link);
-    return target < position && target >= this.start ? target : 0;
+    return target < position && target >= this.readableStart ? target : 0;
   }
 
   /** Two adjacent jumps of equal length merge into one (Myers, "An applicative random-access stack", 1983). */

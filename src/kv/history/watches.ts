@@ -130,6 +130,16 @@ export class HistoryWatches {
     return this.#add({ ...watch, clock: "version", after }, changed);
   }
 
+  /** The oldest readable position that a current watcher needs, now or later. */
+  findOldestPending(database: string): number {
+    const { readableStart, end } = this.#findHistory(database)!.log;
+    let oldest = end;
+    for (const { position } of this.#databases.get(database)?.watchers ?? []) {
+      if (position >= readableStart && position < oldest) oldest = position;
+    }
+    return oldest;
+  }
+
   /** Triggers progress notifications, so that idle watchers can resume after a compaction. */
   wake(database: string): void {
     for (const watcher of this.#databases.get(database)?.watchers ?? []) watcher.wake();
@@ -186,6 +196,8 @@ export class HistoryWatcher implements Watcher, Subscription {
   #otherSets: WatcherSet[] | undefined;
   #examinedCount = 0;
   #hasSentPrevious = false;
+  /** The version whose last message announced more, or 0. */
+  #openVersion = 0;
 
   constructor(spec: WatchSpec, selection: Selection, wake: () => void) {
     this.#clock = spec.clock;
@@ -210,6 +222,15 @@ export class HistoryWatcher implements Watcher, Subscription {
     this.#selection.remove(this);
   }
 
+  watches(key: Uint8Array): boolean {
+    return isInRanges(this.#selection.ranges, key);
+  }
+
+  /** Where its pending changes start; Infinity if it has none. */
+  get position(): number {
+    return this.#from;
+  }
+
   onChange(position: number, watcherSet?: WatcherSet): void {
     if (this.#watcherSet === undefined) this.#watcherSet = watcherSet;
     else if (watcherSet !== undefined) (this.#otherSets ??= []).push(watcherSet);
@@ -226,7 +247,7 @@ export class HistoryWatcher implements Watcher, Subscription {
     const { log } = history;
     const clock = this.#clock;
     const minRevision = this.#minRevision;
-    if (this.#from < log.start) {
+    if (this.#from < log.readableStart) {
       if (this.#after < history.trimmed[clock] && minRevision <= history.trimmed.revision) return "compacted";
       // After a failover thousands of watches resume, and this spares most of them a scan of the log.
       const start = log.positionAfter(clock, this.#after);
@@ -242,7 +263,7 @@ export class HistoryWatcher implements Watcher, Subscription {
       }
       const change = log.at(this.#from);
       const isNew = change[clock] > this.#after && change.revision >= minRevision;
-      if (isNew && isInRanges(this.#selection.ranges, change.key)) return change;
+      if (isNew && this.watches(change.key)) return change;
     }
     this.#from = Infinity;
     this.#examinedCount = 0;
@@ -250,23 +271,17 @@ export class HistoryWatcher implements Watcher, Subscription {
     return "idle";
   }
 
-  /** Moves past the result of `peek`. Returns whether its revision or version has another matching change. */
+  /** Moves past the result of `peek`. Returns whether its revision or version may have another matching change. */
   advance(current: Change): boolean {
     const { log } = this.#findHistory()!;
     const clock = this.#clock;
     for (this.#from++; this.#hasPending(log); this.#from++, this.#examinedCount++) {
       const change = log.at(this.#from);
       if (change[clock] !== current[clock]) break;
-      if (isInRanges(this.#selection.ranges, change.key)) return true;
+      if (this.#examinedCount > MAX_EXAMINED || this.watches(change.key)) return true;
     }
     this.#after = current[clock];
     return false;
-  }
-
-  /** Returns to the first change after a revision or version. */
-  rewind(after: number): void {
-    this.#after = after;
-    this.#from = 0;
   }
 
   /** As in etcd, an event has the key as of the preceding revision only if that is readable. */
@@ -279,7 +294,8 @@ export class HistoryWatcher implements Watcher, Subscription {
     const history = this.#findHistory()!;
     let prevKv = this.includesPrevious(change) ? parsePrevious(change) : undefined;
     if (prevKv?.modRevision === change.revision) {
-      prevKv = history.get(change.key, history.log.positionAfter("revision", change.revision - 1));
+      const { log } = history;
+      prevKv = history.get(change.key, log.positionAfter("revision", change.revision - 1, log.readableStart));
     }
     return { kind: EVENT_KINDS[change.kind] ?? "set", kv: history.getWritten(change), prevKv };
   }
@@ -295,6 +311,12 @@ export class HistoryWatcher implements Watcher, Subscription {
     const change = this.peek();
     if (change === "compacted") return this.#closeCompacted();
     if (change === "paused") return NO_BYTES;
+    const version = this.#openVersion;
+    if (version > 0 && (change === "idle" || change.version > version)) {
+      this.#openVersion = 0;
+      this.#after = version;
+      return encodeRecord(WATCH_EVENTS, { version, changes: [], more: false, compactedVersion: 0 });
+    }
     return change === "idle" ? undefined : this.#encodeChange(change);
   }
 
@@ -316,6 +338,7 @@ export class HistoryWatcher implements Watcher, Subscription {
       });
     }
     const more = this.advance(change);
+    this.#openVersion = more ? version : 0;
     return encodeRecord(WATCH_EVENTS, { version, changes: [{ ...kv, kind }], more, compactedVersion: 0 });
   }
 

@@ -4,7 +4,8 @@
  *
  * Changes are packed into chunks, and the oldest chunk is recycled at the limit. Writes can arrive faster
  * than a node sends events, so changes that a connected watcher has not received yet are retained beyond the
- * limit, up to a backlog bound that all watchers share.
+ * limit, up to a backlog bound that all watchers share. The largest version does not count towards it, because
+ * no watcher can read a version before it is complete.
  *
  * ```
  * word 0  payload length (low 24 bits), encoding (4 bits), change kind (4 bits)
@@ -67,6 +68,9 @@ export class ChangeLog {
   readonly #chunks: Chunk[] = [];
   #last: Chunk | undefined;
   #heldBytes = 0;
+  /** Versions that span several chunks, and the size of those. */
+  #newest = { version: 0, sizeBytes: 0 };
+  #largest = this.#newest;
   #end = 0;
   #compactedVersion: number;
 
@@ -110,7 +114,9 @@ export class ChangeLog {
     const sizeBytes = database.length + entry.length + revisionBytes;
     const sizeWords = HEADER_WORDS + ((sizeBytes + 3) >>> 2);
     let chunk = this.#last;
-    if (chunk === undefined || chunk.used + sizeWords > chunk.words.length) chunk = this.#addChunk(sizeWords);
+    if (chunk === undefined || chunk.used + sizeWords > chunk.words.length) {
+      chunk = this.#addChunk(sizeWords, version);
+    }
     const { words, used } = chunk;
     words[used] = sizeBytes | (encoding << SIZE_BITS) | (kind << (SIZE_BITS + ENCODING_BITS));
     words[used + 1] = database.length | (revisionBytes << NAME_BITS);
@@ -192,10 +198,21 @@ export class ChangeLog {
     }
   }
 
-  #addChunk(sizeWords: number): Chunk {
+  /** Call for each new chunk. */
+  #measureLargestVersion(version: number, chunkBytes: number): number {
+    if (version !== this.#last?.version) this.#newest = { version: 0, sizeBytes: 0 };
+    else if (version === this.#newest.version) this.#newest.sizeBytes += chunkBytes;
+    else this.#newest = { version, sizeBytes: this.#last.bytes.length + chunkBytes };
+    const isDropped = this.#largest.version < (this.#chunks[0]?.version ?? 0);
+    if (isDropped || this.#newest.sizeBytes > this.#largest.sizeBytes) this.#largest = this.#newest;
+    return this.#largest.sizeBytes;
+  }
+
+  #addChunk(sizeWords: number, version: number): Chunk {
     const sizeBytes = Math.max(CHUNK_BYTES, 4 * sizeWords);
     let spare: Chunk | undefined;
-    const hardLimitBytes = this.#maxBytes + Math.min(BACKLOG_FACTOR * this.#maxBytes, MAX_BACKLOG_BYTES);
+    const hardLimitBytes = this.#maxBytes + Math.min(BACKLOG_FACTOR * this.#maxBytes, MAX_BACKLOG_BYTES) +
+      this.#measureLargestVersion(version, sizeBytes);
     let unsent: number | undefined;
     while (this.#chunks[0] !== undefined && this.#heldBytes + sizeBytes > this.#maxBytes) {
       const { start, used } = this.#chunks[0];

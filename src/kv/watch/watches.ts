@@ -200,6 +200,8 @@ class StoreWatcher implements Watcher, Subscription {
    * yielding.
    */
   #skippedCount = 0;
+  /** Whether the last message announced more. If nothing else matches, an empty one ends the version. */
+  #isVersionOpen = false;
   #isCompacted = false;
   #done = false;
 
@@ -245,6 +247,7 @@ class StoreWatcher implements Watcher, Subscription {
 
   restart(compactedVersion: number): void {
     this.#catchUp();
+    this.#isVersionOpen = false;
     this.#from = -1;
     if (this.#done || this.keys.afterVersion >= compactedVersion) return;
     this.#isCompacted = true;
@@ -264,10 +267,11 @@ class StoreWatcher implements Watcher, Subscription {
         this.#skippedCount = 0;
         return NO_BYTES;
       }
-      if (this.#skip()) continue;
+      if (!this.#isVersionOpen && this.#skip()) continue;
       const change = log.at(this.#from);
       if (change === undefined) return this.#closeCompacted(log.compactedVersion);
-      return change.kind === DROPPED ? this.#closeCompacted(change.version) : this.#encodeEvents(change);
+      const isDropped = change.kind === DROPPED && !this.#isVersionOpen;
+      return isDropped ? this.#closeCompacted(change.version) : this.#encodeEvents(change);
     }
     this.#from = -1;
     this.#skippedCount = 0;
@@ -291,6 +295,8 @@ class StoreWatcher implements Watcher, Subscription {
     const events = new EventWriter(first.version);
     let change: Change | undefined = first;
     while (change !== undefined && change.version === first.version) {
+      this.#isVersionOpen = this.#skippedCount >= MAX_SKIPPED;
+      if (this.#isVersionOpen) return events.finish(true);
       if (!this.#skip()) {
         if (!events.fits(change) || change.kind === DROPPED) return events.finish(true);
         events.add(change);
@@ -310,7 +316,7 @@ class StoreWatcher implements Watcher, Subscription {
 
   /** Skips non-matching changes. Returns whether there were any. */
   #skip(): boolean {
-    const limit = Math.max(1, MAX_SKIPPED - this.#skippedCount); // never pause within one version's changes
+    const limit = MAX_SKIPPED - this.#skippedCount;
     const { count, next } = this.#watches.log.skip(this.#from, this.#upTo, limit, this.keys);
     this.#from = next;
     this.#skippedCount += count;

@@ -143,8 +143,8 @@ export class ClientAudit {
 
 /** The database in which a command may delete a range, if any. */
 function findRangeDelete(command: Uint8Array): string | undefined {
-  const { deleteSome, atomic, transaction } = STORE_COMMANDS;
-  if (command[1] === deleteSome.number) return tryDecode(deleteSome.schema, command, 2)?.database;
+  const { deleteRange, atomic, transaction } = STORE_COMMANDS;
+  if (command[1] === deleteRange.number) return tryDecode(deleteRange.schema, command, 2)?.database;
   // Spares a lone put the decoding. In both formats, these bytes follow the database: no checks, one write, its kind.
   const at = 3 + (command[2] ?? 0);
   if (command[at] === 0 && command[at + 1] === 1 && command[at + 2] === 0) return undefined;

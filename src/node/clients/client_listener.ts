@@ -13,7 +13,12 @@ import {
   MAX_SUBSCRIPTIONS,
 } from "../../../packraft/mod.ts";
 import { type AccessPolicy, IN_PROCESS } from "../../auth/mod.ts";
-import { MAX_SMALL_RESPONSE_BYTES, type Principal, readEstimate } from "../../state_machine/mod.ts";
+import {
+  type ApplyGate,
+  MAX_SMALL_RESPONSE_BYTES,
+  type Principal,
+  readEstimate,
+} from "../../state_machine/mod.ts";
 import { LabeledCounter, type PoolReport, type RequestTiming } from "../../observability/metrics/mod.ts";
 import type { Cluster, WatchStream } from "../../replica/mod.ts";
 import { ResponseBuffers } from "./response_buffers.ts";
@@ -49,7 +54,7 @@ import {
   isAuthenticatedPeer,
   type TrustConfig,
 } from "../net/certificate_policy.ts";
-import { LoopBudget } from "../loop/loop_budget.ts";
+import { GatedBudget, LoopBudget } from "../loop/loop_budget.ts";
 
 /** The pause after each budget leaves a leader time to replicate. */
 const STREAMING_BYTES_PER_ITERATION = 1024 * 1024;
@@ -96,6 +101,7 @@ export interface ClientListenerOptions {
   readonly pools: MemoryPools;
   readonly limits: NodeLimits;
   readonly machine: SlowReadersOptions<unknown>["machine"];
+  readonly gate: ApplyGate;
   /** This node's cluster. The UID is empty until known. */
   readonly cluster: () => Cluster;
   readonly access: AccessPolicy;
@@ -174,7 +180,12 @@ export class ClientListener {
     this.capacity = { limits, pools, connections, watches: createPool("watches", pools.watchBytes) };
     const unsent = createPool("responses", pools.responseBytes);
     const queuedReads = createPool("queued_reads", pools.queuedReadBytes);
-    const budget = new LoopBudget(STREAMING_BYTES_PER_ITERATION, budgetTimers, STREAMING_PAUSE_MS);
+    const budget = new GatedBudget(
+      options.gate,
+      STREAMING_BYTES_PER_ITERATION,
+      budgetTimers,
+      STREAMING_PAUSE_MS,
+    );
     const readers = new SlowReaders<ClientConnection>({
       machine: options.machine,
       limitBytes: pools.readViewBytes,

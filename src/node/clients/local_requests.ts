@@ -22,7 +22,7 @@ import { createRejection } from "./client_rejections.ts";
 
 /** A node as `src/service` sees it. Callbacks run inside the replica, so they may only schedule work. */
 export interface LocalNode {
-  readonly store: Pick<ReplicatedState, "machine" | "lastApplied" | "versionAt">;
+  readonly store: Pick<ReplicatedState, "machine" | "slicer" | "lastApplied" | "versionAt">;
   /** As of the last flush. */
   readonly view: Pick<RaftView, "role" | "leader">;
   /** If so, `store` must not be read: it may have diverged, or failed in the middle of a command. */

@@ -14,6 +14,7 @@
  * @module
  */
 import { Fifo } from "../../../packraft/mod.ts";
+import type { ApplyGate } from "../../state_machine/mod.ts";
 import type { Timers } from "../platform.ts";
 
 /** An iteration spends several budgets plus an fsync, and should finish within 10 ms. */
@@ -110,6 +111,10 @@ export class LoopBudget {
 
   readonly #refill = (): void => {
     this.#isRefillScheduled = false;
+    this.refill();
+  };
+
+  protected refill(): void {
     this.#bytes = this.#workedMs = 0;
     // Alternate the queues so that small jobs cannot starve large ones.
     this.#isShortFirst = !this.#isShortFirst;
@@ -121,5 +126,24 @@ export class LoopBudget {
       if (run === undefined) return;
       this.measure(run);
     }
-  };
+  }
+}
+
+/** A budget for work that reads the state machine. It has no capacity while a command is partly applied. */
+export class GatedBudget extends LoopBudget {
+  readonly #gate: ApplyGate;
+  readonly #wake: () => void;
+
+  constructor(gate: ApplyGate, maxBytes: number, timers: Timers, pauseMs?: number, maxWorkMs?: number) {
+    super(maxBytes, timers, pauseMs, maxWorkMs);
+    this.#gate = gate;
+    // Not a timer, which the next long command could always precede.
+    this.#wake = () => timers.soon(() => this.refill());
+  }
+
+  override get hasCapacity(): boolean {
+    if (!this.#gate.isPaused) return super.hasCapacity;
+    this.#gate.whenFinished(this.#wake);
+    return false;
+  }
 }

@@ -151,7 +151,9 @@ export const CONSOLE_COMMANDS: readonly ConsoleCommand[] = [
     run: ({ replica: { store } }) => [
       `${store.machine.itemCount === undefined ? "state" : pluralize(store.machine.itemCount, "key")}, ` +
       `${store.approximateBytes} B, as of entry ${store.lastApplied}`,
-      `digest ${store.digest.toString(16).padStart(8, "0")} (identical on all nodes at this index)`,
+      store.slicer.isPaused
+        ? `no digest while entry ${store.lastApplied + 1} is being applied`
+        : `digest ${store.digest.toString(16).padStart(8, "0")} (identical on all nodes at this index)`,
     ],
   },
   {

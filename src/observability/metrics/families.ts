@@ -88,13 +88,22 @@ export function collectMetrics(internals: NodeInternals, metrics: NodeMetrics): 
     ...nodeFamilies(internals, report),
     ...timingFamilies(report),
     ...usageFamilies(internals),
-    ...queueFamilies(internals, metrics.wallNow()),
-    ...historyFamilies(internals),
+    ...contentFamilies(internals, metrics),
     ...logFamilies(internals, report),
     ...requestFamilies(internals, report, metrics),
     ...eventFamilies(internals, metrics),
     ...messageFamilies(internals),
   ];
+}
+
+const lastContent = new WeakMap<NodeMetrics, Family[]>();
+
+/** These read the store, so while a command is partly applied they repeat the last scrape. */
+function contentFamilies(internals: NodeInternals, metrics: NodeMetrics): Family[] {
+  if (!internals.replica.store.slicer.isPaused) {
+    lastContent.set(metrics, [...queueFamilies(internals, metrics.wallNow()), ...historyFamilies(internals)]);
+  }
+  return lastContent.get(metrics) ?? [];
 }
 
 function nodeFamilies({ replica }: NodeInternals, report: Report): Family[] {

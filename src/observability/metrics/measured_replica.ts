@@ -104,10 +104,9 @@ export class MeasuredReplica<Requester extends TimedRequester> extends Replica<R
     this.#metrics.recordIteration(this.#startMs, this.#now(), view);
   }
 
-  protected override applyAll(committed: readonly Entry[]): void {
-    if (committed.length === 0) return;
+  protected override applySlice(entry: Entry): void {
     const startMs = this.#now();
-    super.applyAll(committed);
+    super.applySlice(entry);
     this.#metrics.applies.add(this.#now() - startMs);
   }
 

@@ -86,6 +86,8 @@ export function recordFreshness(state: ServerState, clockMs: number, upTo: numbe
   // No reading, or one from before a restart.
   if (clockMs === 0 || readingMs < 0 || readingMs > state.monotonicMs) return;
   const sinceMs = state.rules.currentSince(readingMs, state.monotonicMs);
+  // A long command delays all nodes alike, so their clients would gain nothing by moving to another.
+  if (state.isInLongApply && !isOutOfSync(state)) state.excusedMs = Math.max(state.excusedMs, sinceMs);
   if (upTo <= state.lastApplied) freshen(state, sinceMs);
   else if (upTo < (state.applying?.upTo ?? Infinity)) state.applying = { upTo, sinceMs };
 }
@@ -108,7 +110,7 @@ export function stalenessMs({ currentMs, monotonicMs }: ServerState): number | u
 }
 
 /** Whether the state has been stale for abnormally long. Measured from startup if it has never caught up. */
-export function isOutOfSync({ currentMs = 0, monotonicMs, options }: ServerState): boolean {
+export function isOutOfSync({ currentMs = 0, excusedMs, monotonicMs, options }: ServerState): boolean {
   const limitMs = Math.max(OUT_OF_SYNC_MS, OUT_OF_SYNC_TIMEOUTS * options.electionTimeoutMs.max);
-  return monotonicMs - currentMs > limitMs;
+  return monotonicMs - Math.max(currentMs, excusedMs) > limitMs;
 }

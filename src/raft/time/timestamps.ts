@@ -27,15 +27,19 @@ const NO_HEADERS: { readonly headers?: Uint8Array } = {};
 
 /**
  * Advances the local clock. A leader stays in office while a quorum's disks hang, so it leaves out the time for which
- * a commit is overdue. Commits that are slow but steady are not overdue.
+ * a commit is overdue. Commits that are slow but steady are not overdue. The same goes for a long apply, because
+ * a lease holder renews again only after the response to its last renewal.
  */
-export function advanceElapsedTime(state: ServerState, passedMs: number): void {
+export function advanceElapsedTime(state: ServerState, passedMs: number, applyWaitMs: number): void {
   const { clocks, role } = state;
   clocks.runningMs += passedMs;
-  if (role.name !== "leader" || state.commitIndex === state.log.lastIndex) return;
-  const { commitWait } = role;
-  commitWait.currentMs += passedMs;
-  const overdueMs = commitWait.currentMs - state.electionTimeout.maxMs - 2 * commitWait.previousMs;
+  let waitMs = applyWaitMs;
+  if (role.name === "leader" && state.commitIndex < state.log.lastIndex) {
+    const { commitWait } = role;
+    commitWait.currentMs += passedMs;
+    waitMs = Math.max(waitMs, commitWait.currentMs - 2 * commitWait.previousMs);
+  }
+  const overdueMs = waitMs - state.electionTimeout.maxMs;
   if (overdueMs > 0) clocks.stampedMs += Math.min(overdueMs, passedMs);
 }
 

@@ -51,6 +51,12 @@ export class ReadQueue<Requester> {
     this.#size++;
   }
 
+  /** Adds a read that needs no read index. */
+  addReadable(requester: Requester, read: Read): void {
+    this.#readable.push({ requesters: [requester], reads: [read] });
+    this.#size++;
+  }
+
   /** Requests a read index for the reads added since the last call. */
   submit(): void {
     if (this.#forLeader.requesters.length > 0) {

@@ -1,6 +1,6 @@
 /**
  * Handles reads. Stale reads are served immediately; linearizable reads wait until the Raft core confirms
- * that the local state is current.
+ * that the local state is current. Both wait while a command is partly applied.
  *
  * @module
  */
@@ -68,10 +68,14 @@ export class ReadRequests<Requester> {
     if (request.type !== "QueryRequest" && store.nativeRequests === undefined) {
       return respond(requester, [keysUnsupported(store.machine.name)]);
     }
-    if (request.mode === "stale") return this.#serveStale(requester, this.#copy(request));
+    if (request.mode === "stale" && !store.slicer.isPaused) {
+      // Copying the keys of gets that never wait would spread pending keys over many arena chunks and pin them all.
+      return this.#serveStale(requester, request.type === "GetRequest" ? request : this.#copy(request));
+    }
     const rejection = checkAdmission();
-    if (rejection === undefined) this.#queue.add(requester, this.#copy(request));
-    else respond(requester, [rejection]);
+    if (rejection !== undefined) respond(requester, [rejection]);
+    else if (request.mode === "stale") this.#queue.addReadable(requester, this.#copy(request));
+    else this.#queue.add(requester, this.#copy(request));
   }
 
   /** Submits new reads to the Raft core and serves confirmed ones. */
@@ -105,24 +109,24 @@ export class ReadRequests<Requester> {
   }
 
   #copy(read: Read): Read {
-    if (read.type === "BackupRequest") return read;
-    // Stale gets never wait. Copying their keys would spread pending keys over many arena chunks and pin them
-    // all.
-    if (read.type === "DataRequest" || (read.type === "GetRequest" && read.mode === "stale")) return read;
+    if (read.type === "BackupRequest" || read.type === "DataRequest") return read;
     return read.type === "GetRequest"
       ? { type: read.type, key: this.#keys.copy(read.key), mode: read.mode, database: read.database }
       : { type: read.type, query: read.query.slice(), mode: read.mode };
   }
 
   #serveReadable(): void {
+    if (this.#context.store.slicer.isPaused) return;
     while (this.#queue.hasReadable && this.#remainingInFlush > 0 && this.#hasResponseBudget()) {
       const run = this.#queue.takeReadable();
       if (run === undefined) return;
       this.#remainingInFlush -= run.reads.length;
       this.#context.store.nativeRequests?.prefetch?.(run.reads);
-      run.reads.forEach((read, position) =>
-        this.#serve(run.requesters[position] as Requester, read, currentAge)
-      );
+      run.reads.forEach((read, position) => {
+        const requester = run.requesters[position] as Requester;
+        if (read.mode === "stale") this.#serveStale(requester, read);
+        else this.#serve(requester, read, currentAge);
+      });
       // The byte budget misses the work spent on large results that were discarded, so check the time too.
       if (this.#queue.hasReadable && this.#isIterationLong()) this.#remainingInFlush = 0;
     }

@@ -94,6 +94,7 @@ export class WatchStream {
   }
 
   #takeInto(events: Uint8Array[]): ClientResponse {
+    this.#state.slicer.assertReadable();
     this.#isNew = false;
     let sizeBytes = 0;
     let isDrained = false;

@@ -149,6 +149,7 @@ export class SnapshotScheduler<Requester> {
   }
 
   #start(): void {
+    if (this.#options.store.slicer.isPaused) return; // `maybeStart` tries again after every flush
     const index = this.#options.store.lastApplied;
     const term = this.#options.termAt(index);
     if (term === undefined) throw new Error(`applied entry ${index} is not in the log`);

@@ -195,7 +195,7 @@ export class Elections {
   }
 
   #authorize(request: RangeRequest) {
-    return this.#store.authorize("readHistory", toHistoryRead(database, request, 0, 0)).fields;
+    return this.#store.authorize("readHistory", toHistoryRead(database, request, 0)).fields;
   }
 
   /** Unlike a sorted range, it holds one entry however long the queue is. A compacted revision means the current one. */

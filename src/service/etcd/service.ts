@@ -9,7 +9,6 @@ import {
   type AliasReport,
   ETCD_DATABASE,
   HISTORY_REPORT,
-  type HistoryEntry,
   type KeyRange,
 } from "../../../packraft/mod.ts";
 import {
@@ -27,10 +26,9 @@ import {
   type RangeResponse,
   type ReadOptions,
   retryIfCompacted,
-  toHistoryRead,
 } from "../../client/mod.ts";
-import { Heap, RangeRead } from "../../kv/mod.ts";
-import type { ScanPermit, StoreService } from "../store_service.ts";
+import { Heap } from "../../kv/mod.ts";
+import type { StoreService } from "../store_service.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -41,65 +39,42 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "./requests.ts";
-import { sortRange, toUnsorted } from "./sorting.ts";
-import { FlatTransaction, type PendingRead, ResponseBuilder } from "./transaction.ts";
+import { type EntryEncoder, type EtcdOptions, ResponseReader } from "./response_reader.ts";
+import { FlatTransaction, ResponseBuilder } from "./transaction.ts";
 
 const database = ETCD_DATABASE;
 /** etcd's minimum with its default election timeout. */
 const MIN_TTL_SECONDS = 2;
-/** A larger response needs a permit. */
-const SMALL_RESPONSE_BYTES = 64 * 1024;
 const LEASES_PER_SLICE = 1_024;
-const SORTED_ENTRIES_PER_SLICE = 16;
-
-/** Converts a slice of a response while its bytes, which are views of the store, are valid. */
-export type EntryEncoder<Kv> = (entries: readonly HistoryEntry[], kind: PendingRead<Kv>["kind"]) => Kv[];
-
-export interface EtcdOptions {
-  readonly timeoutMs?: number;
-  /** The caller releases it. */
-  readonly permit?: ScanPermit;
-}
-
-/** What the ranges of one response share. */
-interface ResponseState extends EtcdOptions {
-  stale: boolean;
-  sizeBytes: number;
-}
 
 export class EtcdService<Kv> {
   /** For the requests that the client library has too. */
   readonly history: HistoryClient;
   readonly #store: StoreService;
   readonly #encode: EntryEncoder<Kv>;
-  readonly #maxResponseBytes: number;
 
-  /** @param maxResponseBytes limits a range, or all the ranges of a transaction together */
-  constructor(store: StoreService, encode: EntryEncoder<Kv>, maxResponseBytes: number) {
+  constructor(store: StoreService, encode: EntryEncoder<Kv>) {
     this.history = new HistoryClient(store, database);
     this.#store = store;
     this.#encode = encode;
-    this.#maxResponseBytes = maxResponseBytes;
   }
 
   /** Never waits, so that a node that lags or rejoins can still report its status. */
   get localRevision(): number {
     this.#store.authorize("historyStatus", { database });
-    return this.#store.machine.histories.get(database)!.revision;
+    return this.#store.machine.etcdRevision;
   }
 
   async readRevision(options?: ReadOptions): Promise<number> {
     return (await this.history.status(options))?.revision ?? 0;
   }
 
-  /** A range in key order that has a limit ends early, with `more` set, if its response would be too large. */
-  range(request: RangeRequest, { timeoutMs, permit }: EtcdOptions = {}): Promise<RangeResponse<Kv>> {
-    const stale = request.serializable === true;
-    const read = () => this.#read("range", request, 0, { timeoutMs, permit, stale, sizeBytes: 0 });
+  range(request: RangeRequest, options: EtcdOptions<Kv> = {}): Promise<RangeResponse<Kv>> {
+    const read = () => new ResponseReader(this.#store, this.#encode, options).read("range", request, 0);
     return request.revision ? read() : retryIfCompacted(read);
   }
 
-  async put(put: PutRequest, options?: EtcdOptions): Promise<PutResponse<Kv>> {
+  async put(put: PutRequest, options?: EtcdOptions<Kv>): Promise<PutResponse<Kv>> {
     try {
       return (await this.txn({ success: [{ put }] }, options)).responses[0]!.put!;
     } catch (error) {
@@ -113,13 +88,13 @@ export class EtcdService<Kv> {
 
   async deleteRange(
     deleteRange: DeleteRangeRequest,
-    options?: EtcdOptions,
+    options?: EtcdOptions<Kv>,
   ): Promise<DeleteRangeResponse<Kv>> {
     return (await this.txn({ success: [{ deleteRange }] }, options)).responses[0]!.deleteRange!;
   }
 
   /** If the keys in a write's response cannot be read, it throws an `OutcomeUnknownError` with the reason "responseLost". */
-  async txn(request: TxnRequest, options: EtcdOptions = {}): Promise<TxnResponse<Kv>> {
+  async txn(request: TxnRequest, options: EtcdOptions<Kv> = {}): Promise<TxnResponse<Kv>> {
     const { comparisons, operations, hasWrites, needsQuorum } = new FlatTransaction(request);
     const transaction = { database, comparisons, operations };
     const { timeoutMs } = options;
@@ -146,83 +121,11 @@ export class EtcdService<Kv> {
 
   async #fill(
     { reads, response }: ResponseBuilder<Kv>,
-    { timeoutMs, permit }: EtcdOptions,
+    options: EtcdOptions<Kv>,
   ): Promise<TxnResponse<Kv>> {
-    const state = { timeoutMs, permit, stale: true, sizeBytes: 0 };
-    for (const { kind, request, position, fill } of reads) {
-      fill(await this.#read(kind, request, position, state));
-    }
+    const reader = new ResponseReader(this.#store, this.#encode, options);
+    for (const { kind, request, position, fill } of reads) fill(await reader.read(kind, request, position));
     return response;
-  }
-
-  #read(
-    kind: PendingRead<Kv>["kind"],
-    request: RangeRequest,
-    position: number,
-    state: ResponseState,
-  ): Promise<RangeResponse<Kv>> {
-    if ((request.sortTarget ?? "key") !== "key") return this.#readSorted(request, position, state);
-    return this.#scan(request, position, state, (entries) => this.#encode(entries, kind));
-  }
-
-  async #readSorted(
-    request: RangeRequest,
-    position: number,
-    state: ResponseState,
-  ): Promise<RangeResponse<Kv>> {
-    const { replica } = this.#store;
-    const unsorted = await this.#scan(toUnsorted(request), position, state, copyEntries);
-    const size = state.sizeBytes > SMALL_RESPONSE_BYTES ? "large" : "small";
-    const sorted = await replica.runSlice(size, () => sortRange(request, unsorted));
-    const kvs: Kv[] = [];
-    for (let at = 0; at < sorted.kvs.length; at += SORTED_ENTRIES_PER_SLICE) {
-      const entries = sorted.kvs.slice(at, at + SORTED_ENTRIES_PER_SLICE);
-      kvs.push(...await replica.runSlice(size, () => this.#encode(entries, "range")));
-    }
-    return { ...sorted, kvs };
-  }
-
-  /** Reads in key order, and encodes each slice in the same step. */
-  async #scan<Item>(
-    request: RangeRequest,
-    position: number,
-    state: ResponseState,
-    encode: (entries: readonly HistoryEntry[]) => Item[],
-  ): Promise<RangeResponse<Item>> {
-    const { replica } = this.#store;
-    const read = toHistoryRead(
-      database,
-      request,
-      position,
-      Math.max(1, this.#maxResponseBytes - state.sizeBytes),
-    );
-    this.#store.authorize("readHistory", read);
-    const scan = new RangeRead(read);
-    const kvs: Item[] = [];
-    const step = () => {
-      const page = scan.next(this.#store.machine.histories.get(database));
-      const isLarge = !scan.done || state.sizeBytes + scan.returnedBytes > SMALL_RESPONSE_BYTES;
-      if (isLarge && state.permit?.tryAcquire() === false) return undefined;
-      if (page.entries.length > 0) kvs.push(...encode(page.entries));
-      return page;
-    };
-    let page = await replica.read(state, step);
-    while (page !== undefined && !scan.done) page = await replica.runSlice("large", step);
-    if (page === undefined) {
-      // Thousands of reads may be waiting, so they must hold nothing. The barrier need not be repeated.
-      await state.permit?.acquire();
-      state.stale = true;
-      return this.#scan(request, position, state, encode);
-    }
-    const { status, revision, count, hasMore } = page;
-    state.sizeBytes += scan.returnedBytes;
-    if (status === "ok") return { revision, kvs, more: hasMore, count };
-    // Kubernetes asks for 10,000 objects per page, whatever their size, and cannot be configured to ask for fewer.
-    const mayEndEarly = position === 0 && read.limit > 0 && (request.sortTarget ?? "key") === "key" &&
-      kvs.length > 0;
-    if (status !== "responseTooLarge" || !mayEndEarly) throw historyError(status);
-    const all = await this.range({ ...request, revision: read.revision || revision, countOnly: true }, state);
-    return { revision, kvs, more: true, count: all.count };
   }
 
   /** An id of 0 picks an unused one. */
@@ -336,8 +239,4 @@ export class EtcdService<Kv> {
     const { revision, outcomes: [grantedMs = 0] } = decodeHistoryResult(result);
     return { revision, id: alias, ttlSeconds: Math.floor(grantedMs / 1_000) };
   }
-}
-
-export function copyEntries(entries: readonly HistoryEntry[]): HistoryEntry[] {
-  return entries.map((entry) => ({ ...entry, key: entry.key.slice(), value: entry.value.slice() }));
 }

@@ -5,16 +5,10 @@
  * @module
  */
 import { ETCD_DATABASE, Fifo } from "../../../packraft/mod.ts";
-import {
-  RejectedError,
-  type RevisionEvent,
-  toUnsigned,
-  toWatchedRange,
-  type WatchRequest,
-} from "../../client/mod.ts";
-import { type HistoryWatch, type HistoryWatcher, isDeletion } from "../../kv/mod.ts";
+import { RejectedError, toUnsigned, toWatchedRange, type WatchRequest } from "../../client/mod.ts";
+import type { HistoryWatch, HistoryWatcher } from "../../kv/mod.ts";
 import type { StoreService } from "../store_service.ts";
-import type { EventCache } from "../watch_cursor.ts";
+import { type BatchEvents, EventBatch, type EventSink } from "./event_batch.ts";
 
 /** The id in a response that is not for one watch. */
 const NO_WATCH = -1n;
@@ -26,29 +20,21 @@ const SLICE_BYTES = 256 * 1024;
 const SLICE_WATCHES = 128;
 /** The memory of a watch, excluding its cursor. */
 const WATCH_BYTES = 384;
-const MEMORY_RETRY_MS = 500;
 /** With `progressNotify`, a watch is notified at the second tick without a response. */
 const TICK_MS = 2_500;
 
-export interface WatchMessage<Event> {
+export interface WatchMessage<Event> extends BatchEvents<Event> {
   readonly watchId: bigint;
   readonly revision: number;
   readonly created?: boolean;
   readonly canceled?: boolean;
   readonly cancelReason?: string;
   readonly compactRevision?: number;
-  /** Whole revisions. Their length stays charged to the sink. */
-  readonly events?: readonly Event[];
-  readonly mayFragment?: boolean;
 }
 
-export interface WatchSink<Event extends { readonly length: number }> {
-  /** Shared by all sinks with the same encoding. */
-  readonly cache: EventCache<Event>;
-  /** The event's bytes are views of the store. */
-  encode(event: RevisionEvent): Event;
+export interface WatchSink<Event extends { readonly length: number }> extends EventSink<Event> {
   /** Asks for a call to `take`. It may run during an apply, so it must only schedule. */
-  wake(): void;
+  readonly wake: () => void;
   /** Accounts for unsent events, or for watches. Returns false, and charges nothing, if an increase does not fit. */
   tryCharge(eventBytes: number, watchBytes?: number): boolean;
 }
@@ -81,10 +67,9 @@ export class WatchSession<Event extends { readonly length: number }> {
   readonly #held: Watch[] = [];
   #reply: { message: WatchMessage<Event>; isBarrier: boolean; onTaken: () => void } | undefined;
   /** The unfinished response of the first ready watch. */
-  #batch: { events: Event[]; sizeBytes: number; firstRevision: number; lastRevision: number } | undefined;
+  #batch: EventBatch<Event> | undefined;
   #nextId = 0n;
   #cancelTick: (() => void) | undefined;
-  #cancelRetry: (() => void) | undefined;
   #isClosed = false;
 
   constructor(store: StoreService, sink: WatchSink<Event>) {
@@ -152,6 +137,8 @@ export class WatchSession<Event extends { readonly length: number }> {
 
   /** Does a slice of work. "paused" asks for another call; after undefined, the sink will be woken. */
   take(): WatchMessage<Event> | "paused" | undefined {
+    const { slicer } = this.#store.replica.node.store;
+    if (slicer.isPaused) return void slicer.whenFinished(this.#sink.wake);
     const reply = this.#reply;
     const watch = this.#ready.first;
     if (reply !== undefined && !(reply.isBarrier && watch !== undefined)) {
@@ -160,7 +147,7 @@ export class WatchSession<Event extends { readonly length: number }> {
       reply.onTaken();
       return reply.message;
     }
-    if (watch === undefined || this.#cancelRetry !== undefined) return undefined;
+    if (watch === undefined) return undefined;
     if (!watch.cursor.done) {
       return this.#read(watch, reply?.message.revision ?? this.#revision);
     }
@@ -171,7 +158,7 @@ export class WatchSession<Event extends { readonly length: number }> {
   close(): void {
     this.#isClosed = true;
     this.#cancelTick?.();
-    this.#cancelRetry?.();
+    this.#batch?.discard();
     void this.#removeAll();
     this.#reply?.onTaken();
   }
@@ -184,12 +171,11 @@ export class WatchSession<Event extends { readonly length: number }> {
   }
 
   get #revision(): number {
-    return this.#store.replica.machine.histories.get(ETCD_DATABASE)!.revision;
+    return this.#store.replica.machine.etcdRevision;
   }
 
   #read(watch: Watch, maxRevision: number): WatchMessage<Event> | "paused" {
     const { id: watchId, cursor, request } = watch;
-    const sink = this.#sink;
     for (let count = 0, sliceBytes = 0; count < SLICE_EVENTS && sliceBytes < SLICE_BYTES; count++) {
       const change = cursor.peek();
       if (change === "paused") break;
@@ -200,26 +186,14 @@ export class WatchSession<Event extends { readonly length: number }> {
       }
       const { revision } = change;
       if (revision > maxRevision) return this.#finishBatch(watch, maxRevision, this.#held);
-      const batch = this.#batch ??= {
-        events: [],
-        sizeBytes: 0,
-        firstRevision: revision,
-        lastRevision: revision,
-      };
+      const batch = this.#batch ??= new EventBatch(this.#store, this.#sink, cursor, request);
       if (revision > batch.lastRevision && batch.sizeBytes >= RESPONSE_BYTES) {
         return this.#finishBatch(watch, batch.lastRevision, this.#ready);
       }
-      batch.lastRevision = revision;
-      if (!(isDeletion(change.kind) ? request.noDelete : request.noPut)) {
-        const id = cursor.includesPrevious(change) ? -change.position : change.position;
-        const event = sink.cache.get(id) ?? sink.cache.add(id, sink.encode(cursor.readEvent(change)));
-        if (!sink.tryCharge(event.length)) return this.#waitForMemory(watch, batch.firstRevision);
-        batch.events.push(event);
-        batch.sizeBytes += event.length;
-        sliceBytes += event.length;
-      }
+      sliceBytes += batch.add(change);
       cursor.advance(change);
     }
+    this.#batch?.retain();
     return "paused";
   }
 
@@ -229,33 +203,20 @@ export class WatchSession<Event extends { readonly length: number }> {
     revision: number,
     queue?: { push(watch: Watch): void },
   ): WatchMessage<Event> | "paused" {
-    const events = this.#batch?.events;
+    const content = this.#batch?.finish();
     this.#batch = undefined;
     this.#ready.shift();
     queue?.push(watch);
     watch.isQueued = queue !== undefined;
-    if (!events?.length && (watch.idleTicks < 2 || !hasStarted(watch, revision))) return "paused";
+    if (content === undefined && (watch.idleTicks < 2 || !hasStarted(watch, revision))) return "paused";
     watch.idleTicks = 0;
-    return { watchId: watch.id, revision, events, mayFragment: watch.request.fragment };
+    return { watchId: watch.id, revision, events: content?.events, streamed: content?.streamed };
   }
 
   #discardBatch(): void {
-    this.#sink.tryCharge(-(this.#batch?.sizeBytes ?? 0));
+    this.#batch?.discard();
     this.#batch = undefined;
     this.#ready.shift();
-  }
-
-  /** Streams that each kept part of a large revision could wait for each other forever. */
-  #waitForMemory(watch: Watch, firstRevision: number): "paused" {
-    const { replica, platform } = this.#store;
-    this.#discardBatch();
-    watch.cursor.rewind(firstRevision - 1);
-    this.#ready.push(watch);
-    this.#cancelRetry = replica.timers.after(MEMORY_RETRY_MS * (1 + platform.random()), () => {
-      this.#cancelRetry = undefined;
-      this.#sink.wake();
-    });
-    return "paused";
   }
 
   #send(fields: Omit<WatchMessage<Event>, "revision">, isBarrier = false): Promise<void> {

@@ -17,6 +17,7 @@ import type { Requester } from "../../node/mod.ts";
 import type { NodeId, RaftView, SenderInfo } from "../../raft/mod.ts";
 import { Replica, type ReplicaEvent, type ReplicaOptions, type ReplicaOutput } from "../../replica/mod.ts";
 import { ResponseChecker } from "./response_checker.ts";
+import { Violation } from "./violation.ts";
 import type { HostWorld } from "../host_world.ts";
 import type { MutantHooks } from "../mutant.ts";
 import { checkStaleRead, STALE_READ_REQUEST, STALE_READER } from "../workload/stale_reader.ts";
@@ -28,6 +29,7 @@ export interface Instrumentation {
   /** True simulated time, including the time the process has spent in the current step. */
   readonly trueMs: () => number;
   readonly onApplied: () => void;
+  readonly onApplyStep: () => void;
   readonly onEvent: (event: ReplicaEvent) => void;
 }
 
@@ -132,7 +134,14 @@ export class InstrumentedReplica extends Replica<Requester, Store> {
     this.#responseChecker.check(this.#instrumentation.node);
     const { node, world: { checker, queue } } = this.#instrumentation;
     checker.afterStep(node, view);
-    checker.guard(() => checker.times.check(node, this.store, queue.nowMs));
+    const { isPaused, violationCount } = this.store.slicer;
+    if (violationCount > 0) throw new Violation("atomic-apply", `node ${node} read a partly applied command`);
+    if (!isPaused) checker.guard(() => checker.times.check(node, this.store, queue.nowMs));
+  }
+
+  protected override isSliceOver(): boolean {
+    this.#instrumentation.onApplyStep();
+    return super.isSliceOver();
   }
 
   /**
@@ -143,6 +152,7 @@ export class InstrumentedReplica extends Replica<Requester, Store> {
     const { hooks, world } = this.#instrumentation;
     const sinceMs = world.queue.nowMs - ageMs;
     const isKnown = lastApplied === this.#probedIndex && sinceMs < this.#probedSinceMs + TIME_EPSILON_MS;
+    if (this.store.slicer.isPaused) return; // a probe that waits would affect the run
     if (isKnown && hooks.serveLocally === undefined) return;
     this.#probedIndex = lastApplied;
     this.#probedSinceMs = sinceMs;
@@ -150,7 +160,9 @@ export class InstrumentedReplica extends Replica<Requester, Store> {
   }
 
   #dispatch(requester: Requester, request: ClientRequest): void {
-    const response = this.#instrumentation.hooks.serveLocally?.(request, this);
+    const response = this.store.slicer.isPaused
+      ? undefined
+      : this.#instrumentation.hooks.serveLocally?.(request, this);
     if (response === undefined) super.request(requester, request);
     else this.#checkAndRespond(requester, [response]);
   }

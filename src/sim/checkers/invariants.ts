@@ -117,6 +117,10 @@ export const INVARIANTS = {
     source: "Herlihy and Wing 1990; drafty",
     description: "transactions, multi-range reads, leases and expiry are strictly serializable",
   },
+  "atomic-apply": {
+    source: "drafty",
+    description: "nothing reads the state while a command is partly applied",
+  },
   "watch-completeness": {
     source: "drafty",
     description: "a watcher receives every event exactly once and in order, even across nodes",

@@ -101,6 +101,7 @@ export const SETTINGS: Omit<Settings, "nodes"> = {
   maxAppendBytes: 1_000_000,
   maxInflightAppends: 64,
   maxBatchCommands: 512,
+  applyStepMs: 0,
   shortWrite: 0,
   syncMs: SYNC_MS,
   segmentBytes: 1_000_000,

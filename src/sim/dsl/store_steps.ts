@@ -6,6 +6,7 @@
  */
 import {
   ByteReader,
+  type ClientRequest,
   type ClientResponse,
   ETCD_DATABASE,
   FEATURE_LEVELS,
@@ -88,6 +89,31 @@ export class StoreSteps {
     return index;
   }
 
+  /** Submits a command without advancing time. The result tells whether it has got a response. */
+  start<Name extends keyof StoreCommands>(
+    description: string,
+    name: Name,
+    fields: StoreCommands[Name],
+  ): () => boolean {
+    const { number, schema } = STORE_COMMANDS[name];
+    let isDone = false;
+    this.#log(`requests: ${description}`);
+    this.#client.submit(encodeOperation(number, schema, fields), () => isDone = true);
+    return () => isDone;
+  }
+
+  /** Whether a node has applied part of a command. */
+  isApplying(node: NodeId): boolean {
+    return this.#world.host(node).replica?.store.slicer.isPaused === true;
+  }
+
+  /** Sends a request without advancing time. Its responses are added to the result. */
+  send(request: ClientRequest, { at }: { readonly at: NodeId }): ClientResponse[] {
+    const responses: ClientResponse[] = [];
+    this.#world.send(0, at, request, (response) => void (response !== "refused" && responses.push(response)));
+    return responses;
+  }
+
   /** Applies `mutations` atomically if the keys in `versions` still have those versions. */
   atomic(description: string, mutations: Mutation[], versions: Record<string, number> = {}): number {
     const checks = Object.entries(versions).map(([key, version]) => ({ key: encoder.encode(key), version }));
@@ -146,7 +172,7 @@ export class StoreSteps {
   /** Reads all keys of the database `etcd` at a revision. */
   readRevision(revision: number): HistoryPage {
     const range = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), revision };
-    const query = encodeQuery("readHistory", toHistoryRead(ETCD_DATABASE, range, 0, 0));
+    const query = encodeQuery("readHistory", toHistoryRead(ETCD_DATABASE, range, 0));
     const { results } = this.#call(
       `read revision ${revision}`,
       "QueryResponse",

@@ -117,7 +117,7 @@ export class EtcdClient {
       clientId: id,
       platform: service.platform,
     });
-    const etcd = new EtcdService(store, copyEntries, Number.MAX_SAFE_INTEGER);
+    const etcd = new EtcdService(store, copyEntries);
     return { id, service, store, etcd, [Symbol.dispose]: () => void service.call(() => store.close()) };
   }
 

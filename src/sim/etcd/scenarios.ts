@@ -9,6 +9,7 @@ import { ANONYMOUS } from "../../auth/mod.ts";
 import { EventCache, FlatTransaction, StoreService, WatchSession } from "../../service/mod.ts";
 import { type Scenario, scenario } from "../dsl/scenario.ts";
 import { ALL_KEYS } from "./calls.ts";
+import { takeStreamed } from "./watch_stream.ts";
 
 const OPTIONS = { nodes: 3, source: "etcd's API guarantees", settings: { etcdClients: 1 } };
 
@@ -28,6 +29,7 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
     const session = new WatchSession(new StoreService(replica, ANONYMOUS, { servers, platform }), {
       cache: new EventCache<string>(),
       encode: ({ kv }) => new TextDecoder().decode(kv.key),
+      measure: ({ kv }) => kv.key.length,
       wake() {},
       tryCharge: (deltaBytes) => deltaBytes <= 0 || ++chargeCount !== 2,
     });
@@ -37,7 +39,9 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
       c.advance(1_100);
       for (let next = session.take(); next !== undefined; next = session.take()) {
         if (next !== "paused" && !next.created) {
-          received.push(...next.events ?? [`progress ${next.revision}`]);
+          const streamed = next.streamed &&
+            takeStreamed(next).map(({ kv }) => new TextDecoder().decode(kv.key));
+          received.push(...next.events ?? streamed ?? [`progress ${next.revision}`]);
         }
       }
     };

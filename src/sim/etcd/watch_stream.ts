@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { RevisionEvent, WatchRequest } from "../../client/mod.ts";
+import { isRejection, type RevisionEvent, type WatchRequest } from "../../client/mod.ts";
 import type { Random } from "../../platform/virtual/mod.ts";
 import { copyEntries, type StoreService, type WatchMessage, WatchSession } from "../../service/mod.ts";
 import { Violation } from "../checkers/violation.ts";
@@ -25,6 +25,8 @@ export class WatchStream {
   readonly #session: WatchSession<RevisionEvent & { length: number }>;
   readonly #checks = new Map<bigint, (batch: RevisionBatch) => void>();
   #creating: WatchRequest | undefined;
+  /** A streamed message that has been taken, but not read yet. */
+  #unread: WatchMessage<RevisionEvent> | undefined;
   #cancelRead: (() => void) | undefined;
 
   constructor(
@@ -43,7 +45,14 @@ export class WatchStream {
     const read = () => {
       this.#cancelRead = undefined;
       if (service.replica.node.isStopped) return;
+      const { slicer } = service.replica.node.store;
+      if (this.#unread !== undefined) {
+        if (slicer.isPaused) return slicer.whenFinished(wake);
+        this.#checkStreamed(this.#unread);
+      }
       for (let message = this.#session.take(); message !== undefined; message = this.#session.take()) {
+        this.#unread = message !== "paused" && message.streamed ? message : undefined;
+        if (this.#unread !== undefined) return void wake();
         if (message !== "paused") this.#check(message);
         if (random.chance(0.3)) return void wake();
       }
@@ -54,6 +63,7 @@ export class WatchStream {
         const copies = copyEntries(prevKv ? [kv, prevKv] : [kv]);
         return { kind, kv: copies[0]!, prevKv: copies[1], length: EVENT_BYTES };
       },
+      measure: () => EVENT_BYTES,
       wake,
       tryCharge: (deltaBytes) => deltaBytes <= 0 || !random.chance(this.shortageRatio),
     });
@@ -75,6 +85,20 @@ export class WatchStream {
     this.#cancelRead?.();
     this.#cancelRead = () => {};
     this.#session.close();
+    for (const read of this.#unread?.streamed ?? []) read[Symbol.dispose]();
+  }
+
+  #checkStreamed(message: WatchMessage<RevisionEvent>): void {
+    this.#unread = undefined;
+    this.#checker.coverage.add("streamed events");
+    try {
+      this.#check({ ...message, events: takeStreamed(message) });
+    } catch (error) {
+      if (!isRejection(error, "compacted")) throw error;
+      // A snapshot has replaced the history. A real stream fails, so the watch's later messages never arrive.
+      this.#check({ ...message, compactRevision: this.#checker.model.compactedRevision + 1 });
+      this.#checks.set(message.watchId, () => {});
+    }
   }
 
   #check(
@@ -103,4 +127,13 @@ export class WatchStream {
     if (canceled) this.#checks.delete(watchId);
     if (!canceled || compactRevision !== undefined) check(batch);
   }
+}
+
+/** The events are valid until the next write. */
+export function takeStreamed({ streamed = [] }: WatchMessage<unknown>): RevisionEvent[] {
+  const events: RevisionEvent[] = [];
+  for (using read of streamed) {
+    for (let slice = read.take(); slice !== undefined; slice = read.take()) events.push(...slice);
+  }
+  return events;
 }

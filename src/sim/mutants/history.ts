@@ -11,7 +11,7 @@ import {
   WATCH_EVENTS,
 } from "../../../packraft/mod.ts";
 import { History } from "../../kv/history/history.ts";
-import type { HistoryWatcher, KeyValueMachine } from "../../kv/mod.ts";
+import type { KeyValueMachine } from "../../kv/mod.ts";
 import { SET } from "../../kv/watch/change_log.ts";
 import type { Mutant } from "../mutant.ts";
 import { changed, storeWith } from "./store.ts";
@@ -25,15 +25,24 @@ function inject(tamper: (machine: KeyValueMachine) => void): Pick<Mutant, "hooks
   };
 }
 
-function injectIntoCursors(tamper: (cursor: HistoryWatcher) => void): ReturnType<typeof inject> {
-  return inject((machine) => {
-    const watchHistory = machine.watchHistory.bind(machine);
-    machine.watchHistory = (...args) => {
-      const cursor = watchHistory(...args);
-      tamper(cursor);
-      return cursor;
-    };
-  });
+/** Alters the slices of events that are read a second time. */
+function injectIntoStreamed(tamper: <Event>(events: readonly Event[]) => Event[]): ReturnType<typeof inject> {
+  return {
+    settings,
+    hooks: () => ({
+      watchSession(session) {
+        const takeMessage = session.take.bind(session);
+        session.take = () => {
+          const message = takeMessage();
+          for (const read of typeof message === "object" && message.streamed || []) {
+            const take = read.take.bind(read);
+            read.take = (events = take()) => events && tamper(events);
+          }
+          return message;
+        };
+      },
+    }),
+  };
 }
 
 /** Offsets the revision counter after a deletion has advanced it. */
@@ -142,24 +151,13 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     name: "pause-loses-event",
     summary: "a watch that runs out of memory discards its unsent events and continues after them",
     origin: "a cursor that advances before its events are sent",
-    ...injectIntoCursors((cursor) => cursor.rewind = () => {}),
+    ...injectIntoStreamed((events) => events.slice(1)),
   },
   {
     name: "resume-repeats-events",
     summary: "a watch that resumes repeats the start of a revision",
-    origin: "a partial response that is kept when its cursor moves back",
-    ...injectIntoCursors((cursor) => {
-      const [rewind, advance] = [cursor.rewind.bind(cursor), cursor.advance.bind(cursor)];
-      cursor.rewind = (after) => {
-        rewind(after);
-        cursor.advance = (change) => {
-          cursor.advance = advance;
-          const hasMore = advance(change);
-          if (hasMore) rewind(after);
-          return hasMore;
-        };
-      };
-    }),
+    origin: "a partial response that is kept when its events are read again",
+    ...injectIntoStreamed((events) => [...events.slice(0, 1), ...events]),
   },
   {
     name: "service-skips-barrier",

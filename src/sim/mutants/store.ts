@@ -14,7 +14,7 @@ import {
   type Watch,
 } from "../../../packraft/mod.ts";
 import { type KeyValueMachine, Store } from "../../kv/mod.ts";
-import type { Mutant } from "../mutant.ts";
+import type { Mutant, StoreReplica } from "../mutant.ts";
 
 const STORE_CLIENTS = { storeClients: 3, thinkMs: 100, safetyMs: 10_000 } as const;
 
@@ -59,6 +59,19 @@ export function changed<T>(
   return writer.finish();
 }
 
+/** Hides a paused command from the code that handles these requests. */
+function ignoreGate(replica: StoreReplica, type: string): void {
+  const { slicer } = replica.store;
+  const handle = replica.request.bind(replica);
+  replica.request = (requester, request) => {
+    if (request.type !== type) return handle(requester, request);
+    const overrides = { isPaused: false, assertReadable() {} };
+    Object.defineProperties(slicer, Object.getOwnPropertyDescriptors(overrides));
+    handle(requester, request);
+    for (const name of Object.keys(overrides)) Reflect.deleteProperty(slicer, name);
+  };
+}
+
 export const STORE_MUTANTS: readonly Mutant[] = [
   {
     name: "atomic-without-checks",
@@ -96,6 +109,36 @@ export const STORE_MUTANTS: readonly Mutant[] = [
       }),
     }),
     settings: STORE_CLIENTS,
+  },
+  {
+    name: "reads-between-slices",
+    summary: "a stale read is served while a command is partly applied",
+    origin: "a reader that predates sliced commands",
+    hooks: () => ({ afterStart: (replica) => ignoreGate(replica, "QueryRequest") }),
+    scenario: "reads-during-long-command",
+  },
+  {
+    name: "snapshot-between-slices",
+    summary: "a snapshot contains part of a command",
+    origin: "assuming that every event loop iteration ends between two entries",
+    hooks: () => ({ afterStart: (replica) => ignoreGate(replica, "SnapshotRequest") }),
+    scenario: "crash-during-long-command",
+  },
+  {
+    name: "install-strands-readers",
+    summary: "readers keep waiting for a command that an installed snapshot has replaced",
+    origin: "a wake-up that only the usual path sends",
+    hooks: () => ({
+      createStore: storeWith((machine) => {
+        const { slicer } = machine;
+        const [restore, whenFinished] = [machine.restore.bind(machine), slicer.whenFinished.bind(slicer)];
+        let restoreCount = 0;
+        machine.restore = (...args) => (restoreCount++, restore(...args));
+        slicer.whenFinished = (wake, count = restoreCount) =>
+          whenFinished(() => count === restoreCount && wake());
+      }),
+    }),
+    scenario: "install-during-long-command",
   },
   {
     name: "ttl-cut-short",

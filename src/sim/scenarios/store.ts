@@ -7,6 +7,7 @@ import { Violation } from "../checkers/violation.ts";
 import { scenario } from "../dsl/scenario.ts";
 import { setMutation } from "../dsl/store_steps.ts";
 import { SERVICE_SCENARIOS } from "../etcd/scenarios.ts";
+import { SLICED_SCENARIOS } from "../etcd/sliced_scenarios.ts";
 
 export const STORE_SCENARIOS = [
   scenario("lost-update", {
@@ -136,6 +137,7 @@ export const STORE_SCENARIOS = [
   }),
 
   ...SERVICE_SCENARIOS,
+  ...SLICED_SCENARIOS,
 
   scenario("watch-on-isolated-node", {
     nodes: 3,

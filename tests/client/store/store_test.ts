@@ -5,16 +5,13 @@ import {
   Client,
   ClientClosedError,
   connect,
-  OutcomeUnknownError,
   RejectedError,
   RequestError,
   RpcClient,
   type Selector,
 } from "../../../src/client/mod.ts";
-import { errorResponse } from "../fake_server.ts";
 import { SocketTime } from "../fake_time.ts";
 import { StoreCluster } from "../store_cluster.ts";
-import { NUMBERS, redact } from "../../node/redact.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/store.golden" with { type: "text" };
 
@@ -184,18 +181,13 @@ storeTest("a prefix ending in 0xff matches all its keys", async (client) => {
   ]);
 });
 
-storeTest("deleteRange() deletes a range too large for one atomic operation", async (client) => {
+storeTest("deleteRange() deletes thousands of keys", async (client) => {
   for (let page = 0; page < 5; page++) {
     const atomic = client.atomic();
     for (let i = 0; i < 1_000; i++) atomic.set(`x/${page}/${i}`, "");
     await atomic.commit();
   }
   await client.put("y", "");
-  await assertRejects(
-    () => client.atomic().deleteRange({ prefix: "x/" }).commit(),
-    RejectedError,
-    "client.deleteRange()",
-  );
   assertEquals(await client.deleteRange({ prefix: "x/" }), 5_000);
   assertEquals(await client.count(), 1);
 });
@@ -379,23 +371,6 @@ storeTest("aborting stops a list even if entries are buffered", async (client) =
   await entries.next();
   controller.abort(new RangeError("enough"));
   await assertRejects(() => entries.next(), RangeError, "enough");
-});
-
-storeTest("a partially completed deleteRange() fails with OutcomeUnknownError", async (client, cluster) => {
-  for (let thousand = 0; thousand < 3; thousand++) {
-    const writes = client.atomic();
-    for (let i = 0; i < 1_000; i++) writes.set(`k${thousand}.${i}`, "");
-    await writes.commit();
-  }
-  let count = 0;
-  cluster.intercept = () => ++count > 1 ? errorResponse("forbidden") : undefined;
-  golden(
-    "partial-delete",
-    redact(
-      (await assertRejects(() => client.deleteRange({ prefix: "k" }), OutcomeUnknownError)).message,
-      NUMBERS,
-    ),
-  );
 });
 
 storeTest("close() fails a stream that is waiting for its first page", async (_client, cluster) => {

@@ -161,6 +161,48 @@ testOnProcesses(
   },
 );
 
+testOnProcesses(
+  "a revision beyond a token's allowance reaches its watchers whole, as do its previous values",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const path = stack.adopt(Deno.makeTempFileSync(), Deno.removeSync);
+    const headers = { authorization: "Bearer secret" };
+    await writeTokens(path, [{ name: "app", role: "write", token: "secret" }]);
+    const { client } = await start(stack, 1, `[access]\ntokens = "${path}"\n[limits]\ntoken_percent = 1`);
+    for (let i = 0; i < 40; i++) {
+      const put = { key: btoa(`${i}`), value: "A".repeat(120_000) };
+      assertEquals((await client.json("kv/put", put, headers)).message, undefined);
+    }
+    const create_request = { ...ALL_KEYS, prev_kv: true };
+    const watch = client.open("watch", headers);
+    await watch.call({ create_request });
+    const { body } = await fetch(`${client.url}/v3/watch`, {
+      method: "POST",
+      body: JSON.stringify({ create_request }),
+      headers,
+    });
+    const { kvs } = await client.json("kv/range", ALL_KEYS, headers);
+    const { responses } = await client.grpc(
+      "kv/txn",
+      { success: [{ request_delete_range: create_request }] },
+      headers,
+    );
+    assertEquals(responses?.length, 1);
+    let text = "";
+    for await (
+      const chunk of body!.pipeThrough(new TextDecoderStream())
+    ) if ((text += chunk).endsWith("]}}\n")) break;
+    const watched = [await watch.next(), JSON.parse(text.split("\n")[1]!).result]
+      .map(({ events }) => events.map(({ prev_kv }: Json) => prev_kv));
+    assertEquals(kvs.length, 40);
+    for (const each of [responses[0].response_delete_range.prev_kvs, ...watched]) {
+      assert(
+        JSON.stringify(each) === JSON.stringify(kvs),
+      );
+    }
+  },
+);
+
 testOnProcesses("a serializable read sees the writes that its node has acknowledged", async () => {
   await using stack = new AsyncDisposableStack();
   for (const client of (await start(stack, 2)).clients) {

@@ -13,7 +13,7 @@ function createNode() {
   const time = new FakeTime();
   const node = new FakeNode(time);
   const store = node.createService();
-  const etcd = new EtcdService(store, () => [], 1e6);
+  const etcd = new EtcdService(store, () => []);
   const member = {
     config: {},
     createHeader: (revision: number) => revision,
@@ -24,8 +24,12 @@ function createNode() {
     const method = [...MAINTENANCE_METHODS, ...LEASE_METHODS].find((each) =>
       each.name === name
     ) as UnaryMethod;
-    const permit = new ScanPermit(store, store.pools.scans, { isClosed: false });
-    return await method.handle({} as never, context as never, { timeoutMs: 1_000, permit });
+    const permit = new ScanPermit(store, { isClosed: false });
+    return await method.handle({} as never, context as never, {
+      timeoutMs: 1_000,
+      permit,
+      streamer: undefined as never,
+    });
   };
   return { time, node, etcd, call };
 }

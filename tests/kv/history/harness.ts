@@ -16,7 +16,7 @@ export class Harness {
   readonly machine = this.node.store.machine;
   readonly replica = new KeyValueMachine(2);
   readonly calls = this.node.createService();
-  readonly etcd = new EtcdService(this.calls, copyEntries, 2 ** 29);
+  readonly etcd = new EtcdService(this.calls, copyEntries);
   readonly client = new Client(this.calls);
   index = 1;
   elapsedMs = 1;
@@ -25,6 +25,7 @@ export class Harness {
 
   constructor(quotaBytes = Infinity) {
     this.machine.quota = this.replica.quota = { effectiveBytes: quotaBytes };
+    this.replica.slicer.shouldPause = () => true;
     this.node.apply = (command) => this.apply(command);
     const { replica } = this.node;
     const [read, runSlice] = [replica.read.bind(replica), replica.runSlice.bind(replica)];
@@ -35,7 +36,7 @@ export class Harness {
   apply(command: Uint8Array): Uint8Array {
     const context = { index: ++this.index, timeMs: 1, elapsedMs: this.elapsedMs, digest: hashBytes(command) };
     const result = this.machine.apply(command, context);
-    assertEquals(this.replica.apply(command, context), result);
+    assertEquals(this.#finish(this.replica.apply(command, context)), result);
     assertEquals([this.machine.digest, this.machine.usedBytes], [
       this.replica.digest,
       this.replica.usedBytes,
@@ -45,12 +46,19 @@ export class Harness {
     return result;
   }
 
+  /** The replica pauses wherever it can, and the machine never does. */
+  #finish(result: Uint8Array): Uint8Array {
+    while (this.replica.slicer.isPaused) result = this.replica.slicer.resume();
+    return result;
+  }
+
   /** Advances time and runs all the work that is due. */
   pass(ms: number): void {
     this.elapsedMs += ms;
     while ((this.machine.nextDeadline?.elapsedMs ?? Infinity) <= this.elapsedMs) {
       const context = { index: ++this.index, timeMs: 1, elapsedMs: this.elapsedMs };
       for (const machine of [this.machine, this.replica]) machine.advanceTime(context);
+      this.#finish(EMPTY);
     }
   }
 

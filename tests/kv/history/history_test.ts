@@ -4,7 +4,6 @@ import {
   DEFAULT_RETENTION,
   MAX_KEY_BYTES,
   MAX_QUERY_RESULT_BYTES,
-  MAX_REVISION_KEYS,
   MAX_VALUE_BYTES,
   NO_CONFIGURATION,
   RESTORE_VERSION_MARGIN,
@@ -114,13 +113,12 @@ Deno.test("the largest key and value survive history, snapshots and watches", as
   await store.etcd.put({ ...put, key });
   store.installSnapshot();
   assertEquals((await store.etcd.range(ALL)).count, 2);
-  const { results } = await store.calls.query("readHistory", toHistoryRead(database, ALL, 0, 0));
+  const { results } = await store.calls.query("readHistory", toHistoryRead(database, ALL, 0));
   for (const { length } of results) assertLessOrEqual(length, MAX_QUERY_RESULT_BYTES);
   assertEquals(
     store.watch(2)().map(({ previous, changes }) => (previous ?? changes)[0]?.value.length),
     new Array(3).fill(MAX_VALUE_BYTES),
   );
-  assertEquals(await outcome(new EtcdService(store.calls, copyEntries, 2e6).range(ALL)), "responseTooLarge");
 });
 
 Deno.test("history counts against the quota, and a full store can delete and compact", async () => {
@@ -151,20 +149,19 @@ Deno.test("history is compacted automatically by size, count and age", async () 
   assertEquals((await store.etcd.range({ key })).kvs[0]?.writeCount, 500);
 });
 
-Deno.test("a lease expires in one revision, and larger revisions are rejected", async () => {
+Deno.test("a lease of any size lists its keys and expires in one revision", async () => {
+  const keyCount = 10_500;
   const store = new Harness();
   const { etcd } = store;
   const { id } = await etcd.grantLease(2n ** 63n - 1n, 10);
   assertEquals(await outcome(etcd.grantLease(id, 10)), "leaseExists");
-  await fill(store, MAX_REVISION_KEYS, id);
-  assertEquals(await outcome(etcd.put({ key, lease: id })), "leaseFull");
+  await fill(store, keyCount, id);
   const { revision } = await etcd.put({ key });
-  assertEquals(await outcome(etcd.deleteRange(ALL)), "revisionTooLarge");
   store.pass(9_000);
   assertEquals((await etcd.keepAlive(id)).ttlSeconds, 10);
   store.pass(4_500);
   const { ttlSeconds, keys } = await etcd.timeToLive(id, true);
-  assertEquals([ttlSeconds, keys.length, (await etcd.leases()).ids], [5, MAX_REVISION_KEYS, [id]]);
+  assertEquals([ttlSeconds, keys.length, (await etcd.leases()).ids], [5, keyCount, [id]]);
   store.pass(5_500);
   assertEquals(await etcd.range({ ...ALL, countOnly: true }), {
     revision: revision + 1,
@@ -172,7 +169,7 @@ Deno.test("a lease expires in one revision, and larger revisions are rejected", 
     more: false,
     count: 1,
   });
-  assertEquals((await etcd.range({ ...ALL, countOnly: true, revision })).count, MAX_REVISION_KEYS + 1);
+  assertEquals((await etcd.range({ ...ALL, countOnly: true, revision })).count, keyCount + 1);
   assertEquals([(await etcd.keepAlive(id)).ttlSeconds, (await etcd.timeToLive(id, true)).ttlSeconds], [
     0,
     -1,
@@ -239,22 +236,9 @@ Deno.test("a recovered cluster skips revisions and compacts its history", async 
   assertEquals(store.watch(revision - 1)(), [], "a watch can start at the current revision");
 });
 
-Deno.test("a page that would be too large ends early, with the count at its revision", async () => {
-  const store = new Harness();
-  await fill(store, 1_500);
-  const { kvs, revision } = await store.etcd.range(ALL);
-  const etcd = new EtcdService(store.calls, copyEntries, 100_000);
-  const request = { ...ALL, limit: 10_000 };
-  const expected = { revision, kvs: kvs.slice(0, 1_024), more: true, count: 1_500 };
-  assertEquals(await etcd.range(request), expected);
-  await etcd.put({ key });
-  assertEquals((await etcd.range({ ...request, revision })).count, 1_500);
-  assertEquals(await outcome(etcd.range({ ...request, sortTarget: "modRevision" })), "responseTooLarge");
-});
-
 Deno.test("scopes apply to every key and range, in every branch", async () => {
   const identity = { name: "app", role: "write", scopes: [{ database, prefix: key }] } as const;
-  const etcd = new EtcdService(new Harness().node.createService(identity), copyEntries, 1e6);
+  const etcd = new EtcdService(new Harness().node.createService(identity), copyEntries);
   for (const [end, single, expected] of [["l", "k1", "ok"], ["m", "l", "forbidden"]] as const) {
     const span = { key, rangeEnd: bytes(end) };
     const range = { from: key, before: span.rangeEnd };

@@ -54,6 +54,7 @@ class Fixture implements AsyncDisposable {
     this.#port = listener.addr.port;
     const now = () => this.nowMs;
     this.listener = new ClientListener({
+      gate: { isPaused: false, whenFinished() {} },
       forwarding: {
         node: 1,
         platform: { connect: () => () => {}, after: () => () => {} },

@@ -20,6 +20,7 @@ function afterRemoval() {
     node: 2,
     storage: directory,
     store: {
+      slicer: { isPaused: false },
       lastApplied: 1,
       approximateBytes: 1,
       snapshotPages: () => [Uint8Array.of(1)].values(),

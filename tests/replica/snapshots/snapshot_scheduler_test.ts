@@ -27,7 +27,11 @@ Deno.test("a snapshot request fails with a warning instead of returning a corrup
         );
       },
     },
-    store: { lastApplied: snapshot.index, *snapshotPages() {} } as unknown as ReplicatedState,
+    store: {
+      slicer: { isPaused: false },
+      lastApplied: snapshot.index,
+      *snapshotPages() {},
+    } as unknown as ReplicatedState,
     ...options,
     termAt: () => 1,
     emit() {},

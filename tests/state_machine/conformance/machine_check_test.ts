@@ -66,7 +66,7 @@ slowTest("the key-value store conforms, including with large snapshot pages", ()
       encodeStoreCommand("renewLease", { lease: 31 }),
       encodeStoreCommand("revokeLease", { lease: 31 }),
       encodeStoreCommand("dropDatabase", { database: "other" }),
-      encodeStoreCommand("deleteSome", { database: "", from: bytes("c"), before: bytes("d") }),
+      encodeStoreCommand("deleteRange", { database: "", from: bytes("c"), before: bytes("d") }),
     ],
     queries: [
       Uint8Array.of(1, 97),

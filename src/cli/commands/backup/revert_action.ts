@@ -9,7 +9,6 @@ import {
   LOCK_DATABASE,
   MAX_CHECKS,
   MAX_PUT_BYTES_PER_MESSAGE,
-  MAX_REVISION_BYTES,
   type Mutation,
   MUTATION_DEFAULTS,
   QUEUE_DATABASE,
@@ -238,21 +237,19 @@ async function applySteps(
   return conflicts;
 }
 
-/** A batch of several steps fits any node's frame limit, and the values that it replaces fit in a revision. */
+/** A batch of several steps fits any node's frame limit. */
 function* splitIntoBatches(steps: readonly Step[]): Generator<Step[]> {
   let batch: Step[] = [];
-  let [bytes, replacedBytes] = [0, 0];
+  let bytes = 0;
   for (const step of steps) {
     const stepBytes = 2 * step.key.length + (step.earlier?.value.length ?? 0) + STEP_OVERHEAD_BYTES;
-    const isFull = batch.length === MAX_CHECKS || bytes + stepBytes > MAX_PUT_BYTES_PER_MESSAGE ||
-      replacedBytes > MAX_REVISION_BYTES / 2;
+    const isFull = batch.length === MAX_CHECKS || bytes + stepBytes > MAX_PUT_BYTES_PER_MESSAGE;
     if (isFull && batch.length > 0) {
       yield batch;
-      [batch, bytes, replacedBytes] = [[], 0, 0];
+      [batch, bytes] = [[], 0];
     }
     batch.push(step);
     bytes += stepBytes;
-    replacedBytes += step.current?.value.length ?? 0;
   }
   if (batch.length > 0) yield batch;
 }

@@ -228,7 +228,7 @@ runs again after a conflict. If it fails, nothing is changed.`,
       {
         name: "prefix",
         value: "P",
-        summary: "delete all keys with this prefix, in batches (not atomically)",
+        summary: "delete all keys with this prefix, atomically",
       },
       { name: "all", summary: "delete every key of the database" },
       DB,

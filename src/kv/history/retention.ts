@@ -1,0 +1,130 @@
+/**
+ * Local copies of trimmed changes, for responses and watchers that have begun. They are not replicated: no digest,
+ * snapshot, quota or command sees them, so trimming never waits for a reader.
+ *
+ * @module
+ */
+import { ByteArena } from "../../../packraft/mod.ts";
+import type { EntryStore, EntryView } from "../engine/entry_store.ts";
+
+/** Per database, in addition to the largest retained revision, which may have any size. */
+export const MAX_RETAINED_BYTES = 32 * 1024 * 1024;
+/** That exception ends if no reader has used it for this long. */
+export const MAX_UNREAD_MS = 30_000;
+/** The objects of one copy. */
+const CHANGE_BYTES = 160;
+const SWEEP_MS = 1_000;
+/** A search for the oldest reader visits every watcher, so its result is used for this many changes. */
+const CHANGES_PER_SEARCH = 512;
+
+/** The changes just before an undo log's start. */
+export class RetainedChanges {
+  /** The position of the oldest. */
+  start: number;
+  /** The keys whose last change is a deletion here. Those of dropped changes stay, and are ignored. */
+  readonly tombstones: EntryStore;
+  readonly #copies = new ByteArena();
+  /** From position `#base` on. */
+  #changes: (EntryView | undefined)[] = [];
+  #base: number;
+  #sizeBytes = 0;
+  #newest = { revision: 0, end: 0, sizeBytes: 0 };
+  #largest = this.#newest;
+  #unreadMs = 0;
+
+  constructor(start: number, tombstones: EntryStore) {
+    this.start = this.#base = start;
+    this.tombstones = tombstones;
+  }
+
+  at(position: number): EntryView {
+    this.#unreadMs = 0;
+    return this.#changes[position - this.#base]!;
+  }
+
+  add(change: EntryView, revision: number): void {
+    const end = this.#base + this.#changes.push({ ...change, bytes: this.#copies.copy(change.bytes) });
+    if (revision !== this.#newest.revision) this.#newest = { revision, end, sizeBytes: 0 };
+    this.#newest.end = end;
+    this.#newest.sizeBytes += CHANGE_BYTES + change.bytes.length;
+    this.#sizeBytes += CHANGE_BYTES + change.bytes.length;
+    if (this.#newest.sizeBytes > this.#exemptBytes) this.#largest = this.#newest;
+    while (this.#sizeBytes > MAX_RETAINED_BYTES + this.#exemptBytes) this.dropBefore(this.start + 1);
+  }
+
+  get #exemptBytes(): number {
+    return this.#largest.end > this.start ? this.#largest.sizeBytes : 0;
+  }
+
+  dropBefore(position: number): void {
+    for (; this.start < position; this.start++) {
+      this.#sizeBytes -= CHANGE_BYTES + this.#changes[this.start - this.#base]!.bytes.length;
+      this.#changes[this.start - this.#base] = undefined;
+    }
+    if (this.start - this.#base <= this.#changes.length / 2) return;
+    this.#changes = this.#changes.slice(this.start - this.#base);
+    this.#base = this.start;
+  }
+
+  /** Call once per sweep. Returns whether to drop everything, even if a reader needs it. */
+  checkExcess(): boolean {
+    this.#unreadMs += SWEEP_MS;
+    return (this.#unreadMs > MAX_UNREAD_MS && this.#sizeBytes > MAX_RETAINED_BYTES) ||
+      this.tombstones.usedBytes > MAX_RETAINED_BYTES + this.#exemptBytes;
+  }
+}
+
+interface RetainingLog {
+  readonly start: number;
+  readonly readableStart: number;
+  releaseBefore(position: number): void;
+}
+
+/** Tracks the positions that readers need. Like those, it outlives a snapshot install. */
+export class HistoryReaders {
+  readonly #reads = new Set<{ readonly database: string; readonly position: number }>();
+  readonly #findOldestWatcher: (database: string) => number;
+  /** By database: the oldest needed position, and the change from which that is out of date. */
+  readonly #searches = new Map<string, { oldest: number; readonly before: number }>();
+  #sweptMs = -Infinity;
+
+  /** @param findOldestWatcher the oldest position that a current watcher needs, now or later */
+  constructor(findOldestWatcher: (database: string) => number) {
+    this.#findOldestWatcher = findOldestWatcher;
+  }
+
+  /** Returns a function that removes the read again. */
+  add(database: string, position: number): () => void {
+    const read = { database, position };
+    const search = this.#searches.get(database);
+    if (search !== undefined) search.oldest = Math.min(search.oldest, position);
+    this.#reads.add(read);
+    return () => void this.#reads.delete(read);
+  }
+
+  isNeeded(database: string, position: number): boolean {
+    let search = this.#searches.get(database);
+    if (search === undefined || position >= search.before) {
+      const oldest = this.#findOldest(database);
+      // Readers may well have moved on by the time that trimming gets to them.
+      const before = Math.min(position + CHANGES_PER_SEARCH, oldest > position ? oldest : Infinity);
+      this.#searches.set(database, search = { oldest, before });
+    }
+    return position >= search.oldest;
+  }
+
+  sweep(histories: readonly { readonly name: string; readonly log: RetainingLog }[], nowMs: number): void {
+    if (nowMs < this.#sweptMs + SWEEP_MS) return;
+    this.#sweptMs = nowMs;
+    this.#searches.clear();
+    for (const { name, log } of histories) {
+      if (log.readableStart < log.start) log.releaseBefore(this.#findOldest(name));
+    }
+  }
+
+  #findOldest(database: string): number {
+    let oldest = this.#findOldestWatcher(database);
+    for (const read of this.#reads) if (read.database === database) oldest = Math.min(oldest, read.position);
+    return oldest;
+  }
+}

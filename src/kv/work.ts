@@ -1,0 +1,25 @@
+/**
+ * Composes the parts of a command. A part returns a generator only if it may be long, so a put creates none.
+ *
+ * @module
+ */
+import type { Sliced } from "../encodings/mod.ts";
+
+/** A command's result, or the work that produces it. */
+export type CommandWork = Uint8Array | Sliced<Uint8Array>;
+
+/** This many writes of single keys take a few milliseconds, whatever they replace. */
+export const MAX_UNSLICED_WRITES = 2;
+
+/** Calls `finish` after `work`, or immediately if there is none. */
+export function andThen<Value>(
+  work: Sliced<Value> | undefined,
+  finish: (value?: Value) => CommandWork,
+): CommandWork {
+  return work === undefined ? finish() : chain(work, finish);
+}
+
+function* chain<Value>(work: Sliced<Value>, finish: (value: Value) => CommandWork): Sliced<Uint8Array> {
+  const rest = finish(yield* work);
+  return rest instanceof Uint8Array ? rest : yield* rest;
+}

@@ -1,0 +1,128 @@
+/**
+ * The events of one watch response. If they are too many, or the stream cannot be charged for them, they are only
+ * measured here and read again while the response is sent.
+ *
+ * @module
+ */
+import { ETCD_DATABASE, MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
+import type { RevisionEvent, WatchRequest } from "../../client/mod.ts";
+import { type Change, type HistoryWatcher, isDeletion } from "../../kv/mod.ts";
+import type { StoreService } from "../store_service.ts";
+import type { EventCache } from "../watch_cursor.ts";
+import { estimateEntryBytes, readEach, ReadSize, RetainedRead } from "./retained_read.ts";
+
+/** A single event may be larger, since all watchers share its bytes. */
+const MAX_INLINE_BYTES = 128 * 1024;
+
+export interface EventSink<Event extends { readonly length: number }> {
+  /** Shared by all sinks with the same encoding. */
+  readonly cache: EventCache<Event>;
+  /** The event's bytes are views of the store. */
+  encode(event: RevisionEvent): Event;
+  /** The length that `encode` would return. */
+  measure(event: RevisionEvent): number;
+  /** Returns false, and charges nothing, if an increase does not fit. */
+  tryCharge(deltaBytes: number): boolean;
+}
+
+/** Whole revisions, in one of two forms. */
+export interface BatchEvents<Event> {
+  /** Their length stays charged to the sink. */
+  readonly events?: readonly Event[];
+  /** One read per fragment. The sink must dispose them. */
+  readonly streamed?: readonly RetainedRead<RevisionEvent>[];
+}
+
+/** The changes at the positions `[start, end)`. */
+interface Fragment {
+  readonly start: number;
+  end: number;
+  readonly size: ReadSize;
+}
+
+export class EventBatch<Event extends { readonly length: number }> {
+  sizeBytes = 0;
+  lastRevision = 0;
+  readonly #fragments: Fragment[] = [];
+  /** Undefined once the batch is to be streamed. */
+  #events: Event[] | undefined = [];
+  #release: (() => void) | undefined;
+
+  constructor(
+    readonly store: StoreService,
+    readonly sink: EventSink<Event>,
+    readonly cursor: HistoryWatcher,
+    readonly request: Pick<WatchRequest, "noPut" | "noDelete"> & { readonly fragment?: boolean },
+  ) {}
+
+  /** Returns the size of the change's event in bytes. */
+  add(change: Change): number {
+    const { position, revision } = change;
+    this.lastRevision = revision;
+    if (this.#isFiltered(change)) return 0;
+    const sizeBytes = this.#events
+      ? this.#encode(change, this.#events)
+      : this.sink.measure(this.cursor.readEvent(change));
+    let last = this.#fragments.at(-1);
+    if (last === undefined || (this.request.fragment && last.size.totalBytes + sizeBytes > MAX_VALUE_BYTES)) {
+      this.#fragments.push(last = { start: position, end: 0, size: new ReadSize() });
+    }
+    last.end = position + 1;
+    last.size.add(sizeBytes);
+    this.sizeBytes += sizeBytes;
+    return sizeBytes;
+  }
+
+  /** Call before yielding: the cursor has moved on, and no longer keeps these changes. */
+  retain(): void {
+    const [first] = this.#fragments;
+    this.#release ??= first && this.store.replica.machine.retainHistory(ETCD_DATABASE, first.start);
+  }
+
+  /** Undefined if there are no events. */
+  finish(): BatchEvents<Event> | undefined {
+    this.#release?.();
+    if (this.#fragments.length === 0) return undefined;
+    return this.#events
+      ? { events: this.#events }
+      : { streamed: this.#fragments.map((each) => this.#reread(each)) };
+  }
+
+  discard(): void {
+    this.#release?.();
+    this.#dropEvents();
+  }
+
+  #encode(change: Change, events: Event[]): number {
+    const { cursor, sink } = this;
+    const id = cursor.includesPrevious(change) ? -change.position : change.position;
+    const event = sink.cache.get(id) ?? sink.cache.add(id, sink.encode(cursor.readEvent(change)));
+    const fits = events.length === 0 || this.sizeBytes + event.length <= MAX_INLINE_BYTES;
+    if (fits && sink.tryCharge(event.length)) events.push(event);
+    else this.#dropEvents();
+    return event.length;
+  }
+
+  #dropEvents(): void {
+    if (this.#events !== undefined) this.sink.tryCharge(-this.sizeBytes);
+    this.#events = undefined;
+  }
+
+  #isFiltered({ kind }: Change): boolean {
+    return (isDeletion(kind) ? this.request.noDelete : this.request.noPut) === true;
+  }
+
+  #reread({ start, end, size }: Fragment): RetainedRead<RevisionEvent> {
+    const readSlice = readEach(start, end, estimateEventBytes, ({ log }, position) => {
+      const change = log.at(position);
+      return this.cursor.watches(change.key) && !this.#isFiltered(change)
+        ? this.cursor.readEvent(change)
+        : undefined;
+    });
+    return new RetainedRead(this.store, start, readSlice, size);
+  }
+}
+
+function estimateEventBytes({ kv, prevKv }: RevisionEvent): number {
+  return estimateEntryBytes(kv) + estimateEntryBytes(prevKv);
+}

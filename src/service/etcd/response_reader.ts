@@ -1,0 +1,172 @@
+/**
+ * Reads the keys of one response. A few are encoded immediately. Otherwise a first pass only measures them, because a
+ * gRPC message starts with its length, and they are read again while the response is sent.
+ *
+ * @module
+ */
+import { ETCD_DATABASE, type HistoryEntry, type HistoryPage } from "../../../packraft/mod.ts";
+import {
+  historyError,
+  MAX_SORTED_VALUE_BYTES,
+  type RangeRequest,
+  type RangeResponse,
+  TimeoutError,
+  toHistoryRead,
+} from "../../client/mod.ts";
+import { RangeRead } from "../../kv/mod.ts";
+import type { ScanPermit, StoreService } from "../store_service.ts";
+import { readKeys, readPage, readRange, ReadSize, RetainedRead, type SliceReader } from "./retained_read.ts";
+import { sortRange, toUnsorted } from "./sorting.ts";
+import type { PendingRead } from "./transaction.ts";
+
+/** A response holds at most this much until it is sent. */
+const MAX_INLINE_BYTES = 15 * 1024;
+/** What gRPC's clients accept, less room for the other fields. */
+const MAX_RESPONSE_BYTES = 2 ** 31 - 2 ** 20;
+/** The objects of a copied key. */
+const KEY_BYTES = 200;
+
+type Kind = PendingRead<never>["kind"];
+
+/** Converts a slice of a response while its bytes, which are views of the store, are valid. */
+export type EntryEncoder<Kv> = (entries: readonly HistoryEntry[], kind: Kind) => Kv[];
+
+export interface EntryStreamer<Kv> {
+  /** Whether the client has left. */
+  readonly isClosed: boolean;
+  /** The encoded size in bytes. */
+  measure(entries: readonly HistoryEntry[], kind: Kind): number;
+  /** Returns what stands for the entries in the response. The streamer must dispose the read. */
+  defer(read: RetainedRead<HistoryEntry>, kind: Kind): Kv;
+}
+
+export interface EtcdOptions<Kv> {
+  readonly timeoutMs?: number;
+  /** The caller releases it. */
+  readonly permit?: ScanPermit;
+  /** Without one, the response is built in memory. */
+  readonly streamer?: EntryStreamer<Kv>;
+}
+
+export class ResponseReader<Kv> {
+  readonly #store: StoreService;
+  readonly #encode: EntryEncoder<Kv>;
+  readonly #options: EtcdOptions<Kv>;
+  #inlineBytes = 0;
+  #measuredBytes = 0;
+
+  constructor(store: StoreService, encode: EntryEncoder<Kv>, options: EtcdOptions<Kv>) {
+    this.#store = store;
+    this.#encode = encode;
+    this.#options = options;
+  }
+
+  /** @param position that of a transaction's operation, or else 0 */
+  async read(kind: Kind, request: RangeRequest, position: number): Promise<RangeResponse<Kv>> {
+    const isByKey = (request.sortTarget ?? "key") === "key";
+    const read = toHistoryRead(ETCD_DATABASE, isByKey ? request : toUnsorted(request), position);
+    const isSorted = !isByKey && read.select !== "count";
+    this.#store.authorize("readHistory", read);
+    const scan = new RangeRead(read);
+    const options = { timeoutMs: this.#options.timeoutMs, stale: position > 0 || request.serializable };
+    return await this.#store.replica.read(options, () => {
+      const page = this.#readPage(scan);
+      if (scan.done && this.#inlineBytes + scan.returnedBytes <= MAX_INLINE_BYTES) {
+        this.#inlineBytes += scan.returnedBytes;
+        const { revision, kvs, more, count } = sortRange(request, toResponse(page, page.entries));
+        return { revision, kvs: kvs.length > 0 ? this.#encode(kvs, kind) : [], more, count };
+      }
+      const size = new ReadSize();
+      if (!isSorted) this.#measure(size, page.entries, kind);
+      const release = this.#store.machine.retainHistory(ETCD_DATABASE, scan.position);
+      const rest = isSorted
+        ? this.#readSorted(request, scan, page.revision)
+        : this.#readRest(kind, scan, size, toResponse(page, []));
+      return rest.finally(release);
+    });
+  }
+
+  async #readRest(
+    kind: Kind,
+    scan: RangeRead,
+    size: ReadSize,
+    response: RangeResponse<Kv>,
+  ): Promise<RangeResponse<Kv>> {
+    while (!scan.done) {
+      response = await this.#runSlice(() => {
+        const page = this.#readPage(scan);
+        this.#measure(size, page.entries, kind);
+        return toResponse(page, []);
+      });
+    }
+    return {
+      ...response,
+      kvs: await this.#defer(kind, scan.position, readRange(scan.repeat({ skipCount: true })), size),
+    };
+  }
+
+  /** A sort needs all its keys in memory, so it needs a permit, and holds nothing while it waits for that. */
+  async #readSorted(request: RangeRequest, first: RangeRead, revision: number): Promise<RangeResponse<Kv>> {
+    await this.#options.permit?.acquire();
+    const scan = first.repeat({ select: request.sortTarget === "value" ? "entries" : "keys" });
+    const entries: HistoryEntry[] = [];
+    let valueBytes = 0;
+    const collect = () => {
+      const page = this.#readPage(scan);
+      for (const { value } of page.entries) valueBytes += value.length;
+      if (valueBytes > MAX_SORTED_VALUE_BYTES) throw historyError("sortTooLarge", valueBytes);
+      entries.push(...copyEntries(page.entries));
+      return scan.done ? sortRange(request, toResponse(page, entries)) : undefined;
+    };
+    let sorted: RangeResponse | undefined;
+    while (sorted === undefined) sorted = await this.#runSlice(collect);
+    const keys = sorted.kvs.map(({ key }) => key);
+    const open = () => readKeys(keys, scan.position, request.keysOnly);
+    using sizing = new RetainedRead(this.#store, scan.position, open());
+    const { size } = sizing;
+    while (await sizing.next((entries) => this.#measure(size, entries, "range")));
+    size.heldBytes = keys.reduce((sum, { length }) => sum + KEY_BYTES + length, 0);
+    return { ...sorted, revision, kvs: await this.#defer("range", scan.position, open(), size) };
+  }
+
+  async #defer(
+    kind: Kind,
+    position: number,
+    readSlice: SliceReader<HistoryEntry>,
+    size: ReadSize,
+  ): Promise<Kv[]> {
+    if (size.totalBytes === 0) return [];
+    const read = new RetainedRead(this.#store, position, readSlice, size);
+    const { streamer } = this.#options;
+    if (streamer !== undefined) return [streamer.defer(read, kind)];
+    using _ = read;
+    const slices: Kv[][] = [];
+    for (let slice; (slice = await read.next((entries) => this.#encode(entries, kind)));) slices.push(slice);
+    return slices.flat();
+  }
+
+  #measure(size: ReadSize, entries: readonly HistoryEntry[], kind: Kind): ReadSize {
+    const { streamer } = this.#options;
+    if (streamer?.isClosed) throw new TimeoutError("the request was cancelled");
+    const sizeBytes = streamer?.measure(entries, kind) ?? entries.length;
+    if ((this.#measuredBytes += sizeBytes) > MAX_RESPONSE_BYTES) throw historyError("responseTooLarge");
+    size.add(sizeBytes);
+    return size;
+  }
+
+  #readPage(scan: RangeRead): HistoryPage {
+    return readPage(scan, this.#store.machine.histories.get(ETCD_DATABASE));
+  }
+
+  #runSlice<Result>(work: () => Result): Promise<Result> {
+    return this.#store.replica.runSlice("large", work);
+  }
+}
+
+function toResponse<Kv>({ revision, hasMore, count }: HistoryPage, kvs: readonly Kv[]): RangeResponse<Kv> {
+  return { revision, kvs, more: hasMore, count };
+}
+
+export function copyEntries(entries: readonly HistoryEntry[]): HistoryEntry[] {
+  return entries.map((entry) => ({ ...entry, key: entry.key.slice(), value: entry.value.slice() }));
+}

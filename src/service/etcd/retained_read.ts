@@ -1,0 +1,125 @@
+/**
+ * Reads from a fixed position of etcd's history at the pace of a client. The node retains what such a read needs
+ * across compactions, within the bounds in `src/kv/history/retention.ts`.
+ *
+ * @module
+ */
+import { ETCD_DATABASE, type HistoryEntry } from "../../../packraft/mod.ts";
+import { clientClosed, EMPTY, historyError } from "../../client/mod.ts";
+import type { History, RangeRead } from "../../kv/mod.ts";
+import type { StoreService } from "../store_service.ts";
+
+const SLICE_ITEMS = 512;
+const SLICE_BYTES = 128 * 1024;
+/** More than the encoding adds to an entry. */
+const ENTRY_BYTES = 80;
+
+/** Does about a millisecond of work. Returns views of the store, possibly none, or undefined at the end. */
+export type SliceReader<Item> = (history: History) => readonly Item[] | undefined;
+
+/** The result of a sizing pass, in the caller's encoding. */
+export class ReadSize {
+  totalBytes = 0;
+  /** The largest slice or event. */
+  largestBytes = 0;
+  /** Memory that the read holds besides its current slice. */
+  heldBytes = 0;
+
+  add(sizeBytes: number): void {
+    this.totalBytes += sizeBytes;
+    this.largestBytes = Math.max(this.largestBytes, sizeBytes);
+  }
+}
+
+/** Must be disposed. */
+export class RetainedRead<Item> implements Disposable {
+  readonly size: ReadSize;
+  readonly #store: StoreService;
+  readonly #position: number;
+  readonly #readSlice: SliceReader<Item>;
+  #release: (() => void) | undefined;
+
+  /** The caller has authorized the read. */
+  constructor(store: StoreService, position: number, readSlice: SliceReader<Item>, size = new ReadSize()) {
+    this.size = size;
+    this.#store = store;
+    this.#position = position;
+    this.#readSlice = readSlice;
+    this.#release = store.replica.machine.retainHistory(ETCD_DATABASE, position);
+  }
+
+  /** Converts the next items in the step that reads them. Resolves to undefined at the end. Fails like `take`. */
+  async next<Result extends object>(
+    convert: (items: readonly Item[]) => Result,
+  ): Promise<Result | undefined> {
+    const step = () => {
+      const items = this.take();
+      return items && (items.length > 0 && convert(items));
+    };
+    for (;;) {
+      const result = await this.#store.replica.runSlice("large", step);
+      if (result !== false) return result;
+    }
+  }
+
+  /** Reads a slice now. @throws ClientError with the reason "compacted" if the position is no longer retained */
+  take(): readonly Item[] | undefined {
+    if (this.#release === undefined) throw clientClosed();
+    const history = this.#store.machine.histories.get(ETCD_DATABASE)!;
+    if (this.#position < history.log.readableStart) throw historyError("compacted");
+    return this.#readSlice(history);
+  }
+
+  [Symbol.dispose](): void {
+    this.#release?.();
+    this.#release = undefined;
+  }
+}
+
+export function readRange(scan: RangeRead): SliceReader<HistoryEntry> {
+  return (history) => scan.done ? undefined : readPage(scan, history).entries;
+}
+
+/** @throws RejectedError */
+export function readPage(scan: RangeRead, history: History | undefined): ReturnType<RangeRead["next"]> {
+  const page = scan.next(history);
+  if (page.status !== "ok") throw historyError(page.status);
+  return page;
+}
+
+/** The keys must exist at `position`. */
+export function readKeys(
+  keys: readonly Uint8Array[],
+  position: number,
+  keysOnly = false,
+): SliceReader<HistoryEntry> {
+  return readEach(0, keys.length, estimateEntryBytes, (history, at) => {
+    const entry = history.get(keys[at]!, position)!;
+    return keysOnly ? { ...entry, value: EMPTY } : entry;
+  });
+}
+
+/** Calls `read` for the numbers in `[at, end)`, and skips those without an item. */
+export function readEach<Item>(
+  at: number,
+  end: number,
+  estimateBytes: (item: Item) => number,
+  read: (history: History, at: number) => Item | undefined,
+): SliceReader<Item> {
+  return (history) => {
+    if (at === end) return undefined;
+    const items: Item[] = [];
+    const stop = Math.min(end, at + SLICE_ITEMS);
+    for (let sizeBytes = 0; at < stop; at++) {
+      const item = read(history, at);
+      if (item === undefined) continue;
+      if ((sizeBytes += estimateBytes(item)) > SLICE_BYTES && items.length > 0) break;
+      items.push(item);
+    }
+    return items;
+  };
+}
+
+export function estimateEntryBytes(entry: HistoryEntry | undefined): number {
+  return entry === undefined ? 0 : ENTRY_BYTES + entry.key.length + entry.value.length;
+}

@@ -1,0 +1,40 @@
+/** Responses that are encoded while they are sent. */
+import { fromBinary } from "@bufbuild/protobuf";
+import { assert, assertEquals, assertLess } from "@std/assert";
+import { concat } from "@std/bytes";
+import { toGrpcError } from "../../../src/http/etcd/errors.ts";
+import { RangeResponseSchema } from "../../../src/http/etcd/etcd_pb.ts";
+import { GRPC } from "../../../src/http/etcd/grpc.ts";
+import { createEntryEncoder, KeyValueStreamer } from "../../../src/http/etcd/kv.ts";
+import { StreamedResponse } from "../../../src/http/etcd/streaming.ts";
+import { MAX_RETAINED_BYTES } from "../../../src/kv/history/retention.ts";
+import { EtcdService } from "../../../src/service/mod.ts";
+import { ALL, Harness, outcome } from "../../kv/history/harness.ts";
+
+Deno.test("a response holds one slice and survives compaction, and beyond the bound ends as Unavailable", async () => {
+  const store = new Harness();
+  const etcd = new EtcdService(store.calls, createEntryEncoder(GRPC));
+  const streamer = new KeyValueStreamer(GRPC, { isClosed: false, onClose() {} });
+  const put = (n: number, sizeBytes: number) =>
+    etcd.put({ key: Uint8Array.of(n), value: new Uint8Array(sizeBytes).fill(n) });
+  for (const [overwriteCount, status] of [[3, "0"], [MAX_RETAINED_BYTES / 2 ** 20 + 4, "14"]] as const) {
+    for (let n = 1; n <= 20; n++) await put(n, 100_000);
+    const encoded = GRPC.encode(RangeResponseSchema, { ...await etcd.range(ALL, { streamer }) }, false);
+    const response = new StreamedResponse(GRPC, encoded, toGrpcError);
+    assertLess(response.length, 300_000);
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of response.body) {
+      if (chunks.push(chunk.slice()) !== 3) continue;
+      for (let i = 0; i < overwriteCount; i++) await put(20, 2 ** 20);
+      await etcd.history.compact(store.machine.etcdRevision);
+      store.pass(2_000);
+    }
+    const body = concat(chunks);
+    const { kvs, count } = fromBinary(RangeResponseSchema, body.subarray(5));
+    assertEquals([GRPC.findEnd(body), count, response.trailers?.["grpc-status"]], [body.length, 20n, status]);
+    assertEquals(kvs.length, status === "0" ? 20 : 4);
+    assert(kvs.every(({ value }, at) => value.length === 100_000 && value.at(-1) === at + 1));
+  }
+  streamer.measure = () => 2 ** 30;
+  assertEquals(await outcome(etcd.range(ALL, { streamer })), "responseTooLarge");
+});

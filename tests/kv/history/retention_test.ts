@@ -1,0 +1,113 @@
+/** Reads and watches that compaction overtakes. The harness checks that retention leaves the digest alone. */
+import { assert, assertEquals } from "@std/assert";
+import { ByteReader, WATCH_EVENTS } from "../../../packraft/mod.ts";
+import { MAX_RETAINED_BYTES, MAX_UNREAD_MS } from "../../../src/kv/history/retention.ts";
+import { KeyValueMachine } from "../../../src/kv/mod.ts";
+import { Random } from "../../../src/platform/virtual/mod.ts";
+import { format } from "../../../src/sim/etcd/checker.ts";
+import { bytes } from "../commands.ts";
+import { atomic, encodeStoreCommand, encodeStoreQuery, mutation } from "../store_commands.ts";
+import { ALL, drain, Harness, outcome } from "./harness.ts";
+
+const database = "etcd";
+const name = (n: number) => `${n}`.padStart(5, "0");
+
+function fill(store: Pick<Harness, "apply">, count: number, value = ""): void {
+  for (let i = 0; i < count; i++) store.apply(atomic([mutation("set", name(i), value)], { database }));
+}
+
+/** Trims every change so far. */
+function compact(store: Harness): void {
+  store.apply(atomic([mutation("set", "~")], { database }));
+  store.apply(encodeStoreCommand("compact", { database, revision: store.machine.etcdRevision }));
+  store.pass(2_000);
+  store.machine.releaseRetained(store.elapsedMs);
+}
+
+function countRetained({ machine }: Harness): number {
+  const { log } = machine.histories.get(database)!;
+  return log.start - log.readableStart;
+}
+
+Deno.test("a range keeps its revision through writes and compactions, and then retains nothing", async () => {
+  const store = new Harness();
+  const variants = [{}, { sortOrder: "descend" }, { limit: 700 }, { sortTarget: "modRevision" }] as const;
+  for (const [seed, variant] of variants.entries()) {
+    const random = new Random(seed, "retention");
+    fill(store, 1_200);
+    const expected = await store.etcd.range({ ...ALL, ...variant });
+    let sliceCount = 0;
+    store.interleave = () => {
+      if (sliceCount++ === 0) return;
+      for (let i = 0; i < 200; i++) {
+        const kind = random.pick(["set", "delete"] as const);
+        store.apply(atomic([mutation(kind, name(random.below(300) * 5), `${i}`)], { database }));
+        if (i === 150) compact(store);
+      }
+    };
+    assert(format(await store.etcd.range({ ...ALL, ...variant })) === format(expected), `seed ${seed}`);
+    store.interleave = () => {};
+    assert(countRetained(store) > 0);
+    assertEquals(await outcome(store.etcd.range({ ...ALL, revision: expected.revision })), "compacted");
+    store.machine.releaseRetained(store.elapsedMs += 1_000);
+    assertEquals(countRetained(store), 0);
+  }
+});
+
+Deno.test("a comparison of a large range sees one revision", async () => {
+  const store = new Harness();
+  fill(store, 1_000);
+  const compare = [{ ...ALL, target: "writeCount", operator: "equal", operand: 1n }] as const;
+  let sliceCount = 0;
+  store.interleave = () =>
+    void (++sliceCount === 3 && store.apply(atomic([mutation("set", name(999))], { database })));
+  assertEquals(await store.etcd.txn({ compare }), { revision: 1_001, succeeded: true, responses: [] });
+  assertEquals((await store.etcd.txn({ compare, success: [{ deleteRange: ALL }] })).succeeded, false);
+});
+
+Deno.test("a watcher gets a trimmed revision of any size, unless it stops reading", async () => {
+  const store = new Harness();
+  const count = MAX_RETAINED_BYTES / 2 ** 20 + 2;
+  fill(store, count, "x".repeat(2 ** 20));
+  const [prompt, stalled] = [store.watch(count + 1), store.watch(count + 1)];
+  assertEquals([prompt(), stalled()], [[], []]);
+  await store.etcd.deleteRange(ALL);
+  compact(store);
+  assertEquals(countRetained(store), count);
+  assertEquals(prompt().filter(({ previous }) => previous?.[0]?.value.length === 2 ** 20).length, count);
+  for (let ms = 0; ms <= MAX_UNREAD_MS; ms += 1_000) store.machine.releaseRetained(store.elapsedMs += 1_000);
+  assertEquals([countRetained(store), stalled()[0]!.compactedVersion > 0], [0, true]);
+});
+
+Deno.test("a version beyond the watch buffer is delivered whole, with pauses, and not to a watch that began within it", () => {
+  const machine = new KeyValueMachine(1, 16 * 1024);
+  let index = 1;
+  const apply = (command: Uint8Array) =>
+    machine.apply(command, { index: ++index, timeMs: 1, elapsedMs: 1, digest: 0 });
+  const subscribe = (before: string, previous = false) => {
+    const ranges = [{ from: bytes(""), before: bytes(before) }];
+    return machine.subscribe(
+      encodeStoreQuery("watch", { database, keys: [], ranges, afterVersion: 0, previous }),
+      () => {},
+    );
+  };
+  fill({ apply }, 20_000);
+  const watchers = [subscribe(""), subscribe(name(1)), subscribe(name(1), true)];
+  let stepCount = 0;
+  machine.slicer.shouldPause = () => ++stepCount === 100;
+  apply(atomic([mutation("deleteRange", "")], { database }));
+  watchers.push(subscribe(""), subscribe("", true));
+  machine.slicer.resume();
+  fill({ apply }, 1);
+  const countsByVersion = watchers.map((watcher) => {
+    const counts = [0];
+    for (
+      const { changes, more } of drain(watcher).map((record) => WATCH_EVENTS.read(new ByteReader(record)))
+    ) {
+      counts[counts.length - 1]! += changes.length;
+      if (!more) counts.push(0);
+    }
+    return counts.slice(0, -1);
+  });
+  assertEquals(countsByVersion, [[20_000, 1], [1, 1], [1, 1], [1], [1]]);
+});
