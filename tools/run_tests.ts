@@ -81,6 +81,7 @@ const NOT_ONE_SHOT = [
   "counter_test.ts",
   "http_clients_test.ts",
   "etcd_clients_test.ts",
+  "etcd_migration_test.ts",
   "http_memory_test.ts",
   "kv_connect_test.ts",
   "library_test.ts",

@@ -91,13 +91,19 @@ export type Transaction = {
   readonly database: string;
   readonly comparisons: readonly Comparison[];
   readonly operations: readonly Operation[];
+  /** Ranges that the sender may write. To use a lease that has no owner, they must contain all its keys. */
+  readonly writable?: readonly KeyRange[];
 };
 /** Schema for {@linkcode Transaction}. */
-export const TRANSACTION: Schema<Transaction> = record({
-  database: DATABASE_NAME,
-  comparisons: list(COMPARISON, { max: MAX_TRANSACTION_STEPS }),
-  operations: list(OPERATION, { max: MAX_TRANSACTION_STEPS }),
-});
+export const TRANSACTION: Schema<Transaction> = withOptional(
+  record({
+    database: DATABASE_NAME,
+    comparisons: list(COMPARISON, { max: MAX_TRANSACTION_STEPS }),
+    operations: list(OPERATION, { max: MAX_TRANSACTION_STEPS }),
+    writable: list(KEY_RANGE, { max: MAX_WATCHED }),
+  }),
+  "writable",
+);
 
 /** Follows the AtomicResult of a successful history command. */
 export type HistoryResult = {
@@ -276,14 +282,20 @@ export type AliasedLease = {
   readonly alias: bigint;
   /** Nonzero for `grant` only. */
   readonly ttlMs: number;
+  /** As in a {@linkcode Transaction}. */
+  readonly writable?: readonly KeyRange[];
 };
 /** Schema for {@linkcode AliasedLease}. */
-export const ALIASED_LEASE: Schema<AliasedLease> = record({
-  database: DATABASE_NAME,
-  action: oneOf("grant", "renew", "revoke"),
-  alias: int64,
-  ttlMs: varint,
-});
+export const ALIASED_LEASE: Schema<AliasedLease> = withOptional(
+  record({
+    database: DATABASE_NAME,
+    action: oneOf("grant", "renew", "revoke"),
+    alias: int64,
+    ttlMs: varint,
+    writable: list(KEY_RANGE, { max: MAX_WATCHED }),
+  }),
+  "writable",
+);
 
 /** Selects the lease with an alias and its keys in `ranges`. Alias 0 selects all aliased leases, without keys. */
 export type AliasQuery = {

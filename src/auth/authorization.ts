@@ -140,7 +140,11 @@ function coversCommand(identity: Identity, command: Uint8Array): boolean {
     case STORE_COMMANDS.compact.number:
       return decodeAndCheck(reader, DATABASE_NAME, (database) => coversRange(identity, database, ALL_KEYS));
     case STORE_COMMANDS.aliasedLease.number:
-      return decodeAndCheck(reader, DATABASE_NAME, (database) => hasScopeIn(identity, database));
+      return decodeAndCheck(
+        reader,
+        STORE_COMMANDS.aliasedLease.schema,
+        (fields) => coversClaim(identity, fields),
+      );
     // The store checks lease ownership when it applies the command. Here its state may lag behind the log.
     case STORE_COMMANDS.grantLease.number:
     case STORE_COMMANDS.renewLease.number:
@@ -235,14 +239,23 @@ function coversAtomic(
 }
 
 /** Checks every branch, whichever will run. */
-function coversTransaction(identity: Identity, { database, comparisons, operations }: Transaction): boolean {
-  return hasScopeIn(identity, database) &&
+function coversTransaction(identity: Identity, transaction: Transaction): boolean {
+  const { database, comparisons, operations } = transaction;
+  return coversClaim(identity, transaction) &&
     comparisons.every((range) => coversRange(identity, database, range)) &&
     operations.every((operation) =>
       operation.kind === "put"
         ? coversKey(identity, database, operation.from)
         : operation.kind === "nested" || coversRange(identity, database, operation)
     );
+}
+
+/** The store knows no scopes, so it relies on `writable` to authorize the use of a lease without an owner. */
+function coversClaim(
+  identity: Identity,
+  { database, writable = [] }: Pick<Transaction, "database" | "writable">,
+): boolean {
+  return hasScopeIn(identity, database) && coversRead(identity, { database, ranges: writable });
 }
 
 function coversAliasQuery(identity: Identity, query: AliasQuery): boolean {

@@ -293,15 +293,19 @@ Exit codes: 0 success, 1 console disabled, 2 usage error, 3 configuration error,
     destructive: true,
     summary: "create the first node of a new cluster from a backup",
     parameters: ["FILE", "DIR"],
-    options: [],
+    options: [CONFIG_OPTION],
     details:
       `Verifies FILE before writing anything. DIR is the node's own data directory, and must be empty or missing.
 Its name is the node's ID, as in data/1; any other name means node 1. Keys keep their versions and expiry
 times. Other nodes then join with empty directories.
 
-Exit codes: 0 restored, 2 usage error, 4 DIR is not empty, 5 FILE is truncated or damaged, 6 I/O error, 10
-requires a newer drafty.`,
-    examples: ["drafty restore shop.backup data/1"],
+FILE can also come from etcdctl snapshot save. Its keys go to the database etcd, with their revisions and
+leases, but without users, roles or earlier revisions. The configuration is read only for such a file, to
+find cluster.id and the storage quota.
+
+Exit codes: 0 restored, 2 usage error, 4 DIR is not empty, 5 FILE is damaged or exceeds a limit, 6 I/O
+error, 10 requires a newer drafty.`,
+    examples: ["drafty restore shop.backup data/1", "drafty restore etcd.db data/1 --config cluster.toml"],
     load: async () => (await import("./commands/data_dir/restore_command.ts")).runRestore,
   },
   {
@@ -331,7 +335,7 @@ printed).`,
     usage: ["check DIR [--json]", "check FILE [--json]"],
     options: [{ name: "json", summary: "print one JSON object" }],
     details: `DIR is the data directory of a stopped node, such as data/1. It is neither modified nor locked.
-FILE is the output of drafty backup.
+FILE is the output of drafty backup or etcdctl snapshot save.
 
 Exit codes: 0 intact, 2 usage error, 4 not a data directory, or wrong permissions or ownership, 5
 corruption or a missing segment.`,

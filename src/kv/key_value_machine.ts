@@ -57,7 +57,7 @@ import { estimateCopyBytes } from "./engine/read_views.ts";
 import { RetainedData } from "./engine/retained_data.ts";
 import { encodeSnapshot, loadPages } from "./engine/state_pages.ts";
 import { ELAPSED, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
-import { expiryAfter, Lease, type StoreTime } from "./expiry/leases.ts";
+import { expiryAfter, Lease, NO_OWNER, type StoreTime } from "./expiry/leases.ts";
 import {
   applyTransaction,
   compact,
@@ -75,6 +75,7 @@ import {
 import { readRange } from "./history/range_read.ts";
 import { HistoryReaders } from "./history/retention.ts";
 import { isValidTransaction } from "./history/transaction.ts";
+import { importState, type PortableState, RevisionView } from "./history/transfer.ts";
 import { type HistoryWatch, type HistoryWatcher, HistoryWatches } from "./history/watches.ts";
 import {
   computeEntryBytes,
@@ -258,6 +259,20 @@ export class KeyValueMachine implements StateMachine {
   /** The version of the entry at `index`, which must not precede the last `advanceVersion`. */
   versionAt(index: number): number {
     return index + this.#uncheckedState.versionOffset;
+  }
+
+  /** See {@linkcode importState}. */
+  importEtcdState(source: PortableState): number {
+    return importState(this.#state, source);
+  }
+
+  viewEtcdState(): RevisionView {
+    return new RevisionView(() => this.#state, (position) => this.retainHistory(ETCD_DATABASE, position));
+  }
+
+  /** False if the lease was imported, or if this node does not know it. Valid while a command is partly applied. */
+  hasLeaseOwner(alias: bigint): boolean {
+    return (this.#uncheckedState.leases.getByAlias(alias)?.owner ?? NO_OWNER) !== NO_OWNER;
   }
 
   /** Called when a restore or recovery starts a new cluster from this state, at log index `index`. */
@@ -518,7 +533,7 @@ export class KeyValueMachine implements StateMachine {
       if (action === "revoke") return andThen(this.#revoke(lease), finish);
       leases.renew(lease, now.elapsedMs);
       return finish();
-    });
+    }, command);
   }
 
   #changeLease(
@@ -526,10 +541,12 @@ export class KeyValueMachine implements StateMachine {
     now: StoreTime,
     principal: Principal | undefined,
     change: (lease: Lease) => CommandWork,
+    claim?: AliasedLease,
   ): CommandWork {
     const lease = this.#state.leases.get(id);
     if (lease === undefined || lease.isExpired(now)) return encodeRejection("noSuchLease");
-    const isAllowed = principal === undefined || principal.isAdmin || principal.name === lease.owner;
+    const isAllowed = principal === undefined || principal.isAdmin || principal.name === lease.owner ||
+      (claim !== undefined && this.#state.isOpenTo(lease, claim));
     if (!isAllowed) return encodeRejection("notLeaseOwner");
     return change(lease);
   }

@@ -7,6 +7,15 @@ export { type Command, decodeCommand, encodeCommand, isSingleWrite } from "./com
 export { formatStoreCommand } from "./command_text.ts";
 export type { History } from "./history/history.ts";
 export { RangeRead } from "./history/range_read.ts";
+export {
+  estimateEntryBytes,
+  estimateFixedBytes,
+  type PortableEntry,
+  type PortableLease,
+  type PortableState,
+  type RevisionView,
+  SortedMap,
+} from "./history/transfer.ts";
 export { type Change, isDeletion } from "./history/undo_log.ts";
 export type { HistoryWatch, HistoryWatcher } from "./history/watches.ts";
 export { KeyValueMachine } from "./key_value_machine.ts";

@@ -36,6 +36,7 @@ import {
 } from "./engine/entry_store.ts";
 import { quickCount, slowCount, withPauses } from "./engine/live_entries.ts";
 import { encodeRecord, writeRevisions } from "./results.ts";
+import { NO_OWNER } from "./expiry/leases.ts";
 import type { KeyValueState } from "./state.ts";
 import { type History, INITIAL_METADATA } from "./history/history.ts";
 
@@ -392,7 +393,7 @@ function createLeaseReports({ leases, now, currentElapsedMs }: KeyValueState): I
     ({ lease: { id, alias, owner, ttlMs }, expiresAtMs, keyCount }) => ({
       id,
       alias,
-      owner,
+      owner: owner === NO_OWNER ? "" : owner,
       ttlMs,
       remainingMs: Math.max(1, expiresAtMs - currentElapsedMs),
       keyCount,

@@ -4,14 +4,14 @@
  * @module
  */
 import { type EntryContext, finalizeHash, type LoggedTime, mixNumber } from "../state_machine/mod.ts";
-import { type ExpiryCutoff, type Lease, Leases, type StoreTime } from "./expiry/leases.ts";
+import { type ExpiryCutoff, type Lease, Leases, NO_OWNER, type StoreTime } from "./expiry/leases.ts";
 import type { RetainedData } from "./engine/retained_data.ts";
 import type { ExpiryIndex, KeyExpiry } from "./expiry/key_expiry.ts";
 import { EntryStore } from "./engine/entry_store.ts";
 import { type Database, Databases } from "./engine/databases.ts";
 import type { Watches } from "./watch/watches.ts";
 import type { Sliced } from "../encodings/mod.ts";
-import { QUEUE_DATABASE } from "../../packraft/mod.ts";
+import { ETCD_DATABASE, QUEUE_DATABASE, type Transaction } from "../../packraft/mod.ts";
 import { expireQueueKey } from "./queues.ts";
 import { Histories } from "./history/histories.ts";
 import type { HistoryHost } from "./history/history.ts";
@@ -124,6 +124,12 @@ export class KeyValueState implements HistoryHost {
       this.leases.hasAliases ? this.#elapsedMs + LEASE_CLOCK_MS : Infinity,
     );
     return Math.min(timeMs, elapsedMs) === Infinity ? undefined : { timeMs, elapsedMs };
+  }
+
+  /** Whether a lease has no owner, and a command's sender may write all its keys. */
+  isOpenTo(lease: Lease, { database, writable }: Pick<Transaction, "database" | "writable">): boolean {
+    if (lease.owner !== NO_OWNER || database !== ETCD_DATABASE || writable === undefined) return false;
+    return this.findEntries(database)?.expiries.isAttachedWithin(lease, writable) ?? true;
   }
 
   /** Whether a database may hold expired keys that await removal. */

@@ -62,6 +62,7 @@ export {
   type TrustConfig,
 } from "./net/certificate_policy.ts";
 export { type NodeAddresses, resolveNodeAddresses } from "./lifecycle/node_addresses.ts";
+export { resolveQuota } from "./lifecycle/storage_quota.ts";
 export { Node } from "./node.ts";
 export { ClientRequester } from "./clients/client_listener.ts";
 export type { ReplicaFactory } from "./dependencies.ts";

@@ -16,7 +16,7 @@ import {
   TimeoutError,
 } from "../client/mod.ts";
 import type { KeyValueMachine } from "../kv/mod.ts";
-import { GatedBudget, type LocalNode, LoopBudget, type Timers } from "../node/mod.ts";
+import { GatedBudget, type LocalNode, LoopBudget, Semaphore, type Timers } from "../node/mod.ts";
 
 /** Must be below typical proxy timeouts (30 s or more), whose 5xx would make clients resend a write. */
 export const REQUEST_TIMEOUT_MS = 20_000;
@@ -53,6 +53,8 @@ interface Wait {
 export class LocalReplica {
   readonly node: LocalNode;
   readonly timers: Timers;
+  /** See `EtcdService.exportState`. */
+  readonly exports = new Semaphore(1);
   /** Separate, so that small reads never wait behind the slices of large ones. */
   readonly #budgets: { readonly small: LoopBudget; readonly large: LoopBudget };
   readonly #wakes: LoopBudget;

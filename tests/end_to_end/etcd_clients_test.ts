@@ -11,7 +11,7 @@ const DRAFTY = `deno run -A --no-check ${shellLine([PROGRAM_PATH])}`;
 
 function readRecipe(heading: string, index = 0): string {
   return readCodeBlocks("guides/etcd", heading, "sh|yaml")[index]!
-    .replaceAll(/host(\d):9101/g, "127.0.0.1:910$1").replace("old-etcd", "127.0.0.1");
+    .replaceAll(/host(\d):9101/g, "127.0.0.1:910$1");
 }
 
 const withEtcdctl = (script: string) => `${readRecipe("etcdctl")}${script}`;
@@ -55,21 +55,13 @@ async function awaitLines(sandbox: Sandbox, file: string): Promise<void> {
   await sandbox.until(`[ $(wc -l < ${file}) -gt ${count + 20} ]`);
 }
 
-testOnProcesses("etcdctl works through a leader kill, and copies the keys of a running etcd", async () => {
+testOnProcesses("etcdctl works through a leader kill", async () => {
   await using sandbox = await Sandbox.create();
-  sandbox.spawn("exec etcd 2> /dev/null");
   const cluster = await startCluster(sandbox);
   const run = async (script: string) =>
     (await sandbox.run(withEtcdctl(script))).trim().replaceAll(/\s+/g, " ");
   const spawn = (words: string) => sandbox.spawn(withEtcdctl(`exec etcdctl ${words}`));
 
-  await sandbox.until("etcdctl put old 1 && head -c 999 /dev/urandom | etcdctl put binary");
-  const mirror = sandbox.spawn(`exec ${readRecipe("Copy keys from a running etcd")}`);
-  for (const change of ["put new 2", "del old"]) {
-    await sandbox.run(`etcdctl ${change}; etcdctl get "" --prefix > source`);
-    await sandbox.until(withEtcdctl('etcdctl get "" --prefix | cmp - source'));
-  }
-  mirror.kill();
   await run(
     "etcdctl endpoint status --cluster --cert tls/client-kubernetes.pem --key tls/client-kubernetes.key",
   );
@@ -119,7 +111,7 @@ testOnProcesses("etcdctl works through a leader kill, and copies the keys of a r
       withEtcdctl("etcdctl endpoint health && etcdctl endpoint status | grep -c true | grep -x 1"),
     );
   }
-}, sandboxProblem("etcd", "etcdctl"));
+}, sandboxProblem("etcdctl"));
 
 testOnProcesses(
   "npm's etcd3 keeps its watch, lease and lock, and forwarded writes apply exactly once",

@@ -24,6 +24,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "src/encodings": ["packraft"],
   "src/kv": ["packraft", "src/encodings", "src/state_machine"],
   "src/storage": ["packraft", "src/raft"],
+  "src/etcd_snapshot": ["packraft", "src/kv", "src/storage"],
   "src/config": ["packraft", "src/raft"],
   "src/auth": ["packraft", "src/encodings", "src/config"],
   "src/replica": ["packraft", "src/config", "src/raft", "src/state_machine", "src/storage"],
@@ -65,6 +66,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/node",
   ],
   "src/http": [
+    "src/etcd_snapshot",
     "src/service",
     "src/formats",
     "packraft",
@@ -118,6 +120,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/web",
   ],
   "src/cli": [
+    "src/etcd_snapshot",
     "src/formats",
     "packraft",
     "src/playground",

@@ -14,6 +14,11 @@ const FILE_KINDS = {
     advice:
       "a backup; use drafty revert --from FILE to get keys back in a running cluster, or drafty restore for a new one",
   },
+  etcd: {
+    start: /^\0{8}.{8}\xed\xda\f\xed/s,
+    advice:
+      "an etcd snapshot; create a new cluster from it with drafty restore (docs/guides/migrating-from-etcd.md)",
+  },
   export: { start: /^\{\s*"(export|db|key)"/, advice: "an export; load it with drafty import" },
   sqlite: {
     start: /^SQLite format 3/,

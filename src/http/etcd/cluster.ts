@@ -12,6 +12,7 @@ import { etcdError, GrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import type { LocalMember } from "./local_member.ts";
 import { defineMethod } from "./method.ts";
+import { SNAPSHOT } from "./snapshot.ts";
 
 /** Usage stays just below the quota, because a write that would exceed it is rejected. */
 const ALARM_QUOTA_FRACTION = 0.99;
@@ -23,7 +24,6 @@ const ALTERNATIVES: readonly [RegExp, string][] = [
   [/member\/?remove/i, "use drafty member remove"],
   [/member\/?update/i, "use drafty member update"],
   [/member\/?promote/i, "learners are promoted automatically; see drafty member list"],
-  [/snapshot/i, "use drafty backup"],
   [/hash/i, "nodes compare their state automatically; see drafty explain"],
   [/auth/i, "use drafty token"],
 ];
@@ -51,6 +51,7 @@ export const MEMBER_LIST = defineMethod({
 });
 
 export const MAINTENANCE_METHODS = [
+  SNAPSHOT,
   defineMethod({
     name: "Maintenance/Status",
     paths: ["maintenance/status"],

@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  */
 export const file_etcd_etcd: GenFile = /*@__PURE__*/
   fileDesc(
-    "Cg9ldGNkL2V0Y2QucHJvdG8SBGV0Y2QiXAoOUmVzcG9uc2VIZWFkZXISEgoKY2x1c3Rlcl9pZBgBIAEoBBIRCgltZW1iZXJfaWQYAiABKAQSEAoIcmV2aXNpb24YAyABKAMSEQoJcmFmdF90ZXJtGAQgASgEInUKCEtleVZhbHVlEgsKA2tleRgBIAEoDBIXCg9jcmVhdGVfcmV2aXNpb24YAiABKAMSFAoMbW9kX3JldmlzaW9uGAMgASgDEg8KB3ZlcnNpb24YBCABKAMSDQoFdmFsdWUYBSABKAwSDQoFbGVhc2UYBiABKAMiDgoMRW1wdHlSZXF1ZXN0IjUKDUVtcHR5UmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlciLUAwoMUmFuZ2VSZXF1ZXN0EgsKA2tleRgBIAEoDBIRCglyYW5nZV9lbmQYAiABKAwSDQoFbGltaXQYAyABKAMSEAoIcmV2aXNpb24YBCABKAMSMAoKc29ydF9vcmRlchgFIAEoDjIcLmV0Y2QuUmFuZ2VSZXF1ZXN0LlNvcnRPcmRlchIyCgtzb3J0X3RhcmdldBgGIAEoDjIdLmV0Y2QuUmFuZ2VSZXF1ZXN0LlNvcnRUYXJnZXQSFAoMc2VyaWFsaXphYmxlGAcgASgIEhEKCWtleXNfb25seRgIIAEoCBISCgpjb3VudF9vbmx5GAkgASgIEhgKEG1pbl9tb2RfcmV2aXNpb24YCiABKAMSGAoQbWF4X21vZF9yZXZpc2lvbhgLIAEoAxIbChNtaW5fY3JlYXRlX3JldmlzaW9uGAwgASgDEhsKE21heF9jcmVhdGVfcmV2aXNpb24YDSABKAMiLgoJU29ydE9yZGVyEggKBE5PTkUQABIKCgZBU0NFTkQQARILCgdERVNDRU5EEAIiQgoKU29ydFRhcmdldBIHCgNLRVkQABILCgdWRVJTSU9OEAESCgoGQ1JFQVRFEAISBwoDTU9EEAMSCQoFVkFMVUUQBCJvCg1SYW5nZVJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISGwoDa3ZzGAIgAygLMg4uZXRjZC5LZXlWYWx1ZRIMCgRtb3JlGAMgASgIEg0KBWNvdW50GAQgASgDInQKClB1dFJlcXVlc3QSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMEg0KBWxlYXNlGAMgASgDEg8KB3ByZXZfa3YYBCABKAgSFAoMaWdub3JlX3ZhbHVlGAUgASgIEhQKDGlnbm9yZV9sZWFzZRgGIAEoCCJUCgtQdXRSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEh8KB3ByZXZfa3YYAiABKAsyDi5ldGNkLktleVZhbHVlIkUKEkRlbGV0ZVJhbmdlUmVxdWVzdBILCgNrZXkYASABKAwSEQoJcmFuZ2VfZW5kGAIgASgMEg8KB3ByZXZfa3YYAyABKAgibgoTRGVsZXRlUmFuZ2VSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg8KB2RlbGV0ZWQYAiABKAMSIAoIcHJldl9rdnMYAyADKAsyDi5ldGNkLktleVZhbHVlItACCgdDb21wYXJlEiQKBnJlc3VsdBgBIAEoDjIULmV0Y2QuQ29tcGFyZS5SZXN1bHQSJAoGdGFyZ2V0GAIgASgOMhQuZXRjZC5Db21wYXJlLlRhcmdldBILCgNrZXkYAyABKAwSDwoHdmVyc2lvbhgEIAEoAxIXCg9jcmVhdGVfcmV2aXNpb24YBSABKAMSFAoMbW9kX3JldmlzaW9uGAYgASgDEg0KBXZhbHVlGAcgASgMEg0KBWxlYXNlGAggASgDEhEKCXJhbmdlX2VuZBhAIAEoDCI5CgZSZXN1bHQSCQoFRVFVQUwQABILCgdHUkVBVEVSEAESCAoETEVTUxACEg0KCU5PVF9FUVVBTBADIkAKBlRhcmdldBILCgdWRVJTSU9OEAASCgoGQ1JFQVRFEAESBwoDTU9EEAISCQoFVkFMVUUQAxIJCgVMRUFTRRAEIrwBCglSZXF1ZXN0T3ASKQoNcmVxdWVzdF9yYW5nZRgBIAEoCzISLmV0Y2QuUmFuZ2VSZXF1ZXN0EiUKC3JlcXVlc3RfcHV0GAIgASgLMhAuZXRjZC5QdXRSZXF1ZXN0EjYKFHJlcXVlc3RfZGVsZXRlX3JhbmdlGAMgASgLMhguZXRjZC5EZWxldGVSYW5nZVJlcXVlc3QSJQoLcmVxdWVzdF90eG4YBCABKAsyEC5ldGNkLlR4blJlcXVlc3QixQEKClJlc3BvbnNlT3ASKwoOcmVzcG9uc2VfcmFuZ2UYASABKAsyEy5ldGNkLlJhbmdlUmVzcG9uc2USJwoMcmVzcG9uc2VfcHV0GAIgASgLMhEuZXRjZC5QdXRSZXNwb25zZRI4ChVyZXNwb25zZV9kZWxldGVfcmFuZ2UYAyABKAsyGS5ldGNkLkRlbGV0ZVJhbmdlUmVzcG9uc2USJwoMcmVzcG9uc2VfdHhuGAQgASgLMhEuZXRjZC5UeG5SZXNwb25zZSJwCgpUeG5SZXF1ZXN0Eh4KB2NvbXBhcmUYASADKAsyDS5ldGNkLkNvbXBhcmUSIAoHc3VjY2VzcxgCIAMoCzIPLmV0Y2QuUmVxdWVzdE9wEiAKB2ZhaWx1cmUYAyADKAsyDy5ldGNkLlJlcXVlc3RPcCJrCgtUeG5SZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEhEKCXN1Y2NlZWRlZBgCIAEoCBIjCglyZXNwb25zZXMYAyADKAsyEC5ldGNkLlJlc3BvbnNlT3AiJQoRQ29tcGFjdGlvblJlcXVlc3QSEAoIcmV2aXNpb24YASABKAMioAEKDFdhdGNoUmVxdWVzdBIwCg5jcmVhdGVfcmVxdWVzdBgBIAEoCzIYLmV0Y2QuV2F0Y2hDcmVhdGVSZXF1ZXN0EjAKDmNhbmNlbF9yZXF1ZXN0GAIgASgLMhguZXRjZC5XYXRjaENhbmNlbFJlcXVlc3QSLAoQcHJvZ3Jlc3NfcmVxdWVzdBgDIAEoCzISLmV0Y2QuRW1wdHlSZXF1ZXN0Iu8BChJXYXRjaENyZWF0ZVJlcXVlc3QSCwoDa2V5GAEgASgMEhEKCXJhbmdlX2VuZBgCIAEoDBIWCg5zdGFydF9yZXZpc2lvbhgDIAEoAxIXCg9wcm9ncmVzc19ub3RpZnkYBCABKAgSMAoHZmlsdGVycxgFIAMoDjIfLmV0Y2QuV2F0Y2hDcmVhdGVSZXF1ZXN0LkZpbHRlchIPCgdwcmV2X2t2GAYgASgIEhAKCHdhdGNoX2lkGAcgASgDEhAKCGZyYWdtZW50GAggASgIIiEKBkZpbHRlchIJCgVOT1BVVBAAEgwKCE5PREVMRVRFEAEiJgoSV2F0Y2hDYW5jZWxSZXF1ZXN0EhAKCHdhdGNoX2lkGAEgASgDIoEBCgVFdmVudBIeCgR0eXBlGAEgASgOMhAuZXRjZC5FdmVudC5UeXBlEhoKAmt2GAIgASgLMg4uZXRjZC5LZXlWYWx1ZRIfCgdwcmV2X2t2GAMgASgLMg4uZXRjZC5LZXlWYWx1ZSIbCgRUeXBlEgcKA1BVVBAAEgoKBkRFTEVURRABIsoBCg1XYXRjaFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISEAoId2F0Y2hfaWQYAiABKAMSDwoHY3JlYXRlZBgDIAEoCBIQCghjYW5jZWxlZBgEIAEoCBIYChBjb21wYWN0X3JldmlzaW9uGAUgASgDEhUKDWNhbmNlbF9yZWFzb24YBiABKAkSEAoIZnJhZ21lbnQYByABKAgSGwoGZXZlbnRzGAsgAygLMgsuZXRjZC5FdmVudCIVCgdMZWFzZUlkEgoKAklEGAEgASgDIiwKEUxlYXNlR3JhbnRSZXF1ZXN0EgsKA1RUTBgBIAEoAxIKCgJJRBgCIAEoAyIyChZMZWFzZVRpbWVUb0xpdmVSZXF1ZXN0EgoKAklEGAEgASgDEgwKBGtleXMYAiABKAgiTgoNTGVhc2VSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEgoKAklEGAIgASgDEgsKA1RUTBgDIAEoAyJ6ChdMZWFzZVRpbWVUb0xpdmVSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEgoKAklEGAIgASgDEgsKA1RUTBgDIAEoAxISCgpncmFudGVkVFRMGAQgASgDEgwKBGtleXMYBSADKAwiWgoTTGVhc2VMZWFzZXNSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEh0KBmxlYXNlcxgCIAMoCzINLmV0Y2QuTGVhc2VJZCJbCgZNZW1iZXISCgoCSUQYASABKAQSDAoEbmFtZRgCIAEoCRIQCghwZWVyVVJMcxgDIAMoCRISCgpjbGllbnRVUkxzGAQgAygJEhEKCWlzTGVhcm5lchgFIAEoCCIpChFNZW1iZXJMaXN0UmVxdWVzdBIUCgxsaW5lYXJpemFibGUYASABKAgiWQoSTWVtYmVyTGlzdFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISHQoHbWVtYmVycxgCIAMoCzIMLmV0Y2QuTWVtYmVyIt4BCg5TdGF0dXNSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg8KB3ZlcnNpb24YAiABKAkSDgoGZGJTaXplGAMgASgDEg4KBmxlYWRlchgEIAEoBBIRCglyYWZ0SW5kZXgYBSABKAQSEAoIcmFmdFRlcm0YBiABKAQSGAoQcmFmdEFwcGxpZWRJbmRleBgHIAEoBBIOCgZlcnJvcnMYCCADKAkSEwoLZGJTaXplSW5Vc2UYCSABKAMSEQoJaXNMZWFybmVyGAogASgIImYKBUFsYXJtEhAKCG1lbWJlcklEGAEgASgEEh8KBWFsYXJtGAIgASgOMhAuZXRjZC5BbGFybS5UeXBlIioKBFR5cGUSCAoETk9ORRAAEgsKB05PU1BBQ0UQARILCgdDT1JSVVBUEAIinQEKDEFsYXJtUmVxdWVzdBIpCgZhY3Rpb24YASABKA4yGS5ldGNkLkFsYXJtUmVxdWVzdC5BY3Rpb24SEAoIbWVtYmVySUQYAiABKAQSHwoFYWxhcm0YAyABKA4yEC5ldGNkLkFsYXJtLlR5cGUiLwoGQWN0aW9uEgcKA0dFVBAAEgwKCEFDVElWQVRFEAESDgoKREVBQ1RJVkFURRACIlIKDUFsYXJtUmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchIbCgZhbGFybXMYAiADKAsyCy5ldGNkLkFsYXJtIjUKE0F1dGhlbnRpY2F0ZVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIQCghwYXNzd29yZBgCIAEoCSJLChRBdXRoZW50aWNhdGVSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg0KBXRva2VuGAIgASgJImEKEkF1dGhTdGF0dXNSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg8KB2VuYWJsZWQYAiABKAgSFAoMYXV0aFJldmlzaW9uGAMgASgEIkcKEFVzZXJMaXN0UmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchINCgV1c2VycxgCIAMoCSJHChBSb2xlTGlzdFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISDQoFcm9sZXMYAiADKAkiJQoRTW92ZUxlYWRlclJlcXVlc3QSEAoIdGFyZ2V0SUQYASABKAQiQQoMTG9ja1Jlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISCwoDa2V5GAIgASgMIhwKDVVubG9ja1JlcXVlc3QSCwoDa2V5GAEgASgMIkIKCUxlYWRlcktleRIMCgRuYW1lGAEgASgMEgsKA2tleRgCIAEoDBILCgNyZXYYAyABKAMSDQoFbGVhc2UYBCABKAMiPQoPQ2FtcGFpZ25SZXF1ZXN0EgwKBG5hbWUYASABKAwSDQoFbGVhc2UYAiABKAMSDQoFdmFsdWUYAyABKAwiWQoQQ2FtcGFpZ25SZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEh8KBmxlYWRlchgCIAEoCzIPLmV0Y2QuTGVhZGVyS2V5IkEKD1Byb2NsYWltUmVxdWVzdBIfCgZsZWFkZXIYASABKAsyDy5ldGNkLkxlYWRlcktleRINCgV2YWx1ZRgCIAEoDCIdCg1MZWFkZXJSZXF1ZXN0EgwKBG5hbWUYASABKAwiUgoOTGVhZGVyUmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchIaCgJrdhgCIAEoCzIOLmV0Y2QuS2V5VmFsdWUiJQoSSGVhbHRoQ2hlY2tSZXF1ZXN0Eg8KB3NlcnZpY2UYASABKAkikQEKE0hlYWx0aENoZWNrUmVzcG9uc2USMAoGc3RhdHVzGAEgASgOMiAuZXRjZC5IZWFsdGhDaGVja1Jlc3BvbnNlLlN0YXR1cyJICgZTdGF0dXMSCwoHVU5LTk9XThAAEgsKB1NFUlZJTkcQARIPCgtOT1RfU0VSVklORxACEhMKD1NFUlZJQ0VfVU5LTk9XThADYgZwcm90bzM",
+    "Cg9ldGNkL2V0Y2QucHJvdG8SBGV0Y2QiXAoOUmVzcG9uc2VIZWFkZXISEgoKY2x1c3Rlcl9pZBgBIAEoBBIRCgltZW1iZXJfaWQYAiABKAQSEAoIcmV2aXNpb24YAyABKAMSEQoJcmFmdF90ZXJtGAQgASgEInUKCEtleVZhbHVlEgsKA2tleRgBIAEoDBIXCg9jcmVhdGVfcmV2aXNpb24YAiABKAMSFAoMbW9kX3JldmlzaW9uGAMgASgDEg8KB3ZlcnNpb24YBCABKAMSDQoFdmFsdWUYBSABKAwSDQoFbGVhc2UYBiABKAMiDgoMRW1wdHlSZXF1ZXN0IjUKDUVtcHR5UmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlciLUAwoMUmFuZ2VSZXF1ZXN0EgsKA2tleRgBIAEoDBIRCglyYW5nZV9lbmQYAiABKAwSDQoFbGltaXQYAyABKAMSEAoIcmV2aXNpb24YBCABKAMSMAoKc29ydF9vcmRlchgFIAEoDjIcLmV0Y2QuUmFuZ2VSZXF1ZXN0LlNvcnRPcmRlchIyCgtzb3J0X3RhcmdldBgGIAEoDjIdLmV0Y2QuUmFuZ2VSZXF1ZXN0LlNvcnRUYXJnZXQSFAoMc2VyaWFsaXphYmxlGAcgASgIEhEKCWtleXNfb25seRgIIAEoCBISCgpjb3VudF9vbmx5GAkgASgIEhgKEG1pbl9tb2RfcmV2aXNpb24YCiABKAMSGAoQbWF4X21vZF9yZXZpc2lvbhgLIAEoAxIbChNtaW5fY3JlYXRlX3JldmlzaW9uGAwgASgDEhsKE21heF9jcmVhdGVfcmV2aXNpb24YDSABKAMiLgoJU29ydE9yZGVyEggKBE5PTkUQABIKCgZBU0NFTkQQARILCgdERVNDRU5EEAIiQgoKU29ydFRhcmdldBIHCgNLRVkQABILCgdWRVJTSU9OEAESCgoGQ1JFQVRFEAISBwoDTU9EEAMSCQoFVkFMVUUQBCJvCg1SYW5nZVJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISGwoDa3ZzGAIgAygLMg4uZXRjZC5LZXlWYWx1ZRIMCgRtb3JlGAMgASgIEg0KBWNvdW50GAQgASgDInQKClB1dFJlcXVlc3QSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMEg0KBWxlYXNlGAMgASgDEg8KB3ByZXZfa3YYBCABKAgSFAoMaWdub3JlX3ZhbHVlGAUgASgIEhQKDGlnbm9yZV9sZWFzZRgGIAEoCCJUCgtQdXRSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEh8KB3ByZXZfa3YYAiABKAsyDi5ldGNkLktleVZhbHVlIkUKEkRlbGV0ZVJhbmdlUmVxdWVzdBILCgNrZXkYASABKAwSEQoJcmFuZ2VfZW5kGAIgASgMEg8KB3ByZXZfa3YYAyABKAgibgoTRGVsZXRlUmFuZ2VSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg8KB2RlbGV0ZWQYAiABKAMSIAoIcHJldl9rdnMYAyADKAsyDi5ldGNkLktleVZhbHVlItACCgdDb21wYXJlEiQKBnJlc3VsdBgBIAEoDjIULmV0Y2QuQ29tcGFyZS5SZXN1bHQSJAoGdGFyZ2V0GAIgASgOMhQuZXRjZC5Db21wYXJlLlRhcmdldBILCgNrZXkYAyABKAwSDwoHdmVyc2lvbhgEIAEoAxIXCg9jcmVhdGVfcmV2aXNpb24YBSABKAMSFAoMbW9kX3JldmlzaW9uGAYgASgDEg0KBXZhbHVlGAcgASgMEg0KBWxlYXNlGAggASgDEhEKCXJhbmdlX2VuZBhAIAEoDCI5CgZSZXN1bHQSCQoFRVFVQUwQABILCgdHUkVBVEVSEAESCAoETEVTUxACEg0KCU5PVF9FUVVBTBADIkAKBlRhcmdldBILCgdWRVJTSU9OEAASCgoGQ1JFQVRFEAESBwoDTU9EEAISCQoFVkFMVUUQAxIJCgVMRUFTRRAEIrwBCglSZXF1ZXN0T3ASKQoNcmVxdWVzdF9yYW5nZRgBIAEoCzISLmV0Y2QuUmFuZ2VSZXF1ZXN0EiUKC3JlcXVlc3RfcHV0GAIgASgLMhAuZXRjZC5QdXRSZXF1ZXN0EjYKFHJlcXVlc3RfZGVsZXRlX3JhbmdlGAMgASgLMhguZXRjZC5EZWxldGVSYW5nZVJlcXVlc3QSJQoLcmVxdWVzdF90eG4YBCABKAsyEC5ldGNkLlR4blJlcXVlc3QixQEKClJlc3BvbnNlT3ASKwoOcmVzcG9uc2VfcmFuZ2UYASABKAsyEy5ldGNkLlJhbmdlUmVzcG9uc2USJwoMcmVzcG9uc2VfcHV0GAIgASgLMhEuZXRjZC5QdXRSZXNwb25zZRI4ChVyZXNwb25zZV9kZWxldGVfcmFuZ2UYAyABKAsyGS5ldGNkLkRlbGV0ZVJhbmdlUmVzcG9uc2USJwoMcmVzcG9uc2VfdHhuGAQgASgLMhEuZXRjZC5UeG5SZXNwb25zZSJwCgpUeG5SZXF1ZXN0Eh4KB2NvbXBhcmUYASADKAsyDS5ldGNkLkNvbXBhcmUSIAoHc3VjY2VzcxgCIAMoCzIPLmV0Y2QuUmVxdWVzdE9wEiAKB2ZhaWx1cmUYAyADKAsyDy5ldGNkLlJlcXVlc3RPcCJrCgtUeG5SZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEhEKCXN1Y2NlZWRlZBgCIAEoCBIjCglyZXNwb25zZXMYAyADKAsyEC5ldGNkLlJlc3BvbnNlT3AiJQoRQ29tcGFjdGlvblJlcXVlc3QSEAoIcmV2aXNpb24YASABKAMioAEKDFdhdGNoUmVxdWVzdBIwCg5jcmVhdGVfcmVxdWVzdBgBIAEoCzIYLmV0Y2QuV2F0Y2hDcmVhdGVSZXF1ZXN0EjAKDmNhbmNlbF9yZXF1ZXN0GAIgASgLMhguZXRjZC5XYXRjaENhbmNlbFJlcXVlc3QSLAoQcHJvZ3Jlc3NfcmVxdWVzdBgDIAEoCzISLmV0Y2QuRW1wdHlSZXF1ZXN0Iu8BChJXYXRjaENyZWF0ZVJlcXVlc3QSCwoDa2V5GAEgASgMEhEKCXJhbmdlX2VuZBgCIAEoDBIWCg5zdGFydF9yZXZpc2lvbhgDIAEoAxIXCg9wcm9ncmVzc19ub3RpZnkYBCABKAgSMAoHZmlsdGVycxgFIAMoDjIfLmV0Y2QuV2F0Y2hDcmVhdGVSZXF1ZXN0LkZpbHRlchIPCgdwcmV2X2t2GAYgASgIEhAKCHdhdGNoX2lkGAcgASgDEhAKCGZyYWdtZW50GAggASgIIiEKBkZpbHRlchIJCgVOT1BVVBAAEgwKCE5PREVMRVRFEAEiJgoSV2F0Y2hDYW5jZWxSZXF1ZXN0EhAKCHdhdGNoX2lkGAEgASgDIoEBCgVFdmVudBIeCgR0eXBlGAEgASgOMhAuZXRjZC5FdmVudC5UeXBlEhoKAmt2GAIgASgLMg4uZXRjZC5LZXlWYWx1ZRIfCgdwcmV2X2t2GAMgASgLMg4uZXRjZC5LZXlWYWx1ZSIbCgRUeXBlEgcKA1BVVBAAEgoKBkRFTEVURRABIsoBCg1XYXRjaFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISEAoId2F0Y2hfaWQYAiABKAMSDwoHY3JlYXRlZBgDIAEoCBIQCghjYW5jZWxlZBgEIAEoCBIYChBjb21wYWN0X3JldmlzaW9uGAUgASgDEhUKDWNhbmNlbF9yZWFzb24YBiABKAkSEAoIZnJhZ21lbnQYByABKAgSGwoGZXZlbnRzGAsgAygLMgsuZXRjZC5FdmVudCIVCgdMZWFzZUlkEgoKAklEGAEgASgDIiwKEUxlYXNlR3JhbnRSZXF1ZXN0EgsKA1RUTBgBIAEoAxIKCgJJRBgCIAEoAyIyChZMZWFzZVRpbWVUb0xpdmVSZXF1ZXN0EgoKAklEGAEgASgDEgwKBGtleXMYAiABKAgiTgoNTGVhc2VSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEgoKAklEGAIgASgDEgsKA1RUTBgDIAEoAyJ6ChdMZWFzZVRpbWVUb0xpdmVSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEgoKAklEGAIgASgDEgsKA1RUTBgDIAEoAxISCgpncmFudGVkVFRMGAQgASgDEgwKBGtleXMYBSADKAwiWgoTTGVhc2VMZWFzZXNSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEh0KBmxlYXNlcxgCIAMoCzINLmV0Y2QuTGVhc2VJZCJbCgZNZW1iZXISCgoCSUQYASABKAQSDAoEbmFtZRgCIAEoCRIQCghwZWVyVVJMcxgDIAMoCRISCgpjbGllbnRVUkxzGAQgAygJEhEKCWlzTGVhcm5lchgFIAEoCCIpChFNZW1iZXJMaXN0UmVxdWVzdBIUCgxsaW5lYXJpemFibGUYASABKAgiWQoSTWVtYmVyTGlzdFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISHQoHbWVtYmVycxgCIAMoCzIMLmV0Y2QuTWVtYmVyIl8KEFNuYXBzaG90UmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchIXCg9yZW1haW5pbmdfYnl0ZXMYAiABKAQSDAoEYmxvYhgDIAEoDCLeAQoOU3RhdHVzUmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchIPCgd2ZXJzaW9uGAIgASgJEg4KBmRiU2l6ZRgDIAEoAxIOCgZsZWFkZXIYBCABKAQSEQoJcmFmdEluZGV4GAUgASgEEhAKCHJhZnRUZXJtGAYgASgEEhgKEHJhZnRBcHBsaWVkSW5kZXgYByABKAQSDgoGZXJyb3JzGAggAygJEhMKC2RiU2l6ZUluVXNlGAkgASgDEhEKCWlzTGVhcm5lchgKIAEoCCJmCgVBbGFybRIQCghtZW1iZXJJRBgBIAEoBBIfCgVhbGFybRgCIAEoDjIQLmV0Y2QuQWxhcm0uVHlwZSIqCgRUeXBlEggKBE5PTkUQABILCgdOT1NQQUNFEAESCwoHQ09SUlVQVBACIp0BCgxBbGFybVJlcXVlc3QSKQoGYWN0aW9uGAEgASgOMhkuZXRjZC5BbGFybVJlcXVlc3QuQWN0aW9uEhAKCG1lbWJlcklEGAIgASgEEh8KBWFsYXJtGAMgASgOMhAuZXRjZC5BbGFybS5UeXBlIi8KBkFjdGlvbhIHCgNHRVQQABIMCghBQ1RJVkFURRABEg4KCkRFQUNUSVZBVEUQAiJSCg1BbGFybVJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISGwoGYWxhcm1zGAIgAygLMgsuZXRjZC5BbGFybSI1ChNBdXRoZW50aWNhdGVSZXF1ZXN0EgwKBG5hbWUYASABKAkSEAoIcGFzc3dvcmQYAiABKAkiSwoUQXV0aGVudGljYXRlUmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchINCgV0b2tlbhgCIAEoCSJhChJBdXRoU3RhdHVzUmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchIPCgdlbmFibGVkGAIgASgIEhQKDGF1dGhSZXZpc2lvbhgDIAEoBCJHChBVc2VyTGlzdFJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISDQoFdXNlcnMYAiADKAkiRwoQUm9sZUxpc3RSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEg0KBXJvbGVzGAIgAygJIiUKEU1vdmVMZWFkZXJSZXF1ZXN0EhAKCHRhcmdldElEGAEgASgEIkEKDExvY2tSZXNwb25zZRIkCgZoZWFkZXIYASABKAsyFC5ldGNkLlJlc3BvbnNlSGVhZGVyEgsKA2tleRgCIAEoDCIcCg1VbmxvY2tSZXF1ZXN0EgsKA2tleRgBIAEoDCJCCglMZWFkZXJLZXkSDAoEbmFtZRgBIAEoDBILCgNrZXkYAiABKAwSCwoDcmV2GAMgASgDEg0KBWxlYXNlGAQgASgDIj0KD0NhbXBhaWduUmVxdWVzdBIMCgRuYW1lGAEgASgMEg0KBWxlYXNlGAIgASgDEg0KBXZhbHVlGAMgASgMIlkKEENhbXBhaWduUmVzcG9uc2USJAoGaGVhZGVyGAEgASgLMhQuZXRjZC5SZXNwb25zZUhlYWRlchIfCgZsZWFkZXIYAiABKAsyDy5ldGNkLkxlYWRlcktleSJBCg9Qcm9jbGFpbVJlcXVlc3QSHwoGbGVhZGVyGAEgASgLMg8uZXRjZC5MZWFkZXJLZXkSDQoFdmFsdWUYAiABKAwiHQoNTGVhZGVyUmVxdWVzdBIMCgRuYW1lGAEgASgMIlIKDkxlYWRlclJlc3BvbnNlEiQKBmhlYWRlchgBIAEoCzIULmV0Y2QuUmVzcG9uc2VIZWFkZXISGgoCa3YYAiABKAsyDi5ldGNkLktleVZhbHVlIiUKEkhlYWx0aENoZWNrUmVxdWVzdBIPCgdzZXJ2aWNlGAEgASgJIpEBChNIZWFsdGhDaGVja1Jlc3BvbnNlEjAKBnN0YXR1cxgBIAEoDjIgLmV0Y2QuSGVhbHRoQ2hlY2tSZXNwb25zZS5TdGF0dXMiSAoGU3RhdHVzEgsKB1VOS05PV04QABILCgdTRVJWSU5HEAESDwoLTk9UX1NFUlZJTkcQAhITCg9TRVJWSUNFX1VOS05PV04QA2IGcHJvdG8z",
   );
 
 /**
@@ -1111,6 +1111,33 @@ export const MemberListResponseSchema: GenMessage<MemberListResponse> = /*@__PUR
   messageDesc(file_etcd_etcd, 29);
 
 /**
+ * @generated from message etcd.SnapshotResponse
+ */
+export type SnapshotResponse = Message<"etcd.SnapshotResponse"> & {
+  /**
+   * @generated from field: etcd.ResponseHeader header = 1;
+   */
+  header?: ResponseHeader | undefined;
+
+  /**
+   * @generated from field: uint64 remaining_bytes = 2;
+   */
+  remainingBytes: bigint;
+
+  /**
+   * @generated from field: bytes blob = 3;
+   */
+  blob: Uint8Array;
+};
+
+/**
+ * Describes the message etcd.SnapshotResponse.
+ * Use `create(SnapshotResponseSchema)` to create a new message.
+ */
+export const SnapshotResponseSchema: GenMessage<SnapshotResponse> = /*@__PURE__*/
+  messageDesc(file_etcd_etcd, 30);
+
+/**
  * @generated from message etcd.StatusResponse
  */
 export type StatusResponse = Message<"etcd.StatusResponse"> & {
@@ -1170,7 +1197,7 @@ export type StatusResponse = Message<"etcd.StatusResponse"> & {
  * Use `create(StatusResponseSchema)` to create a new message.
  */
 export const StatusResponseSchema: GenMessage<StatusResponse> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 30);
+  messageDesc(file_etcd_etcd, 31);
 
 /**
  * @generated from message etcd.Alarm
@@ -1192,7 +1219,7 @@ export type Alarm = Message<"etcd.Alarm"> & {
  * Use `create(AlarmSchema)` to create a new message.
  */
 export const AlarmSchema: GenMessage<Alarm> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 31);
+  messageDesc(file_etcd_etcd, 32);
 
 /**
  * @generated from enum etcd.Alarm.Type
@@ -1218,7 +1245,7 @@ export enum Alarm_Type {
  * Describes the enum etcd.Alarm.Type.
  */
 export const Alarm_TypeSchema: GenEnum<Alarm_Type> = /*@__PURE__*/
-  enumDesc(file_etcd_etcd, 31, 0);
+  enumDesc(file_etcd_etcd, 32, 0);
 
 /**
  * @generated from message etcd.AlarmRequest
@@ -1245,7 +1272,7 @@ export type AlarmRequest = Message<"etcd.AlarmRequest"> & {
  * Use `create(AlarmRequestSchema)` to create a new message.
  */
 export const AlarmRequestSchema: GenMessage<AlarmRequest> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 32);
+  messageDesc(file_etcd_etcd, 33);
 
 /**
  * @generated from enum etcd.AlarmRequest.Action
@@ -1271,7 +1298,7 @@ export enum AlarmRequest_Action {
  * Describes the enum etcd.AlarmRequest.Action.
  */
 export const AlarmRequest_ActionSchema: GenEnum<AlarmRequest_Action> = /*@__PURE__*/
-  enumDesc(file_etcd_etcd, 32, 0);
+  enumDesc(file_etcd_etcd, 33, 0);
 
 /**
  * @generated from message etcd.AlarmResponse
@@ -1293,7 +1320,7 @@ export type AlarmResponse = Message<"etcd.AlarmResponse"> & {
  * Use `create(AlarmResponseSchema)` to create a new message.
  */
 export const AlarmResponseSchema: GenMessage<AlarmResponse> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 33);
+  messageDesc(file_etcd_etcd, 34);
 
 /**
  * @generated from message etcd.AuthenticateRequest
@@ -1315,7 +1342,7 @@ export type AuthenticateRequest = Message<"etcd.AuthenticateRequest"> & {
  * Use `create(AuthenticateRequestSchema)` to create a new message.
  */
 export const AuthenticateRequestSchema: GenMessage<AuthenticateRequest> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 34);
+  messageDesc(file_etcd_etcd, 35);
 
 /**
  * @generated from message etcd.AuthenticateResponse
@@ -1337,7 +1364,7 @@ export type AuthenticateResponse = Message<"etcd.AuthenticateResponse"> & {
  * Use `create(AuthenticateResponseSchema)` to create a new message.
  */
 export const AuthenticateResponseSchema: GenMessage<AuthenticateResponse> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 35);
+  messageDesc(file_etcd_etcd, 36);
 
 /**
  * @generated from message etcd.AuthStatusResponse
@@ -1364,7 +1391,7 @@ export type AuthStatusResponse = Message<"etcd.AuthStatusResponse"> & {
  * Use `create(AuthStatusResponseSchema)` to create a new message.
  */
 export const AuthStatusResponseSchema: GenMessage<AuthStatusResponse> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 36);
+  messageDesc(file_etcd_etcd, 37);
 
 /**
  * @generated from message etcd.UserListResponse
@@ -1386,7 +1413,7 @@ export type UserListResponse = Message<"etcd.UserListResponse"> & {
  * Use `create(UserListResponseSchema)` to create a new message.
  */
 export const UserListResponseSchema: GenMessage<UserListResponse> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 37);
+  messageDesc(file_etcd_etcd, 38);
 
 /**
  * @generated from message etcd.RoleListResponse
@@ -1408,7 +1435,7 @@ export type RoleListResponse = Message<"etcd.RoleListResponse"> & {
  * Use `create(RoleListResponseSchema)` to create a new message.
  */
 export const RoleListResponseSchema: GenMessage<RoleListResponse> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 38);
+  messageDesc(file_etcd_etcd, 39);
 
 /**
  * @generated from message etcd.MoveLeaderRequest
@@ -1425,7 +1452,7 @@ export type MoveLeaderRequest = Message<"etcd.MoveLeaderRequest"> & {
  * Use `create(MoveLeaderRequestSchema)` to create a new message.
  */
 export const MoveLeaderRequestSchema: GenMessage<MoveLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 39);
+  messageDesc(file_etcd_etcd, 40);
 
 /**
  * @generated from message etcd.LockResponse
@@ -1447,7 +1474,7 @@ export type LockResponse = Message<"etcd.LockResponse"> & {
  * Use `create(LockResponseSchema)` to create a new message.
  */
 export const LockResponseSchema: GenMessage<LockResponse> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 40);
+  messageDesc(file_etcd_etcd, 41);
 
 /**
  * @generated from message etcd.UnlockRequest
@@ -1464,7 +1491,7 @@ export type UnlockRequest = Message<"etcd.UnlockRequest"> & {
  * Use `create(UnlockRequestSchema)` to create a new message.
  */
 export const UnlockRequestSchema: GenMessage<UnlockRequest> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 41);
+  messageDesc(file_etcd_etcd, 42);
 
 /**
  * @generated from message etcd.LeaderKey
@@ -1496,7 +1523,7 @@ export type LeaderKey = Message<"etcd.LeaderKey"> & {
  * Use `create(LeaderKeySchema)` to create a new message.
  */
 export const LeaderKeySchema: GenMessage<LeaderKey> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 42);
+  messageDesc(file_etcd_etcd, 43);
 
 /**
  * @generated from message etcd.CampaignRequest
@@ -1523,7 +1550,7 @@ export type CampaignRequest = Message<"etcd.CampaignRequest"> & {
  * Use `create(CampaignRequestSchema)` to create a new message.
  */
 export const CampaignRequestSchema: GenMessage<CampaignRequest> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 43);
+  messageDesc(file_etcd_etcd, 44);
 
 /**
  * @generated from message etcd.CampaignResponse
@@ -1545,7 +1572,7 @@ export type CampaignResponse = Message<"etcd.CampaignResponse"> & {
  * Use `create(CampaignResponseSchema)` to create a new message.
  */
 export const CampaignResponseSchema: GenMessage<CampaignResponse> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 44);
+  messageDesc(file_etcd_etcd, 45);
 
 /**
  * @generated from message etcd.ProclaimRequest
@@ -1567,7 +1594,7 @@ export type ProclaimRequest = Message<"etcd.ProclaimRequest"> & {
  * Use `create(ProclaimRequestSchema)` to create a new message.
  */
 export const ProclaimRequestSchema: GenMessage<ProclaimRequest> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 45);
+  messageDesc(file_etcd_etcd, 46);
 
 /**
  * @generated from message etcd.LeaderRequest
@@ -1584,7 +1611,7 @@ export type LeaderRequest = Message<"etcd.LeaderRequest"> & {
  * Use `create(LeaderRequestSchema)` to create a new message.
  */
 export const LeaderRequestSchema: GenMessage<LeaderRequest> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 46);
+  messageDesc(file_etcd_etcd, 47);
 
 /**
  * @generated from message etcd.LeaderResponse
@@ -1606,7 +1633,7 @@ export type LeaderResponse = Message<"etcd.LeaderResponse"> & {
  * Use `create(LeaderResponseSchema)` to create a new message.
  */
 export const LeaderResponseSchema: GenMessage<LeaderResponse> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 47);
+  messageDesc(file_etcd_etcd, 48);
 
 /**
  * @generated from message etcd.HealthCheckRequest
@@ -1623,7 +1650,7 @@ export type HealthCheckRequest = Message<"etcd.HealthCheckRequest"> & {
  * Use `create(HealthCheckRequestSchema)` to create a new message.
  */
 export const HealthCheckRequestSchema: GenMessage<HealthCheckRequest> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 48);
+  messageDesc(file_etcd_etcd, 49);
 
 /**
  * @generated from message etcd.HealthCheckResponse
@@ -1640,7 +1667,7 @@ export type HealthCheckResponse = Message<"etcd.HealthCheckResponse"> & {
  * Use `create(HealthCheckResponseSchema)` to create a new message.
  */
 export const HealthCheckResponseSchema: GenMessage<HealthCheckResponse> = /*@__PURE__*/
-  messageDesc(file_etcd_etcd, 49);
+  messageDesc(file_etcd_etcd, 50);
 
 /**
  * @generated from enum etcd.HealthCheckResponse.Status
@@ -1671,4 +1698,4 @@ export enum HealthCheckResponse_Status {
  * Describes the enum etcd.HealthCheckResponse.Status.
  */
 export const HealthCheckResponse_StatusSchema: GenEnum<HealthCheckResponse_Status> = /*@__PURE__*/
-  enumDesc(file_etcd_etcd, 49, 0);
+  enumDesc(file_etcd_etcd, 50, 0);

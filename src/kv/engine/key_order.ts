@@ -6,7 +6,13 @@
  *
  * @module
  */
-import type { EntryRecords } from "./entry_records.ts";
+
+/** The part of `EntryRecords` that an order needs. */
+export interface OrderedRecords {
+  keyOf(record: number): Uint8Array;
+  versionOf(record: number): number;
+  compareKey(record: number, bytes: Uint8Array, start: number, length: number): number;
+}
 
 export const LEAF_RECORDS = 512;
 /** Adjacent leaves can merge if they hold at most this many records together. */
@@ -61,7 +67,7 @@ export function* sliceRuns(runs: readonly RecordRun[], span: Span, isReverse = f
 const NO_RUN: RecordRun = { records: new Uint32Array(), count: 0 };
 
 export class KeyOrder {
-  readonly #records: EntryRecords;
+  readonly #records: OrderedRecords;
   #leaves: Leaf[] = [];
   #epoch = 0;
   #removedLeaf = 0;
@@ -71,7 +77,7 @@ export class KeyOrder {
   /** Shared by read views until the next change. Separate copies for 5,000 range reads took 480 MB. */
   #frozen: readonly RecordRun[] | undefined;
 
-  constructor(records: EntryRecords) {
+  constructor(records: OrderedRecords) {
     this.#records = records;
   }
 

@@ -6,16 +6,26 @@
  *
  * @module
  */
-import { LOCK_DATABASE, MAX_KEY_BYTES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
+import {
+  isBetween,
+  type KeyRange,
+  LOCK_DATABASE,
+  MAX_KEY_BYTES,
+  MAX_USER_KEY_BYTES,
+} from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
+import { KeyOrder, type OrderedRecords } from "../engine/key_order.ts";
 import { Heap, type HeapItem } from "./heap.ts";
-import type { ExpiryCutoff, Lease, StoreTime } from "./leases.ts";
+import { type ExpiryCutoff, type Lease, NO_OWNER, type StoreTime } from "./leases.ts";
 
 /** Expiry kinds: at a wall-clock time, at an elapsed time, or with a lease. */
 export const WALL_CLOCK = 1, ELAPSED = 2, LEASE = 3;
 
 /** A key in a lock's queue is the lock's name followed by a versionstamp of this size. */
 const VERSIONSTAMP_BYTES = MAX_KEY_BYTES - MAX_USER_KEY_BYTES;
+
+const MAX_UNORDERED_KEYS = 64;
+const UNBOUNDED: Uint8Array = new Uint8Array();
 
 export interface ExpirySpec {
   readonly kind: number;
@@ -66,9 +76,8 @@ export class KeyExpiry implements ExpirySpec, HeapItem {
   }
 }
 
-interface Records {
+interface Records extends OrderedRecords {
   compareRecords(a: number, b: number): number;
-  keyOf(record: number): Uint8Array;
 }
 
 /** The expiring keys of one database. */
@@ -83,6 +92,8 @@ export class ExpiryIndex {
   readonly #byWallClock: Heap<KeyExpiry>;
   readonly #byElapsed: Heap<KeyExpiry>;
   readonly #byLease = new Map<Lease, Heap<KeyExpiry>>();
+  /** For large leases without an owner, whose every use would otherwise have to check each key. */
+  readonly #keyOrders = new WeakMap<Lease, KeyOrder>();
   /** Queue lengths by hash of the lock name, so that a metrics scrape need not scan the locks. */
   readonly #lockQueues = new Map<number, number>();
 
@@ -118,12 +129,44 @@ export class ExpiryIndex {
   add(expiry: KeyExpiry): void {
     this.#countLeasedKey(expiry, 1);
     this.#heapOf(expiry).add(expiry);
+    if (expiry.lease?.owner === NO_OWNER) this.#addToKeyOrder(expiry.lease, expiry);
+  }
+
+  #addToKeyOrder(lease: Lease, expiry: KeyExpiry): void {
+    const known = this.#keyOrders.get(lease);
+    if (known === undefined && lease.keyCount <= MAX_UNORDERED_KEYS) return;
+    const order = known ?? new KeyOrder(this.#records);
+    this.#keyOrders.set(lease, order);
+    for (const { record } of known ? [expiry] : this.#heapOf(expiry).items()) {
+      const key = this.#records.keyOf(record);
+      order.add(record, key, 0, key.length);
+    }
+  }
+
+  /** Whether each key of a lease without an owner is in one of the ranges. */
+  isAttachedWithin(lease: Lease, ranges: readonly KeyRange[]): boolean {
+    const findRange = (record: number) =>
+      ranges.find(({ from, before }) => isBetween(this.#records.keyOf(record), from, before));
+    const order = this.#keyOrders.get(lease);
+    if (order === undefined) {
+      return this.#byLease.get(lease)?.items().every(({ record }) => findRange(record)) ?? true;
+    }
+    for (let from = UNBOUNDED;;) {
+      const [record] = order.firstIn(order.spanOf(from, UNBOUNDED), 1);
+      const end = record === undefined ? UNBOUNDED : findRange(record)?.before;
+      if (end === undefined || end.length === 0) return end !== undefined;
+      from = end;
+    }
   }
 
   remove(expiry: KeyExpiry): void {
     this.#countLeasedKey(expiry, -1);
     const heap = this.#heapOf(expiry);
     heap.remove(expiry);
+    if (expiry.lease?.owner === NO_OWNER) {
+      const key = this.#records.keyOf(expiry.record);
+      this.#keyOrders.get(expiry.lease)?.remove(expiry.record, key, 0, key.length);
+    }
     if (expiry.lease === undefined || heap.size > 0) return;
     this.#byLease.delete(expiry.lease);
     expiry.lease.detach(this.#databaseName);

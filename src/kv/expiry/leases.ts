@@ -32,6 +32,9 @@ export interface StoreTime {
   readonly index: number;
 }
 
+/** The owner of a lease that was imported from etcd. No identity has this name. */
+export const NO_OWNER = "\0";
+
 export class Lease implements HeapItem {
   heapIndex = 0;
   /** The version at which the lease was granted. */

@@ -132,7 +132,7 @@ export class TransactionPlan {
       const { operation } = step;
       if (operation.kind === "read") readRejection ??= this.#prepareRead(operation);
       if (operation.kind === "delete") this.#writeCount += isSingleKey(operation) ? 1 : Infinity;
-      const rejection = operation.kind === "put" ? this.#preparePut(step, owner) : undefined;
+      const rejection = operation.kind === "put" ? this.#preparePut(step, transaction, owner) : undefined;
       if (rejection !== undefined) return rejection;
     }
     return readRejection;
@@ -207,7 +207,7 @@ export class TransactionPlan {
     return revision > this.#revision ? "futureRevision" : this.#history.checkRevision(revision);
   }
 
-  #preparePut(step: Step, owner: string): MutationRejection | undefined {
+  #preparePut(step: Step, transaction: Transaction, owner: string): MutationRejection | undefined {
     const { from: key, lease: alias, keepValue, keepLease } = step.operation;
     const old = this.#history.entries?.peek(key);
     if (old === undefined && (keepValue || keepLease)) return "keyNotFound";
@@ -217,7 +217,7 @@ export class TransactionPlan {
     else if (alias !== 0n) {
       const lease = this.#state.leases.getByAlias(alias);
       if (lease === undefined || lease.isExpired(this.#state.now)) return "noSuchLease";
-      if (lease.owner !== owner) return "notLeaseOwner";
+      if (lease.owner !== owner && !this.#state.isOpenTo(lease, transaction)) return "notLeaseOwner";
       step.expiry = { kind: LEASE, atMs: 0, lease };
     }
     this.#writeCount++;

@@ -23,6 +23,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
 import { ENCODINGS, type EntryStore, type EntryView, type ScanRange } from "../engine/entry_store.ts";
+import type { ExpirySpec } from "../expiry/key_expiry.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import { SET } from "../watch/change_log.ts";
 import { RetainedChanges } from "./retention.ts";
@@ -265,12 +266,13 @@ export function putEntry(
   value: Uint8Array,
   version: number,
   encoding = 0,
+  expiry?: ExpirySpec,
 ): number {
   entryWriter.reset();
   entryWriter.bytes(key);
   entryWriter.bytes(value);
   const entry = entryWriter.view();
-  return store.put(entry, hashBytes(entry), version, encoding);
+  return store.put(entry, hashBytes(entry), version, encoding, expiry);
 }
 
 export function isDeletion(kind: number): boolean {

@@ -10,7 +10,9 @@ import {
   ETCD_DATABASE,
   HISTORY_REPORT,
   type KeyRange,
+  MAX_WATCHED,
 } from "../../../packraft/mod.ts";
+import { listCoveredRanges } from "../../auth/mod.ts";
 import {
   type CallOptions,
   ClientError,
@@ -27,7 +29,7 @@ import {
   type ReadOptions,
   retryIfCompacted,
 } from "../../client/mod.ts";
-import { Heap } from "../../kv/mod.ts";
+import { Heap, type RevisionView } from "../../kv/mod.ts";
 import type { StoreService } from "../store_service.ts";
 import type {
   DeleteRangeRequest,
@@ -96,7 +98,7 @@ export class EtcdService<Kv> {
   /** If the keys in a write's response cannot be read, it throws an `OutcomeUnknownError` with the reason "responseLost". */
   async txn(request: TxnRequest, options: EtcdOptions<Kv> = {}): Promise<TxnResponse<Kv>> {
     const { comparisons, operations, hasWrites, needsQuorum } = new FlatTransaction(request);
-    const transaction = { database, comparisons, operations };
+    const transaction = { database, comparisons, operations, writable: this.#claimRanges(operations) };
     const { timeoutMs } = options;
     if (!hasWrites) {
       const stale = !needsQuorum && operations.length > 0;
@@ -204,6 +206,37 @@ export class EtcdService<Kv> {
     return { revision, ids };
   }
 
+  /**
+   * Runs `encode` on the current revision, one step per slice, and passes its output to `write`. Needs access to the
+   * whole database. Exports on a node take turns, because each needs memory for every key.
+   */
+  exportState<Chunk>(
+    encode: (view: RevisionView) => Iterator<Chunk>,
+    signal: AbortSignal,
+    write: (chunk: Chunk) => Promise<void>,
+  ): Promise<void> {
+    const { replica } = this.#store;
+    this.#store.authorize("aliasedLeases", { database, alias: 0n, ranges: [] });
+    return replica.exports.run(1, async () => {
+      signal.throwIfAborted();
+      using view = await replica.read({ signal }, () => this.#store.machine.viewEtcdState());
+      const chunks = encode(view);
+      const step = () => {
+        signal.throwIfAborted();
+        this.#store.closed.throwIfAborted();
+        if (!view.isReadable) throw historyError("compacted");
+        return chunks.next();
+      };
+      for (let next; !(next = await replica.runSlice("large", step)).done;) await write(next.value);
+    });
+  }
+
+  /** A command's `writable` field. To keep the log small, it is empty if all the leases are known to have owners. */
+  #claimRanges(uses: readonly { readonly lease: bigint }[]): KeyRange[] {
+    const isNeeded = uses.some(({ lease }) => lease !== 0n && !this.#store.machine.hasLeaseOwner(lease));
+    return isNeeded ? listCoveredRanges(this.#store.identity, database).slice(0, MAX_WATCHED) : [];
+  }
+
   /** Decodes a page at a time. Resolves to the revision. */
   async #visitLeases(
     alias: bigint,
@@ -230,7 +263,13 @@ export class EtcdService<Kv> {
     ttlMs: number,
     options?: CallOptions,
   ): Promise<LeaseResponse> {
-    const command = { database, action, alias, ttlMs };
+    const command = {
+      database,
+      action,
+      alias,
+      ttlMs,
+      writable: this.#claimRanges(action === "grant" ? [] : [{ lease: alias }]),
+    };
     // Queued behind bulk writes, a renewal might not be sent before the lease expires.
     const { result } = await this.#store.submit("aliasedLease", command, {
       timeoutMs: options?.timeoutMs,

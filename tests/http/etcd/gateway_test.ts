@@ -89,10 +89,10 @@ testOnProcesses(
     assertEquals((await client.grpc("kv/put", { key }, { ":authority": "evil.example" })).code, 7);
     assertEquals((await client.grpc("kv/range", { key })).kvs, undefined);
     assertFails(await client.json("auth/authenticate"), "authenticationOff");
-    const snapshot = await client.grpc("kv/put", {}, { ":path": "/etcdserverpb.Maintenance/Snapshot" });
-    assertEquals(snapshot.code, 12);
-    assertMatch(snapshot.message, /drafty backup/);
-    assertEquals(await client.json("maintenance/snapshot"), snapshot);
+    const hash = await client.grpc("kv/put", {}, { ":path": "/etcdserverpb.Maintenance/Hash" });
+    assertEquals(hash.code, 12);
+    assertMatch(hash.message, /drafty explain/);
+    assertEquals(await client.json("maintenance/hash"), hash);
     assertEquals(Object.keys(await client.grpc("maintenance/alarm")), ["header"]);
     assertEquals(JSON.parse((await cluster.get(1, "/health")).text).health, "true");
     assertMatch((await cluster.get(1, "/metrics")).text, /drafty_http_responses_total\{code="501"\} 2/);

@@ -4,7 +4,7 @@ import { ByteReader, MAX_RESULT_BYTES, WATCH_EVENTS, type WatchEvents } from "..
 import { Client, type ClientError } from "../../../src/client/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { copyEntries, EtcdService } from "../../../src/service/mod.ts";
-import { hashBytes, type Subscription } from "../../../src/state_machine/mod.ts";
+import { hashBytes, type Principal, type Subscription } from "../../../src/state_machine/mod.ts";
 import { FakeNode } from "../../service/fake_node.ts";
 import { encodeStoreQuery } from "../store_commands.ts";
 
@@ -20,6 +20,7 @@ export class Harness {
   readonly client = new Client(this.calls);
   index = 1;
   elapsedMs = 1;
+  principal: Principal | undefined;
   /** Runs before each query and between its slices. */
   interleave = () => {};
 
@@ -34,7 +35,13 @@ export class Harness {
   }
 
   apply(command: Uint8Array): Uint8Array {
-    const context = { index: ++this.index, timeMs: 1, elapsedMs: this.elapsedMs, digest: hashBytes(command) };
+    const context = {
+      index: ++this.index,
+      timeMs: 1,
+      elapsedMs: this.elapsedMs,
+      digest: hashBytes(command),
+      principal: this.principal,
+    };
     const result = this.machine.apply(command, context);
     assertEquals(this.#finish(this.replica.apply(command, context)), result);
     assertEquals([this.machine.digest, this.machine.usedBytes], [

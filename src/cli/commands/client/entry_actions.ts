@@ -3,7 +3,12 @@
  *
  * @module
  */
-import { formatVersionstamp, MUTATION_DEFAULTS, parseVersionstamp } from "../../../../packraft/mod.ts";
+import {
+  ETCD_DATABASE,
+  formatVersionstamp,
+  MUTATION_DEFAULTS,
+  parseVersionstamp,
+} from "../../../../packraft/mod.ts";
 import {
   checkedDatabase,
   commitIncrement,
@@ -33,6 +38,8 @@ import {
 import { formatKey, parseKey } from "../../formats/key_syntax.ts";
 import { formatRawValue, parseValue, valueToJson } from "../../formats/value_syntax.ts";
 import { parsePointOption, parseTtlMs, validateVersion } from "../../values.ts";
+
+const HINT_TIMEOUT_MS = 5_000;
 
 export async function putEntry(
   context: ActionContext,
@@ -106,12 +113,24 @@ export async function get(context: ActionContext, [word = ""]: readonly string[]
   const response = await client.readKey(database && checkedDatabase(database), keyBytes(database, key), {
     stale,
   });
-  return printEntry(
+  const exitCode = printEntry(
     context,
     parsed,
     response.found ? new Entry({ ...response, key }) : undefined,
     readAge(response),
   );
+  if (
+    !response.found && database === "" && !isJson && !context.isPolite && await isInEtcdDatabase(context, key)
+  ) {
+    context.io.err(`it exists in the database that etcd clients use; add --db ${ETCD_DATABASE}\n`);
+  }
+  return exitCode;
+}
+
+/** Only for a hint, so it must neither fail nor wait long. */
+function isInEtcdDatabase({ client, args }: ActionContext, key: Uint8Array): Promise<boolean> {
+  return client.readKey(ETCD_DATABASE, key, { stale: args.flags.has("stale"), timeoutMs: HINT_TIMEOUT_MS })
+    .then(({ found }) => found, () => false);
 }
 
 export async function touch(context: ActionContext, [word = ""]: readonly string[]): Promise<number> {

@@ -1,6 +1,6 @@
 /**
  * `drafty check DIR` verifies a data directory's integrity and reports what startup would do with it. It is
- * read-only and takes no lock. `drafty check FILE` verifies a backup.
+ * read-only and takes no lock. `drafty check FILE` verifies a backup or an etcd snapshot.
  *
  * @module
  */
@@ -9,6 +9,8 @@ import { describeDamage, inspectDirectory, type Inspection } from "../../../stor
 import { formatBackup, readBackup } from "./backup_reader.ts";
 import { directoryCommand } from "./data_directory_argument.ts";
 import { formatLogExtent } from "./directory_summary.ts";
+import { formatEtcdSnapshot, withEtcdSnapshot } from "./etcd_snapshot_file.ts";
+import { checkFileKind } from "../../formats/file_kinds.ts";
 import { EXIT_CODES } from "../../errors.ts";
 import { jsonLine, toJsonValue } from "../../formats/json.ts";
 import { formatSize } from "../../formats/render.ts";
@@ -20,6 +22,15 @@ interface Problem {
 }
 
 export const runCheck = directoryCommand("check", async (path, args, io) => {
+  if (checkFileKind(path, ["backup", "etcd"]) === "etcd") {
+    const summary = withEtcdSnapshot(path, io, ({ summary }) => summary);
+    io.out(
+      args.flags.has("json")
+        ? jsonLine(toJsonValue({ ok: true, path, ...summary }))
+        : formatEtcdSnapshot(path, summary),
+    );
+    return EXIT_CODES.success;
+  }
   if (await Deno.stat(path).then(({ isFile }) => isFile, () => false)) {
     const backup = readBackup(path, io);
     io.out(args.flags.has("json") ? jsonLine(toJsonValue({ ok: true, ...backup })) : formatBackup(backup));
@@ -31,7 +42,7 @@ export const runCheck = directoryCommand("check", async (path, args, io) => {
   if (args.flags.has("json")) io.out(jsonLine(toJsonValue(inspectionToJson(inspection, problems))));
   else io.out(formatReport(inspection, problems).map((line) => line + "\n").join(""));
   return exitCode;
-}, ["backup"]);
+}, ["backup", "etcd"]);
 
 /** Corruption comes first, because the first problem determines the exit code. */
 function findProblems(inspection: Inspection): Problem[] {

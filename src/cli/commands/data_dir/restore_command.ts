@@ -1,33 +1,39 @@
 /**
- * `drafty restore FILE DIR` creates the first node of a new cluster from a backup, as `drafty recover` does from a
- * data directory.
+ * `drafty restore FILE DIR` creates the first node of a new cluster from a backup or an etcd snapshot, as
+ * `drafty recover` does from a data directory.
  *
  * @module
  */
 import { formatCount } from "../../../diagnostics/explain/phrases.ts";
 import { Store } from "../../../kv/mod.ts";
-import { DenoFileSystem } from "../../../platform/deno/mod.ts";
-import { installDirectory } from "../../../replica/mod.ts";
+import { resolveQuota } from "../../../node/mod.ts";
+import { DenoFileSystem, getHostMemoryBytes } from "../../../platform/deno/mod.ts";
+import { type ClusterSource, installDirectory } from "../../../replica/mod.ts";
+import type { Arguments } from "../../arguments.ts";
 import type { Run } from "../../command.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
+import { checkFileKind } from "../../formats/file_kinds.ts";
+import { loadConfig } from "../../settings.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { isNodeId, parseNodeId } from "../../values.ts";
 import { formatBackup, readBackup } from "./backup_reader.ts";
 import { translateDirectoryErrors } from "./data_directory_argument.ts";
+import { formatEtcdSnapshot, withEtcdSnapshot } from "./etcd_snapshot_file.ts";
 import { normalizeDirectoryPath } from "../../../server/recover.ts";
 import { writeWithProgress } from "./recover_command.ts";
 
-export const runRestore: Run = ({ positionals: [file, directory, extra] }, io) => {
+export const runRestore: Run = (args, io) => {
+  const [file, directory, extra] = args.positionals;
   if (!file || !directory || extra !== undefined) {
     throw new UsageError(
       "restore takes a backup file and a node's data directory: drafty restore shop.backup data/1",
     );
   }
   const path = normalizeDirectoryPath(directory);
-  return translateDirectoryErrors(path, () => restore(file, path, io));
+  return translateDirectoryErrors(path, () => restore(file, path, args, io));
 };
 
-function restore(file: string, path: string, io: CliIo): number {
+function restore(file: string, path: string, args: Arguments, io: CliIo): number {
   const fileSystem = new DenoFileSystem();
   const kind = fileSystem.kindOf(path);
   if (kind !== "nothing" && (kind !== "directory" || fileSystem.list(path).length > 0)) {
@@ -41,12 +47,11 @@ function restore(file: string, path: string, io: CliIo): number {
   const name = path.slice(path.lastIndexOf("/") + 1);
   const node = isNodeId(name) ? parseNodeId("node", name) : 1;
   const store = new Store();
-  const backup = readBackup(file, io, store);
-  io.out(formatBackup(backup));
-  store.skipTimeTo(Date.now());
+  const source = checkFileKind(file, ["backup", "etcd"]) === "etcd"
+    ? loadEtcdSnapshot(file, store, args, io)
+    : loadBackup(file, store, io);
   const { clusterUid, index } = writeWithProgress(fileSystem, path, {
-    inspection: { lastIndex: backup.lastIndex, hardState: { currentTerm: backup.lastTerm } },
-    clusterId: backup.cluster,
+    ...source,
     node,
     store,
     isRelocated: true,
@@ -61,10 +66,38 @@ function restore(file: string, path: string, io: CliIo): number {
     } into ${path} as node ${node} of a new cluster (uid ${clusterUid})
 resuming after index ${index}, so that versions and fencing tokens are not reused
 
-${renameHint}Start node ${node} with cluster.id = "${backup.cluster}". For each other node, use an empty directory and run:
+${renameHint}Start node ${node} with cluster.id = "${source.clusterId}". For each other node, use an empty directory and run:
   drafty member add N HOST:PEER:CLIENT[:HTTP]
   drafty serve --node N --join HOST:CLIENT      # the client address of node ${node}
 `,
   );
   return EXIT_CODES.success;
+}
+
+type Source = Pick<ClusterSource, "clusterId" | "inspection">;
+
+function loadBackup(file: string, store: Store, io: CliIo): Source {
+  const backup = readBackup(file, io, store);
+  io.out(formatBackup(backup));
+  store.skipTimeTo(Date.now());
+  return {
+    clusterId: backup.cluster,
+    inspection: { lastIndex: backup.lastIndex, hardState: { currentTerm: backup.lastTerm } },
+  };
+}
+
+function loadEtcdSnapshot(file: string, store: Store, args: Arguments, io: CliIo): Source {
+  const config = loadConfig(args);
+  const quota = resolveQuota(config.quotaBytes, getHostMemoryBytes())!;
+  const { summary, lastIndex } = withEtcdSnapshot(file, io, ({ summary, state }) => {
+    if (summary.quotaBytes <= quota.bytes) {
+      return { summary, lastIndex: store.machine.importEtcdState(state) };
+    }
+    throw new CommandError(
+      "badBackup",
+      `${file} needs ${summary.quotaBytes} B, but the node ${quota.message}; raise storage.quota_bytes or use a host with more memory`,
+    );
+  });
+  io.out(formatEtcdSnapshot(file, summary));
+  return { clusterId: config.clusterId, inspection: { lastIndex, hardState: { currentTerm: 0 } } };
 }

@@ -314,7 +314,8 @@ netTest(
       ) {
         const before = server.connectionCount;
         await run("client", "--config", config, ...args);
-        assertEquals(server.connectionCount, before + 1, args.join(" "));
+        // A missing key is also looked up in the etcd database.
+        assertEquals(server.connectionCount, before + (args.includes("get") ? 2 : 1), args.join(" "));
       }
       for (const args of [["1", "ping"], ["ping", "1"]]) {
         const { exitCode } = await run("client", "--config", config, "--timeout", "1s", ...args);

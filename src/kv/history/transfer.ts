@@ -1,0 +1,150 @@
+/**
+ * Moves the `etcd` database from or to another store, with its revisions and leases.
+ *
+ * @module
+ */
+import { ByteWriter, ETCD_DATABASE, type HistoryEntry, nextKey } from "../../../packraft/mod.ts";
+import { EntryStore, splitEntry } from "../engine/entry_store.ts";
+import { LEASE } from "../expiry/key_expiry.ts";
+import { Lease, NO_OWNER, type StoreTime } from "../expiry/leases.ts";
+import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES } from "../quota.ts";
+import type { KeyValueState } from "../state.ts";
+import type { History } from "./history.ts";
+import { NO_BYTES, putEntry } from "./undo_log.ts";
+
+const SLICE_KEYS = 128;
+/** Three varints. */
+const MAX_METADATA_BYTES = 24;
+
+export type PortableEntry = Pick<
+  HistoryEntry,
+  "key" | "value" | "createRevision" | "modRevision" | "writeCount" | "lease"
+>;
+export type PortableLease = { readonly alias: bigint; readonly ttlMs: number; readonly remainingMs: number };
+
+export interface PortableState {
+  readonly revision: number;
+  readonly leases: readonly PortableLease[];
+  readonly entries: Iterable<PortableEntry>;
+}
+
+/** With `estimateFixedBytes`, an upper bound for the quota usage after an import. */
+export function estimateEntryBytes({ key, value, lease }: PortableEntry): number {
+  return computeEntryBytes(key.length + value.length, lease !== 0n) +
+    computeEntryBytes(key.length + MAX_METADATA_BYTES, false);
+}
+
+export function estimateFixedBytes(leaseCount: number): number {
+  return 3 * DATABASE_OVERHEAD_BYTES + leaseCount * LEASE_OVERHEAD_BYTES;
+}
+
+/** Fills an empty state, and returns the last version that it used. `skipLostRevisions` must follow. */
+export function importState({ databases, histories, leases }: KeyValueState, source: PortableState): number {
+  for (const { alias, ttlMs, remainingMs } of source.leases) {
+    leases.add(new Lease(leases.count + 1, NO_OWNER, ttlMs, remainingMs, alias));
+  }
+  const version = leases.count + 1;
+  const [history, { entries }] = [histories.use(ETCD_DATABASE)!, databases.open(ETCD_DATABASE)!];
+  const writer = new ByteWriter(MAX_METADATA_BYTES);
+  entries.observer = undefined; // it would assign new revisions
+  for (const { key, value, createRevision, modRevision, writeCount, lease: alias } of source.entries) {
+    const lease = leases.getByAlias(alias);
+    putEntry(entries, key, value, version, 0, lease && { kind: LEASE, atMs: 0, lease });
+    writer.reset();
+    for (const number of [createRevision, modRevision, writeCount]) writer.varint(number);
+    putEntry(history.metadata, key, writer.view(), 0);
+  }
+  entries.observer = history;
+  history.revision = source.revision;
+  databases.updateTotals(history);
+  return version;
+}
+
+/** The database at one revision. Check `isReadable` after every pause. Bytes are valid until the next write. */
+export class RevisionView implements Disposable {
+  readonly revision: number;
+  readonly #release: () => void;
+  readonly #getState: () => KeyValueState;
+  /** The positions before and after the revision. */
+  readonly #start: number;
+  readonly #end: number;
+  readonly #leases: readonly Lease[];
+  readonly #now: StoreTime;
+
+  /** @param retain keeps the changes from a position on, until its result is called */
+  constructor(getState: () => KeyValueState, retain: (position: number) => () => void) {
+    this.#getState = getState;
+    const { revision, log } = this.#history;
+    this.revision = revision;
+    this.#start = log.positionAfter("revision", revision - 1);
+    this.#end = log.end;
+    this.#leases = getState().leases.all();
+    this.#now = getState().now;
+    this.#release = retain(this.#start);
+  }
+
+  [Symbol.dispose](): void {
+    this.#release();
+  }
+
+  get #history(): History {
+    return this.#getState().histories.get(ETCD_DATABASE)!;
+  }
+
+  get isReadable(): boolean {
+    const { log } = this.#history;
+    return log.readableStart <= this.#start && this.#end <= log.end;
+  }
+
+  get(key: Uint8Array): PortableEntry | undefined {
+    return this.#history.get(key, this.#end);
+  }
+
+  /** Yields to pause. */
+  *forEachEntry(visit: (entry: PortableEntry) => void): Generator<undefined> {
+    let from: Uint8Array = NO_BYTES;
+    const step = (key: Uint8Array, entry?: HistoryEntry) => {
+      from = key;
+      if (entry !== undefined) visit(entry);
+      return true;
+    };
+    while (!this.#history.walk({ from, before: NO_BYTES }, this.#end, SLICE_KEYS, step)) {
+      from = nextKey(from);
+      yield;
+    }
+  }
+
+  /** Visits the keys that the revision itself deleted. Yields to pause. */
+  *forEachDeletion(visit: (key: Uint8Array) => void): Generator<undefined> {
+    for (let position = this.#start; position < this.#end; position++) {
+      const { key } = this.#history.log.at(position);
+      if (this.get(key) === undefined) visit(key);
+      if (position % SLICE_KEYS === 0) yield;
+    }
+  }
+
+  *listLeases(): Generator<{ alias: bigint; ttlMs: number; isExpired: boolean }> {
+    for (const lease of this.#leases) {
+      if (lease.alias !== 0n) {
+        yield { alias: lease.alias, ttlMs: lease.ttlMs, isExpired: lease.isExpired(this.#now) };
+      }
+    }
+  }
+}
+
+/** Temporary storage for millions of keys. Unlike an array or a `Map`, it never pauses to sort or rehash, and is not on the heap. */
+export class SortedMap {
+  readonly #store = new EntryStore();
+
+  /** Copies its arguments. Returns whether the key is new. */
+  add(key: Uint8Array, value: Uint8Array): boolean {
+    const { size } = this.#store;
+    putEntry(this.#store, key, value, 0);
+    return this.#store.size > size;
+  }
+
+  /** The bytes are valid until the next `add`. */
+  *entries(): Generator<{ key: Uint8Array; value: Uint8Array }> {
+    for (const { bytes } of this.#store.scan()) yield splitEntry(bytes);
+  }
+}
