@@ -4,6 +4,7 @@
  * The nodes get the default quota for a memory limit. For large values, and then for tiny keys with TTLs, it fills the
  * store through the client and HTTP ports, kills all nodes, restarts them, reads every acknowledged key, deletes
  * everything and writes again. The limit is emulated: the run fails if a node's peak RSS exceeds it or the formula.
+ * While the store fills, one node also has all the watches that it accepts, on up to 10,000 connections.
  *
  * ```sh
  * deno task bench:memory [--limit-mb 400]
@@ -12,11 +13,15 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
+import { concat } from "@std/bytes";
 import { parseArgs } from "@std/cli/parse-args";
 import { type Client, connect } from "../src/client/mod.ts";
+import { DEFAULT_LIMITS } from "../src/config/mod.ts";
+import { computeMemoryPools, type MemoryPools, resolveLimits } from "../src/node/net/memory_pools.ts";
 import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../src/node/lifecycle/storage_quota.ts";
 import { TestCluster } from "../tests/chaos/cluster.ts";
 import { build } from "../tools/build.ts";
+import { APIS } from "./capacity.ts";
 import { readMemoryBytes } from "./process_usage.ts";
 
 interface Workload {
@@ -71,12 +76,30 @@ async function fill(
   return acknowledged;
 }
 
+/** Uses nearly all connection slots, and requests more watches than fit. */
+async function openWatches(port: number, pools: MemoryPools): Promise<Disposable> {
+  const { hello, watch } = APIS.etcd!;
+  const count = Math.min(10_000, resolveLimits(DEFAULT_LIMITS, pools).httpConnections - 10);
+  const length = Math.ceil(pools.watchBytes / 2_000 / count);
+  const sockets = new DisposableStack();
+  for (let at = 0; at < count; at++) {
+    const socket = sockets.use(await Deno.connect({ hostname: "127.0.0.1", port }));
+    await socket.write(
+      concat([hello, ...watch(Array.from({ length }, (_, i) => `a-${at}-${i}`), undefined)]),
+    );
+    await socket.read(new Uint8Array(1));
+  }
+  return sockets;
+}
+
 function formatMb(bytes: number): string {
   return `${Math.round(bytes / 1e6)} MB`;
 }
 
 async function run(limitBytes: number): Promise<void> {
   const quotaBytes = computeDefaultQuotaBytes(limitBytes);
+  const pools = computeMemoryPools(undefined, limitBytes);
+  const poolBytes = Math.round(Object.values(pools).reduce((sum, bytes) => sum + bytes));
   const formulaBytes = estimateNodeMemoryBytes(quotaBytes, true);
   console.log(
     `limit ${formatMb(limitBytes)}, quota ${formatMb(quotaBytes)}, formula ${formatMb(formulaBytes)}`,
@@ -86,7 +109,7 @@ async function run(limitBytes: number): Promise<void> {
   await build(executable);
   for (const node of cluster.nodes) {
     node.executable = executable;
-    const table = `\n[storage]\nquota_bytes = ${quotaBytes}\n`;
+    const table = `\n[storage]\nquota_bytes = ${quotaBytes}\n[limits]\nmemory_bytes = ${poolBytes}\n`;
     Deno.writeTextFileSync(`${cluster.directory}/node-${node.id}.toml`, table, { append: true });
   }
   await cluster.startAll();
@@ -96,6 +119,10 @@ async function run(limitBytes: number): Promise<void> {
     await cluster.waitForEqualApplied(TIMEOUT_MS);
     const peaks = cluster.nodes.map(({ pid }) => readMemoryBytes(pid, "VmHWM"));
     peakBytes = Math.max(peakBytes, ...peaks);
+    assert(
+      Math.max(...peaks.slice(1)) <= formulaBytes,
+      `${step}: a node without watches exceeds the formula`,
+    );
     console.log(`${step}: peak RSS ${peaks.map(formatMb).join(", ")}`);
   };
   await report("idle");
@@ -103,6 +130,8 @@ async function run(limitBytes: number): Promise<void> {
   const client = connection.database();
   Deno.env.set("DENO_KV_ACCESS_TOKEN", "unused");
   for (const workload of WORKLOADS) {
+    using _watches = await openWatches(cluster.node(1).address.httpPort!, pools);
+    await report("opened the watches on node 1");
     const kvs = await Promise.all(
       cluster.config.nodes.map(({ host, httpPort }) => Deno.openKv(`http://${host}:${httpPort}`)),
     );
@@ -122,7 +151,10 @@ async function run(limitBytes: number): Promise<void> {
     await report("verified, deleted and written again");
   }
   assertEquals(cluster.unexpectedExits, []);
-  assert(peakBytes <= Math.min(limitBytes, formulaBytes), `peak RSS of ${formatMb(peakBytes)} is too high`);
+  assert(
+    peakBytes <= Math.min(limitBytes, formulaBytes + poolBytes),
+    `peak RSS of ${formatMb(peakBytes)} is too high`,
+  );
   console.log("passed");
 }
 

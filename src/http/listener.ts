@@ -28,7 +28,7 @@ import { HttpError } from "./http_error.ts";
 import { type HttpHandler, type HttpRequest, type HttpResponse, textResponse } from "./message.ts";
 import { Admission } from "./transport/admission.ts";
 import { HttpConnection, type PortContext } from "./transport/connection.ts";
-import type { Exchange } from "./transport/exchange.ts";
+import { type Exchange, MAX_OVERDRAFT_RATIO } from "./transport/exchange.ts";
 
 /** On shutdown, in-flight requests get `GRACE_MS` to finish, and then their responses get `FLUSH_MS` to be sent. */
 const GRACE_MS = 1_000;
@@ -198,12 +198,15 @@ export class HttpListener {
     if (share !== undefined && share !== connection.memory) exchange.chargeTo(share);
     const { memory } = exchange;
     const hasReserve = connection.handlerCount + connection.responseCount < RESERVED_REQUESTS;
-    if (!hasReserve && memory.isOverdrawn && memory instanceof Share) {
+    const overdraftRatio = -memory.available / memory.capacity;
+    if (!hasReserve && overdraftRatio > MAX_OVERDRAFT_RATIO && memory instanceof Share) {
       const message = memory.describeLimit();
       this.#options.onWarning("overloaded", `http port: request rejected: ${message}`);
       const response = this.#toRejection(exchange, message);
       // Rejections pile up too if the client blocks their bodies through flow control.
-      return exchange.respond(memory.available < -memory.capacity ? { ...response, body: "" } : response);
+      return exchange.respond(
+        overdraftRatio > MAX_OVERDRAFT_RATIO + 1 / 2 ? { ...response, body: "" } : response,
+      );
     }
     connection.handlerCount++;
     const respond = (response: HttpResponse) => this.#respond(connection, exchange, response);

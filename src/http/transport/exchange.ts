@@ -18,6 +18,8 @@ import { validateFields } from "./fields.ts";
 
 /** Memory of an open request, excluding its fields and bodies. */
 const EXCHANGE_BYTES = 2 * 1024;
+/** As a multiple of the pool. Clients may use the windows that they had before backpressure began. */
+export const MAX_OVERDRAFT_RATIO = 2;
 /** What a connection may buffer even if its pool is overdrawn. */
 const RESERVED_BYTES = 128 * 1024;
 /** Target size of one write. */
@@ -136,7 +138,9 @@ export class Exchange implements HttpRequest {
 
   /** Whether buffering more of the body would take too much memory. A request that is being read has reserved its own. */
   get isOverdrawn(): boolean {
-    if (!this.memory.isOverdrawn || (this.hasReader && this.response === undefined)) return false;
+    const { memory } = this;
+    if (!memory.isOverdrawn || (this.hasReader && this.response === undefined)) return false;
+    if (!this.isLongLived && memory.available >= -MAX_OVERDRAFT_RATIO * memory.capacity) return false;
     return this.#memory === undefined ? this.connection.chargedBytes > RESERVED_BYTES : !this.isAwaitingBody;
   }
 

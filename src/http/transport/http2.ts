@@ -31,10 +31,12 @@ import {
 /** Deno's KV client uses one connection for all its calls and watches. */
 export const MAX_STREAMS = 2_048;
 const DEFAULT_WINDOW_BYTES = 65_535;
-/** Replenished as the handler reads. */
-export const STREAM_WINDOW_BYTES = 256 * 1024;
-/** While memory is short, a stream gets this part of its window only once its handler reads. That costs a round trip. */
-const WITHHELD_BYTES = STREAM_WINDOW_BYTES - 6 * 1024;
+/** What a request can send before it is admitted. Replenished as the handler reads. */
+export const STREAM_WINDOW_BYTES = 64 * 1024;
+/** The same while memory is short. It is enough to tell whether a body is small. */
+const NARROW_WINDOW_BYTES = 6 * 1024;
+/** Granted in addition once a large body is being read, so that it costs one round trip rather than many. */
+const EXTRA_WINDOW_BYTES = 1024 * 1024;
 /** Replenished on receipt, so that a stalled stream cannot block others. The memory pools limit the total. */
 const CONNECTION_WINDOW_BYTES = 4 * 1024 * 1024;
 /**
@@ -79,10 +81,9 @@ const outgoingBlock = new ByteWriter();
 class Stream extends Exchange {
   id = 0;
   sendWindowBytes = 0;
-  /** As if nothing were withheld, which the client may not know yet, and without the compensation. */
+  /** Ignores the narrow window, which the client may not know of yet, and the extra one. */
   receiveWindowBytes = STREAM_WINDOW_BYTES;
-  /** Whether it has been granted `WITHHELD_BYTES` in addition. */
-  isCompensated = false;
+  extraWindowBytes = 0;
   receivedBytes = 0;
   expectsContinue = this.headers.get("expect")?.toLowerCase() === "100-continue";
 }
@@ -113,7 +114,7 @@ export class Http2Session implements Session {
   /** The last stream id in the GOAWAY frame, once that has been sent. */
   #finalStreamId = Infinity;
   #hasSettings = false;
-  #isWithholding = false;
+  #isNarrow = false;
   #isPaused = false;
   #isTableSizeUpdateDue = false;
   #initialWindowBytes = DEFAULT_WINDOW_BYTES;
@@ -191,19 +192,21 @@ export class Http2Session implements Session {
   #adaptWindows(): void {
     const { used, available } = this.#host.memory;
     // From a quarter of the token's share, until it is back at an eighth.
-    const isShort = available < used * (this.#isWithholding ? 7 : 3);
-    if (isShort === this.#isWithholding) return;
-    this.#isWithholding = isShort;
+    const isShort = available < used * (this.#isNarrow ? 7 : 3);
+    if (isShort === this.#isNarrow) return;
+    this.#isNarrow = isShort;
     const output = this.#startFrame(FRAME.settings, 0, 0, SETTING_BYTES);
     output.u16(SETTING.initialWindowSize);
-    output.u32(STREAM_WINDOW_BYTES - (isShort ? WITHHELD_BYTES : 0));
-    for (const stream of this.#streams.values()) this.#compensate(stream);
+    output.u32(isShort ? NARROW_WINDOW_BYTES : STREAM_WINDOW_BYTES);
+    for (const stream of this.#streams.values()) this.#extendWindow(stream);
   }
 
-  #compensate(stream: Stream): void {
-    if (!this.#isWithholding || !stream.hasReader || stream.isCompensated || stream.isRequestComplete) return;
-    stream.isCompensated = true;
-    this.#sendWindowUpdate(stream.id, WITHHELD_BYTES);
+  #extendWindow(stream: Stream): void {
+    if (!stream.hasReader || stream.extraWindowBytes > 0 || stream.isRequestComplete) return;
+    if (!this.#isNarrow && stream.receivedBytes < STREAM_WINDOW_BYTES / 2) return;
+    // No memory is reserved for the input of a long-lived stream.
+    stream.extraWindowBytes = stream.isLongLived ? STREAM_WINDOW_BYTES : EXTRA_WINDOW_BYTES;
+    this.#sendWindowUpdate(stream.id, stream.extraWindowBytes);
   }
 
   // Receiving
@@ -383,7 +386,7 @@ export class Http2Session implements Session {
     if (stream.isRequestComplete) return this.#failStream(streamId, "streamClosed");
     stream.receiveWindowBytes -= payload.length;
     stream.receivedBytes += data.length;
-    if (stream.receiveWindowBytes < (stream.isCompensated ? -WITHHELD_BYTES : 0)) {
+    if (stream.receiveWindowBytes < -stream.extraWindowBytes) {
       return this.#failStream(streamId, "flowControlError");
     }
     if (stream.receivedBytes > (stream.contentLength ?? Infinity)) {
@@ -412,7 +415,7 @@ export class Http2Session implements Session {
     }
     stream.expectsContinue = false;
     if (this.#isPaused) this.#host.wake();
-    this.#compensate(stream);
+    this.#extendWindow(stream);
     this.#replenishWindow(stream);
   }
 
@@ -539,8 +542,12 @@ export class Http2Session implements Session {
   #endResponse(stream: Stream): void {
     const { id, isRequestComplete, contentLength = Infinity } = stream;
     if (!isRequestComplete) {
-      if (contentLength > MAX_U31 - STREAM_WINDOW_BYTES) return this.#sendReset(id, "noError");
-      if (contentLength > STREAM_WINDOW_BYTES) this.#sendWindowUpdate(id, contentLength);
+      if (contentLength > MAX_U31 - STREAM_WINDOW_BYTES - stream.extraWindowBytes) {
+        return this.#sendReset(id, "noError");
+      }
+      if (contentLength > (this.#isNarrow ? NARROW_WINDOW_BYTES : STREAM_WINDOW_BYTES)) {
+        this.#sendWindowUpdate(id, contentLength);
+      }
       this.#ignore(id);
     }
     this.#closeStream(stream);

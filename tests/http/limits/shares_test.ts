@@ -96,7 +96,7 @@ Deno.test("watches and http_events: a greedy token is limited, and its stalled s
 
 Deno.test("http_streams: a greedy token's unread responses do not affect another token on the same connection", async () => {
   const server = new VirtualServer(() => ({ status: 200, body: new Uint8Array(15_000) }), {
-    poolBytes: MIB,
+    poolBytes: MIB / 2,
     identify: ({ headers }) => headers.get("authorization") === "greedy" ? GREEDY : NORMAL,
   });
   const proxy = await server.connect().send(

@@ -99,11 +99,11 @@ Deno.test("trickled headers time out, also after a first request", async () => {
 Deno.test("once unread responses overdraw the pool, each connection gets only a small reserve", async () => {
   let count = 0;
   const server = new VirtualServer(() => (count++, { status: 200, body: new Uint8Array(MIB / 10) }), {
-    poolBytes: MIB,
+    poolBytes: MIB / 2,
   });
   const first = await server.connect().send(zeroWindowRequests(20));
   const second = await server.connect().send(zeroWindowRequests(20));
-  assertEquals([count, second.takeFrames().at(-1)], [15 + 4, "39 headers 503"]);
+  assertEquals([count, second.takeFrames().at(-1)], [15 + 4, "39 headers 503 end"]);
   assertEquals((await server.connect().send(GET, GET)).statuses, [200, 200]);
   await first.send(repeat(10, resetFrame));
   assertEquals((await second.send(requestFrames(20, "/", TOKEN))).takeFrames(), ["41 headers 200"]);

@@ -71,7 +71,10 @@ Deno.test("the stream window opens only as the handler reads, and exceeding it c
   assertEquals(client.takeFrames(), []);
   const request = await received.promise;
   assertEquals((await request.read())?.length, STREAM_WINDOW_BYTES);
-  assertEquals((await client.send(...fullWindow)).takeFrames(), [`1 window ${STREAM_WINDOW_BYTES}`]);
+  const extraWindow = Array(64).fill(data(16_384));
+  await client.send(...fullWindow, ...extraWindow);
+  await server.run(100);
+  assertEquals(client.takeFrames(), [`1 window ${64 * 16_384}`, `1 window ${STREAM_WINDOW_BYTES}`]);
   assertEquals([(await client.send(data(1))).takeFrames(), request.isClosed], [
     ["1 reset flowControlError"],
     true,
