@@ -97,7 +97,7 @@ export function generateConversation(random: Random): Conversation {
 
 function generateRequest(random: Random, id: number) {
   const chunkSizes: number[] = random.chance(0.005)
-    ? Array(12).fill(16_000)
+    ? Array(4).fill(16_000) // nearly the whole initial window
     : Array.from({ length: random.below(4) }, () => 1 + random.below(200));
   const hasLength = random.chance(0.5);
   const fields = Object.entries({

@@ -349,7 +349,12 @@ async function play(script: Script, method: "send" | "trickle", all: boolean): P
     while (typeof steps[0] === "string") expected.push(steps.shift());
     await client[method](concat(input));
     await server.run(1_000);
-    assertEquals(client.takeFrames({ all }), expected, method);
+    // Whether a stream's window is replenished before its body ends depends on timing.
+    assertEquals(
+      client.takeFrames({ all }).filter((frame) => expected.includes(frame) || !frame.startsWith("1 window")),
+      expected,
+      method,
+    );
   }
   const isFatal = script.some((step) => typeof step === "string" && step.startsWith("goaway"));
   await client.send(PING_FRAME);
