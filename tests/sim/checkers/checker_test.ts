@@ -796,6 +796,24 @@ for (
   });
 }
 
+seen.add("atomic-apply");
+Deno.test("atomic-apply is violated by a read between slices, even if its error is caught", async () => {
+  const { failure } = await runMutant(
+    {
+      ...findMutant("reads-between-slices")!,
+      hooks: () => ({
+        afterStart({ store }) {
+          const resume = store.resume.bind(store);
+          store.resume = () => (assertThrows(() => store.digest), resume());
+        },
+      }),
+    },
+    1,
+    false,
+  );
+  assertEquals(failure?.invariant, "atomic-apply");
+});
+
 Deno.test("every invariant has a violation test", () => {
   /** Covered where they are checked: in campaigns, the world's event limit and scenarios. */
   const elsewhere: readonly string[] = ["determinism", "bounded-work", "expectation"];
