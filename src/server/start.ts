@@ -161,9 +161,13 @@ async function createTlsTransport({ config, node }: NodeOptions, nodeLog: Log) {
   return new TlsTransport({ tls, clusterId, node, log: nodeLog });
 }
 
-function describeCapacity({ connections, watches }: BareNode["capacity"]): string {
-  return `allows ${connections.capacity} connections and ${watches.capacity} B of watches ` +
-    `(open file limit: ${getOpenFileLimit() || "unknown"})`;
+function describeCapacity({ limits, pools }: BareNode["capacity"]): string {
+  const { connections, clientConnections, httpConnections } = limits;
+  const totalBytes = Object.values(pools).reduce((sum, bytes) => sum + bytes);
+  return `allows ${connections} connections (client port: ${Math.min(connections, clientConnections)}, ` +
+    `HTTP port: ${Math.min(connections, httpConnections)}, ` +
+    `open file limit: ${getOpenFileLimit() || "unknown"}); ` +
+    `limits.memory_bytes is ${totalBytes}, with ${pools.watchBytes} B for watches`;
 }
 
 function certificateExpiryGauge(expiresAtMs: number): Family {

@@ -255,3 +255,9 @@ Deno.test('the unknown key "secure" does not get the suggestion "insecure"', () 
   const parse = () => parseClusterConfig(`[cluster]\nsecure = true\n${NODE_1}`, "f");
   golden("no-suggestion-for-secure", assertThrows(parse, ConfigError).message);
 });
+
+Deno.test("a connection limit is suggested only for a misspelling of it", () => {
+  const parse = (key: string) => () => parseClusterConfig(`[limits]\n${key} = 256\n${NODE_1}`, "f");
+  assertThrows(parse("peer_connections"), ConfigError, "expected one of");
+  assertThrows(parse("https_connections"), ConfigError, "did you mean http_connections?");
+});

@@ -152,7 +152,10 @@ testOnProcesses("HTTP connections are limited per token", async () => {
     assertEquals((await etcd[protocol]("kv/range", {}, headers)).code, 8);
   }
   assertEquals((await (await node.cluster.fetch(1, "/v1/whoami", { headers })).json()).code, "overloaded");
-  assertEquals(node.cluster.log.count({ text: /token guest .*limits\.http_connections/ }) > 0, true);
+  assertEquals(
+    node.cluster.log.count({ text: /token guest .*limits\.http_connections .*ulimit -n/ }) > 0,
+    true,
+  );
   await eventually("only the token's connections and the scraper's to remain", WAIT_TIMEOUT_MS, async () => {
     const [open] = await node.metrics('open_connections{listener="http"}');
     return open === 12 + 1;

@@ -185,7 +185,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     const [own, shared] = [this.#pool.share(holder), this.#options.sharedPool?.share(holder)];
     const check = (share: Share | undefined, count: number, setting: string) =>
       share && count > Math.max(0, share.available) ? share.describeLimit("connections", setting) : undefined;
-    const detail = check(own, 1, `limits.${this.#options.name}`) ??
+    const detail = check(own, 1, `limits.${this.#options.name} (capped by ulimit -n)`) ??
       check(shared, socketCount, "limits.memory_bytes and ulimit -n") ??
       (this.#admissions.size >= this.#maxConnections ? this.#describeLimit() : undefined);
     if (detail !== undefined) {

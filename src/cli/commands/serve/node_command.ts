@@ -29,7 +29,7 @@ import { type Credentials, loadCredentials } from "../client/credentials.ts";
 import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
 import { AttachedConsole, ConsoleAwareLog } from "./attached_console.ts";
 import { startWhenAddressExists } from "./late_address.ts";
-import { findCompiledWarnings } from "./compiled_warnings.ts";
+import { findRuntimeWarnings } from "./runtime_warnings.ts";
 import { revokePermissions } from "./node_permissions.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
 
@@ -59,7 +59,7 @@ export async function runNode(args: Arguments, signals: StopSignals): Promise<nu
     { level: "info", fields: { event: "starting" } },
   );
   const openFileLimit = getOpenFileLimit(); // while the process still has the permission
-  for (const warning of Deno.build.standalone ? findCompiledWarnings(openFileLimit) : []) {
+  for (const warning of findRuntimeWarnings(openFileLimit)) {
     log(`node ${node}: ${warning}`, { level: "warn", fields: { event: "runtime_limit" } });
   }
   signals.onDebuggerClosed = () =>

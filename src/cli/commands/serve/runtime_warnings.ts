@@ -1,5 +1,6 @@
 /**
- * Unlike `deno run`, a compiled program does not raise its open file limit, and ignores DENO_V8_FLAGS.
+ * Startup warnings about the process. Unlike `deno run`, a compiled program does not raise its soft open file limit,
+ * and ignores DENO_V8_FLAGS.
  *
  * @module
  */
@@ -8,14 +9,15 @@
 const MIN_DESCRIPTORS = 4_096;
 
 /** Call this before the node revokes its permissions. */
-export function findCompiledWarnings(
+export function findRuntimeWarnings(
   openFileLimit: number,
-  v8Flags = Deno.env.get("DENO_V8_FLAGS"),
+  isCompiled = Deno.build.standalone,
+  v8Flags = isCompiled ? Deno.env.get("DENO_V8_FLAGS") : undefined,
 ): string[] {
   const warnings: string[] = [];
-  if (openFileLimit < MIN_DESCRIPTORS) {
+  if (openFileLimit === 0 ? isCompiled : openFileLimit < MIN_DESCRIPTORS) {
     warnings.push(
-      `the open file limit is ${openFileLimit || "unknown"} and a compiled executable cannot raise it; ` +
+      `the open file limit is ${openFileLimit || "unknown"}, and every connection counts against it; ` +
         `set ulimit -n or LimitNOFILE to at least ${MIN_DESCRIPTORS}`,
     );
   }
