@@ -16,7 +16,7 @@ export {
   type WatchResponse,
   type WriteResult,
 } from "./store/calls.ts";
-export { formatServerAddress, isSameServer, withConnect } from "./transport/platform.ts";
+export { formatServerAddress, isSameServer, withConnect, writeAll } from "./transport/platform.ts";
 export { denoPlatform, nodePlatform, runtimePlatform } from "./transport/runtimes.ts";
 export { tlsPlatform } from "./transport/tls.ts";
 export type { Member, MemberAddress, MembersResponse, StatusResponse } from "../../packraft/mod.ts";

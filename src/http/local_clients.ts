@@ -5,7 +5,13 @@
  */
 import { encodePacket, PacketReader } from "../../packraft/mod.ts";
 import type { Credentials } from "../auth/mod.ts";
-import { type ClientPlatform, runtimePlatform, type ServerAddress, tlsPlatform } from "../client/mod.ts";
+import {
+  type ClientPlatform,
+  runtimePlatform,
+  type ServerAddress,
+  tlsPlatform,
+  writeAll,
+} from "../client/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
 import { fetchReport, MAX_WAIT_MS } from "../diagnostics/mod.ts";
 import type { BareNode, LocalConnection } from "../node/mod.ts";
@@ -65,13 +71,15 @@ export function createDelegate(node: LocalNode, options: LocalOptions & { readon
   };
 }
 
-async function forward(connection: LocalConnection, node: number, signal: AbortSignal): Promise<void> {
+/** Has the local node forward a new connection to `node`. Closes the connection if that fails. */
+export async function forward(connection: LocalConnection, node: number, signal: AbortSignal): Promise<void> {
   const close = () => connection.close();
   signal.addEventListener("abort", close);
   try {
     signal.throwIfAborted();
     const message = { type: "ForwardRequest", node } as const;
-    await connection.write(
+    await writeAll(
+      connection,
       encodePacket({ family: "request", envelope: { transactionId: "forward" }, message }),
     );
     const [reader, buffer] = [new PacketReader(), new Uint8Array(1_024)];

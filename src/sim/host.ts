@@ -216,7 +216,7 @@ export class Host {
     }
     const listenAddress = addressAt(this.#port);
     const members = this.#joined ?? initialConfiguration(settings.nodes);
-    const store = this.#hooks.createStore?.() ?? new Store();
+    const store = this.#hooks.createStore?.() ?? new Store(undefined, 0, this.#world.settings.changeLogBytes);
     const node = this.#node = new Node(nodeOptions(this.id, settings, members, this), {
       platform: this.#hooks.platform?.(process) ?? process,
       log: undefined,

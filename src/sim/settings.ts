@@ -95,6 +95,8 @@ export interface Settings {
   readonly loadedLogBytes: number;
   /** If false, nodes start with empty directories and run the bootstrap protocol. */
   readonly isBootstrapped: boolean;
+  /** The size of each node's watch buffer. By default, it never fills. */
+  readonly changeLogBytes?: number;
   /** The storage quotas of nodes 1, 2 and so on. By default there are none. */
   readonly quotaBytes?: readonly number[];
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertGreaterOrEqual, assertThrows } from "@std/assert";
+import { crc32 } from "node:zlib";
 import type { ByteStream, Platform, Port, StreamHandler } from "../../src/node/platform.ts";
 import { AcceptingPort } from "../../src/platform/deno/net/accepting_port.ts";
 import { DenoPlatform } from "../../src/platform/deno/deno_platform.ts";
@@ -19,6 +20,7 @@ import { Streams } from "../../src/platform/virtual/streams.ts";
 import { WallClock } from "../../src/platform/virtual/wall_clock.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
 import { HOST, pause, testOnLoopback } from "../node/loopback.ts";
+import { patternBytes } from "../node/manual_stream.ts";
 import { CLUSTER, createTlsIdentity } from "./deno/certificates.ts";
 
 /** Exceeds the socket buffers of both ends. */
@@ -67,12 +69,13 @@ function createDenoEnvironment(identity?: TlsIdentity): Environment {
 }
 
 /** @param loss the probability of each of loss, duplication and reordering */
-function createVirtualEnvironment(loss: number): Environment {
+function createVirtualEnvironment(loss: number, bufferBytes = Infinity): Environment {
   const queue = new EventQueue();
   const random = new Random(1, "contract");
   const conditions = { minDelayMs: 0.2, meanDelayMs: 5, duplicate: loss, replayUpToMs: 50 };
   const network = new Network(queue, random, { ...conditions, loss, straggle: loss, straggleUpToMs: 50 });
   const streams = new Streams(queue, network);
+  streams.bufferBytes = bufferBytes;
   const clock = new LocalClock(queue, new WallClock(queue, random, false));
   const [client, server] = [1, 2].map((hostId) => {
     const files = new SimDisk({ random: random.next });
@@ -108,6 +111,7 @@ const ENVIRONMENTS: Readonly<Record<string, () => Environment>> = {
   "Deno with TLS": () => createDenoEnvironment(IDENTITY),
   "the simulator": () => createVirtualEnvironment(0),
   "the simulator with a lossy network": () => createVirtualEnvironment(0.2),
+  "the simulator with partial writes": () => createVirtualEnvironment(0, 100_000),
 };
 
 function contract(what: string, run: (env: Environment) => Promise<void>): void {
@@ -128,6 +132,7 @@ class Recorder implements StreamHandler {
   readonly bytes: number[] = [];
   readonly events: string[] = [];
   byteCount = 0;
+  checksum = 0;
   writtenCount = 0;
   keepReading = true;
   readonly stream: ByteStream;
@@ -147,6 +152,7 @@ class Recorder implements StreamHandler {
   onRead(byteCount: number | null): void {
     if (byteCount === null) return void this.events.push("end");
     this.byteCount += byteCount;
+    this.checksum = crc32(this.#buffer.subarray(0, byteCount), this.checksum);
     if (this.bytes.length < 100) this.bytes.push(...this.#buffer.subarray(0, Math.min(byteCount, 100)));
     if (this.keepReading) this.readNext();
   }
@@ -334,7 +340,8 @@ contract("connecting to a closed port is refused", async (env) => {
 contract("a stalled reader applies backpressure to the writer", async (env) => {
   const [client, server, port] = await connected(env, 256 * 1024);
   server.keepReading = false;
-  env.run(env.client, () => client.stream.write(new Uint8Array(FLOOD_BYTES)));
+  const flood = patternBytes(FLOOD_BYTES);
+  env.run(env.client, () => client.stream.write(flood));
   await env.until("the first bytes arrive", () => server.byteCount > 0);
   // Wait until the writer stops making progress; otherwise a merely slow one would pass.
   for (let before = -1; before < client.writtenCount;) {
@@ -345,6 +352,7 @@ contract("a stalled reader applies backpressure to the writer", async (env) => {
   server.keepReading = true;
   env.run(env.server, () => server.readNext());
   await env.until("all bytes arrive", () => server.byteCount === FLOOD_BYTES);
+  assertEquals(server.checksum, crc32(flood));
   await env.until("the write completes", () => client.events.length > 0);
   assertEquals(client.events, ["written"]);
   await close(env, [client, server], port);

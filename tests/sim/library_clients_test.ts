@@ -21,7 +21,7 @@ slowTest(
   async () => {
     let [done, unknown] = [0, 0];
     for (let seed = SEEDS.from; seed <= SEEDS.upTo; seed++) {
-      const run = await runWithLibrary({ seed, override: BUSY });
+      const run = await runWithLibrary({ seed, override: BUSY }, false);
       assertEquals(run.failure, undefined, `seed ${seed}`);
       done += run.operations.ok;
       unknown += run.operations.unknown;
@@ -32,11 +32,11 @@ slowTest(
 
 Deno.test("a run with the client library is deterministic", async () => {
   const options = { seed: 3, override: BUSY };
-  assertEquals(await runWithLibrary(options), await runWithLibrary(options));
+  assertEquals(await runWithLibrary(options, true), await runWithLibrary(options, true));
 });
 
 Deno.test("an application whose client first reached another cluster is served after it restarts", async () => {
   for (const seed of [1231000105, 1231000278]) {
-    assertEquals((await runWithLibrary({ seed })).failure, undefined);
+    assertEquals((await runWithLibrary({ seed }, false)).failure, undefined);
   }
 });

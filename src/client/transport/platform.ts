@@ -29,6 +29,11 @@ export interface ByteStream {
   close(): void;
 }
 
+/** Repeats a partial write until all of `bytes` are written. */
+export async function writeAll(stream: Pick<ByteStream, "write">, bytes: Uint8Array): Promise<void> {
+  for (let offset = 0; offset < bytes.length;) offset += await stream.write(bytes.subarray(offset));
+}
+
 /** PEM-encoded certificates and keys, as created by `drafty cert`. */
 export interface TlsOptions {
   /** The cluster's CA certificates. */

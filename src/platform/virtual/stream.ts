@@ -37,6 +37,8 @@ export class Stream implements ByteStream {
   remote: Stream | undefined;
   /** Whether a slow remote reader blocks this end's writes. */
   hasFlowControl = false;
+  /** If finite, a write sends only what fits beside the bytes that are still unread, and the rest later. */
+  bufferBytes = Infinity;
   /** Checked on arrival. If false, bytes in flight from this end are discarded. */
   shouldDeliver: () => boolean = () => true;
   readonly process: Process;
@@ -47,6 +49,8 @@ export class Stream implements ByteStream {
   readonly #unread = new ReceiveBuffer();
   #isEof = false;
   #isWriting = false;
+  /** The rest of a partial write, still in the writer's buffer. */
+  #unsent: Uint8Array | undefined;
   #writtenBytes = 0;
   #readBytes = 0;
 
@@ -73,9 +77,9 @@ export class Stream implements ByteStream {
   }
 
   write(bytes: Uint8Array): void {
-    this.transport?.send(IN_FLIGHT_BYTES.copy(bytes));
+    if (this.#unsent !== undefined) throw new Error("a write is already in flight");
+    this.#send(bytes);
     this.#isWriting = true;
-    this.#writtenBytes += bytes.length;
     this.process.soon(this.#maybeCompleteWrite);
   }
 
@@ -118,6 +122,22 @@ export class Stream implements ByteStream {
 
   // Internals
 
+  /** Sent, but not yet read by the remote end. */
+  get #inFlightBytes(): number {
+    return this.hasFlowControl && this.remote !== undefined ? this.#writtenBytes - this.remote.#readBytes : 0;
+  }
+
+  /** Sends as much as fits, and returns the number of bytes left. */
+  #send(bytes: Uint8Array): number {
+    const count = Math.min(bytes.length, this.bufferBytes - this.#inFlightBytes);
+    this.#unsent = count < bytes.length ? bytes.subarray(count) : undefined;
+    this.#writtenBytes += count;
+    if (count > 0) {
+      this.transport?.send(IN_FLIGHT_BYTES.copy(this.#unsent ? bytes.subarray(0, count) : bytes));
+    }
+    return bytes.length - count;
+  }
+
   #deliver(): void {
     const buffer = this.#buffer;
     if (buffer === undefined || !this.#isOpen) return;
@@ -143,14 +163,12 @@ export class Stream implements ByteStream {
 
   readonly #maybeCompleteWrite = (): void => {
     if (!this.#isWriting || !this.#isOpen) return;
-    const { remote } = this;
-    if (
-      this.hasFlowControl && remote !== undefined && this.#writtenBytes - remote.#readBytes > WINDOW_BYTES
-    ) {
+    if (this.#unsent ? this.#inFlightBytes >= this.bufferBytes : this.#inFlightBytes > WINDOW_BYTES) {
       if (this.#isEof) this.fail(RESET); // the remote end closed with data unread
       return;
     }
-    this.#isWriting = false;
-    this.#handler?.onWritten(0);
+    const bytesLeft = this.#unsent ? this.#send(this.#unsent) : 0;
+    this.#isWriting = bytesLeft > 0;
+    this.#handler?.onWritten(bytesLeft);
   };
 }

@@ -63,6 +63,8 @@ export class Streams {
   readonly #network: Network;
   readonly #ports = new Map<number, VirtualPort>();
   interceptor: WriteInterceptor | undefined;
+  /** The socket buffer of new reliable connections. A small one causes partial writes. */
+  bufferBytes = Infinity;
   /** Called for each unreliable write that the network drops. */
   onLost: ((from: HostId, to: HostId, bytes: Uint8Array, reason: "lost" | "cut") => void) | undefined;
 
@@ -102,6 +104,7 @@ export class Streams {
     outbound.send(() => {
       if (!target.isOpen) return inbound.send(refuse);
       const remote = new Stream(target.process, process);
+      local.bufferBytes = remote.bufferBytes = this.bufferBytes;
       join(local, remote, outbound);
       join(remote, local, inbound);
       if (!isActive) local.transport?.close(); // it was closed before it had a transport

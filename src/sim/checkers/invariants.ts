@@ -125,6 +125,14 @@ export const INVARIANTS = {
     source: "drafty",
     description: "a watcher receives every event exactly once and in order, even across nodes",
   },
+  "lease-safety": {
+    source: "Gray and Cheriton 1989",
+    description: "a client gives up its lease before the cluster expires it",
+  },
+  "mutual-exclusion": {
+    source: "drafty",
+    description: "a lock has at most one holder, whose fencing token exceeds those of earlier holders",
+  },
   "monotonic-time": { source: "drafty", description: "elapsed time never decreases" },
   "time-follows-clocks": {
     source: "drafty",

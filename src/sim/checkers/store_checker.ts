@@ -34,6 +34,7 @@ import {
   StoreModel,
 } from "./store_model.ts";
 import { formatChanges, formatEntries, formatOutcome } from "./store_format.ts";
+import { LeaseChecker } from "./lease_checker.ts";
 import { Violation } from "./violation.ts";
 
 /** The model's state after an entry. */
@@ -48,6 +49,7 @@ const INITIAL_STATE: ModelState = { entries: [], changes: [], result: undefined 
 
 export class StoreChecker {
   readonly #model = new StoreModel();
+  readonly leases: LeaseChecker = new LeaseChecker(this.#model);
   /** By index. */
   readonly #states: ModelState[] = [INITIAL_STATE];
   #time = { timeMs: 0, elapsedMs: 0 };
@@ -79,6 +81,11 @@ export class StoreChecker {
       changes: this.#model.takeChanges(),
       result: done,
     };
+    this.leases.check();
+  }
+
+  entriesAt(index: number): readonly ModelEntry[] {
+    return (this.#states[index] ?? INITIAL_STATE).entries;
   }
 
   #trackQuotas({ kind, data, headers }: Entry): void {
@@ -141,7 +148,7 @@ export class StoreChecker {
         `client ${client} read at entry ${index}, but entry ${minIndex} was acknowledged before the read started`,
       );
     }
-    const { entries } = this.#states[index] ?? INITIAL_STATE;
+    const entries = this.entriesAt(index);
     for (const [number, range] of query.ranges.entries()) {
       const own = results.filter((response) => response.range === number);
       const seen = own.flatMap((response) =>
@@ -195,6 +202,22 @@ export class WatchChecker {
     this.#client = client;
     this.#isWatched = isWatched;
     this.progressVersion = after;
+  }
+
+  /** Whether the watch has delivered every change so far. */
+  get isUpToDate(): boolean {
+    return this.#store.nextChange(this.progressVersion, this.#isWatched) === undefined;
+  }
+
+  /** Checks an application's copy of the watched keys and their values, both in hex. */
+  onContents(contents: ReadonlyMap<string, string>): void {
+    const actual = [...contents].map(([key, value]) => `set ${key} ${value}`).sort().join(", ");
+    const expected = this.#store.entriesAt(this.progressVersion)
+      .filter((entry) => this.#isWatched({ ...entry, kind: "set" }))
+      .map(({ key, value }) => `set ${key} ${value}`).sort().join(", ");
+    if (actual !== expected) {
+      this.#fail(`the contents (${formatChanges(actual)}); expected (${formatChanges(expected)})`);
+    }
   }
 
   /** Returns false if the watch has ended because the node has compacted the next changes. */

@@ -23,6 +23,8 @@ const CLIENT_INVARIANTS: ReadonlySet<InvariantName> = new Set<InvariantName>([
   "linearizability",
   "sessions-apply-once",
   "acknowledged-is-committed",
+  "lease-safety",
+  "mutual-exclusion",
   "expectation",
 ]);
 

@@ -69,7 +69,8 @@ class PromisedStream implements ByteStream {
         onEvent();
         this.#read.resolve(byteCount);
       },
-      onWritten: () => {
+      onWritten: (bytesLeft) => {
+        if (bytesLeft > 0) return;
         onEvent();
         this.#write.resolve(this.#writtenBytes);
       },

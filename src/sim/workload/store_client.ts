@@ -2,6 +2,8 @@
  * A simulated client that runs conditional transactions and range reads, holds a lease, and resumes a watch
  * across nodes. Every response is checked immediately.
  *
+ * It tests the nodes, so it reads the watch protocol directly: the public client would hide a repeated event.
+ *
  * @module
  */
 import {
@@ -83,9 +85,7 @@ export class StoreClient {
 
   /** Whether the watch has delivered every change so far. */
   get isUpToDate(): boolean {
-    const watch = this.#watch;
-    return watch !== undefined &&
-      this.#checker.nextChange(watch.progressVersion, this.#isWatched) === undefined;
+    return this.#watch?.isUpToDate === true;
   }
 
   #scheduleNext(): void {

@@ -515,6 +515,18 @@ violates("watch-completeness", "a change is delivered twice", (checker) => {
   watch.onEvent({ version: 2, changes: [change], more: false, compactedVersion: 0 });
 });
 
+violates("watch-completeness", "the initial contents lack a key", (checker) => {
+  new WatchChecker(afterWrites(checker), 1, () => true, 2).onContents(new Map());
+});
+
+violates("lease-safety", "a client relies on a lease that does not exist", (checker) => {
+  checker.store.leases.add(1, { id: 1, isAlive: true });
+});
+
+violates("mutual-exclusion", "a client holds a lock without being first in its queue", (checker) => {
+  checker.store.leases.add(1, { fencingToken: "00000000000000010000", isHeld: true });
+});
+
 allows("reads are current, and a watch delivers every change or reports compaction", (checker) => {
   const store = afterWrites(checker);
   store.read(1, 1, 2, { database: "", ranges: [ALL_KEYS] }, [{ ...COUNT, count: 1 }]);

@@ -39,7 +39,7 @@ export const SIM_COMMAND: Command = {
       summary: "inject a known bug; --bug list shows all",
     },
     { name: "storm", summary: "inject a few kinds of fault up to 200 times a minute" },
-    { name: "library", summary: "drive clients through the public async API (slower)" },
+    { name: "library", summary: "use the public client API, with watches, leases and locks" },
     { name: "columns", summary: "print the report with one column per node, followed by the logs" },
     {
       name: "trace",

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { writeAll } from "../../../../client/mod.ts";
 import { lowerMedian } from "./latencies.ts";
 
 const HOST = "127.0.0.1";
@@ -92,10 +93,6 @@ async function readBytes(connection: Deno.Conn, buffer: Uint8Array, sizeBytes: n
     left -= count;
   }
   return true;
-}
-
-async function writeAll(connection: Deno.Conn, bytes: Uint8Array): Promise<void> {
-  for (let offset = 0; offset < bytes.length;) offset += await connection.write(bytes.subarray(offset));
 }
 
 function withoutWarmUp(timesMs: readonly number[]): readonly number[] {

@@ -1,0 +1,26 @@
+/** The public client's watches, leases and locks in the simulator. These must catch `tests/mutants/coordination.ts`. */
+import { assert, assertEquals } from "@std/assert";
+import { HEALTHY_NETWORK } from "../../src/platform/virtual/mod.ts";
+import { NO_FAULTS, type SettingsOverride } from "../../src/sim/settings.ts";
+import { runWithLibrary } from "../../src/sim/workload/library_run.ts";
+import { slowTest } from "../../tools/slow.ts";
+
+/** A cluster that is mostly available, so that the clients get much done between their own faults. */
+const SETTINGS: SettingsOverride = {
+  nodes: 3,
+  spares: 0,
+  clients: 0,
+  safetyMs: 60_000,
+  leaderIsolation: 0,
+  changeLogBytes: 300,
+  network: HEALTHY_NETWORK,
+  faults: { ...NO_FAULTS, kill: 8, partition: 4 },
+};
+
+slowTest("watches, leases and locks keep their guarantees while nodes and clients fail", async () => {
+  for (let seed = 1; seed <= 6; seed++) {
+    const { failure, operations } = await runWithLibrary({ seed, override: SETTINGS }, true);
+    assertEquals(failure, undefined, `seed ${seed}`);
+    assert(operations.ok > 20, `seed ${seed}: only ${operations.ok} operations`);
+  }
+});
