@@ -12,7 +12,9 @@ const SETTINGS: SettingsOverride = {
   clients: 0,
   safetyMs: 60_000,
   leaderIsolation: 0,
-  changeLogBytes: 300,
+  heartbeatMs: 200,
+  electionTimeoutMs: { min: 600, max: 1_200 },
+  lingerMs: 10_000,
   network: HEALTHY_NETWORK,
   faults: { ...NO_FAULTS, kill: 8, partition: 4 },
 };

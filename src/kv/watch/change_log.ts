@@ -209,7 +209,7 @@ export class ChangeLog {
   }
 
   #addChunk(sizeWords: number, version: number): Chunk {
-    const sizeBytes = Math.max(CHUNK_BYTES, 4 * sizeWords);
+    const sizeBytes = 4 * Math.max(Math.min(CHUNK_BYTES, this.#maxBytes) >>> 2, sizeWords);
     let spare: Chunk | undefined;
     const hardLimitBytes = this.#maxBytes + Math.min(BACKLOG_FACTOR * this.#maxBytes, MAX_BACKLOG_BYTES) +
       this.#measureLargestVersion(version, sizeBytes);

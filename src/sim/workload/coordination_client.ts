@@ -17,12 +17,13 @@ import {
   ProtocolError,
   RequestError,
 } from "../../client/mod.ts";
-import { Random } from "../../platform/virtual/mod.ts";
+import { Random, type Stream } from "../../platform/virtual/mod.ts";
 import { WatchChecker } from "../checkers/store_checker.ts";
 import { Violation } from "../checkers/violation.ts";
 import type { World } from "../world.ts";
 import { VirtualClientPlatform } from "./library_platform.ts";
 
+const CLOSED_PORT = 0;
 const LOCK = "lock";
 /** Disjoint from the keys of the other workloads. */
 const PREFIX = "w";
@@ -47,6 +48,8 @@ export class CoordinationClient {
   /** The connection settings that the current process started with, as JSON. */
   #configuration = "";
   #isStopping = false;
+  #offlineUntilMs = 0;
+  readonly #streams: Stream[] = [];
   /** What must still succeed after the faults have ended. */
   readonly #goals = new Set(["acquire the lock", "keep a lease beyond its TTL"]);
   #watchChecker: WatchChecker | undefined;
@@ -78,7 +81,18 @@ export class CoordinationClient {
   // ------------------------------------------------------------------------------------------ process
 
   #createPlatform(): VirtualClientPlatform {
-    return new VirtualClientPlatform(this.#world.process(`client ${this.#id}`, { random: this.#random }));
+    const { queue, streams } = this.#world;
+    const connect: typeof streams.connect = (process, port, { onConnect, onError }) =>
+      streams.connect(process, queue.nowMs < this.#offlineUntilMs ? CLOSED_PORT : port, {
+        onConnect: (stream) => {
+          this.#streams.push(stream as Stream);
+          onConnect(stream);
+        },
+        onError,
+      });
+    return new VirtualClientPlatform(
+      this.#world.process(`client ${this.#id}`, { connect, random: this.#random }),
+    );
   }
 
   /** Restarts the process once the cluster has a uid, and when a node has moved. */
@@ -100,7 +114,15 @@ export class CoordinationClient {
     const forMs = this.#random.below(MAX_FAULT_MS);
     const roll = this.#random.next();
     if (roll < 0.2) return this.#restart();
-    if (roll < 0.6) {
+    if (roll < 0.5) {
+      this.#log(`goes offline for ${forMs} ms`);
+      this.#offlineUntilMs = queue.nowMs + forMs;
+      for (const stream of this.#streams.splice(0)) {
+        stream.process.handle(() => stream.fail(new Error("offline")));
+      }
+      return;
+    }
+    if (roll < 0.85) {
       this.#log(`pauses for ${forMs} ms`);
       return this.platform.process.pause(forMs);
     }

@@ -29,7 +29,7 @@ const FIRST_COORDINATION_CLIENT = 151;
 const COORDINATION_CLIENTS = 3;
 const COORDINATION_RATIO = 1 / 3;
 /** These runs are busier, so they are shorter. The watch buffer is small enough to force resyncs. */
-const COORDINATION_SETTINGS = { safetyMs: 20_000, changeLogBytes: 1_000 };
+const COORDINATION_SETTINGS = { safetyMs: 20_000, changeLogBytes: 500 };
 /** The smallest is below the size of most frames. */
 const SOCKET_BUFFER_BYTES = [48, 200, Infinity];
 /** Allows for a pause, a restart with new addresses, a watch's timeout and the leases of killed contenders. */
