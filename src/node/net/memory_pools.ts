@@ -44,6 +44,7 @@ const CONNECTION_COSTS = {
 };
 /** Even if their pool is smaller. */
 const MIN_CONNECTIONS = 1_024;
+const MAX_PENDING_CONNECTIONS = 4_096;
 /** The rest is for files, peers and connections that have not authenticated. */
 const DESCRIPTOR_FRACTION = 7 / 8;
 /** Keeps one port from locking out the other. Followers forward HTTP writes to the leader's client port. */
@@ -121,7 +122,7 @@ export function resolveLimits(
     ),
     clientConnections,
     httpConnections,
-    pendingConnections: Math.max(256, Math.floor(fitting / 8)),
+    pendingConnections: Math.min(MAX_PENDING_CONNECTIONS, Math.floor(fitting / 2)),
     frameTimeoutMs: 5_000,
     idleTimeoutMs: 60_000,
   };
