@@ -643,7 +643,7 @@ export class KeyValueMachine implements StateMachine {
       if (this.slicer.isPaused && fields.afterVersion === 0 && !fields.minRevision) {
         fields = { ...fields, afterVersion: this.#uncheckedState.now.index };
       }
-      return this.#historyWatches.trySubscribe(fields, this.#watches.log.compactedVersion, changed) ??
+      return this.#historyWatches.trySubscribe(fields, this.#watches, changed) ??
         this.#watches.subscribe(fields, changed);
     }
     throw new RangeError("invalid subscription: expected a watch query");

@@ -130,8 +130,8 @@ export class ResumableWatch {
   #version: number;
   /** Ahead of `#version` while the consumer processes a version. */
   #deliveredVersion = 0;
-  /** Undefined until it is known and, if the watch needs history, checked against it. */
-  #startVersion: number | undefined;
+  /** Whether the start version is known and, if the watch needs history, checked against it. */
+  #hasStarted: boolean;
   /**
    * Consecutive attempts without progress (the first goes to the leader), and how many of them hit
    * compaction.
@@ -150,7 +150,7 @@ export class ResumableWatch {
     this.#calls = calls;
     this.#watch = watch;
     this.#version = afterVersion;
-    if (afterVersion > 0 && !watch.previous && !watch.minRevision) this.#startVersion = afterVersion;
+    this.#hasStarted = afterVersion > 0 && !watch.previous && !watch.minRevision;
     this.signal = signal;
     this.#onStatus = onStatus;
     this.#reconnector = reconnectors.get(calls.client) ?? new Reconnector(calls.platform);
@@ -195,7 +195,7 @@ export class ResumableWatch {
     };
     try {
       if (this.#contents !== undefined) yield* this.#synchronize(signal, onStarted);
-      else if (this.#startVersion === undefined) await this.#readStartVersion(signal);
+      else if (!this.#hasStarted) await this.#readStartVersion(signal);
       if (holdWrites) cancelGrace = this.#calls.platform.after(SUBSCRIBE_GRACE_MS, onStarted);
       while (!signal?.aborted && this.#failedAttempts < maxFailedAttempts) {
         const attempt = this.#createAttempt(await this.#reconnector.acquire(signal));
@@ -235,7 +235,7 @@ export class ResumableWatch {
           ? findWatchStart(this.#calls, this.#watch, after, { signal })
           : this.#calls.version({ signal }),
     );
-    this.#startVersion = version;
+    this.#hasStarted = version !== undefined;
     this.#version = version ?? this.#version;
   }
 
@@ -327,10 +327,7 @@ export class ResumableWatch {
     const serverIndex = this.#failedAttempts === 0
       ? undefined
       : (this.#failedAttempts - 1) % this.#calls.serverCount;
-    const watch = { ...this.#watch, afterVersion: this.#version };
-    // Past its start the revision filters nothing, and without it the watch buffer can serve what history has lost.
-    if (this.#compactedAttempts > 0 && this.#version !== this.#startVersion) watch.minRevision = undefined;
-    return this.#calls.subscribe(watch, { signal, serverIndex });
+    return this.#calls.subscribe({ ...this.#watch, afterVersion: this.#version }, { signal, serverIndex });
   }
 
   /** Yields what has not been delivered yet. The version advances only when the consumer comes back for more. */

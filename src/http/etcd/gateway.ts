@@ -202,8 +202,8 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     // A write's error must not suggest that it had no effect.
     const report = (error: unknown) => method.readOnly ? toGrpcError(error) : etcdError("timeout");
     const handle = async (bytes: Uint8Array, chargeBytes: (byteCount: number) => void) => {
-      chargeBytes(bytes.length); // the command is a copy
       const message = decodeRequest(protocol, method.input, bytes);
+      chargeBytes(bytes.length + (method.estimateBytes?.(message) ?? 0)); // the command is a copy
       const encoded = protocol.encode(method.output, await method.handle(message, call, options), false);
       const body = encoded.isComplete ? encoded : new StreamedResponse(protocol, encoded, report);
       if (body.length <= SMALL_RESPONSE_BYTES) return body;

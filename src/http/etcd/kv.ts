@@ -30,6 +30,10 @@ const SORT_TARGETS = ["key", "writeCount", "createRevision", "modRevision", "val
 const COMPARE_TARGETS = ["writeCount", "createRevision", "modRevision", "value", "lease"] as const;
 const OPERATORS = ["equal", "greater", "less", "notEqual"] as const;
 
+/** A decoded operation and its part of the response. It may have as few as 5 bytes on the wire. */
+const OPERATION_BYTES = 2_048;
+const COMPARISON_BYTES = 512;
+
 const ENTRY_FIELDS = {
   range: pb.RangeResponseSchema.field.kvs,
   put: pb.PutResponseSchema.field.prevKv,
@@ -67,6 +71,7 @@ export const KV_METHODS = [
     paths: ["kv/txn"],
     input: pb.TxnRequestSchema,
     output: pb.TxnResponseSchema,
+    estimateBytes: estimateTxnBytes,
     handle: async (request, { etcd, member }, options) =>
       toTxnResponse(await etcd.txn(parseTxn(request), options), member),
   }),
@@ -127,6 +132,13 @@ function parseCompare(compare: pb.Compare): Compare {
     operator,
     operand: target === "writeCount" ? compare.version : compare[target],
   };
+}
+
+function estimateTxnBytes({ compare, success, failure }: pb.TxnRequest): number {
+  return success.concat(failure).reduce(
+    (sum, { requestTxn }) => sum + OPERATION_BYTES + (requestTxn ? estimateTxnBytes(requestTxn) : 0),
+    compare.length * COMPARISON_BYTES,
+  );
 }
 
 function parseOperation(

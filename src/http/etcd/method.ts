@@ -40,6 +40,8 @@ export interface UnaryMethod<
 > extends Signature<Input, Output> {
   /** Whether it counts as a read, and has no effect if it fails. */
   readonly readOnly?: boolean;
+  /** The memory that a request needs, if its encoded size says little about that. */
+  estimateBytes?(request: MessageShape<Input>): number;
   handle(
     request: MessageShape<Input>,
     call: Call,

@@ -6,6 +6,7 @@
 import type { DescField } from "@bufbuild/protobuf";
 import { isRejection } from "../../client/mod.ts";
 import type { RetainedRead } from "../../service/mod.ts";
+import { SMALL_RESPONSE_BYTES } from "../gateway/resources.ts";
 import type { HttpResponse } from "../message.ts";
 import { GrpcError } from "./errors.ts";
 import { Deferred, type Init, type Messages, type Piece, type Protocol } from "./protocol.ts";
@@ -89,8 +90,10 @@ export class StreamedResponse implements HttpResponse {
     this.#report = report;
     this.#pieces = pieces.toReversed();
     const deferred = pieces.filter((piece) => piece instanceof Deferred);
-    this.length = deferred.reduce((sum, { heldBytes }) => sum + heldBytes, length) +
+    const sizeBytes = deferred.reduce((sum, { heldBytes }) => sum + heldBytes, length) +
       Math.max(...deferred.map(({ bufferBytes }) => bufferBytes));
+    // Small responses bypass the pool because the transport charges them, but it charges no stream.
+    this.length = Math.max(sizeBytes, SMALL_RESPONSE_BYTES + 1);
   }
 
   async #next(): Promise<IteratorResult<Uint8Array>> {

@@ -7,7 +7,7 @@
 import { ByteArena } from "../../../packraft/mod.ts";
 import type { EntryStore, EntryView } from "../engine/entry_store.ts";
 
-/** Per database, in addition to the largest retained revision, which may have any size. */
+/** Shared by the databases that retain changes. The largest retained revision of each is exempt. */
 export const MAX_RETAINED_BYTES = 32 * 1024 * 1024;
 /** That exception ends if no reader has used it for this long. */
 export const MAX_UNREAD_MS = 30_000;
@@ -23,6 +23,7 @@ export class RetainedChanges {
   start: number;
   /** The keys whose last change is a deletion here. Those of dropped changes stay, and are ignored. */
   readonly tombstones: EntryStore;
+  #limitBytes = MAX_RETAINED_BYTES;
   readonly #copies = new ByteArena();
   /** From position `#base` on. */
   #changes: (EntryView | undefined)[] = [];
@@ -49,7 +50,11 @@ export class RetainedChanges {
     this.#newest.sizeBytes += CHANGE_BYTES + change.bytes.length;
     this.#sizeBytes += CHANGE_BYTES + change.bytes.length;
     if (this.#newest.sizeBytes > this.#exemptBytes) this.#largest = this.#newest;
-    while (this.#sizeBytes > MAX_RETAINED_BYTES + this.#exemptBytes) this.dropBefore(this.start + 1);
+    this.#dropExcess();
+  }
+
+  #dropExcess(): void {
+    while (this.#sizeBytes > this.#limitBytes + this.#exemptBytes) this.dropBefore(this.start + 1);
   }
 
   get #exemptBytes(): number {
@@ -67,17 +72,19 @@ export class RetainedChanges {
   }
 
   /** Call once per sweep. Returns whether to drop everything, even if a reader needs it. */
-  checkExcess(): boolean {
+  enforceLimit(limitBytes: number): boolean {
+    this.#limitBytes = limitBytes;
+    this.#dropExcess();
     this.#unreadMs += SWEEP_MS;
-    return (this.#unreadMs > MAX_UNREAD_MS && this.#sizeBytes > MAX_RETAINED_BYTES) ||
-      this.tombstones.usedBytes > MAX_RETAINED_BYTES + this.#exemptBytes;
+    return (this.#unreadMs > MAX_UNREAD_MS && this.#sizeBytes > limitBytes) ||
+      this.tombstones.usedBytes > limitBytes + this.#exemptBytes;
   }
 }
 
 interface RetainingLog {
   readonly start: number;
   readonly readableStart: number;
-  releaseBefore(position: number): void;
+  releaseBefore(position: number, limitBytes: number): void;
 }
 
 /** Tracks the positions that readers need. Like those, it outlives a snapshot install. */
@@ -117,8 +124,9 @@ export class HistoryReaders {
     if (nowMs < this.#sweptMs + SWEEP_MS) return;
     this.#sweptMs = nowMs;
     this.#searches.clear();
-    for (const { name, log } of histories) {
-      if (log.readableStart < log.start) log.releaseBefore(this.#findOldest(name));
+    const retaining = histories.filter(({ log }) => log.readableStart < log.start);
+    for (const { name, log } of retaining) {
+      log.releaseBefore(this.#findOldest(name), MAX_RETAINED_BYTES / retaining.length);
     }
   }
 

@@ -136,10 +136,10 @@ export class UndoLog {
     this.#dropChunksFrom(readableStart);
   }
 
-  /** Frees the retained changes before a position. */
-  releaseBefore(position: number): void {
+  /** Frees the retained changes before a position, and those beyond a limit. */
+  releaseBefore(position: number, limitBytes: number): void {
     const { readableStart } = this;
-    if (position >= this.start || this.#retained?.checkExcess()) this.#retained = undefined;
+    if (position >= this.start || this.#retained?.enforceLimit(limitBytes)) this.#retained = undefined;
     this.#retained?.dropBefore(position);
     this.#dropChunksFrom(readableStart);
   }

@@ -4,12 +4,20 @@
  *
  * @module
  */
-import { isSingleKey, type KeyRange, nextKey, type Watch, WATCH_EVENTS } from "../../../packraft/mod.ts";
+import {
+  ByteReader,
+  isSingleKey,
+  type KeyRange,
+  nextKey,
+  type Watch,
+  WATCH_EVENTS,
+} from "../../../packraft/mod.ts";
 import type { Subscription } from "../../state_machine/mod.ts";
 import { encodeRecord } from "../results.ts";
 import { KeyFilter, WatchIndex } from "../watch/watch_index.ts";
 import { isInRanges, WatchedKeys } from "../watch/watched_keys.ts";
 import type { Watcher, WatcherSet } from "../watch/watcher_set.ts";
+import type { Watches } from "../watch/watches.ts";
 import type { History } from "./history.ts";
 import { type Change, CREATED, NO_BYTES, parsePrevious, type UndoLog } from "./undo_log.ts";
 
@@ -117,17 +125,19 @@ export class HistoryWatches {
   }
 
   /** Serves a watch query that needs history, or that starts before the watch buffer and within the history. */
-  trySubscribe(watch: Watch, bufferedAfterVersion: number, changed: () => void): Subscription | undefined {
+  trySubscribe(watch: Watch, buffer: Watches, changed: () => void): Subscription | undefined {
     const history = this.#findHistory(watch.database);
     let after = watch.afterVersion;
-    const isOnlyInHistory = after > 0 && after < bufferedAfterVersion &&
-      after >= (history?.trimmed.version ?? Infinity);
+    const isBuffered = after >= buffer.log.compactedVersion;
+    const isOnlyInHistory = after > 0 && !isBuffered && after >= (history?.trimmed.version ?? Infinity);
     if (!watch.minRevision && !watch.previous && !isOnlyInHistory) return undefined;
     if (after === 0 && !watch.minRevision && history !== undefined) {
       const { log, trimmed } = history;
       after = Math.max(trimmed.version, log.oldest ? log.at(log.end - 1).version : 0);
     }
-    return this.#add({ ...watch, clock: "version", after }, changed);
+    const watcher = this.#add({ ...watch, clock: "version", after }, changed);
+    const isOnlyInBuffer = watch.afterVersion > 0 && isBuffered && after < (history?.trimmed.version ?? 0);
+    return isOnlyInBuffer ? new BridgedWatcher(watch, buffer.subscribe(watch, changed), watcher) : watcher;
   }
 
   /** The oldest readable position that a current watcher needs, now or later. */
@@ -172,6 +182,51 @@ export class HistoryWatches {
     };
     this.#databases.set(name, database);
     return database;
+  }
+}
+
+/**
+ * A watch that needs history and resumes before its start, as even an idle one does if history holds only seconds. Its
+ * first event in the watch buffer decides which of the two serves it.
+ */
+class BridgedWatcher implements Subscription {
+  readonly sizeBytes: number;
+  readonly #watch: Watch;
+  #source: Subscription;
+  /** Undefined once the source is decided. */
+  #fallback: HistoryWatcher | undefined;
+
+  constructor(watch: Watch, buffered: Subscription, fallback: HistoryWatcher) {
+    this.sizeBytes = fallback.sizeBytes + (buffered.sizeBytes ?? 0);
+    this.#watch = watch;
+    this.#source = buffered;
+    this.#fallback = fallback;
+  }
+
+  get done(): boolean {
+    return this.#source.done === true;
+  }
+
+  next(): Uint8Array | undefined {
+    const [record, fallback] = [this.#source.next(), this.#fallback];
+    if (fallback === undefined || record?.length === 0) return record;
+    this.#fallback = undefined;
+    const first = record && WATCH_EVENTS.read(new ByteReader(record));
+    const { previous, minRevision = 0 } = this.#watch;
+    // Revisions only grow, so `minRevision` filters nothing from here on.
+    if (!previous && (first?.changes[0]?.modRevision ?? 0) >= minRevision) {
+      fallback.close();
+      return record;
+    }
+    if (!first?.compactedVersion) fallback.skipTrimmed((first?.version ?? Infinity) - 1);
+    this.#source.close();
+    this.#source = fallback;
+    return fallback.next();
+  }
+
+  close(): void {
+    this.#source.close();
+    this.#fallback?.close();
   }
 }
 
@@ -224,6 +279,12 @@ export class HistoryWatcher implements Watcher, Subscription {
 
   watches(key: Uint8Array): boolean {
     return isInRanges(this.#selection.ranges, key);
+  }
+
+  /** Call before the first `peek`, if no change up to this version matches. */
+  skipTrimmed(upToVersion: number): void {
+    const trimmedVersion = this.#findHistory()?.trimmed.version ?? 0;
+    this.#after = Math.max(this.#after, Math.min(upToVersion, trimmedVersion));
   }
 
   /** Where its pending changes start; Infinity if it has none. */

@@ -7,6 +7,7 @@
 import { ETCD_DATABASE, type HistoryEntry, type HistoryPage } from "../../../packraft/mod.ts";
 import {
   historyError,
+  MAX_SORTED_KEYS,
   MAX_SORTED_VALUE_BYTES,
   type RangeRequest,
   type RangeResponse,
@@ -54,6 +55,7 @@ export class ResponseReader<Kv> {
   readonly #options: EtcdOptions<Kv>;
   #inlineBytes = 0;
   #measuredBytes = 0;
+  #sortedCount = 0;
 
   constructor(store: StoreService, encode: EntryEncoder<Kv>, options: EtcdOptions<Kv>) {
     this.#store = store;
@@ -77,6 +79,7 @@ export class ResponseReader<Kv> {
         return { revision, kvs: kvs.length > 0 ? this.#encode(kvs, kind) : [], more, count };
       }
       const size = new ReadSize();
+      size.heldBytes += read.from.length + read.before.length;
       if (!isSorted) this.#measure(size, page.entries, kind);
       const release = this.#store.machine.retainHistory(ETCD_DATABASE, scan.position);
       const rest = isSorted
@@ -121,11 +124,15 @@ export class ResponseReader<Kv> {
     let sorted: RangeResponse | undefined;
     while (sorted === undefined) sorted = await this.#runSlice(collect);
     const keys = sorted.kvs.map(({ key }) => key);
+    // A transaction holds the keys of all its ranges under one permit.
+    if ((this.#sortedCount += keys.length) > MAX_SORTED_KEYS) {
+      throw historyError("sortTooLarge", this.#sortedCount);
+    }
     const open = () => readKeys(keys, scan.position, request.keysOnly);
     using sizing = new RetainedRead(this.#store, scan.position, open());
     const { size } = sizing;
     while (await sizing.next((entries) => this.#measure(size, entries, "range")));
-    size.heldBytes = keys.reduce((sum, { length }) => sum + KEY_BYTES + length, 0);
+    size.heldBytes += keys.reduce((sum, { length }) => sum + KEY_BYTES + length, 0);
     return { ...sorted, revision, kvs: await this.#defer("range", scan.position, open(), size) };
   }
 

@@ -13,6 +13,8 @@ const SLICE_ITEMS = 512;
 const SLICE_BYTES = 128 * 1024;
 /** More than the encoding adds to an entry. */
 const ENTRY_BYTES = 80;
+/** The objects of a read. A transaction's response can have hundreds. */
+const READ_BYTES = 1_536;
 
 /** Does about a millisecond of work. Returns views of the store, possibly none, or undefined at the end. */
 export type SliceReader<Item> = (history: History) => readonly Item[] | undefined;
@@ -23,7 +25,7 @@ export class ReadSize {
   /** The largest slice or event. */
   largestBytes = 0;
   /** Memory that the read holds besides its current slice. */
-  heldBytes = 0;
+  heldBytes = READ_BYTES;
 
   add(sizeBytes: number): void {
     this.totalBytes += sizeBytes;

@@ -1,11 +1,10 @@
 /** Tests that a watch delivers each change exactly once and in order across node failures. */
 import { assertEquals, assertRejects } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
-import { HISTORY_PAGE, NO_REVISIONS, type Watch, type WatchEvents } from "../../../packraft/mod.ts";
+import { NO_REVISIONS, type Watch, type WatchEvents } from "../../../packraft/mod.ts";
 import { CompactedError, TimeoutError, Watcher } from "../../../src/client/mod.ts";
 import type { WatchResponse } from "../../../src/client/store/calls.ts";
 import { ResumableWatch, type WatchSource } from "../../../src/client/store/watch.ts";
-import { encodeRecord } from "../../../src/kv/results.ts";
 import { FakeTime } from "../fake_time.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/watch.golden" with { type: "text" };
@@ -91,30 +90,6 @@ Deno.test("each change is delivered once and in order despite failing and laggin
     }
     assertEquals(received, expectedKeys);
   }));
-});
-
-Deno.test("past its start, a watch from a revision resumes from the watch buffer if history is compacted", async () => {
-  const nodes = createSource([0, 1, 1], [{ lag: 0, chunkSize: 1, chunks: 1 }]);
-  const page = encodeRecord(HISTORY_PAGE, {
-    status: "ok",
-    revision: 1,
-    entries: [],
-    count: 0,
-    hasMore: false,
-  });
-  const source: WatchSource = {
-    ...nodes,
-    query: () => Promise.resolve({ results: [page], appliedIndex: 1, ageMs: 0 }),
-    async *subscribe(watch, options) {
-      if (watch.afterVersion === 1 || !watch.minRevision) return yield* nodes.subscribe(watch, options);
-      yield { events: [{ version: 3, changes: [], more: false, compactedVersion: 3 }], progressVersion: 0 };
-    },
-  };
-  const received: string[] = [];
-  for await (const { key } of new Watcher(new ResumableWatch(source, { ...WATCH, minRevision: 2 }))) {
-    if (received.push(key.join()) === 2) break;
-  }
-  assertEquals(received, ["2,0", "3,0"]);
 });
 
 Deno.test("resumeAfter advances to a version only after all its changes are consumed", async () => {

@@ -3,10 +3,11 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { concat } from "@std/bytes";
 import { toGrpcError } from "../../../src/http/etcd/errors.ts";
-import { RangeResponseSchema } from "../../../src/http/etcd/etcd_pb.ts";
+import { RangeResponseSchema, TxnResponseSchema } from "../../../src/http/etcd/etcd_pb.ts";
 import { GRPC } from "../../../src/http/etcd/grpc.ts";
 import { createEntryEncoder, KeyValueStreamer } from "../../../src/http/etcd/kv.ts";
 import { StreamedResponse } from "../../../src/http/etcd/streaming.ts";
+import { SMALL_RESPONSE_BYTES } from "../../../src/http/gateway/resources.ts";
 import { MAX_RETAINED_BYTES } from "../../../src/kv/history/retention.ts";
 import { EtcdService } from "../../../src/service/mod.ts";
 import { ALL, Harness, outcome } from "../../kv/history/harness.ts";
@@ -37,4 +38,20 @@ Deno.test("a response holds one slice and survives compaction, and beyond the bo
   }
   streamer.measure = () => 2 ** 30;
   assertEquals(await outcome(etcd.range(ALL, { streamer })), "responseTooLarge");
+});
+
+Deno.test("a streamed response is charged for all its ranges, which share the limit on sorted keys", async () => {
+  const store = new Harness();
+  const etcd = new EtcdService(store.calls, createEntryEncoder(GRPC));
+  const streamer = new KeyValueStreamer(GRPC, { isClosed: false, onClose() {} });
+  for (let n = 0; n < 520; n++) await etcd.put({ key: Uint8Array.of(1, n >> 8, n) });
+  const measure = async (count: number, range: object = ALL) => {
+    const result = await etcd.txn({ success: Array(count).fill({ range }) }, { streamer });
+    const responses = result.responses.map(({ range }) => ({ responseRange: range }));
+    return new StreamedResponse(GRPC, GRPC.encode(TxnResponseSchema, { responses }, false), toGrpcError)
+      .length;
+  };
+  assertLess(SMALL_RESPONSE_BYTES, await measure(1));
+  assertLess(40_000, await measure(40));
+  assertEquals(await outcome(measure(100, { ...ALL, sortTarget: "modRevision" })), "sortTooLarge");
 });

@@ -1,6 +1,6 @@
 /** Reads and watches that compaction overtakes. The harness checks that retention leaves the digest alone. */
-import { assert, assertEquals } from "@std/assert";
-import { ByteReader, WATCH_EVENTS } from "../../../packraft/mod.ts";
+import { assert, assertEquals, assertLess } from "@std/assert";
+import { ByteReader, DEFAULT_RETENTION, type Watch, WATCH_EVENTS } from "../../../packraft/mod.ts";
 import { MAX_RETAINED_BYTES, MAX_UNREAD_MS } from "../../../src/kv/history/retention.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { Random } from "../../../src/platform/virtual/mod.ts";
@@ -110,4 +110,47 @@ Deno.test("a version beyond the watch buffer is delivered whole, with pauses, an
     return counts.slice(0, -1);
   });
   assertEquals(countsByVersion, [[20_000, 1], [1, 1], [1, 1], [1], [1]]);
+});
+
+function watchKey({ machine }: Harness, key: string, fields: Partial<Watch>): () => (number | string)[] {
+  const watch = { database, keys: [bytes(key)], ranges: [], afterVersion: 0, ...fields };
+  const subscription = machine.subscribe(encodeStoreQuery("watch", watch), () => {});
+  return () =>
+    drain(subscription).map((record) => WATCH_EVENTS.read(new ByteReader(record)))
+      .map(({ compactedVersion, changes }) =>
+        compactedVersion ? "compacted" : changes[0]?.modRevision ?? "previous"
+      );
+}
+
+Deno.test("a watch resumes before the start of history, unless it needs something that was trimmed", () => {
+  const store = new Harness();
+  fill(store, 3);
+  const afterVersion = store.index;
+  fill(store, 1);
+  compact(store);
+  fill(store, 2);
+  const resume = (n: number, fields: Partial<Watch>) => watchKey(store, name(n), { afterVersion, ...fields });
+  const watchers = [0, 1, 2].map((n) => resume(n, { previous: true }))
+    .concat([5, 6].map((minRevision) => resume(0, { minRevision })));
+  assertEquals(watchers.map((take) => take()), [["compacted"], ["previous", 8], [], [5, 7], [7]]);
+  fill(store, 3);
+  assertEquals(watchers.map((take) => take()), [[], ["previous", 10], ["previous", 11], [9], [9]]);
+  const overtaken = resume(2, { previous: true });
+  store.installSnapshot();
+  assertEquals([overtaken(), resume(2, { previous: true })()], [["compacted"], ["compacted"]]);
+});
+
+Deno.test("stalled watchers of several databases share one bound", () => {
+  const store = new Harness();
+  const logs = ["a", "b", "c"].map((database) => {
+    const retention = { ...DEFAULT_RETENTION, maxRevisions: 1 };
+    store.apply(encodeStoreCommand("setHistory", { database, enabled: true, retention }));
+    watchKey(store, "k", { database, previous: true })();
+    const put = atomic([mutation("set", "k", "x".repeat(2 ** 20))], { database });
+    for (let i = 0; i < 16; i++) store.apply(put);
+    return store.machine.histories.get(database)!.log;
+  });
+  store.pass(2_000);
+  store.machine.releaseRetained(store.elapsedMs);
+  for (const log of logs) assertLess(log.start - log.readableStart, 1 + MAX_RETAINED_BYTES / 2 ** 20 / 3);
 });
