@@ -43,6 +43,8 @@ testOnLoopback(
       await check(name, "restore", path, directory, "--config", config);
       assertEquals([...Deno.readDirSync(folder)].length, 2, "nothing is written");
     }
+    Deno.mkdirSync(`${folder}/default.etcd/member/snap`, { recursive: true });
+    await check("etcd's directory", "check", `${folder}/default.etcd`);
     Deno.writeFileSync(path, file);
     await check("check", "check", path, "--json");
     await check("restore", "restore", path, directory, "--config", config);

@@ -26,7 +26,7 @@ export function directoryCommand(
   return async (args, io) => {
     const path = parseDirectory(name, args);
     checkFileKind(path, fileKinds);
-    rejectParentDirectory(name, path);
+    rejectWrongDirectory(name, path);
     return await translateDirectoryErrors(path, () => run(path, args, io));
   };
 }
@@ -60,9 +60,15 @@ function parseDirectory(command: string, args: Arguments): string {
   return normalizeDirectoryPath(directory);
 }
 
-/** A parent directory such as `data` would otherwise be reported as empty or full of unrecognized files. */
-function rejectParentDirectory(command: string, path: string): void {
+/** etcd's directory, or a parent such as `data`, would otherwise be reported as full of unrecognized files. */
+function rejectWrongDirectory(command: string, path: string): void {
   if (isNodeDirectory(path)) return;
+  if (listDirectory(`${path}/member`).includes("snap")) {
+    throw new CommandError(
+      "badDirectory",
+      `${path} is etcd's data directory; drafty reads only the file from etcdctl snapshot save (docs/guides/migrating-from-etcd.md)`,
+    );
+  }
   const nodes = listDirectory(path).filter((name) =>
     /^[1-9]\d*$/.test(name) && isNodeDirectory(`${path}/${name}`)
   );

@@ -30,8 +30,8 @@ const { X509Certificate: Certificate } = await import("node:crypto");
 const VERSION = { minVersion: "TLSv1.3" } as const;
 /** Many proxies still default to TLS 1.2 towards their backends. */
 const HTTPS = { minVersion: "TLSv1.2" as const, ALPNProtocols: ["h2", "http/1.1"] };
-/** DER that has the serial number where later versions have their version. */
-const X509_V1 = /^3082....30(81..|82....)02/;
+/** DER whose version field, before the serial number, is absent or zero. */
+const X509_V1 = /^3082....30(81..|82....)(a003020100)?02/;
 const NO_IDENTITY =
   "certificate has no node or client identity: it needs one URI SAN, drafty://CLUSTER/node/ID or drafty://CLUSTER/client/NAME";
 
@@ -97,7 +97,8 @@ export class TlsIdentity {
     }
     const verified = verifyCertificate((bytes) => new Certificate(bytes), raw, this.#credentials.ca);
     if (verified === undefined) {
-      if (X509_V1.test(raw.toString("hex", 0, 9))) {
+      // Despite its type, `raw` is not a Buffer in Deno.
+      if (X509_V1.test(raw.toHex())) {
         return invalid(
           "certificate has X.509 version 1; reissue it with an extension, such as extendedKeyUsage = clientAuth",
         );

@@ -475,6 +475,7 @@ testOnProcesses("nodes and clients reject a forged X.509 v1 certificate", async 
     const stream = await node.connect(HOST, port, signal, { receivedBytes: 0, sentBytes: 0 });
     stream.close();
     assertEquals(stream.verification?.name, undefined);
+    assertMatch(stream.verification!.problem, /X.509 version 1/);
     const connecting = tlsPlatform({ ca: TRUSTED_CA.cert }).connect({ host: HOST, port }, signal);
     await assertRejects(() => connecting, Error, "certificate");
   } finally {
