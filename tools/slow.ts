@@ -1,16 +1,18 @@
 /**
- * Keeps long campaigns out of bare `deno test`.
+ * Keeps long tests out of the quick suite and bare `deno test`.
  *
  * @module
  */
 
-// The test tasks and `deno test -A` all grant this permission, so there is no separate switch for CI to forget.
-const enabled = Deno.permissions.querySync({ name: "env", variable: "DRAFTY_SEEDS" }).state === "granted";
+// Only the quick suite opts out, so there is no switch for CI to forget.
+const variable = "DRAFTY_QUICK";
+const enabled = Deno.permissions.querySync({ name: "env", variable }).state === "granted" &&
+  !Deno.env.get(variable);
 
-/** Registers a test that bare `deno test` skips because it takes seconds of CPU time. */
+/** Registers a long test, which only `deno task test:all` and `deno test -A` run. */
 export function slowTest(name: string, fn: Deno.TestDefinition["fn"]): void {
   Deno.test({
-    name: enabled ? name : `${name} (skipped: slow; use -A or deno task test:all)`,
+    name: enabled ? name : `${name} (skipped: slow; use deno test -A or deno task test:all)`,
     ignore: !enabled,
     fn,
   });

@@ -17,6 +17,8 @@ export interface Job {
   readonly isRepeat?: boolean;
   /** Whether a skipped test counts as a failure, because no other job runs it. */
   readonly failOnSkip?: boolean;
+  /** Runs at the lowest CPU priority, so it must have no real-time deadlines. It must not use ports either. */
+  readonly isBackground?: boolean;
   /** The job is killed and fails after this long. Leave a wide margin for busy hosts. */
   readonly timeoutMs: number;
 }
@@ -28,12 +30,19 @@ export interface Outcome {
   readonly passed: number;
   readonly failed: number;
   readonly ignored: number;
+  readonly output: string;
   /** Failure output, or empty on success. */
   readonly failures: string;
 }
 
-const SKIPPED =
-  "has skipped tests that no other job runs; take its folder out of PURE_FOLDERS in tools/run_tests.ts";
+export interface JobListener {
+  onStart(job: Job): void;
+  /** Receives each line of stdout as soon as it is complete. */
+  onLine(job: Job, line: string): void;
+  onEnd(outcome: Outcome): void;
+}
+
+const SKIPPED = "has skipped tests that no other job runs; take its folder out of PURE in tools/run_tests.ts";
 /** Limits the failure output repeated in the final report. */
 const MAX_FAILURE_CHARS = 8_000;
 /** How long to wait for output after a job exits. An orphaned process can keep the pipe open. */
@@ -43,10 +52,14 @@ const FIRST_PORT = 10_000;
 const PORTS = 20_000;
 
 /**
- * Runs up to `laneCount` jobs concurrently. Output is buffered until a job exits, unless it is the only job.
- * Each lane has its own port range, so no other job can take a stopped node's port.
+ * Runs up to `laneCount` jobs concurrently. Each lane has its own port range, so no other job can take a
+ * stopped node's port.
  */
-export async function runJobs(jobs: readonly Job[], laneCount: number): Promise<Outcome[]> {
+export async function runJobs(
+  jobs: readonly Job[],
+  laneCount: number,
+  listener?: JobListener,
+): Promise<Outcome[]> {
   const left = [...jobs];
   const outcomes: Outcome[] = [];
   const lanePorts = Math.floor(PORTS / laneCount);
@@ -54,16 +67,28 @@ export async function runJobs(jobs: readonly Job[], laneCount: number): Promise<
     const first = FIRST_PORT + lane * lanePorts;
     const env = { DRAFTY_PORTS: `${first}-${first + lanePorts - 1}` };
     for (let job = left.shift(); job !== undefined; job = left.shift()) {
-      outcomes.push(await run(job, env, jobs.length === 1));
+      listener?.onStart(job);
+      const outcome = await run(job, env, listener);
+      listener?.onEnd(outcome);
+      outcomes.push(outcome);
     }
   }));
   return outcomes;
 }
 
-async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boolean): Promise<Outcome> {
+async function run(
+  job: Job,
+  env: Readonly<Record<string, string>>,
+  listener?: JobListener,
+): Promise<Outcome> {
   const startMs = performance.now();
-  const child = new Deno.Command(Deno.execPath(), {
-    args: [...job.args],
+  const [program = "", ...args] = [
+    ...job.isBackground ? ["nice", "-n", "19"] : [],
+    Deno.execPath(),
+    ...job.args,
+  ];
+  const child = new Deno.Command(program, {
+    args,
     env: { NO_COLOR: "1", ...env, ...job.env },
     stdin: "null",
     stdout: "piped",
@@ -71,8 +96,8 @@ async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boo
   }).spawn();
   const stopReading = new AbortController();
   const texts = Promise.all([
-    readText(child.stdout, stopReading.signal, isAlone ? Deno.stdout : undefined),
-    readText(child.stderr, stopReading.signal, isAlone ? Deno.stderr : undefined),
+    readText(child.stdout, stopReading.signal, (line) => listener?.onLine(job, line)),
+    readText(child.stderr, stopReading.signal),
   ]);
   let timedOut = false;
   const limit = setTimeout(async () => {
@@ -85,7 +110,6 @@ async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boo
   const [text, errors] = await texts;
   clearTimeout(drainTimer);
   const seconds = (performance.now() - startMs) / 1_000;
-  if (!isAlone) console.log(`-- ${job.name} (${seconds.toFixed(1)} s)\n${text.trim()}`);
   // Use the last summary: a test may print that of a nested run.
   const summary = [...text.matchAll(/(\d+) passed[^|]*\| (\d+) failed(?:[^|\n]*\| (\d+) ignored)?/g)].at(-1);
   const failed = Number(summary?.[2] ?? 0);
@@ -99,6 +123,7 @@ async function run(job: Job, env: Readonly<Record<string, string>>, isAlone: boo
     // A job can fail without a failed test, for example if a file does not load.
     failed: ok ? failed : Math.max(1, failed),
     ignored,
+    output: text,
     failures: ok
       ? ""
       : success
@@ -118,19 +143,20 @@ function extractFailures(text: string, errors: string): string {
   return errorsAt < 0 ? errors.slice(-MAX_FAILURE_CHARS) : text.slice(errorsAt).slice(0, MAX_FAILURE_CHARS);
 }
 
-/** Reads a stream until it ends or the signal aborts, optionally echoing it. */
+/** Reads a stream until it ends or the signal aborts. */
 async function readText(
   stream: ReadableStream<Uint8Array>,
   stopReading: AbortSignal,
-  to?: { write(bytes: Uint8Array): Promise<number> },
+  onLine?: (line: string) => void,
 ): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";
   const reader = stream.getReader();
   stopReading.addEventListener("abort", () => reader.cancel());
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
-    await to?.write(chunk.value);
+    const lineStart = text.lastIndexOf("\n") + 1;
     text += decoder.decode(chunk.value, { stream: true });
+    for (const line of text.slice(lineStart).split("\n").slice(0, -1)) onLine?.(line);
   }
   return text;
 }

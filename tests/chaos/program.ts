@@ -1,7 +1,7 @@
 /**
  * The entry point that process tests run: `DRAFTY_TEST_PROGRAM` if set, otherwise the source.
  *
- * `deno task test:all` points cluster tests at a bundle, which halves a node's startup time.
+ * `deno task test:all` points cluster tests at a bundle, which starts in a third of the time.
  *
  * @module
  */

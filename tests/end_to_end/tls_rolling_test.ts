@@ -1,6 +1,6 @@
 /** Enables TLS and then rotates the CA under write load. */
 import { assertEquals } from "@std/assert";
-import { draftyCommand } from "../../bench/self_command.ts";
+import { programCommand } from "../chaos/program.ts";
 import { TlsFiles } from "../../bench/tls_files.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient, type StatusResponse, type TlsOptions } from "../../src/client/mod.ts";
@@ -26,7 +26,7 @@ class RollingCluster implements AsyncDisposable {
 
   constructor(folder: string, files: TlsFiles) {
     this.#folder = folder;
-    this.#cluster = new LocalCluster(folder, NODE_COUNT, draftyCommand, {
+    this.#cluster = new LocalCluster(folder, NODE_COUNT, programCommand, {
       onLine: (_, { event }) => {
         if (event === "certificate_reloaded") this.#reloadCount++;
       },

@@ -20,7 +20,7 @@ export default [
     file: "src/cli/commands/lock/process_tree.ts",
     find: "walk $children",
     replace: ":",
-    test: "tests/cli/lock_wrapper_test.ts",
+    test: "tests/cli/lock_wrapper_slow_test.ts",
   },
   {
     name: "a snapshot with an oversized result cannot be restored",

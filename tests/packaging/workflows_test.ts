@@ -27,9 +27,13 @@ testOnProcesses(
       return new TextDecoder().decode(stdout);
     };
     try {
-      await Deno.writeTextFile(`${bin}/deno`, '#!/bin/sh\necho "ran $DRAFTY_PROPERTY_SEED $*"; exit 1', {
-        mode: 0o755,
-      });
+      await Deno.writeTextFile(
+        `${bin}/deno`,
+        '#!/bin/sh\necho "ran $DRAFTY_PROPERTY_SEED$DRAFTY_GRAPH_SEED $*"; exit 1',
+        {
+          mode: 0o755,
+        },
+      );
       const seeds = new Set<string>();
       for (const target of /target: \[(.*)\]/.exec(workflow)![1]!.split(", ")) {
         const output = await explore(target);

@@ -2,6 +2,9 @@
  * Liveness under partial partitions, for every link graph of three or five nodes. If some majority is fully
  * connected, the leader changes at most once and writes stall for at most two seconds.
  *
+ * Graphs that differ only in the numbering of the followers run once. The nightly workflow sets `DRAFTY_GRAPH_SEED`,
+ * which runs every numbering.
+ *
  * @module
  */
 import { assertEquals } from "@std/assert";
@@ -9,8 +12,10 @@ import { HEALTHY_NETWORK } from "../../src/platform/virtual/network.ts";
 import { generateSettings, NO_FAULTS } from "../../src/sim/settings.ts";
 import { World } from "../../src/sim/world.ts";
 import { slowTest } from "../../tools/slow.ts";
+import { countFromEnvironment } from "../chaos/registration.ts";
 
 const TIMES = { heartbeatMs: 30, electionTimeoutMs: { min: 180, max: 360 } };
+const FIRST_SEED = await countFromEnvironment("DRAFTY_GRAPH_SEED", 0);
 const WATCHED_MS = 4_000;
 const MAX_GAP_MS = 2_000;
 
@@ -34,6 +39,18 @@ function hasMajority(nodes: number, present: readonly Link[]): boolean {
   return false;
 }
 
+function permutations(items: readonly number[]): number[][] {
+  if (items.length === 0) return [[]];
+  return items.flatMap((item, at) => permutations(items.toSpliced(at, 1)).map((rest) => [item, ...rest]));
+}
+
+/** Equal for two graphs exactly if renumbering the followers turns one into the other. Vertex 1 is the leader. */
+function canonicalForm(nodes: number, present: readonly Link[]): string | undefined {
+  return permutations(Array.from({ length: nodes - 1 }, (_, i) => i + 2)).map((followers) =>
+    present.map((link) => link.map((vertex) => followers[vertex - 2] ?? 1).sort().join("-")).sort().join()
+  ).sort()[0];
+}
+
 interface Outcome {
   readonly changes: number;
   readonly longestGapMs: number;
@@ -43,7 +60,8 @@ interface Outcome {
  * Elects a leader, then cuts the links not in `graph` while a client that reaches every node keeps writing.
  */
 function watch(nodes: number, graph: number, links: readonly Link[]): Outcome {
-  const settings = generateSettings(graph, {
+  const seed = FIRST_SEED + graph;
+  const settings = generateSettings(seed, {
     ...TIMES,
     nodes,
     spares: 0,
@@ -55,9 +73,8 @@ function watch(nodes: number, graph: number, links: readonly Link[]): Outcome {
     isBootstrapped: true,
     shortWrite: 0,
   });
-  const world = new World({ seed: graph, settings });
+  const world = new World({ seed, settings });
   world.setRestarts(false);
-  // Any initial leader will do, because every permutation of each graph is tested.
   world.advanceUntil(() => world.leader() !== 0, 10_000);
   world.advance(500);
   const client = world.addClient();
@@ -75,10 +92,11 @@ function watch(nodes: number, graph: number, links: readonly Link[]): Outcome {
   world.advance(200);
   let changes = 0;
   let leader = world.leader();
+  const toNode = (vertex: number) => (vertex + leader - 2) % nodes + 1;
   for (const [bit, [a, b]] of links.entries()) {
     if ((graph >> bit) & 1) continue;
-    world.network.cut(a, b);
-    world.network.cut(b, a);
+    world.network.cut(toNode(a), toNode(b));
+    world.network.cut(toNode(b), toNode(a));
   }
   const untilMs = world.queue.nowMs + WATCHED_MS;
   while (world.queue.nowMs < untilMs) {
@@ -98,10 +116,14 @@ for (const nodes of [3, 5]) {
     () => {
       const links = linksOf(nodes);
       const wrong: string[] = [];
+      const seen = new Set<string | undefined>();
       let watched = 0;
       for (let graph = 0; graph < 2 ** links.length; graph++) {
         const present = links.filter((_, bit) => (graph >> bit) & 1);
         if (!hasMajority(nodes, present)) continue;
+        const form = canonicalForm(nodes, present);
+        if (FIRST_SEED === 0 && seen.has(form)) continue;
+        seen.add(form);
         watched++;
         const { changes, longestGapMs } = watch(nodes, graph, links);
         if (changes <= 1 && longestGapMs <= MAX_GAP_MS) continue;

@@ -7,6 +7,11 @@ import { runSeed } from "../../src/sim/run.ts";
 import { slowTest } from "../../tools/slow.ts";
 
 const MAX_SEEDS = 200;
+/**
+ * Seeds to try first, for the bugs that take long to find. A change to the simulator can make one stale, which only
+ * costs time. `deno task mutants` prints the current ones.
+ */
+const KILLING_SEEDS: Readonly<Record<string, number>> = {};
 
 Deno.test("MUTANTS has at least 25 bugs, each with a unique name, a summary and an origin", () => {
   assertGreaterOrEqual(MUTANTS.length, 25);
@@ -24,6 +29,8 @@ Deno.test("findMutant() finds a bug by its name", () => {
 
 for (const mutant of MUTANTS) {
   slowTest(`runSeed() detects the bug ${mutant.name}: ${mutant.summary}`, async () => {
+    const knownSeed = KILLING_SEEDS[mutant.name];
+    if (knownSeed !== undefined && (await runMutant(mutant, knownSeed, false)).failure !== undefined) return;
     const { killed } = await runUntilKilled(
       mutant,
       MAX_SEEDS,
@@ -36,9 +43,9 @@ for (const mutant of MUTANTS) {
 slowTest("runSeed() passes with each mutant's settings when the bug is not injected", async () => {
   // Identical settings produce identical runs.
   const distinct = new Map(MUTANTS.map((mutant) => [JSON.stringify(mutant.settings), mutant]));
-  for (const { name, settings } of distinct.values()) {
+  for (const { name, summary, origin, settings } of distinct.values()) {
     if (settings === undefined) continue;
-    const { failure } = await runSeed({ seed: 1, override: settings });
+    const { failure } = await runSeed({ seed: 1, mutant: { name, summary, origin, settings } });
     assertEquals(failure, undefined, `with the settings of ${name}: drafty sim --seed 1`);
   }
 });

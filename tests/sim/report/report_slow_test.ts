@@ -8,7 +8,7 @@ import { groupLines } from "../../../src/sim/report/line_groups.ts";
 import type { TraceKind, TraceLine } from "../../../src/sim/report/trace.ts";
 import { LENIENT_VOTERS, shrunkFailure, SMALL_QUORUM } from "../test_mutants.ts";
 import { goldenFile } from "../../../tools/golden.ts";
-import expected from "./testdata/report.golden" with { type: "text" };
+import expected from "./testdata/report_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

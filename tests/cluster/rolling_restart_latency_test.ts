@@ -8,7 +8,7 @@ import { SteadyWriters } from "../chaos/steady_writers.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { sleep } from "../chaos/waiting.ts";
-import { assertAllAgree } from "./agreement.ts";
+import { assertAllAgree } from "../end_to_end/agreement.ts";
 
 const WRITERS = 4;
 const MAX_LATENCY_MS = 1_000;

@@ -13,7 +13,7 @@ import { LuidSource } from "../../../../src/node/luids.ts";
 import { HOST, testOnLoopback, until } from "../../../node/loopback.ts";
 import { redact } from "../../../node/redact.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
-import expected from "./testdata/listen.golden" with { type: "text" };
+import expected from "./testdata/listen_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

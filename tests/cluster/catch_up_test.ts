@@ -9,7 +9,7 @@ import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually } from "../chaos/waiting.ts";
-import { assertAllAgree, putAndRecord } from "./agreement.ts";
+import { assertAllAgree, putAndRecord } from "../end_to_end/agreement.ts";
 import { readAll } from "../client/raw_reads.ts";
 
 const WRITE_COUNT = 10_000;

@@ -2,7 +2,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { PeerLink, type PeerLinkOptions } from "../../../src/node/peers/peer_link.ts";
 import { HOST, pause, PLATFORM, testOnLoopback, until } from "../loopback.ts";
 import { goldenFile } from "../../../tools/golden.ts";
-import expected from "./testdata/peer_link.golden" with { type: "text" };
+import expected from "./testdata/peer_link_slow.golden" with { type: "text" };
 import { FakeTime } from "../../client/fake_time.ts";
 import { refusingAddress } from "../../client/fake_server.ts";
 

@@ -2,10 +2,10 @@
 import { assertEquals } from "@std/assert";
 import { processTree } from "../../src/cli/commands/lock/process_tree.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";
-import { permitted, run } from "../cli/capture.ts";
+import { permitted, run } from "./capture.ts";
 import { until } from "../node/loopback.ts";
 import { goldenFile } from "../../tools/golden.ts";
-import expected from "./testdata/sim_jobs.golden" with { type: "text" };
+import expected from "./testdata/sim_jobs_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

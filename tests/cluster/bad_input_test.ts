@@ -11,8 +11,8 @@ import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import type { NodeProcess } from "../chaos/node_process.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
-import { assertAllAgree } from "./agreement.ts";
-import { RawConnection, requestFrame } from "./raw_connection.ts";
+import { assertAllAgree } from "../end_to_end/agreement.ts";
+import { RawConnection, requestFrame } from "../end_to_end/raw_connection.ts";
 import type { LogFilter } from "../node/recorded_log.ts";
 
 const NOISE_COUNT = 50;

@@ -8,8 +8,8 @@ import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
 import { sleep } from "../chaos/waiting.ts";
-import { assertAllAgree } from "./agreement.ts";
-import { RawConnection } from "./raw_connection.ts";
+import { assertAllAgree } from "../end_to_end/agreement.ts";
+import { RawConnection } from "../end_to_end/raw_connection.ts";
 
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 1);
 const PAUSE_MS = 3_000;

@@ -15,7 +15,7 @@ import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually } from "../chaos/waiting.ts";
-import { assertAllAgree, putAndRecord } from "./agreement.ts";
+import { assertAllAgree, putAndRecord } from "../end_to_end/agreement.ts";
 import type { LogFilter } from "../node/recorded_log.ts";
 
 const LOG_TIMEOUT_MS = 20_000;

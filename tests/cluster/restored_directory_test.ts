@@ -7,7 +7,7 @@ import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually, sleep } from "../chaos/waiting.ts";
-import { assertAllAgree, putAndRecord } from "./agreement.ts";
+import { assertAllAgree, putAndRecord } from "../end_to_end/agreement.ts";
 import type { LogFilter } from "../node/recorded_log.ts";
 
 interface RestoreMethod {

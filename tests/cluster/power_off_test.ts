@@ -9,7 +9,7 @@ import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { eventually, sleep, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
-import { assertAllAgree, putAndRecord } from "./agreement.ts";
+import { assertAllAgree, putAndRecord } from "../end_to_end/agreement.ts";
 import { readAll } from "../client/raw_reads.ts";
 
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 2);

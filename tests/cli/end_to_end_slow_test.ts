@@ -5,7 +5,7 @@ import { RpcClient } from "../../src/client/mod.ts";
 import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
 import { failureText, permitted, withoutWaitNotices } from "./capture.ts";
 import { goldenFile } from "../../tools/golden.ts";
-import expected from "./testdata/end_to_end.golden" with { type: "text" };
+import expected from "./testdata/end_to_end_slow.golden" with { type: "text" };
 import { readAll } from "../client/raw_reads.ts";
 import { eventually } from "../chaos/waiting.ts";
 

@@ -8,7 +8,7 @@ import { SCENARIOS } from "../../src/sim/scenarios/mod.ts";
 import { invariantTitle } from "../../src/sim/report/report.ts";
 import { assertSnakeCase, permitted, run, runWith, SILENT_IO } from "../cli/capture.ts";
 import { goldenFile } from "../../tools/golden.ts";
-import expected from "./testdata/sim_command.golden" with { type: "text" };
+import expected from "./testdata/sim_command_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

@@ -25,7 +25,7 @@ import { HOST, pause, testOnLoopback, until } from "./loopback.ts";
 import { redact } from "./redact.ts";
 import { RecordedLog } from "./recorded_log.ts";
 import { goldenFile } from "../../tools/golden.ts";
-import expected from "./testdata/machine_members.golden" with { type: "text" };
+import expected from "./testdata/machine_members_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

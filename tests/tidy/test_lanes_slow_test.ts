@@ -2,6 +2,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { runJobs } from "../../tools/test_lanes.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
+import { TestReport } from "../../tools/test_report.ts";
 
 testOnProcesses("a job that times out is killed and fails, and later jobs still run", async () => {
   const outcomes = await runJobs([
@@ -32,4 +33,16 @@ testOnProcesses("a job with failOnSkip fails if its final summary has a skipped 
   const outcomes = await runJobs([job, { ...job, failOnSkip: true }], 1);
   assertEquals(outcomes.map(({ ok, failed }) => [ok, failed]), [[true, 0], [false, 1]]);
   assertMatch(outcomes[1]?.failures ?? "", /has skipped tests/);
+});
+
+testOnProcesses("the report names a failed test before its job ends, and omits passed tests", async () => {
+  const script = `console.log("good ... ok (1ms)\\nseed 7\\nbad ... FAILED (1ms)\\n\\n ERRORS \\nboom");
+    console.log("FAILED | 1 passed | 1 failed");
+    Deno.exit(1);`;
+  const lines: string[] = [];
+  const report = new TestReport(1, { print: (text) => void lines.push(text) });
+  await runJobs([{ name: "job", args: ["eval", script], timeoutMs: 300_000 }], 1, report);
+  report.printSummary();
+  assertEquals([report.ok, lines[0], lines.at(-1)], [false, "FAILED job: bad", "1 passed, 1 failed"]);
+  assertMatch(lines[1] ?? "", /^\nFAILED job\nseed 7\n.*boom/s);
 });

@@ -11,7 +11,7 @@ import { type TestCluster, withCluster } from "../chaos/cluster.ts";
 import { type ProcessResult, runDrafty } from "../chaos/node_process.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, sleep, transferLeadership } from "../chaos/waiting.ts";
-import { assertAllAgree } from "./agreement.ts";
+import { assertAllAgree } from "../end_to_end/agreement.ts";
 import { readAll } from "../client/raw_reads.ts";
 
 const WRITERS = 4;

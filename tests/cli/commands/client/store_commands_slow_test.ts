@@ -11,7 +11,7 @@ import { programCommand } from "../../../chaos/program.ts";
 import { eventually } from "../../../chaos/waiting.ts";
 import { permitted, run, withoutWaitNotices } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
-import expected from "./testdata/store_commands.golden" with { type: "text" };
+import expected from "./testdata/store_commands_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

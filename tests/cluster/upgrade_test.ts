@@ -12,8 +12,8 @@ import { PROGRAM_PATH } from "../chaos/program.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
 import { appendCommand, APPENDED_KEY } from "../kv/later_command.ts";
-import { assertAllAgree } from "./agreement.ts";
-import { becomeLaterVersion, LATER_VERSION } from "./later_version.ts";
+import { assertAllAgree } from "../end_to_end/agreement.ts";
+import { becomeLaterVersion, LATER_VERSION } from "../end_to_end/later_version.ts";
 import { getStale } from "../client/raw_reads.ts";
 
 const LATER_MODULE = fileURLToPath(new URL("later_version.ts", import.meta.url));

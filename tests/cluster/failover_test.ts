@@ -7,7 +7,7 @@ import { assertEquals, assertGreater } from "@std/assert";
 import { withCluster } from "../chaos/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
-import { assertAllAgree, putAndRecord } from "./agreement.ts";
+import { assertAllAgree, putAndRecord } from "../end_to_end/agreement.ts";
 import { readAll } from "../client/raw_reads.ts";
 
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 3);

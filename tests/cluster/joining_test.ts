@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { TestCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually } from "../chaos/waiting.ts";
-import { assertAllAgree } from "./agreement.ts";
+import { assertAllAgree } from "../end_to_end/agreement.ts";
 import type { LogFilter } from "../node/recorded_log.ts";
 
 const TIMEOUT_MS = 30_000;

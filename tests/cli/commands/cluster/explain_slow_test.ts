@@ -13,7 +13,7 @@ import { run } from "../../fake_clock_capture.ts";
 import { follower, leader, member, report, voters } from "../../../diagnostics/explain/node_reports.ts";
 import { pause } from "../../../node/loopback.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
-import expected from "./testdata/explain.golden" with { type: "text" };
+import expected from "./testdata/explain_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

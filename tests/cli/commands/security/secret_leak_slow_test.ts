@@ -8,7 +8,7 @@ import { programCommand } from "../../../chaos/program.ts";
 import { pause } from "../../../node/loopback.ts";
 import { permitted, run } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
-import expected from "./testdata/secret_leak.golden" with { type: "text" };
+import expected from "./testdata/secret_leak_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

@@ -37,7 +37,7 @@ import {
 import { redact } from "../../node/redact.ts";
 import { RecordedLog } from "../../node/recorded_log.ts";
 import { goldenFile } from "../../../tools/golden.ts";
-import expected from "./testdata/tls.golden" with { type: "text" };
+import expected from "./testdata/tls_slow.golden" with { type: "text" };
 import { transferLeadership } from "../../chaos/waiting.ts";
 
 const golden = goldenFile(import.meta, expected);

@@ -16,7 +16,7 @@ import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import { PROGRAM_PATH, programCommand } from "../../../chaos/program.ts";
 import { failureText, permitted, run, SILENT_IO, withoutWaitNotices } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
-import expected from "./testdata/bench_command.golden" with { type: "text" };
+import expected from "./testdata/bench_command_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
