@@ -14,6 +14,7 @@ import { type Token, writeTokens } from "../http/token_files.ts";
 import { testOnLoopback } from "../node/loopback.ts";
 import { RecordedLog } from "../node/recorded_log.ts";
 import expected from "./testdata/audit.golden" with { type: "text" };
+import { slowTest } from "../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -130,7 +131,7 @@ testOnLoopback("range deletes are audited through every API, and single deletes 
   assertEquals(cluster.log.count({ text: /secret/ }), 0);
 });
 
-testOnLoopback(
+slowTest(
   "a client that re-reads its token file keeps its lease when the old token expires",
   async () => {
     await using cluster = new Cluster(1);
@@ -164,7 +165,7 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("status, explain and metrics report token files that differ or do not load", async () => {
+slowTest("status, explain and metrics report token files that differ or do not load", async () => {
   await using cluster = new Cluster(2);
   const file = await cluster.startWith(1, ADMIN);
   await cluster.startWith(2, ADMIN, SHOP);

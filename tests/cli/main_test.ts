@@ -111,6 +111,8 @@ const { isAllowed, named } = await permitted("read");
 Deno.test({
   name: named("a configuration error exits with 3 and reports its location"),
   ignore: !isAllowed,
+  // A starting node revokes permissions. With its own set, this test does not affect later ones.
+  permissions: { read: "inherit", write: "inherit", net: "inherit", env: "inherit", sys: "inherit" },
   async fn() {
     const missing = await run("client", "--config", "/nowhere/cluster.toml", "ping");
     golden("missing-config", failureText(missing, 3));

@@ -5,6 +5,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Lock } from "../../src/client/mod.ts";
 import fc from "../../tools/fast_check.ts";
 import { VirtualHost, VirtualStore } from "./virtual_store.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const STEP_MS = 1_000;
 /** Renewed every 600 ms, so a dead client's lease expires 1,200 to 1,800 ms later: always during the second step. */
@@ -75,7 +76,7 @@ class QueueModel {
   }
 }
 
-Deno.test("the lock behaves like a FIFO queue when contenders time out, abort, close or die", async () => {
+slowTest("the lock behaves like a FIFO queue when contenders time out, abort, close or die", async () => {
   const steps = fc.array(
     fc.record({
       action: fc.constantFrom("join", "join", "join", "joinWithTimeout", "leave", "close", "die"),
@@ -119,51 +120,56 @@ Deno.test("the lock behaves like a FIFO queue when contenders time out, abort, c
   );
 });
 
-Deno.test("under delays, pauses and partitions the lock stays exclusive and every waiter gets it", async () => {
-  const steps = fc.array(
-    fc.record({
-      action: fc.constantFrom("join", "leave", "pause", "partition", "delayRequests", "delayResponses"),
-      choice: fc.nat(11),
-      faultMs: fc.integer({ min: 1, max: 2 * TTL_MS }),
-      waitMs: fc.oneof(fc.nat(10), fc.nat(TTL_MS)),
-    }),
-    { maxLength: 20 },
-  );
-  await fc.assert(
-    fc.asyncProperty(steps, async (steps) => {
-      const store = new VirtualStore();
-      const contenders = Array.from({ length: 3 }, () => new Contender(store));
-      const checkSafety = createSafetyCheck(contenders);
-      const check = () => {
-        checkSafety();
-        for (const { state } of contenders) assert(/^(waiting|holding|released|aborted)$/.test(state), state);
-      };
-      const active = () => contenders.filter(({ state }) => state === "waiting" || state === "holding");
-      for (const { action, choice, faultMs, waitMs } of steps) {
-        const target = active()[choice % active().length];
-        if (target === undefined || action === "join") contenders.push(new Contender(store));
-        else if (action === "leave") target.leave();
-        else if (action === "pause") target.host.pause(faultMs);
-        else if (action === "partition") target.host.partitioned = !target.host.partitioned;
-        else target.host[action === "delayRequests" ? "requestDelayMs" : "responseDelayMs"] = faultMs;
-        await store.run(waitMs, check);
-      }
-      for (const { host } of contenders) {
-        Object.assign(host, { partitioned: false, requestDelayMs: 1, responseDelayMs: 1 });
-      }
-      for (let step = 0; active().length > 0; step++) {
-        assert(step < 60, "a waiter never got the lock");
-        for (const contender of active()) {
-          if (contender.state === "holding") {
-            contender.leave();
+slowTest(
+  "under delays, pauses and partitions the lock stays exclusive and every waiter gets it",
+  async () => {
+    const steps = fc.array(
+      fc.record({
+        action: fc.constantFrom("join", "leave", "pause", "partition", "delayRequests", "delayResponses"),
+        choice: fc.nat(11),
+        faultMs: fc.integer({ min: 1, max: 2 * TTL_MS }),
+        waitMs: fc.oneof(fc.nat(10), fc.nat(TTL_MS)),
+      }),
+      { maxLength: 20 },
+    );
+    await fc.assert(
+      fc.asyncProperty(steps, async (steps) => {
+        const store = new VirtualStore();
+        const contenders = Array.from({ length: 3 }, () => new Contender(store));
+        const checkSafety = createSafetyCheck(contenders);
+        const check = () => {
+          checkSafety();
+          for (const { state } of contenders) {
+            assert(/^(waiting|holding|released|aborted)$/.test(state), state);
           }
+        };
+        const active = () => contenders.filter(({ state }) => state === "waiting" || state === "holding");
+        for (const { action, choice, faultMs, waitMs } of steps) {
+          const target = active()[choice % active().length];
+          if (target === undefined || action === "join") contenders.push(new Contender(store));
+          else if (action === "leave") target.leave();
+          else if (action === "pause") target.host.pause(faultMs);
+          else if (action === "partition") target.host.partitioned = !target.host.partitioned;
+          else target.host[action === "delayRequests" ? "requestDelayMs" : "responseDelayMs"] = faultMs;
+          await store.run(waitMs, check);
         }
-        await store.run(STEP_MS, check);
-      }
-    }),
-    { numRuns: 40 },
-  );
-});
+        for (const { host } of contenders) {
+          Object.assign(host, { partitioned: false, requestDelayMs: 1, responseDelayMs: 1 });
+        }
+        for (let step = 0; active().length > 0; step++) {
+          assert(step < 60, "a waiter never got the lock");
+          for (const contender of active()) {
+            if (contender.state === "holding") {
+              contender.leave();
+            }
+          }
+          await store.run(STEP_MS, check);
+        }
+      }),
+      { numRuns: 40 },
+    );
+  },
+);
 
 Deno.test("a contender that is paused at any point of acquiring never keeps a lost lock", async () => {
   for (let pauseAtMs = 0; pauseAtMs < 12; pauseAtMs++) {

@@ -16,7 +16,7 @@ import { assertAllAgree } from "../end_to_end/agreement.ts";
 import { becomeLaterVersion, LATER_VERSION } from "../end_to_end/later_version.ts";
 import { getStale } from "../client/raw_reads.ts";
 
-const LATER_MODULE = fileURLToPath(new URL("later_version.ts", import.meta.url));
+const LATER_MODULE = fileURLToPath(new URL("../end_to_end/later_version.ts", import.meta.url));
 const RAISED = { event: "configuration", min_version: LATER_VERSION };
 const TIMEOUT_MS = 30_000;
 

@@ -2,7 +2,6 @@
 import { assertEquals, assertGreater, assertMatch, assertRejects } from "@std/assert";
 import { formatTokenTable } from "../../src/auth/mod.ts";
 import { RpcClient, tlsPlatform, UnauthenticatedError } from "../../src/client/mod.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import {
   FOREIGN_CA,
@@ -13,6 +12,7 @@ import {
 } from "../platform/deno/certificates.ts";
 import { HttpCluster } from "./http_node.ts";
 import { writeTokens } from "./token_files.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 /** Only node 1 accepts common names. */
 async function startCluster(stack: AsyncDisposableStack): Promise<HttpCluster> {
@@ -49,7 +49,7 @@ async function startCluster(stack: AsyncDisposableStack): Promise<HttpCluster> {
   return cluster;
 }
 
-testOnProcesses(
+slowTest(
   "a client certificate authenticates on the leader and on a follower, within its scope",
   async () => {
     await using stack = new AsyncDisposableStack();
@@ -81,7 +81,7 @@ testOnProcesses(
   },
 );
 
-testOnProcesses(
+slowTest(
   "a common name identifies only a certificate identity, over HTTP, and rejections are logged",
   async () => {
     await using stack = new AsyncDisposableStack();

@@ -16,6 +16,7 @@ import { MachineStore } from "./machine_store.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/listener.golden" with { type: "text" };
 import { hello, TestListener } from "./test_listener.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -28,7 +29,7 @@ const HEADERS = {
   "x-denokv-database-id": DATABASE_ID,
 };
 
-testOnProcesses(
+slowTest(
   "partial bodies, unread watches and malformed requests do not affect other clients",
   async () => {
     const store = new MachineStore();
@@ -141,7 +142,7 @@ testOnProcesses(
   },
 );
 
-testOnProcesses(
+slowTest(
   "a connection flood does not exhaust the process's file descriptors",
   async () => {
     const program = `

@@ -2,7 +2,6 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { RpcClient, UnauthenticatedError } from "../../src/client/mod.ts";
 import { deriveDatabaseId } from "../../src/http/kv_connect/mod.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { run } from "../cli/capture.ts";
 import { fromHex, SET_A } from "./test_gateway.ts";
@@ -10,6 +9,7 @@ import { HttpCluster } from "./http_node.ts";
 import { type Token, writeTokens } from "./token_files.ts";
 import { clientId } from "../kv/commands.ts";
 import { decodeResult, encodeStoreCommand } from "../kv/store_commands.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const ADMIN: Token = { name: "operator", role: "admin", token: "drafty_operator" };
 const SHOP: Token = { name: "shop", role: "write", token: "drafty_shop" };
@@ -17,7 +17,7 @@ const ROTATED: Token = { ...SHOP, token: "drafty_rotated" };
 /** Has the display name of the built-in admin identity, which must not matter. */
 const GUEST: Token = { name: "anonymous", role: "write", token: "drafty_guest" };
 
-testOnProcesses(
+slowTest(
   "leases and request ids belong to the token's name across a restart and a rotation",
   async () => {
     const folder = Deno.makeTempDirSync({ prefix: "drafty-ownership-" });

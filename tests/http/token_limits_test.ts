@@ -20,6 +20,7 @@ import { EtcdClient } from "./etcd/client.ts";
 import { HttpCluster } from "./http_node.ts";
 import { fromHex, WATCH_A } from "./test_gateway.ts";
 import { type Token, writeTokens } from "./token_files.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const ADMIN: Token = { name: "operator", role: "admin", token: "drafty_operator" };
 const SHOP: Token = { name: "shop", role: "write", token: "drafty_shop" };
@@ -111,7 +112,7 @@ testOnProcesses("a token leaves client connections to other tokens, admins and h
   assertEquals((await node.cluster.get(1, "/readyz")).status, 200);
 });
 
-testOnProcesses("a token gets over 2,000 watches on the smallest node, but not all of them", async () => {
+slowTest("a token gets over 2,000 watches on the smallest node, but not all of them", async () => {
   await using node = await startNode(`memory_bytes = ${MIN_MEMORY_BYTES}`);
   const open = async (token: Token, length: number) => {
     const calls = node.connect(token);
@@ -164,7 +165,7 @@ testOnProcesses("HTTP connections are limited per token", async () => {
   assertEquals((await node.cluster.get(1, "/readyz")).status, 200);
 });
 
-testOnProcesses("an admin lists locks, force-releases one and clears a removed token's leases", async () => {
+slowTest("an admin lists locks, force-releases one and clears a removed token's leases", async () => {
   await using node = await startNode();
   const json = async (...args: string[]) => JSON.parse(successText(await node.cli(...args, "--json")));
   const [guest, shop] = [node.connect(GUEST), node.connect(SHOP)];

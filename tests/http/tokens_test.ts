@@ -24,6 +24,7 @@ import { decodeResult } from "../kv/store_commands.ts";
 import { fromHex, SET_A, WATCH_A } from "./test_gateway.ts";
 import { type Token, writeTokens } from "./token_files.ts";
 import { RecordedLog } from "../node/recorded_log.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const HOST = "127.0.0.1";
 const TIMEOUT_MS = 60_000;
@@ -176,7 +177,7 @@ testOnProcesses(
   },
 );
 
-testOnProcesses("revoking a token closes its watches", async () => {
+slowTest("revoking a token closes its watches", async () => {
   await using cluster = new TokenCluster();
   await cluster.start(WRITER, READER);
   using writer = cluster.client(WRITER.token);

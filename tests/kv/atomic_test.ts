@@ -26,6 +26,7 @@ import { decodeOutcome } from "../../src/sim/checkers/store_checker.ts";
 import { type Outcome, readRange, serializeEntry, StoreModel } from "../../src/sim/checkers/store_model.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import goldenText from "./testdata/atomic.golden" with { type: "text" };
+import { slowTest } from "../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 
@@ -169,7 +170,7 @@ function applyToBoth(
   }
 }
 
-Deno.test("the store matches the model under random writes, reads and expiry", () => {
+slowTest("the store matches the model under random writes, reads and expiry", () => {
   const steps = fc.array(
     fc.record({ step: STEP, passedMs: fc.nat(15), ranges: fc.array(RANGE, { maxLength: 3 }) }),
     {

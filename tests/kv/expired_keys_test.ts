@@ -21,6 +21,7 @@ import {
   mutation,
   range,
 } from "./store_commands.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 const LEASE_TTLS_MS = [15, 40, 80];
@@ -146,7 +147,7 @@ class Harness {
   }
 }
 
-Deno.test("conditions, mutations and reads treat an expired key as absent before it is removed", () => {
+slowTest("conditions, mutations and reads treat an expired key as absent before it is removed", () => {
   const steps = fc.array(fc.noBias(STEP), { maxLength: 40 });
   fc.assert(
     fc.property(fc.constantFrom("", "db"), steps, (database, steps) => {

@@ -11,6 +11,7 @@ import {
   mutation,
   queueMessage,
 } from "./store_commands.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -39,7 +40,7 @@ class FailingQueue {
   }
 }
 
-Deno.test("a queue keeps 10,000 failed messages, and counts those that it drops", () => {
+slowTest("a queue keeps 10,000 failed messages, and counts those that it drops", () => {
   const queue = new FailingQueue();
   for (let i = 0; i < 101; i++) queue.fail(100);
   assertEquals(queue.counts, [10_000, 100]);

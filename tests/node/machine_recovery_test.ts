@@ -20,6 +20,7 @@ import { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { readSurvivor, writeNewCluster } from "../../src/replica/force_new_cluster.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { HOST, pause, testOnLoopback } from "./loopback.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const decoder = new TextDecoder();
 
@@ -59,7 +60,7 @@ class TwoNodeCluster implements AsyncDisposable {
   }
 }
 
-testOnLoopback(
+slowTest(
   "recoverDirectory() forces a new cluster from one node only once, and other nodes can join it",
   async () => {
     await using cluster = new TwoNodeCluster();

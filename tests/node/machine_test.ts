@@ -11,6 +11,7 @@ import { HOST, testOnLoopback, until } from "./loopback.ts";
 import { NUMBERS, redact } from "./redact.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/machine.golden" with { type: "text" };
+import { slowTest } from "../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -160,7 +161,7 @@ for (const source of ["log", "snapshot"]) {
   );
 }
 
-testOnLoopback(
+slowTest(
   "a throwing apply() stops the node, and a fixed state machine replays the command",
   async () => {
     await using fixture = new Fixture();

@@ -23,6 +23,7 @@ import { framed } from "./framed.ts";
 import { append, PEER_ENVELOPE } from "./peer_packets.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/packet_reader.golden" with { type: "text" };
+import { slowTest } from "../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -262,7 +263,7 @@ Deno.test("PacketReader.end() reports how much of an incomplete frame arrived", 
   reader.end();
 });
 
-Deno.test("a large frame pushed byte by byte takes linear time", () => {
+slowTest("a large frame pushed byte by byte takes linear time", () => {
   const frame = encodePacket(found(new Uint8Array(MAX_VALUE_BYTES).fill(7)));
   for (const readsEach of [true, false]) {
     const start = performance.now();

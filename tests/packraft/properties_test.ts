@@ -12,6 +12,7 @@ import {
 } from "../../packraft/mod.ts";
 import { ANY_PACKET, KINDS_OF_PACKET } from "./arbitraries.ts";
 import { framed } from "./framed.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 for (const { type, packets } of KINDS_OF_PACKET) {
   Deno.test(`any ${type} round-trips`, () => {
@@ -72,7 +73,7 @@ Deno.test("varints are canonical: any accepted bytes re-encode identically", () 
   );
 });
 
-Deno.test("messages are canonical: any accepted body re-encodes identically", () => {
+slowTest("messages are canonical: any accepted body re-encodes identically", () => {
   // Small byte values make valid bodies more likely.
   const byte = fc.oneof(fc.nat(3), fc.nat(255));
   const body = fc.array(byte, { maxLength: 40 }).map((bytes) => Uint8Array.from(bytes));

@@ -14,6 +14,7 @@ import { PageCheck } from "../../src/storage/snapshot/page_check.ts";
 import { COMMAND_VECTORS, INVALID_VECTORS, VALID_VECTORS } from "./vectors.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/vectors.golden" with { type: "text" };
+import { slowTest } from "../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -107,9 +108,12 @@ Deno.test("the complete snapshot in the vectors passes the page check", () => {
 });
 
 for (const { name, packet, frame } of VALID_VECTORS) {
-  Deno.test(`encodePacket() and PacketReader agree with the vector for any chunking: ${name}`, () => {
+  Deno.test(`encodePacket() and PacketReader agree with the vector: ${name}`, () => {
     assertEquals(encodePacket(packet).toHex(), frame.toHex());
     assertEquals(readAll([frame]), [packet]);
+  });
+
+  slowTest(`PacketReader reads the vector in any chunking: ${name}`, () => {
     for (let chunkBytes = 1; chunkBytes < frame.length; chunkBytes++) {
       assertEquals(readAll(splitIntoChunks(frame, chunkBytes)), [packet], `chunks of ${chunkBytes} B`);
     }

@@ -37,7 +37,7 @@ function play(...commands: string[]): Run {
 }
 
 for (const { name } of [...TOUR, ...BUGS]) {
-  Deno.test(`without a bug, the captions of ${name} are true and all invariants hold`, () => {
+  slowTest(`without a bug, the captions of ${name} are true and all invariants hold`, () => {
     for (const seed of SEEDS) {
       const run = recordLesson(new URLSearchParams(`lesson=${name}&fixed`), 0, seed);
       assertEquals(findViolated(run), [], `seed ${seed}`);
@@ -178,7 +178,7 @@ Deno.test("invalid links are rejected", async () => {
   }
 });
 
-Deno.test("the playground links in the docs open", async () => {
+slowTest("the playground links in the docs open", async () => {
   const links = new Set((PAPER + GUIDE + CLASSROOM).match(/(?<=:9300\/#)[^\s)>]+/g));
   assert(links.size > TOUR.length + BUGS.length);
   for (const link of links) assertEquals(findViolation(await record(link), "expectation"), undefined, link);

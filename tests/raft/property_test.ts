@@ -3,6 +3,7 @@ import fc from "../../tools/fast_check.ts";
 import { RAFT_RULES, type Rules } from "../../src/raft/mod.ts";
 import { ELECTION_MAX_MS } from "./harness.ts";
 import { arbitraryActions, ScheduleRunner, WEIGHTS } from "./schedule_runner.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const ACTIONS = arbitraryActions(WEIGHTS);
 
@@ -28,7 +29,7 @@ function scheduleProperty(sizes: readonly number[], rules: Rules, stats: RunStat
   });
 }
 
-Deno.test("random schedules of 3 and 5 servers keep all invariants and converge after healing", () => {
+slowTest("random schedules of 3 and 5 servers keep all invariants and converge after healing", () => {
   const { committed, terms } = runSchedules([3, 5], 250);
   assert(committed > 250 * 5, `only ${committed} entries were committed`);
   assert(terms > 250, `only ${terms} leaders were elected`);
@@ -58,7 +59,7 @@ const MUTANTS: { [name: string]: Partial<Rules> } = {
 };
 
 for (const [name, rules] of Object.entries(MUTANTS)) {
-  Deno.test(`random schedules catch the mutant: ${name}`, () => {
+  slowTest(`random schedules catch the mutant: ${name}`, () => {
     const mutant = { ...RAFT_RULES, ...rules };
     const property = scheduleProperty([2, 3, 4, 5], mutant, { committed: 0, terms: 0 });
     // Failure is expected, so skip shrinking. The fixed seed makes it deterministic.

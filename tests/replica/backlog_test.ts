@@ -4,6 +4,7 @@ import { Backlog } from "../../src/replica/backlog.ts";
 import { command, preVoteRequest, voteRequest } from "../raft/messages.ts";
 import { Fixture } from "./fixture.ts";
 import { appendRequest } from "./options.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const MEBIBYTE = new Uint8Array(1024 * 1024);
 const WINDOW = 16;
@@ -66,14 +67,14 @@ function withUnwrittenEntries(): SlowFollower {
   return follower;
 }
 
-Deno.test("a slow follower outside the quorum buffers at most 32 MiB plus a few windows", () => {
+slowTest("a slow follower outside the quorum buffers at most 32 MiB plus a few windows", () => {
   const follower = laggingFollower();
   follower.feed(300, "outsideQuorum");
   assertLess(follower.backlog, 32 + 3 * WINDOW);
   assertEquals(follower.replica.view().lastApplied, 312, "it applies on every iteration");
 });
 
-Deno.test("a slow follower needed for the quorum acknowledges within 100 ms until it buffers 192 MiB", () => {
+slowTest("a slow follower needed for the quorum acknowledges within 100 ms until it buffers 192 MiB", () => {
   const follower = laggingFollower();
   assertEquals(follower.feed(60, "inQuorum") * follower.msPerCommand, 100);
   follower.feed(300, "inQuorum");

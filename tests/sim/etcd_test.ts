@@ -48,7 +48,7 @@ slowTest("no compaction is due while a transaction holds revision 1", async () =
   assertEquals((await runSeed({ seed: 3885810840 })).failure, undefined);
 });
 
-Deno.test("a run with the etcd workload is deterministic", async () => {
+slowTest("a run with the etcd workload is deterministic", async () => {
   const options = { seed: 1, override: { ...BUSY, safetyMs: 5_000 } };
   assertEquals(await runSeed(options), await runSeed(options));
 });

@@ -11,6 +11,7 @@ import { generatePlan } from "../../src/sim/faults/actions.ts";
 import { addressAt } from "../../src/sim/bootstrap.ts";
 import { generateSettings } from "../../src/sim/settings.ts";
 import { World } from "../../src/sim/world.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const SEED_COUNT = 8;
 const SAMPLE_INTERVAL_MS = 170;
@@ -31,7 +32,7 @@ function collectReports(world: World, earlier: readonly NodeReport[]): ClusterRe
   };
 }
 
-Deno.test("cluster and node explanations are well-formed sentences under any faults", () => {
+slowTest("cluster and node explanations are well-formed sentences under any faults", () => {
   const kinds = new Set<string>();
   for (let seed = 1; seed <= SEED_COUNT; seed++) {
     const settings = generateSettings(seed, { safetyMs: 15_000 });

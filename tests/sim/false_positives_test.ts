@@ -12,6 +12,7 @@ import { SETTINGS } from "../../src/sim/dsl/scenario.ts";
 import type { Settings } from "../../src/sim/settings.ts";
 import { ScenarioContext } from "../../src/sim/dsl/context.ts";
 import { World } from "../../src/sim/world.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 /** Creates a world with fixed scenario settings, and its scenario context. */
 function createScenario(
@@ -69,7 +70,7 @@ Deno.test("the operator starts a re-registered member once its old process has e
   c.members.untilVoters(1, [1, 2, 3]);
 });
 
-Deno.test("the operator reverts a move if the other nodes lose their quorum", () => {
+slowTest("the operator reverts a move if the other nodes lose their quorum", () => {
   const { world, c } = settled(3);
   assert(world.membership.apply({ kind: "moveMember", node: 3 }));
   c.wipe(1);

@@ -30,13 +30,16 @@ slowTest(
   },
 );
 
-Deno.test("a run with the client library is deterministic", async () => {
+slowTest("a run with the client library is deterministic", async () => {
   const options = { seed: 3, override: BUSY };
   assertEquals(await runWithLibrary(options, true), await runWithLibrary(options, true));
 });
 
-Deno.test("an application whose client first reached another cluster is served after it restarts", async () => {
-  for (const seed of [1231000105, 1231000278]) {
-    assertEquals((await runWithLibrary({ seed }, false)).failure, undefined);
-  }
-});
+slowTest(
+  "an application whose client first reached another cluster is served after it restarts",
+  async () => {
+    for (const seed of [1231000105, 1231000278]) {
+      assertEquals((await runWithLibrary({ seed }, false)).failure, undefined);
+    }
+  },
+);

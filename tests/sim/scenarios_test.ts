@@ -12,6 +12,7 @@ import { scenario, type ScenarioResult } from "../../src/sim/dsl/scenario.ts";
 import { findScenario, runScenario, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import goldenText from "./testdata/scenarios.golden" with { type: "text" };
+import { slowTest } from "../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 
@@ -86,7 +87,7 @@ Deno.test("SCENARIOS has every required scenario and no duplicate names", () => 
   assertEquals(new Set(names).size, names.length);
 });
 
-Deno.test("runScenario()'s trace depends on the seed but not on recording", () => {
+slowTest("runScenario()'s trace depends on the seed but not on recording", () => {
   const found = findScenario("mixed-faults");
   assert(found !== undefined);
   const first = runScenario(found, 1);
@@ -97,7 +98,7 @@ Deno.test("runScenario()'s trace depends on the seed but not on recording", () =
   assertNotEquals(runScenario(found, 2).traceHash, first.traceHash);
 });
 
-Deno.test("mixed-faults injects its faults and completes client operations", () => {
+slowTest("mixed-faults injects its faults and completes client operations", () => {
   const { faults, operations } = run("mixed-faults", 1);
   for (const kind of ["pause", "kill", "partition", "cut"]) assert((faults[kind] ?? 0) > 0, kind);
   assert(operations.ok > 50, `${operations.ok} operations`);

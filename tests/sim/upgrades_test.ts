@@ -13,6 +13,7 @@ import { Violation } from "../../src/sim/checkers/violation.ts";
 import { World } from "../../src/sim/world.ts";
 import { bytes } from "../kv/commands.ts";
 import { addAppendCommand, appendCommand, APPENDED_KEY } from "../kv/later_command.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const NODES = [1, 2, 3];
 const OLD: readonly string[] = [];
@@ -101,29 +102,32 @@ class UpgradeCluster {
 for (
   const [seed, shutdown] of [1, 2, 3, 4, 5, 6].flatMap((seed) => [[seed, "kill"], [seed, "stop"]] as const)
 ) {
-  Deno.test(`a rolling upgrade can be rolled back until the last node is upgraded: seed ${seed}, ${shutdown}`, () => {
-    const cluster = new UpgradeCluster(seed, shutdown);
-    for (const [node, levels] of [[1, NEW], [2, NEW], [1, OLD], [3, NEW], [2, OLD], [1, NEW]] as const) {
-      cluster.startWith(node, levels);
-      assertEquals(cluster.raisedOn, 0);
-    }
-    assertEquals(cluster.appendUnder(2, "under an old leader"), "unknownCommand");
-    assertEquals(cluster.appendUnder(1, "under a new leader"), "levelTooLow");
-    cluster.startWith(2, NEW);
-    const { world } = cluster;
-    assert(world.advanceUntil(() => cluster.raisedOn === 3, 30_000), "the level is not raised");
-    assertEquals(cluster.appendUnder(2, "a"), "done");
-    cluster.startWith(1, NEW); // replays its log
-    assertEquals(cluster.appendUnder(1, "b"), "done");
-    world.advanceUntil(() => cluster.appended.every((text) => text === "ab"), 30_000);
-    assertEquals(cluster.appended, ["ab", "ab", "ab"]);
-    const written = world.checker.committedUpTo;
-    assert(
-      world.advanceUntil(() => world.checker.committedUpTo > written + 10, 30_000),
-      "writes have stalled",
-    );
-    checkHistory(world);
-    // A downgrade now stops the node with the required version instead of reporting divergence.
-    assertThrows(() => cluster.startWith(3, OLD), Violation, "9.0.0");
-  });
+  slowTest(
+    `a rolling upgrade can be rolled back until the last node is upgraded: seed ${seed}, ${shutdown}`,
+    () => {
+      const cluster = new UpgradeCluster(seed, shutdown);
+      for (const [node, levels] of [[1, NEW], [2, NEW], [1, OLD], [3, NEW], [2, OLD], [1, NEW]] as const) {
+        cluster.startWith(node, levels);
+        assertEquals(cluster.raisedOn, 0);
+      }
+      assertEquals(cluster.appendUnder(2, "under an old leader"), "unknownCommand");
+      assertEquals(cluster.appendUnder(1, "under a new leader"), "levelTooLow");
+      cluster.startWith(2, NEW);
+      const { world } = cluster;
+      assert(world.advanceUntil(() => cluster.raisedOn === 3, 30_000), "the level is not raised");
+      assertEquals(cluster.appendUnder(2, "a"), "done");
+      cluster.startWith(1, NEW); // replays its log
+      assertEquals(cluster.appendUnder(1, "b"), "done");
+      world.advanceUntil(() => cluster.appended.every((text) => text === "ab"), 30_000);
+      assertEquals(cluster.appended, ["ab", "ab", "ab"]);
+      const written = world.checker.committedUpTo;
+      assert(
+        world.advanceUntil(() => world.checker.committedUpTo > written + 10, 30_000),
+        "writes have stalled",
+      );
+      checkHistory(world);
+      // A downgrade now stops the node with the required version instead of reporting divergence.
+      assertThrows(() => cluster.startWith(3, OLD), Violation, "9.0.0");
+    },
+  );
 }

@@ -2,6 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { ByteArena } from "../../packraft/mod.ts";
 import { MAX_CLIENTS, MAX_RESULTS_PER_CLIENT, NO_RESULT, Sessions } from "../../src/state_machine/mod.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 function clientIdOf(number: number): Uint8Array {
   const id = new Uint8Array(16);
@@ -40,7 +41,7 @@ for (const more of [-1, 0, 1, 2 * MAX_RESULTS_PER_CLIENT]) {
 
 for (const more of [-1, 0, 1, MAX_CLIENTS / 2]) {
   const count = MAX_CLIENTS + more;
-  Deno.test(`of ${count} clients, the last 65,536 keep their sessions and results`, () => {
+  slowTest(`of ${count} clients, the last 65,536 keep their sessions and results`, () => {
     const sessions = new Sessions();
     for (let client = 0; client < count; client++) once(sessions, client, 1, client + 1);
     assertEquals(sessions.clientCount, Math.min(count, MAX_CLIENTS));

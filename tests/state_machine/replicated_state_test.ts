@@ -28,6 +28,7 @@ import {
 import { clientId } from "../kv/commands.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/replicated_state.golden" with { type: "text" };
+import { slowTest } from "../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -168,7 +169,7 @@ function createBatch(commands: readonly Uint8Array[], index: number): Entry {
   return { index, term: 1, kind: "command", ...batch.take(new ByteArena()) };
 }
 
-Deno.test("a batch is equivalent to its individual commands, including duplicates and malformed ones", () => {
+slowTest("a batch is equivalent to its individual commands, including duplicates and malformed ones", () => {
   // Client ids differ in a single byte at any position.
   const write = fc.tuple(fc.nat(15), fc.nat(1), fc.nat(9), fc.nat(2), fc.nat(1)).map(([at, byte, ...rest]) =>
     Uint8Array.of(...new Uint8Array(16).with(at, byte), ...rest)

@@ -11,12 +11,13 @@ import {
   open,
   persist,
 } from "./log_fixture.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const LONGEST_BYTES = 1024 * 1024;
 const RECORD_OVERHEAD_BYTES = 48;
 
 for (const kib of [64, 4_096]) {
-  Deno.test(`batches of about ${kib} KiB and the batches after them are recovered intact`, () => {
+  slowTest(`batches of about ${kib} KiB and the batches after them are recovered intact`, () => {
     const disk = createDisk();
     const { storage } = open(disk);
     let persisted = EMPTY_STATE;

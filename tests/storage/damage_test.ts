@@ -24,6 +24,7 @@ import {
 } from "./log_fixture.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import goldenText from "./testdata/damage.golden" with { type: "text" };
+import { slowTest } from "../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 
@@ -118,7 +119,7 @@ function checkDamage(
   return { lastIndex, segments: listSegments(disk).length };
 }
 
-Deno.test("byte sweep: a bit flip in any byte of any data file is detected", () => {
+slowTest("byte sweep: a bit flip in any byte of any data file is detected", () => {
   const { disk, persisted } = createDirectory(14, 4);
   const files = disk.paths().filter((path) => path !== "d/lock");
   assertEquals(files.filter((path) => path.includes("log-")).length, 4);
@@ -177,7 +178,7 @@ Deno.test("byte sweep: inspectDirectory() detects any bit flip in the lock file"
   open(disk, OPTIONS);
 });
 
-Deno.test("mid-log-flip: damage is left untouched until the first batch discards it atomically", () => {
+slowTest("mid-log-flip: damage is left untouched until the first batch discards it atomically", () => {
   const { disk: sample } = createDirectory(30, 8);
   const names = listSegments(sample);
   assert(names.length >= 4);
@@ -378,7 +379,7 @@ Deno.test("empty and truncated files are detected", () => {
   }
 });
 
-Deno.test("obsolete files that reappear after a crash are removed unread and reported", () => {
+slowTest("obsolete files that reappear after a crash are removed unread and reported", () => {
   const { disk: full } = createDirectory(40, 0);
   const old = new Map(listSegments(full).map((name) => [name, full.read(`d/${name}`)]));
   const { disk: sample, persisted } = createDirectory(40, 21);
@@ -400,7 +401,7 @@ Deno.test("obsolete files that reappear after a crash are removed unread and rep
   }
 });
 
-Deno.test("a crash at any step of a repair leaves the damage either detectable or fully repaired", () => {
+slowTest("a crash at any step of a repair leaves the damage either detectable or fully repaired", () => {
   const outcomes = new Set<string>();
   for (
     const [last, snapshot, path, offset] of [

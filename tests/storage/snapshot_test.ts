@@ -28,6 +28,7 @@ import {
 } from "./log_fixture.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import goldenText from "./testdata/snapshot.golden" with { type: "text" };
+import { slowTest } from "../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 
@@ -133,7 +134,7 @@ Deno.test("abort() leaves nothing behind and keeps the older snapshot", () => {
   assertEquals([disk.list("d"), storage.snapshot], [before, older]);
 });
 
-Deno.test("pages of all sizes round-trip across read chunk boundaries", () => {
+slowTest("pages of all sizes round-trip across read chunk boundaries", () => {
   const disk = createDisk();
   const { storage } = fill(disk, createState(3));
   const sizes = [1, 7, 8, 4096, 1024 * 1024 - 24, 1, 1024 * 1024, MAX_PAGE_BYTES, 3, 262_144, 700_000, 2];
@@ -253,61 +254,64 @@ Deno.test("a corrupt, mismatched or stale received snapshot is rejected without 
   }
 });
 
-Deno.test("snapshot-log-gap, torn-snapshot: a crash at any step leaves the old snapshot or the new one", () => {
-  const outcomes = new Set<string>();
-  for (const kind of ["written", "kept", "replaced"] as const) {
-    const persisted = createState(9);
-    const log = kind === "replaced" ? createState(12, 3).log : persisted.log;
-    const index = kind === "replaced" ? 12 : 8;
-    const { info, body } = buildSnapshotBody(log, index);
-    for (let seed = 0; seed < 25; seed++) {
-      for (let step = 0; step < 24; step++) {
-        const disk = createDisk(seed * 100 + step, CRASH_FAULTS);
-        const opened = fill(disk, persisted);
-        const { storage } = opened;
-        takeSnapshot(storage, persisted, 3);
-        let countdown = step;
-        disk.beforeOperation = () => {
-          if (countdown-- <= 0) throw new Crash();
-        };
-        let isDone = false;
-        try {
-          if (kind === "written") takeSnapshot(storage, persisted, index);
-          else {
-            const receiver = storage.beginReceiving(info);
-            for (let at = 0; at < body.length; at += 120) receiver.write(body.subarray(at, at + 120));
-            install(receiver, opened.state, kind === "kept");
+slowTest(
+  "snapshot-log-gap, torn-snapshot: a crash at any step leaves the old snapshot or the new one",
+  () => {
+    const outcomes = new Set<string>();
+    for (const kind of ["written", "kept", "replaced"] as const) {
+      const persisted = createState(9);
+      const log = kind === "replaced" ? createState(12, 3).log : persisted.log;
+      const index = kind === "replaced" ? 12 : 8;
+      const { info, body } = buildSnapshotBody(log, index);
+      for (let seed = 0; seed < 25; seed++) {
+        for (let step = 0; step < 24; step++) {
+          const disk = createDisk(seed * 100 + step, CRASH_FAULTS);
+          const opened = fill(disk, persisted);
+          const { storage } = opened;
+          takeSnapshot(storage, persisted, 3);
+          let countdown = step;
+          disk.beforeOperation = () => {
+            if (countdown-- <= 0) throw new Crash();
+          };
+          let isDone = false;
+          try {
+            if (kind === "written") takeSnapshot(storage, persisted, index);
+            else {
+              const receiver = storage.beginReceiving(info);
+              for (let at = 0; at < body.length; at += 120) receiver.write(body.subarray(at, at + 120));
+              install(receiver, opened.state, kind === "kept");
+            }
+            isDone = true;
+          } catch (error) {
+            assert(error instanceof Crash, String(error));
           }
-          isDone = true;
-        } catch (error) {
-          assert(error instanceof Crash, String(error));
+          disk.beforeOperation = undefined;
+          disk.crash();
+          const again = open(disk, OPTIONS);
+          const { recovered, report } = again.storage;
+          assertEquals([report.damage, recovered.diskState], [undefined, "intact"]);
+          assert(recovered.snapshot.index === index || (!isDone && recovered.snapshot.index === 3));
+          const isNew = recovered.snapshot.index === index;
+          assertEquals(describeOpened(again), describe(isNew ? { ...persisted, log } : persisted));
+          const next = persist(undefined, entry((isNew ? log : persisted.log).length + 1, 7, 3));
+          appendAndSync(again.storage, next);
+          disk.crash();
+          const third = open(disk, OPTIONS);
+          assertEquals(
+            describeOpened(third),
+            describe(after(isNew ? { ...persisted, log } : persisted, next)),
+          );
+          outcomes.add(`${kind} ${isNew} ${isDone}`);
         }
-        disk.beforeOperation = undefined;
-        disk.crash();
-        const again = open(disk, OPTIONS);
-        const { recovered, report } = again.storage;
-        assertEquals([report.damage, recovered.diskState], [undefined, "intact"]);
-        assert(recovered.snapshot.index === index || (!isDone && recovered.snapshot.index === 3));
-        const isNew = recovered.snapshot.index === index;
-        assertEquals(describeOpened(again), describe(isNew ? { ...persisted, log } : persisted));
-        const next = persist(undefined, entry((isNew ? log : persisted.log).length + 1, 7, 3));
-        appendAndSync(again.storage, next);
-        disk.crash();
-        const third = open(disk, OPTIONS);
-        assertEquals(
-          describeOpened(third),
-          describe(after(isNew ? { ...persisted, log } : persisted, next)),
-        );
-        outcomes.add(`${kind} ${isNew} ${isDone}`);
       }
     }
-  }
-  for (const kind of ["written", "kept", "replaced"]) {
-    for (const outcome of ["false false", "true false", "true true"]) {
-      assert(outcomes.has(`${kind} ${outcome}`));
+    for (const kind of ["written", "kept", "replaced"]) {
+      for (const outcome of ["false false", "true false", "true true"]) {
+        assert(outcomes.has(`${kind} ${outcome}`));
+      }
     }
-  }
-});
+  },
+);
 
 Deno.test("disk-full: a snapshot that does not fit is rejected and removed, and the log stays usable", () => {
   const persisted = createState(9);

@@ -5,6 +5,7 @@ import { UsageError } from "../../../src/cli/errors.ts";
 import { formatKey, parseKey, parseKeys } from "../../../src/cli/formats/key_syntax.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/key_syntax.golden" with { type: "text" };
+import { slowTest } from "../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -26,7 +27,7 @@ Deno.test("a key starting with [ is a tuple in a database, and any other is a pl
   });
 });
 
-Deno.test("every tuple round-trips through formatKey() and parseKey()", () => {
+slowTest("every tuple round-trips through formatKey() and parseKey()", () => {
   const part = fc.oneof(
     fc.string({ unit: "binary" }),
     fc.double(),

@@ -2,8 +2,9 @@ import { assert, assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { bytesToJson } from "../../../src/cli/formats/json.ts";
 import { escapeBytes, unescapeBytes } from "../../../src/cli/formats/render.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
-Deno.test("escapeBytes() returns one printable line that unescapeBytes() reverses", () => {
+slowTest("escapeBytes() returns one printable line that unescapeBytes() reverses", () => {
   const anyBytes = fc.oneof(
     fc.uint8Array({ maxLength: 40 }),
     fc.string({ unit: "binary", maxLength: 40 }).filter((text) => text.isWellFormed())

@@ -1,8 +1,9 @@
 import { assertEquals } from "@std/assert";
 import { type ClientPlatform, denoPlatform } from "../../../src/client/mod.ts";
 import { ClusterWatcher } from "../../../src/diagnostics/overview/mod.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
-Deno.test("closing a watcher during a poll leaks no connection", async () => {
+slowTest("closing a watcher during a poll leaks no connection", async () => {
   const counts = { opened: 0, closed: 0 };
   const platform: ClientPlatform = {
     ...denoPlatform(),

@@ -6,6 +6,7 @@ import { readToEnd, testOnLoopback } from "../../node/loopback.ts";
 import { HttpCluster } from "../http_node.ts";
 import { writeTokens } from "../token_files.ts";
 import { ApiCluster, type Call, readChanges, TOKENS } from "./api_cluster.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 function setAll(cluster: ApiCluster, keys: readonly unknown[], db = "") {
   return cluster.json(`POST /v1/txn${db && `?db=${db}`}`, {
@@ -30,7 +31,7 @@ async function waitForEmptyPools(cluster: ApiCluster): Promise<void> {
   });
 }
 
-testOnLoopback(
+slowTest(
   "an idempotent write applies once across nodes, failover and restarts, per identity",
   async () => {
     await using cluster = await ApiCluster.start(3);
@@ -56,7 +57,7 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("a watch resumes inside a transaction on another node, and ends at shutdown", async () => {
+slowTest("a watch resumes inside a transaction on another node, and ends at shutdown", async () => {
   await using cluster = await ApiCluster.start(2);
   const [watch, open] = [await cluster.send("GET /v1/watch"), await cluster.send("GET /v1/watch/none")];
   const { version } = await setAll(cluster, ["a", "b", "c"]);
@@ -72,7 +73,7 @@ testOnLoopback("a watch resumes inside a transaction on another node, and ends a
   assertEquals(await readChanges(open, 1), []);
 });
 
-testOnLoopback("large values shorten pages, reach a slow watcher, and leave no memory charged", async () => {
+slowTest("large values shorten pages, reach a slow watcher, and leave no memory charged", async () => {
   await using cluster = await ApiCluster.start(1, "watch_buffer_bytes = 4194304");
   const { version } = await cluster.json("PUT /v1/kv/0");
   const keys = [..."0123456789"];
@@ -191,7 +192,7 @@ testOnLoopback("malformed requests are rejected and write nothing", async () => 
   assertEquals(await listPages(cluster, ""), [[]]);
 });
 
-testOnLoopback("roles and scopes apply, and denials are audited without the key", async () => {
+slowTest("roles and scopes apply, and denials are audited without the key", async () => {
   await using cluster = await ApiCluster.start();
   await setAll(cluster, [["a"]], "hidden");
   const denied = {

@@ -2,8 +2,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { Ajv2020 } from "ajv/2020";
 import { connect, HistoryClient, RpcClient, runtimePlatform, StoreCalls } from "../../../src/client/mod.ts";
-import { testOnLoopback } from "../../node/loopback.ts";
 import { ApiCluster, type Call, readChanges } from "./api_cluster.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 interface Body {
   readonly content?: Record<string, { schema: object }>;
@@ -77,7 +77,7 @@ async function loadContract(cluster: ApiCluster) {
   return { call, lines: operations.map(({ line }) => line), documented, observed };
 }
 
-testOnLoopback("the server and its OpenAPI document agree", async () => {
+slowTest("the server and its OpenAPI document agree", async () => {
   await using cluster = await ApiCluster.start(2, "election_timeout_ms = [1000, 1200]");
   const { call, lines, documented, observed } = await loadContract(cluster);
   assertEquals(Object.keys((await cluster.json("GET /")).operations).sort(), lines.toSorted());

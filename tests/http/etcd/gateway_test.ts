@@ -10,6 +10,7 @@ import { eventually, WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
 import { HttpCluster } from "../http_node.ts";
 import { writeTokens } from "../token_files.ts";
 import { ALL_KEYS, EtcdClient, type Json } from "./client.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const key = btoa("app/key");
 
@@ -27,7 +28,7 @@ function assertFails(response: Json, reason: Parameters<typeof etcdError>[0]): v
   assertEquals(response, { code, message });
 }
 
-testOnProcesses(
+slowTest(
   "a token from Authenticate works on every node, within its scope, until it is removed",
   async () => {
     await using stack = new AsyncDisposableStack();
@@ -99,7 +100,7 @@ testOnProcesses(
   },
 );
 
-testOnProcesses("1.5 MiB values are written, read and watched in fragments", async () => {
+slowTest("1.5 MiB values are written, read and watched in fragments", async () => {
   await using stack = new AsyncDisposableStack();
   const { client } = await start(stack, 1);
   const value = btoa("x".repeat(1536 * 1024));
@@ -122,7 +123,7 @@ testOnProcesses("1.5 MiB values are written, read and watched in fragments", asy
   assertEquals((await watch.call({ cancel_request: { watch_id: 7 } })).canceled, true);
 });
 
-testOnProcesses("reads and transactions with large responses do not deadlock", async () => {
+slowTest("reads and transactions with large responses do not deadlock", async () => {
   await using stack = new AsyncDisposableStack();
   const { client } = await start(stack, 1, `[limits]\nmemory_bytes = ${MIN_MEMORY_BYTES}`);
   await client.json("kv/put", { key, value: "A".repeat(2_000_000) });
@@ -161,7 +162,7 @@ testOnProcesses(
   },
 );
 
-testOnProcesses(
+slowTest(
   "a revision beyond a token's allowance reaches its watchers whole, as do its previous values",
   async () => {
     await using stack = new AsyncDisposableStack();
@@ -203,7 +204,7 @@ testOnProcesses(
   },
 );
 
-testOnProcesses("a serializable read sees the writes that its node has acknowledged", async () => {
+slowTest("a serializable read sees the writes that its node has acknowledged", async () => {
   await using stack = new AsyncDisposableStack();
   for (const client of (await start(stack, 2)).clients) {
     for (let i = 0; i < 10; i++) {
@@ -216,7 +217,7 @@ testOnProcesses("a serializable read sees the writes that its node has acknowled
   }
 });
 
-testOnProcesses(
+slowTest(
   "a slow watcher costs bounded memory, and progress matches exactly what it has received",
   async () => {
     await using stack = new AsyncDisposableStack();
@@ -255,7 +256,7 @@ testOnProcesses(
   },
 );
 
-testOnProcesses(
+slowTest(
   "without a leader, only watches that require one end, and serializable reads work",
   async () => {
     await using stack = new AsyncDisposableStack();
@@ -279,7 +280,7 @@ testOnProcesses(
   },
 );
 
-testOnProcesses(
+slowTest(
   "a burst of large puts on one connection waits through flow control, and none fails",
   async () => {
     await using stack = new AsyncDisposableStack();

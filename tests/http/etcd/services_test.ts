@@ -6,6 +6,7 @@ import { run, successText } from "../../cli/capture.ts";
 import { HttpCluster } from "../http_node.ts";
 import { writeTokens } from "../token_files.ts";
 import { EtcdClient } from "./client.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const name = btoa("job");
 
@@ -18,7 +19,7 @@ async function start(stack: AsyncDisposableStack, nodeCount: number, settings = 
   };
 }
 
-testOnProcesses("lock waiters survive leader changes, and leave the queue when they give up", async () => {
+slowTest("lock waiters survive leader changes, and leave the queue when they give up", async () => {
   await using stack = new AsyncDisposableStack();
   const { cluster, client } = await start(stack, 3);
   for (const ID of [1, 2, 3]) await client.grpc("lease/grant", { ID, TTL: 999 });
@@ -51,7 +52,7 @@ testOnProcesses("lock waiters survive leader changes, and leave the queue when t
   assertEquals((await waiter).key, btoa("job/3"));
 });
 
-testOnProcesses("probes need no credentials, and other calls stay within the caller's rights", async () => {
+slowTest("probes need no credentials, and other calls stay within the caller's rights", async () => {
   await using stack = new AsyncDisposableStack();
   const path = stack.adopt(Deno.makeTempFileSync(), Deno.removeSync);
   const [admin, app] = [{ token: "root-secret" }, { token: "secret" }];

@@ -11,10 +11,10 @@ import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/node/mod
 import { HttpAuthenticator } from "../../../src/http/authenticator.ts";
 import { TestListener } from "../test_listener.ts";
 import { KvConnectGateway } from "../../../src/http/kv_connect/mod.ts";
-import { testOnProcesses } from "../../chaos/registration.ts";
 import { DATABASE_ID } from "../test_gateway.ts";
 import { resolveScript, runInDeno, runSuiteInDeno } from "../kv_clients.ts";
 import { MachineStore } from "../machine_store.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 function database(): { readonly url: string } & AsyncDisposable {
   const store = new MachineStore();
@@ -31,13 +31,13 @@ function database(): { readonly url: string } & AsyncDisposable {
   return { url: `http://127.0.0.1:${listener.port}`, [Symbol.asyncDispose]: () => listener.close(() => {}) };
 }
 
-testOnProcesses("the KV suite gives the same results on drafty and on Deno's local database", async () => {
+slowTest("the KV suite gives the same results on drafty and on Deno's local database", async () => {
   await using drafty = database();
   const [expected, steps] = await Promise.all([runSuiteInDeno(":memory:"), runSuiteInDeno(drafty.url)]);
   assertEquals(steps, expected);
 });
 
-testOnProcesses(
+slowTest(
   "writes complete while the client's watches lag by megabytes",
   async () => {
     await using drafty = database();

@@ -11,6 +11,7 @@ import { createAccessPolicy, DATABASE_ID, fromHex, TestGateway } from "../test_g
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/rejections.golden" with { type: "text" };
 import { createConnection } from "../test_request.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -141,7 +142,7 @@ Deno.test("malformed writes are rejected and not applied", async () => {
   assertEquals(server.store.written, []);
 });
 
-Deno.test("random bodies never cause a 5xx", async () => {
+slowTest("random bodies never cause a 5xx", async () => {
   const server = new TestGateway();
   const call = fc.constantFrom("/kv/snapshot_read", "/kv/atomic_write", "/kv/watch", "/");
   await fc.assert(

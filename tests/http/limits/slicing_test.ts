@@ -26,6 +26,7 @@ import { Semaphore } from "../../../src/node/mod.ts";
 import { atomic, mutation } from "../../kv/store_commands.ts";
 import { FakeNode } from "../../service/fake_node.ts";
 import { createConnection, TestRequest } from "../test_request.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const DOCUMENT = Array.from({ length: 10_000 }, (_, id) => ({ id, name: `user${id}`, tags: ["a", "b"] }));
 const TEXT = JSON.stringify(DOCUMENT);
@@ -126,7 +127,7 @@ Deno.test("large conversions take turns, small ones overtake them, and cancelled
   assertEquals(steps, "asssbbbccc");
 });
 
-Deno.test("JSON is encoded in slices exactly as in one step", () => {
+slowTest("JSON is encoded in slices exactly as in one step", () => {
   fc.assert(fc.property(fc.json({ stringUnit: "binary" }), (text) => {
     const json = JSON.parse(`{"7":${text},"__proto__":[-0,1e999]}`);
     assertEquals(runToEnd(encodeJsonAsV8(json)), encodeV8(json));

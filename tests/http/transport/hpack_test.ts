@@ -3,8 +3,8 @@ import { Buffer } from "node:buffer";
 import { assertEquals } from "@std/assert";
 import { HpackDecoder } from "../../../src/http/transport/hpack.ts";
 import fc from "../../../tools/fast_check.ts";
-import { testOnProcesses } from "../../chaos/registration.ts";
 import { field } from "./raw_frames.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const REQUESTS = {
   "C.3": [
@@ -33,7 +33,7 @@ for (const [section, blocks] of Object.entries(REQUESTS)) {
   });
 }
 
-testOnProcesses("HPACK agrees with hpack.js in both directions", async () => {
+slowTest("HPACK agrees with hpack.js in both directions", async () => {
   const { default: hpack } = await import("hpack.js"); // reads the environment
   const text = fc.oneof(
     fc.constantFrom("a", "cookie", ":path", "/"),

@@ -8,14 +8,14 @@ import { deriveDatabaseId } from "../../../src/http/kv_connect/mod.ts";
 import { startNode } from "../../../src/server/mod.ts";
 import type { Log } from "../../../src/node/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
-import { testOnProcesses } from "../../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
 import { fromHex, SET_A } from "../test_gateway.ts";
 import { writeTokens } from "../token_files.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const HOST = "127.0.0.1";
 
-testOnProcesses("a node still forwards Deno KV writes after ca.pem becomes invalid", async () => {
+slowTest("a node still forwards Deno KV writes after ca.pem becomes invalid", async () => {
   await using stack = new AsyncDisposableStack();
   const folder = Deno.makeTempDirSync({ prefix: "drafty-tls-" });
   stack.defer(() => Deno.removeSync(folder, { recursive: true }));
@@ -60,7 +60,7 @@ testOnProcesses("a node still forwards Deno KV writes after ca.pem becomes inval
   }
 });
 
-testOnProcesses("files with relative paths are still reloaded after chdir", async () => {
+slowTest("files with relative paths are still reloaded after chdir", async () => {
   using stack = new DisposableStack();
   const folder = Deno.makeTempDirSync({ prefix: "drafty-tls-" });
   stack.defer(() => Deno.removeSync(folder, { recursive: true }));

@@ -6,6 +6,7 @@ import { RetainedData } from "../../../src/kv/engine/retained_data.ts";
 import { EntryStore, type EntryView } from "../../../src/kv/engine/entry_store.ts";
 import { bytes } from "../commands.ts";
 import { encodeKeyValue, NOW, put, putAll, remove } from "./entry_writes.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 function hex(entries: Iterable<EntryView>): string[] {
   return Array.from(entries, ({ bytes }) => bytes.toHex());
@@ -139,7 +140,7 @@ Deno.test("keys stay sorted across thousands of unordered inserts and deletes", 
   assertEquals(hex(store.scan()), sorted(model));
 });
 
-Deno.test("a value of any size can be overwritten by one of any other size", () => {
+slowTest("a value of any size can be overwritten by one of any other size", () => {
   const store = new EntryStore();
   const sizes = [...SIZES, 32_768, 32_769, MAX_VALUE_BYTES - 1, MAX_VALUE_BYTES];
   for (const before of sizes) {
@@ -153,7 +154,7 @@ Deno.test("a value of any size can be overwritten by one of any other size", () 
   }
 });
 
-Deno.test("memory stays bounded under overwrites of varying sizes, and deletes release it", () => {
+slowTest("memory stays bounded under overwrites of varying sizes, and deletes release it", () => {
   const store = new EntryStore();
   const count = 20_000;
   let seed = 1;
@@ -220,7 +221,7 @@ Deno.test("a read view can be closed before its first entry is read", () => {
   assertEquals(store.openViewCount, 0);
 });
 
-Deno.test("writes stay cheap after closing a read view under which every key was overwritten", () => {
+slowTest("writes stay cheap after closing a read view under which every key was overwritten", () => {
   const store = new EntryStore();
   const count = 40_000;
   const key = (i: number) => `key-${(i * 7_919) % count}`;

@@ -2,8 +2,9 @@ import { assertEquals } from "@std/assert";
 import { EntryStore, splitEntry } from "../../../src/kv/engine/entry_store.ts";
 import { NO_BYTES, putEntry } from "../../../src/kv/history/undo_log.ts";
 import { NOW } from "./entry_writes.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
-Deno.test("the keys added since a version are found while leaves split and merge", () => {
+slowTest("the keys added since a version are found while leaves split and merge", () => {
   const count = 2_000;
   const store = new EntryStore();
   const toKey = (number: number) => Uint8Array.of(number % count >> 8, number % count);

@@ -6,6 +6,7 @@ import { EntryRecords } from "../../../src/kv/engine/entry_records.ts";
 import { EntryStore, type EntryView } from "../../../src/kv/engine/entry_store.ts";
 import fc from "../../../tools/fast_check.ts";
 import { encodeKeyValue, put, putAll, remove } from "./entry_writes.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const KEYS = 600;
 const STEP = fc.record({
@@ -30,7 +31,7 @@ function assertNextEntries({ scan, left }: Reader, count = left.length): void {
   assertEquals(expected.map(() => scan.next().value.bytes.toHex()).join(), expected.join());
 }
 
-Deno.test("read views stay consistent while closed ones are cleaned up, and nothing leaks", () => {
+slowTest("read views stay consistent while closed ones are cleaned up, and nothing leaks", () => {
   const property = fc.property(fc.array(STEP, { maxLength: 40 }), (steps) => {
     const retainedData = new RetainedData<EntryStore>();
     const store = new EntryStore(0, undefined, retainedData);

@@ -21,6 +21,7 @@ import { VirtualHost, VirtualStore } from "../../client/virtual_store.ts";
 import { bytes } from "../commands.ts";
 import { atomic, encodeStoreCommand, encodeStoreQuery, mutation } from "../store_commands.ts";
 import { ALL, drain, Harness, outcome } from "./harness.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const key = bytes("k");
 const database = "etcd";
@@ -149,7 +150,7 @@ Deno.test("history is compacted automatically by size, count and age", async () 
   assertEquals((await store.etcd.range({ key })).kvs[0]?.writeCount, 500);
 });
 
-Deno.test("a lease of any size lists its keys and expires in one revision", async () => {
+slowTest("a lease of any size lists its keys and expires in one revision", async () => {
   const keyCount = 10_500;
   const store = new Harness();
   const { etcd } = store;

@@ -8,6 +8,7 @@ import { format } from "../../../src/sim/etcd/checker.ts";
 import { bytes } from "../commands.ts";
 import { atomic, encodeStoreCommand, encodeStoreQuery, mutation } from "../store_commands.ts";
 import { ALL, drain, Harness, outcome } from "./harness.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const database = "etcd";
 const name = (n: number) => `${n}`.padStart(5, "0");
@@ -29,7 +30,7 @@ function countRetained({ machine }: Harness): number {
   return log.start - log.readableStart;
 }
 
-Deno.test("a range keeps its revision through writes and compactions, and then retains nothing", async () => {
+slowTest("a range keeps its revision through writes and compactions, and then retains nothing", async () => {
   const store = new Harness();
   const variants = [{}, { sortOrder: "descend" }, { limit: 700 }, { sortTarget: "modRevision" }] as const;
   for (const [seed, variant] of variants.entries()) {
@@ -65,7 +66,7 @@ Deno.test("a comparison of a large range sees one revision", async () => {
   assertEquals((await store.etcd.txn({ compare, success: [{ deleteRange: ALL }] })).succeeded, false);
 });
 
-Deno.test("a watcher gets a trimmed revision of any size, unless it stops reading", async () => {
+slowTest("a watcher gets a trimmed revision of any size, unless it stops reading", async () => {
   const store = new Harness();
   const count = MAX_RETAINED_BYTES / 2 ** 20 + 2;
   fill(store, count, "x".repeat(2 ** 20));
@@ -79,38 +80,41 @@ Deno.test("a watcher gets a trimmed revision of any size, unless it stops readin
   assertEquals([countRetained(store), stalled()[0]!.compactedVersion > 0], [0, true]);
 });
 
-Deno.test("a version beyond the watch buffer is delivered whole, with pauses, and not to a watch that began within it", () => {
-  const machine = new KeyValueMachine(1, 16 * 1024);
-  let index = 1;
-  const apply = (command: Uint8Array) =>
-    machine.apply(command, { index: ++index, timeMs: 1, elapsedMs: 1, digest: 0 });
-  const subscribe = (before: string, previous = false) => {
-    const ranges = [{ from: bytes(""), before: bytes(before) }];
-    return machine.subscribe(
-      encodeStoreQuery("watch", { database, keys: [], ranges, afterVersion: 0, previous }),
-      () => {},
-    );
-  };
-  fill({ apply }, 20_000);
-  const watchers = [subscribe(""), subscribe(name(1)), subscribe(name(1), true)];
-  let stepCount = 0;
-  machine.slicer.shouldPause = () => ++stepCount === 100;
-  apply(atomic([mutation("deleteRange", "")], { database }));
-  watchers.push(subscribe(""), subscribe("", true));
-  machine.slicer.resume();
-  fill({ apply }, 1);
-  const countsByVersion = watchers.map((watcher) => {
-    const counts = [0];
-    for (
-      const { changes, more } of drain(watcher).map((record) => WATCH_EVENTS.read(new ByteReader(record)))
-    ) {
-      counts[counts.length - 1]! += changes.length;
-      if (!more) counts.push(0);
-    }
-    return counts.slice(0, -1);
-  });
-  assertEquals(countsByVersion, [[20_000, 1], [1, 1], [1, 1], [1], [1]]);
-});
+slowTest(
+  "a version beyond the watch buffer is delivered whole, with pauses, and not to a watch that began within it",
+  () => {
+    const machine = new KeyValueMachine(1, 16 * 1024);
+    let index = 1;
+    const apply = (command: Uint8Array) =>
+      machine.apply(command, { index: ++index, timeMs: 1, elapsedMs: 1, digest: 0 });
+    const subscribe = (before: string, previous = false) => {
+      const ranges = [{ from: bytes(""), before: bytes(before) }];
+      return machine.subscribe(
+        encodeStoreQuery("watch", { database, keys: [], ranges, afterVersion: 0, previous }),
+        () => {},
+      );
+    };
+    fill({ apply }, 20_000);
+    const watchers = [subscribe(""), subscribe(name(1)), subscribe(name(1), true)];
+    let stepCount = 0;
+    machine.slicer.shouldPause = () => ++stepCount === 100;
+    apply(atomic([mutation("deleteRange", "")], { database }));
+    watchers.push(subscribe(""), subscribe("", true));
+    machine.slicer.resume();
+    fill({ apply }, 1);
+    const countsByVersion = watchers.map((watcher) => {
+      const counts = [0];
+      for (
+        const { changes, more } of drain(watcher).map((record) => WATCH_EVENTS.read(new ByteReader(record)))
+      ) {
+        counts[counts.length - 1]! += changes.length;
+        if (!more) counts.push(0);
+      }
+      return counts.slice(0, -1);
+    });
+    assertEquals(countsByVersion, [[20_000, 1], [1, 1], [1, 1], [1], [1]]);
+  },
+);
 
 function watchKey({ machine }: Harness, key: string, fields: Partial<Watch>): () => (number | string)[] {
   const watch = { database, keys: [bytes(key)], ranges: [], afterVersion: 0, ...fields };

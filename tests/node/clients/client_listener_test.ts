@@ -28,6 +28,7 @@ import {
 } from "../loopback.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/client_listener.golden" with { type: "text" };
+import { slowTest } from "../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -212,7 +213,7 @@ testOnLoopback("ClientListener logs the size of an incomplete frame", async () =
   golden("incomplete-frame", fixture.warnings.join());
 });
 
-testOnLoopback(
+slowTest(
   "ClientListener closes a stalled reader after a minute",
   async () => {
     await using fixture = new Fixture();
@@ -235,7 +236,7 @@ testOnLoopback(
   },
 );
 
-testOnLoopback(
+slowTest(
   "ClientListener keeps a slow reader open as long as it makes progress",
   async () => {
     await using fixture = new Fixture();
@@ -292,7 +293,7 @@ testOnLoopback(
   },
 );
 
-testOnLoopback(
+slowTest(
   "ClientListener serves thousands of pipelined requests in order",
   async () => {
     await using fixture = new Fixture();
@@ -510,7 +511,7 @@ function createLargeWrite(): Uint8Array {
   });
 }
 
-testOnLoopback(
+slowTest(
   "ClientListener rejects large writes from new connections when the request pool is overdrawn",
   async () => {
     await using fixture = new Fixture();
@@ -538,7 +539,7 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("ClientListener stops reading when pending writes fill the request pool", async () => {
+slowTest("ClientListener stops reading when pending writes fill the request pool", async () => {
   await using fixture = new Fixture();
   const frame = createLargeWrite();
   const fitting = computeMemoryPools(undefined, 0).requestBytes / MIB;

@@ -25,6 +25,7 @@ import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
 import { encodeStoreQuery } from "../../kv/store_commands.ts";
 import { HOST, testOnLoopback, until, untilLeader, writeAll } from "../loopback.ts";
 import { RecordedLog } from "../recorded_log.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const decoder = new TextDecoder();
 
@@ -317,7 +318,7 @@ const EXPENSIVE_WATCHES: readonly (readonly [string, Partial<Watch>, number])[] 
 ];
 
 for (const [what, watch, minBytes] of EXPENSIVE_WATCHES) {
-  testOnLoopback(`watches of ${what} are charged to the memory limit until cancelled`, async () => {
+  slowTest(`watches of ${what} are charged to the memory limit until cancelled`, async () => {
     await using node = await startSingleNode(`[limits]\nmemory_bytes = ${MIN_MEMORY_BYTES}\n`);
     using client = new Client(await Deno.connect({ hostname: HOST, port: node.port }));
     const query = encodeStoreQuery("watch", {

@@ -5,18 +5,19 @@ import { errorHint } from "../../../src/cli/hints.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import type { Log } from "../../../src/observability/log/log.ts";
-import { HOST, testOnLoopback } from "../loopback.ts";
+import { HOST } from "../loopback.ts";
 import { readAll } from "../../client/raw_reads.ts";
 import { redact } from "../redact.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/missing_segment.golden" with { type: "text" };
+import { slowTest } from "../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
 const KEY_COUNT = 5;
 
 for (const [what, lostCount] of [["its last segment", 1], ["all its segments", Infinity]] as const) {
-  testOnLoopback(
+  slowTest(
     `a sole voter exits without ${what}, and starts once the files are restored`,
     async () => {
       const folder = Deno.makeTempDirSync({ prefix: "drafty-segment-" });

@@ -7,11 +7,11 @@ import { startNode, type StartNodeOptions } from "../../../src/server/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { StorageError } from "../../../src/storage/errors.ts";
 import { Counter } from "../../../examples/counter/counter.ts";
-import { testOnProcesses } from "../../chaos/registration.ts";
 import { HOST, testOnLoopback } from "../loopback.ts";
 import { RecordedLog } from "../recorded_log.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/start_options.golden" with { type: "text" };
+import { slowTest } from "../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -60,7 +60,7 @@ testOnLoopback("an option of the wrong type causes a ConfigError that names it",
   assertEquals((await assertRejects(() => startNode(undefined as never), ConfigError)).field, "config");
 });
 
-testOnProcesses("a relative data directory is unaffected by a later chdir", async () => {
+slowTest("a relative data directory is unaffected by a later chdir", async () => {
   using options = validOptions();
   const home = options.dataDirectory.replace(/\/1$/, "");
   Deno.mkdirSync(`${home}/elsewhere`);

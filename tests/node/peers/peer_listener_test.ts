@@ -19,6 +19,7 @@ import {
 import { redact } from "../redact.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/peer_listener.golden" with { type: "text" };
+import { slowTest } from "../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -151,7 +152,7 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("PeerListener closes a silent connection after five seconds", async () => {
+slowTest("PeerListener closes a silent connection after five seconds", async () => {
   await using fixture = new Fixture();
   const client = await fixture.connect();
   await until(() => fixture.openCount === 1, "the connection is accepted");

@@ -1,10 +1,11 @@
 import { assertEquals } from "@std/assert";
 import { ByteWriter } from "../../../packraft/mod.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 /** Larger buffers are discarded instead of recycled. */
 const KEPT_BYTES = 1024 * 1024;
 
-Deno.test("ByteWriter never overwrites an in-flight buffer, for any recycling order", () => {
+slowTest("ByteWriter never overwrites an in-flight buffer, for any recycling order", () => {
   const sizes = [1, 24, 25, 255, 256, 257, KEPT_BYTES - 1, KEPT_BYTES, KEPT_BYTES + 1, 2 * KEPT_BYTES + 3];
   const writer = new ByteWriter();
   const inFlight: {

@@ -2,6 +2,7 @@ import { assertEquals } from "@std/assert";
 import fc from "../../../tools/fast_check.ts";
 import { crc32 as zlibCrc32 } from "node:zlib";
 import { crc32, registerNativeCrc32 } from "../../../packraft/mod.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 Deno.test("crc32() produces the standard check value", () => {
   assertEquals(crc32(new TextEncoder().encode("123456789")), 0xcbf43926);
@@ -17,7 +18,7 @@ Deno.test("crc32() equals zlib's for every short length and alignment", () => {
   }
 });
 
-Deno.test("crc32() equals zlib's for long random bytes", () => {
+slowTest("crc32() equals zlib's for long random bytes", () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 0, maxLength: 100_000 }), (bytes) => {
       assertEquals(crc32(bytes), zlibCrc32(bytes));

@@ -45,6 +45,7 @@ import { arbitraryValues } from "../arbitraries.ts";
 import { framed } from "../framed.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import goldenText from "./testdata/fast_codecs.golden" with { type: "text" };
+import { slowTest } from "../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 
@@ -150,7 +151,7 @@ for (const kind of KINDS) {
   });
 }
 
-Deno.test("a corrupt body yields exactly the packet or error that the generic schema yields", () => {
+slowTest("a corrupt body yields exactly the packet or error that the generic schema yields", () => {
   const change = fc.record({ at: fc.nat(), byte: fc.oneof(fc.nat(3), fc.nat(255)), cut: fc.nat(20) });
   const errors = new Set<string>();
   for (const kind of KINDS) {
@@ -180,7 +181,7 @@ Deno.test("a corrupt body yields exactly the packet or error that the generic sc
   }
 });
 
-Deno.test("an invalid value yields exactly the error that the generic schema yields", () => {
+slowTest("an invalid value yields exactly the error that the generic schema yields", () => {
   const wrong = fc.constantFrom<unknown>(
     -1,
     0.5,

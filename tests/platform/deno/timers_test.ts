@@ -2,6 +2,7 @@ import { setImmediate } from "node:timers";
 import { assertEquals, assertGreater, assertLess } from "@std/assert";
 import { DenoPlatform } from "../../../src/platform/deno/deno_platform.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const platform = new DenoPlatform();
 const realNow = performance.now.bind(performance);
@@ -58,7 +59,7 @@ testOnLoopback("sockets are polled between slices of work, even if a timer is al
   assertGreater(readCount, 20);
 });
 
-testOnLoopback(
+slowTest(
   "sockets are polled between slices of work, even if the event loop is never idle",
   async () => {
     // A chain of small tasks, like V8's incremental marking.

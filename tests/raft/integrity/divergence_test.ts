@@ -12,6 +12,7 @@ import {
 } from "../harness.ts";
 import { formatMemberIds, register } from "../members.ts";
 import { appendRequest, appendResponse, findEvents, findSent, logOf } from "../messages.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 function correctHash(index: number): number {
   return 1_000 + index;
@@ -382,7 +383,7 @@ Deno.test("the search restarts if the follower no longer has the queried hash", 
   assertEquals(afterSnapshotInSearch(correctHash), { divergences: [], differsAt: 0 });
 });
 
-Deno.test("divergence older than all retained hashes is detected while writes evict them", () => {
+slowTest("divergence older than all retained hashes is detected while writes evict them", () => {
   const hashes: Record<NodeId, (index: number) => number> = {
     1: correctHash,
     2: correctHash,

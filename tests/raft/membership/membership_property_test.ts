@@ -4,6 +4,7 @@ import fc from "../../../tools/fast_check.ts";
 import { RAFT_RULES, type Rules } from "../../../src/raft/mod.ts";
 import { ELECTION_MAX_MS } from "../harness.ts";
 import { arbitraryActions, ScheduleRunner, WEIGHTS } from "../schedule_runner.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const ACTIONS = arbitraryActions({
   ...WEIGHTS,
@@ -39,7 +40,7 @@ function scheduleProperty(rules: Rules, stats: RunStats) {
   });
 }
 
-Deno.test("random schedules with membership changes keep all invariants and converge after healing", () => {
+slowTest("random schedules with membership changes keep all invariants and converge after healing", () => {
   const stats = { committed: 0, changes: 0, promotions: 0 };
   fc.assert(scheduleProperty(RAFT_RULES, stats), { numRuns: RUNS });
   const { committed, changes, promotions } = stats;
@@ -60,7 +61,7 @@ const MUTANTS: { [name: string]: Partial<Rules> } = {
 };
 
 for (const [name, rules] of Object.entries(MUTANTS)) {
-  Deno.test(`random schedules with membership changes catch the mutant: ${name}`, () => {
+  slowTest(`random schedules with membership changes catch the mutant: ${name}`, () => {
     const stats = { committed: 0, changes: 0, promotions: 0 };
     const property = scheduleProperty({ ...RAFT_RULES, ...rules }, stats);
     const { failed } = fc.check(property, { numRuns: RUNS, seed: 7, endOnFailure: true });

@@ -12,6 +12,7 @@ import { createConfiguration, createRaftOptions } from "../options.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import { blocking, INSTANT_DISK } from "../../storage/blocking.ts";
 import goldenText from "./testdata/snapshots.golden" with { type: "text" };
+import { slowTest } from "../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 
@@ -161,7 +162,7 @@ Deno.test("a snapshot request fails on an empty log", () => {
   assertEquals([response.code, response.outcome], ["failedPrecondition", "notDone"]);
 });
 
-Deno.test("automatic snapshots keep disk usage bounded", () => {
+slowTest("automatic snapshots keep disk usage bounded", () => {
   const node = singleNode(8_000);
   const bytesOnDisk = () => node.disk.paths().reduce((sum, path) => sum + node.disk.read(path).length, 0);
   let most = 0;

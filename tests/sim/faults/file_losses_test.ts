@@ -5,6 +5,7 @@ import { generatePlan, type LostFiles } from "../../../src/sim/faults/actions.ts
 import { DATA_PATH } from "../../../src/sim/host.ts";
 import { generateSettings, NO_FAULTS, type SettingsOverride } from "../../../src/sim/settings.ts";
 import { World } from "../../../src/sim/world.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const NEVER = 1_000_000_000;
 
@@ -72,7 +73,7 @@ Deno.test("a node that loses its last segment after a power cut rejoins", () => 
   expectRejoin(world, 1);
 });
 
-Deno.test("a node that loses a snapshot ahead of its log stays intact and catches up", () => {
+slowTest("a node that loses a snapshot ahead of its log stays intact and catches up", () => {
   const world = createUsedWorld({ keptLogBytes: 0 });
   const host = world.host(1);
   host.kill();

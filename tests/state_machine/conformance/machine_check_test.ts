@@ -22,11 +22,11 @@ const SAMPLES = {
 
 const stripPaths = (message: string) => message.replace(/[\w.]*?(\w+) \(file:.*?:\d+:\d+\)/g, "$1 (FILE)");
 
-Deno.test("checkStateMachine() accepts a conforming state machine", () => {
+slowTest("checkStateMachine() accepts a conforming state machine", () => {
   checkStateMachine(() => new Texts(), SAMPLES);
 });
 
-Deno.test("checkStateMachine() suggests subscriptionQueries if subscribe() rejects the query samples", () => {
+slowTest("checkStateMachine() suggests subscriptionQueries if subscribe() rejects the query samples", () => {
   class Topics extends Texts {
     override subscribe(query: Uint8Array, changed: () => void): Subscription {
       if (query[0] !== 0x23) throw new Error("no such topic");
@@ -100,14 +100,14 @@ slowTest("the example counter's digest distinguishes sums that differ only above
 const NONDETERMINISTIC = ["reads-clock", "calls-date", "uses-randomness", "uses-temporal"];
 
 for (const [name, what, Machine] of BROKEN) {
-  Deno.test(`checkStateMachine() rejects a state machine that ${what}`, () => {
+  slowTest(`checkStateMachine() rejects a state machine that ${what}`, () => {
     const error = assertThrows(() => checkStateMachine(() => new Machine(), SAMPLES), ConformanceError);
     assertEquals([error.code, error.message.includes(`: ${error.rule}.`)], ["brokenMachine", true]);
     golden(name, NONDETERMINISTIC.includes(name) ? error.rule : stripPaths(error.message).toWellFormed());
   });
 }
 
-Deno.test("checkStateMachine() passes the snapshot's last applied index to restore()", () => {
+slowTest("checkStateMachine() passes the snapshot's last applied index to restore()", () => {
   class Indexed extends Texts {
     #index = 0;
     override apply(command: Uint8Array, { index }: CommandContext): Uint8Array {
@@ -124,7 +124,7 @@ Deno.test("checkStateMachine() passes the snapshot's last applied index to resto
   checkStateMachine(() => new Indexed(), { ...SAMPLES, histories: 2 });
 });
 
-Deno.test("checkStateMachine() allows closing a slow reader's subscription", () => {
+slowTest("checkStateMachine() allows closing a slow reader's subscription", () => {
   class Impatient extends Texts {
     override subscribe(query: Uint8Array, changed: () => void): Subscription {
       const { next, close } = super.subscribe(query, changed);
@@ -175,7 +175,7 @@ Deno.test("checkStateMachine() requires sample commands and queries", () => {
   );
 });
 
-Deno.test("checkStateMachine() rejects samples that are strings or unknown to the state machine", () => {
+slowTest("checkStateMachine() rejects samples that are strings or unknown to the state machine", () => {
   const commands = ["add a"] as unknown as Uint8Array[];
   golden(
     "string-command",

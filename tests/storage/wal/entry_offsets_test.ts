@@ -3,10 +3,11 @@ import { assert, assertEquals } from "@std/assert";
 import type { Entry } from "../../../src/raft/types.ts";
 import { segmentName } from "../../../src/storage/wal/segment_format.ts";
 import { appendAndSync, createDisk, entry, open, persist, seededRandom } from "../log_fixture.ts";
+import { slowTest } from "../../../tools/slow.ts";
 
 const ONE_SEGMENT = { segmentBytes: 1024 * 1024 };
 
-Deno.test("readEntries() returns the current log after any earlier reads and overwrites", () => {
+slowTest("readEntries() returns the current log after any earlier reads and overwrites", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = seededRandom(seed);
     const below = (count: number) => Math.floor(random() * count);

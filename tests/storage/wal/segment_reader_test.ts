@@ -19,6 +19,7 @@ import {
 } from "../log_fixture.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/segment_reader.golden" with { type: "text" };
+import { slowTest } from "../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -98,7 +99,7 @@ Deno.test("torn-tail: truncation at any offset keeps every complete record befor
   }
 });
 
-Deno.test("any single-byte corruption is reported at its record, even in the last batch", () => {
+slowTest("any single-byte corruption is reported at its record, even in the last batch", () => {
   for (const sealed of [false, true]) {
     const { bytes, recordStarts } = buildSegment(BATCHES, { sealed });
     for (let at = FILE_HEADER_BYTES; at < bytes.length; at++) {

@@ -187,7 +187,7 @@ Deno.test("close() seals the log exactly once", () => {
 /** The size of a mark record with a one-byte commit index and timestamp. */
 const MARK_BYTES = 40;
 
-Deno.test("torn-tail: truncating the last record at any offset keeps every earlier entry", () => {
+slowTest("torn-tail: truncating the last record at any offset keeps every earlier entry", () => {
   const disk = createDisk();
   const { storage } = open(disk, { segmentBytes: 1000 });
   for (let index = 1; index <= 7; index++) {

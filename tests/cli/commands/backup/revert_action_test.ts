@@ -9,6 +9,7 @@ import { HttpCluster } from "../../../http/http_node.ts";
 import { testOnLoopback } from "../../../node/loopback.ts";
 import { type Captured, runWith, SILENT_IO } from "../../capture.ts";
 import expected from "./testdata/revert_action.golden" with { type: "text" };
+import { slowTest } from "../../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 const answer = (text: string) => ({ canPrompt: true, prompt: () => text });
@@ -196,7 +197,7 @@ testOnLoopback("mistaken arguments and files name the fix", async () => {
   golden("mistakes", text);
 });
 
-testOnLoopback(
+slowTest(
   "every node reports the last backup, and a survivor can be backed up without a quorum",
   async () => {
     await using cluster = new Cluster(2);

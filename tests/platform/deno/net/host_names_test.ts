@@ -4,6 +4,7 @@ import { HostNames, type Lookup } from "../../../../src/platform/deno/net/host_n
 import { HOST, testOnLoopback } from "../../../node/loopback.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/host_names.golden" with { type: "text" };
+import { slowTest } from "../../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -101,7 +102,7 @@ testOnLoopback("connectTo() can be aborted during a hanging lookup", async () =>
   await assertRejects(() => connecting, Error, "no connection within 1000 ms");
 });
 
-testOnLoopback("connectTo() rejects a TCP self-connection", async () => {
+slowTest("connectTo() rejects a TCP self-connection", async () => {
   const names = new HostNames(() => Promise.reject(new Error("no name")), () => performance.now());
   const { signal } = new AbortController();
   // With no listener on an even ephemeral port, the OS eventually picks it as the source port.

@@ -10,6 +10,7 @@ import { eventually, WAIT_TIMEOUT_MS } from "../../../chaos/waiting.ts";
 import { HttpCluster } from "../../../http/http_node.ts";
 import { testOnLoopback } from "../../../node/loopback.ts";
 import expected from "./testdata/external_pki.golden" with { type: "text" };
+import { slowTest } from "../../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -75,7 +76,7 @@ class Files implements Disposable {
 }
 
 for (const [name, ca] of Object.entries({ "and its root": BUNDLE, "alone": INTERMEDIATE.cert })) {
-  testOnLoopback(`a cluster works when it trusts an intermediate CA ${name}`, async () => {
+  slowTest(`a cluster works when it trusts an intermediate CA ${name}`, async () => {
     using files = new Files();
     files.write("ca.crt", ca);
     await using cluster = new HttpCluster(2, files.settings);

@@ -3,12 +3,12 @@ import { assertEquals, assertLess, assertRejects } from "@std/assert";
 import { concat } from "@std/bytes";
 import { tlsPlatform } from "../../../../src/client/mod.ts";
 import { TlsPort } from "../../../../src/platform/deno/tls/tls_port.ts";
-import { testOnProcesses } from "../../../chaos/registration.ts";
 import { HOST, testOnLoopback, untilCalled, writeAll } from "../../../node/loopback.ts";
 import { CLUSTER, createTlsIdentity, TRUSTED_CA } from "../certificates.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/tls_read_limit.golden" with { type: "text" };
 import { redact } from "../../../node/redact.ts";
+import { slowTest } from "../../../../tools/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -63,7 +63,7 @@ for (const [caller, connect] of Object.entries(CALLERS)) {
   });
 }
 
-testOnProcesses("failed handshakes do not leak sockets", async () => {
+slowTest("failed handshakes do not leak sockets", async () => {
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: ["run", "-A", "--quiet", "--v8-flags=--expose-gc", import.meta.resolve("../failed_handshakes.ts")],
     stderr: "inherit",

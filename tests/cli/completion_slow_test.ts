@@ -6,7 +6,7 @@ import { completionContexts } from "../../src/cli/completion_command.ts";
 import { shellQuoted } from "../../src/cli/formats/shell_quoting.ts";
 import { permitted, run } from "./capture.ts";
 import { goldenFile } from "../../tools/golden.ts";
-import expected from "./testdata/completion.golden" with { type: "text" };
+import expected from "./testdata/completion_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
