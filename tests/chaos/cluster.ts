@@ -10,8 +10,8 @@ import { Link } from "./link.ts";
 import { NodeProcess } from "./node_process.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { eventually } from "./waiting.ts";
+import { allocateAddresses, formatNodeTables, HOST } from "../../src/cli/commands/demo/local_addresses.ts";
 
-const HOST = "127.0.0.1";
 const STATUS_TIMEOUT_MS = 1_000;
 /** Timeout for an election or a catch-up. Allows for a loaded host. */
 const SETTLE_TIMEOUT_MS = 30_000;
@@ -50,11 +50,7 @@ export class TestCluster implements AsyncDisposable {
     this.clusterId = clusterId;
     this.#storage = storage;
     this.directory = Deno.makeTempDirSync({ prefix: "drafty-chaos-" });
-    const ports = freePorts("127.0.0.1", nodeCount * 3);
-    const addresses = Array.from({ length: nodeCount }, (_, index): NodeAddress => {
-      const [peerPort = 0, clientPort = 0, httpPort = 0] = ports.slice(index * 3);
-      return { id: index + 1, host: HOST, peerPort, clientPort, ...(hasHttp ? { httpPort } : {}) };
-    });
+    const addresses = allocateAddresses(nodeCount, { hasHttp });
     this.config = parseClusterConfig(clusterToml(clusterId, addresses, storage), "cluster.toml");
     this.links = hasLinks ? linksBetween(addresses) : [];
     this.#nodes = addresses.map((address) => {
@@ -322,13 +318,10 @@ function clusterToml(
   nodes: readonly NodeAddress[],
   storage: TestClusterOptions["storage"],
 ): string {
-  const tables = nodes.map(({ id, host, listen, peerPort, clientPort, httpPort }) =>
-    `[[nodes]]\nid = ${id}\nhost = "${host}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\n` +
-    (listen === undefined ? "" : `listen = "${listen}"\n`) +
-    (httpPort === undefined ? "" : `http_port = ${httpPort}\n`)
-  );
   const files = storage === undefined
     ? ""
     : `[storage]\nsegment_bytes = ${storage.segmentBytes}\nsnapshot_after_bytes = ${storage.snapshotAfterBytes}\n\n`;
-  return `[cluster]\nid = "${clusterId}"\nconsole = true\n${lingerLine()}\n${files}${tables.join("\n")}`;
+  return `[cluster]\nid = "${clusterId}"\nconsole = true\n${lingerLine()}\n${files}${
+    formatNodeTables(nodes)
+  }`;
 }

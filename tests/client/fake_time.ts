@@ -5,41 +5,20 @@ import {
   denoPlatform,
   type ServerAddress,
 } from "../../src/client/mod.ts";
+import { ManualClock } from "../platform/manual_clock.ts";
 
 /** A manually advanced clock. */
-export class FakeTime implements ClientPlatform {
-  #nowMs = 0;
-  readonly #timers = new Set<{ atMs: number; run: () => void }>();
-
-  now = () => this.#nowMs;
+export class FakeTime extends ManualClock implements ClientPlatform {
   random = () => 0;
-
-  protected get hasTimers(): boolean {
-    return this.#timers.size > 0;
-  }
 
   /** Fails unless a subclass provides a network. */
   connect(_address: ServerAddress, _signal: AbortSignal): Promise<ByteStream> {
     return Promise.reject(new Error("no network"));
   }
 
-  after(delayMs: number, run: () => void): () => void {
-    const timer = { atMs: this.#nowMs + delayMs, run };
-    this.#timers.add(timer);
-    return () => this.#timers.delete(timer);
-  }
-
-  /** Advances the clock without running timers, as in an event loop stall. */
-  stall(ms: number): void {
-    this.#nowMs += ms;
-  }
-
+  /** Like `advance`, but also lets promise callbacks run. */
   async pass(ms: number): Promise<void> {
-    this.#nowMs += ms;
-    for (const timer of [...this.#timers].filter(({ atMs }) => atMs <= this.#nowMs)) {
-      this.#timers.delete(timer);
-      timer.run();
-    }
+    this.advance(ms);
     await new Promise((resolve) => setTimeout(resolve));
   }
 }
@@ -66,7 +45,7 @@ export class TickingTime extends SocketTime {
 
   async #tick(): Promise<void> {
     this.#isTicking = true;
-    while (this.hasTimers) {
+    while (this.timerCount > 0) {
       await new Promise((resolve) => setTimeout(resolve, TICK_MS));
       await this.pass(TICK_MS);
     }

@@ -3,60 +3,22 @@
  *
  * @module
  */
-import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts";
-import { startNode, type StartNodeOptions } from "../../src/server/mod.ts";
-import type { RunningNode } from "../../src/node/mod.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { RecordedLog } from "../node/recorded_log.ts";
-
-const HOST = "127.0.0.1";
+import type { StartNodeOptions } from "../../src/server/mod.ts";
+import type { RecordedLog } from "../node/recorded_log.ts";
+import { InProcessCluster } from "../node/in_process_cluster.ts";
 
 export interface TextResponse {
   readonly status: number;
   readonly text: string;
 }
 
-export class HttpCluster implements AsyncDisposable {
-  readonly config: ClusterConfig;
-  /** Shared by all nodes. */
-  readonly log = new RecordedLog();
-  readonly #directory = Deno.makeTempDirSync({ prefix: "drafty-http-" });
-  readonly #running = new Map<number, RunningNode>();
-
-  /** @param settings extra TOML, inserted at the end of the `[cluster]` table */
-  constructor(nodeCount: number, settings = "") {
-    const ports = freePorts(HOST, 3 * nodeCount);
-    const nodes = Array.from({ length: nodeCount }, (_, at) => {
-      const [peer, client, http] = ports.slice(3 * at);
-      return `[[nodes]]\nid = ${at + 1}\nhost = "${HOST}"\n` +
-        `peer_port = ${peer}\nclient_port = ${client}\nhttp_port = ${http}\n`;
-    });
-    this.config = parseClusterConfig(`[cluster]\nid = "local"\n${settings}\n${nodes.join("")}`, "the test");
+export class HttpCluster extends InProcessCluster {
+  constructor(nodeCount: number, settings = "", clusterId = "local") {
+    super(nodeCount, { settings, clusterId, hasHttp: true });
   }
 
-  get servers(): { readonly host: string; readonly port: number }[] {
-    return this.config.nodes.map(({ host, clientPort }) => ({ host, port: clientPort }));
-  }
-
-  async start(node: number, options: Partial<StartNodeOptions> = {}): Promise<void> {
-    const running = await startNode({
-      config: this.config,
-      node,
-      dataDirectory: `${this.#directory}/${node}`,
-      newCluster: true,
-      log: this.log.write,
-      ...options,
-    });
-    this.#running.set(node, running);
-  }
-
-  connectInProcess(node: number) {
-    return this.#running.get(node)?.connect();
-  }
-
-  async stop(node: number): Promise<void> {
-    await this.#running.get(node)?.stop();
-    this.#running.delete(node);
+  override start(node: number, options: Partial<StartNodeOptions> = {}) {
+    return super.start(node, { newCluster: true, ...options });
   }
 
   async get(node: number, path: string): Promise<TextResponse> {
@@ -65,13 +27,8 @@ export class HttpCluster implements AsyncDisposable {
   }
 
   fetch(node: number, path: string, options: RequestInit = {}): Promise<Response> {
-    const port = this.config.nodes.find(({ id }) => id === node)?.httpPort;
-    return fetch(`http://${HOST}:${port}${path}`, options);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.#running.keys()].map((node) => this.stop(node)));
-    await Deno.remove(this.#directory, { recursive: true });
+    const { host, httpPort } = this.address(node);
+    return fetch(`http://${host}:${httpPort}${path}`, options);
   }
 }
 

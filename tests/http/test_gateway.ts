@@ -4,7 +4,6 @@
  * @module
  */
 import { AccessPolicy, type Grant } from "../../src/auth/mod.ts";
-import type { Clock } from "../../src/http/gateway/clock.ts";
 import { computeMemoryPools, FALLBACK_LIMITS, type MemoryPools, Pool } from "../../src/node/mod.ts";
 import { HttpAuthenticator } from "../../src/http/authenticator.ts";
 import type { ConnectionHandle } from "../../src/http/mod.ts";
@@ -12,42 +11,13 @@ import { KvConnectGateway } from "../../src/http/kv_connect/mod.ts";
 import type { StoreService } from "../../src/service/mod.ts";
 import { MachineStore } from "./machine_store.ts";
 import { createConnection, TestRequest } from "./test_request.ts";
+import { ManualClock } from "../platform/manual_clock.ts";
 
 export const DATABASE_ID = "6d6f636b-0000-4000-8000-000000000001";
 /** Hex request bodies that set `["a"]` to "hello" and watch it. */
 export const SET_A = "1216 0a03026100 120d 0a09ff0f220568656c6c6f 1001 1801";
 export const WATCH_A = "0a05 0a03026100";
 const LOOPBACK = "127.0.0.1";
-
-export class ManualClock implements Clock {
-  #nowMs = Date.parse("2026-01-01T00:00:00Z");
-  #timers = new Map<object, { readonly atMs: number; readonly run: () => void }>();
-
-  wallMs(): number {
-    return this.#nowMs;
-  }
-
-  nowMs(): number {
-    return this.#nowMs;
-  }
-
-  after(delayMs: number, run: () => void): () => void {
-    const id = {};
-    this.#timers.set(id, { atMs: this.#nowMs + delayMs, run });
-    return () => void this.#timers.delete(id);
-  }
-
-  get timerCount(): number {
-    return this.#timers.size;
-  }
-
-  advance(ms: number): void {
-    this.#nowMs += ms;
-    for (const [id, { atMs, run }] of [...this.#timers]) {
-      if (atMs <= this.#nowMs && this.#timers.delete(id)) run();
-    }
-  }
-}
 
 interface SendOptions {
   readonly method?: string;

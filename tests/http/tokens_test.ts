@@ -13,20 +13,15 @@ import {
   RpcClient,
   UnauthenticatedError,
 } from "../../src/client/mod.ts";
-import { parseClusterConfig } from "../../src/config/mod.ts";
-import { startNode } from "../../src/server/mod.ts";
 import { deriveDatabaseId } from "../../src/http/kv_connect/mod.ts";
-import type { RunningNode } from "../../src/node/mod.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { decodeResult } from "../kv/store_commands.ts";
 import { fromHex, SET_A, WATCH_A } from "./test_gateway.ts";
 import { type Token, writeTokens } from "./token_files.ts";
-import { RecordedLog } from "../node/recorded_log.ts";
 import { slowTest } from "../../tools/slow.ts";
+import { HttpCluster } from "./http_node.ts";
 
-const HOST = "127.0.0.1";
 const TIMEOUT_MS = 60_000;
 
 const ADMIN: Token = { name: "operator", role: "admin", token: "drafty_token-of-the-operator" };
@@ -34,36 +29,18 @@ const WRITER: Token = { name: "shop", role: "write", token: "drafty_token-of-the
 const READER: Token = { name: "report", role: "read", token: "drafty_token-of-the-report" };
 const SCOPED: Token = { name: "part", role: "write", token: "drafty_token-of-a-part", prefix: "part/" };
 
-class TokenCluster implements AsyncDisposable {
-  readonly log = new RecordedLog();
-  readonly #folder = Deno.makeTempDirSync({ prefix: "drafty-tokens-" });
-  readonly #ports = freePorts(HOST, 9);
-  readonly #nodes: RunningNode[] = [];
-
-  get servers() {
-    return [0, 1, 2].map((at) => ({ host: HOST, port: this.#ports[3 * at + 1] ?? 0 }));
+class TokenCluster extends HttpCluster {
+  constructor() {
+    super(3, '[access]\ntokens = "{directory}/tokens.toml"', "tokens");
   }
 
-  async start(...tokens: Token[]): Promise<void> {
+  async startWith(...tokens: Token[]): Promise<void> {
     await this.setTokens(...tokens);
-    const nodes = [0, 1, 2].map((at) => {
-      const [peer, client, http] = this.#ports.slice(3 * at);
-      return `[[nodes]]\nid = ${at + 1}\nhost = "${HOST}"\n` +
-        `peer_port = ${peer}\nclient_port = ${client}\nhttp_port = ${http}\n`;
-    });
-    const text = `[cluster]\nid = "tokens"\n[access]\ntokens = "${this.#folder}/tokens.toml"\n${
-      nodes.join("")
-    }`;
-    const config = parseClusterConfig(text, "the test");
-    const log = this.log.write;
-    for (const node of [1, 2, 3]) {
-      const dataDirectory = `${this.#folder}/${node}`;
-      this.#nodes.push(await startNode({ config, node, dataDirectory, newCluster: true, log }));
-    }
+    await this.startAll();
   }
 
   async setTokens(...tokens: Token[]): Promise<void> {
-    await writeTokens(`${this.#folder}/tokens.toml`, tokens);
+    await writeTokens(`${this.directory}/tokens.toml`, tokens);
   }
 
   client(token?: string): RpcClient {
@@ -72,23 +49,17 @@ class TokenCluster implements AsyncDisposable {
 
   async metrics(token: string): Promise<string> {
     const headers = { authorization: `Bearer ${token}` };
-    return await (await fetch(`http://${HOST}:${this.#ports[2]}/metrics`, { headers })).text();
+    return await (await this.fetch(1, "/metrics", { headers })).text();
   }
 
   /** Sends a KV Connect request to a node. */
   async call(node: number, call: string, body: Uint8Array<ArrayBuffer>, token: string): Promise<Response> {
-    const url = `http://${HOST}:${this.#ports[3 * node - 1]}/kv/${call}`;
     const headers = {
       authorization: `Bearer ${token}`,
       "x-denokv-version": "3",
       "x-denokv-database-id": await deriveDatabaseId("tokens"),
     };
-    return await fetch(url, { method: "POST", headers, body });
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#nodes.map((node) => node.stop()));
-    await Deno.remove(this.#folder, { recursive: true });
+    return await this.fetch(node, `/kv/${call}`, { method: "POST", headers, body });
   }
 }
 
@@ -96,7 +67,7 @@ testOnProcesses(
   "every port of every node requires a token and enforces its role and scope",
   async () => {
     await using cluster = new TokenCluster();
-    await cluster.start(ADMIN, WRITER, READER, SCOPED);
+    await cluster.startWith(ADMIN, WRITER, READER, SCOPED);
     using admin = cluster.client(ADMIN.token);
     using writer = cluster.client(WRITER.token);
     using reader = cluster.client(READER.token);
@@ -179,7 +150,7 @@ testOnProcesses(
 
 slowTest("revoking a token closes its watches", async () => {
   await using cluster = new TokenCluster();
-  await cluster.start(WRITER, READER);
+  await cluster.startWith(WRITER, READER);
   using writer = cluster.client(WRITER.token);
   await writer.put("a", "b");
   await using store = await connect({ servers: cluster.servers, token: READER.token, timeoutMs: TIMEOUT_MS });
@@ -214,7 +185,7 @@ testOnProcesses(
   async () => {
     await using cluster = new TokenCluster();
     const users: Token = { name: "users", role: "read", token: "drafty_token-of-users", prefix: ["a"] };
-    await cluster.start(ADMIN, users);
+    await cluster.startWith(ADMIN, users);
     await using store = await connect({
       servers: cluster.servers,
       timeoutMs: TIMEOUT_MS,

@@ -7,12 +7,11 @@ import {
   type Leadership,
   parseClusterConfig,
   RequestError,
-  startNode,
 } from "../../mod.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { RpcClient } from "../../src/client/mod.ts";
+import { InProcessCluster } from "./in_process_cluster.ts";
 
 const NODE = { id: 1, host: "127.0.0.1", peerPort: 1, clientPort: 2 };
 
@@ -37,22 +36,12 @@ Deno.test("a settings object is equivalent to cluster.toml, and its errors name 
 });
 
 async function startNodes(cleanup: AsyncDisposableStack, count: number, hasTokens = false) {
-  const folder = cleanup.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
-  const ports = freePorts(NODE.host, count * 2);
-  const nodes = ports.splice(count).map((peerPort, i) => ({
-    ...NODE,
-    id: i + 1,
-    peerPort,
-    clientPort: ports[i] ?? 0,
-  }));
-  const tokens = `${folder}/tokens.toml`;
+  const cluster = cleanup.use(new InProcessCluster(count));
+  const tokens = `${cluster.directory}/tokens.toml`;
   await Deno.writeTextFile(tokens, "", { mode: 0o600 });
-  const config = { nodes, access: hasTokens ? { tokens } : {} };
-  return await Promise.all(
-    nodes.map(async ({ id }) =>
-      cleanup.use(await startNode({ config, node: id, dataDirectory: `${folder}/${id}`, log: () => {} }))
-    ),
-  );
+  return await cluster.startAll({
+    config: { nodes: cluster.config.nodes, access: hasTokens ? { tokens } : {} },
+  });
 }
 
 testOnProcesses("embedded nodes report leadership changes, and their clients follow the leader", async () => {

@@ -3,60 +3,31 @@
  */
 import { assert, assertEquals, assertThrows, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
-import {
-  DraftyError,
-  type NodeOptions,
-  parseClusterConfig,
-  recoverDirectory,
-  type RecoveryOptions,
-  type RunningNode,
-  startNode,
-} from "../../node.ts";
+import { DraftyError, type NodeOptions, recoverDirectory, type RecoveryOptions } from "../../node.ts";
 import { RpcClient } from "../../src/client/mod.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { DenoFileSystem } from "../../src/platform/deno/mod.ts";
 import { ReplicatedState } from "../../src/state_machine/mod.ts";
 import { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { readSurvivor, writeNewCluster } from "../../src/replica/force_new_cluster.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
-import { HOST, pause, testOnLoopback } from "./loopback.ts";
+import { pause, testOnLoopback } from "./loopback.ts";
 import { slowTest } from "../../tools/slow.ts";
+import { InProcessCluster } from "./in_process_cluster.ts";
 
 const decoder = new TextDecoder();
 
 /** Losing either node loses the quorum. */
-class TwoNodeCluster implements AsyncDisposable {
-  readonly directory = Deno.makeTempDirSync({ prefix: "drafty-recovery-" });
-  readonly #ports = freePorts(HOST, 4);
-  readonly #running: RunningNode[] = [];
-
-  addressOf(node: number) {
-    const [peerPort = 0, clientPort = 0] = this.#ports.slice(2 * node - 2);
-    return { host: HOST, peerPort, clientPort };
+class TwoNodeCluster extends InProcessCluster {
+  constructor() {
+    super(2);
   }
 
-  async start(node: number, options: Partial<NodeOptions> = {}): Promise<RunningNode> {
-    const toml = [1, 2].map((id) => {
-      const { peerPort, clientPort } = this.addressOf(id);
-      return `[[nodes]]\nid = ${id}\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\n`;
-    });
-    const config = parseClusterConfig(toml.join(""), "the test");
-    const defaults = { config, node, dataDirectory: `${this.directory}/${node}`, machine: new Counter() };
-    const running = await startNode({ ...defaults, log() {}, ...options });
-    this.#running.push(running);
-    return running;
+  override start(node: number, options: Partial<NodeOptions> = {}) {
+    return super.start(node, { machine: new Counter(), ...options });
   }
 
   connect(): RpcClient {
-    return new RpcClient({
-      servers: [{ host: HOST, port: this.addressOf(1).clientPort }],
-      timeoutMs: 20_000,
-    });
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#running.map((node) => node.stop()));
-    Deno.removeSync(this.directory, { recursive: true });
+    return new RpcClient({ servers: this.servers.slice(0, 1), timeoutMs: 20_000 });
   }
 }
 
@@ -105,7 +76,8 @@ slowTest(
     const { result, index } = await client.submit("1");
     assertEquals([decoder.decode(result), index > recovery.index], ["8", true]);
 
-    await client.register(2, cluster.addressOf(2));
+    const { host, peerPort, clientPort } = cluster.address(2);
+    await client.register(2, { host, peerPort, clientPort });
     const [machine, members] = [new Counter(), await client.members()];
     assertEquals(members.clusterUid, recovery.clusterUid);
     await cluster.start(2, { machine, members, dataDirectory: `${cluster.directory}/2-rejoined` });

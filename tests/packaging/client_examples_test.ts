@@ -7,10 +7,11 @@
 import { readdirSync } from "node:fs";
 import { assert, assertEquals } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
-import { parseClusterConfig, startNode, type StateMachine } from "../../mod.ts";
+import type { StateMachine } from "../../mod.ts";
 import { connect, openKv } from "../../src/client/public.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
+import { InProcessCluster } from "../node/in_process_cluster.ts";
 
 const CLIENT = new URL("../../src/client/", import.meta.url);
 const IMPORT = /^import .*$/gm;
@@ -36,22 +37,13 @@ function findExamples(): { location: string; code: string }[] {
 
 /** Returns the client addresses. */
 async function startCluster(cleanup: AsyncDisposableStack, size: number, createMachine?: () => StateMachine) {
-  const directory = await Deno.makeTempDir({ prefix: "drafty-examples-" });
-  cleanup.defer(() => Deno.remove(directory, { recursive: true }));
-  const peerPorts = freePorts("127.0.0.1", 2 * size);
-  const clientPorts = peerPorts.splice(size);
-  const tables = clientPorts.map((port, i) =>
-    `[[nodes]]\nid = ${i + 1}\nhost = "127.0.0.1"\npeer_port = ${peerPorts[i]}\nclient_port = ${port}\n`
-  );
   // The examples do not retry, and a transfer fails unless it finishes, with its fsyncs, within an election timeout.
-  const settings = size > 1 ? "[cluster]\nelection_timeout_ms = [2000, 3000]\n" : "";
-  const config = parseClusterConfig(settings + tables.join(""), "examples");
-  await Promise.all(clientPorts.map(async (_, i) => {
-    const options = { config, node: i + 1, dataDirectory: `${directory}/${i}`, log: () => {} };
-    const node = await startNode({ ...options, ...createMachine && { machine: createMachine() } });
-    cleanup.defer(async () => void await node.stop());
-  }));
-  return clientPorts.map((port) => `127.0.0.1:${port}`);
+  const settings = size > 1 ? "election_timeout_ms = [2000, 3000]" : "";
+  const cluster = cleanup.use(new InProcessCluster(size, { settings }));
+  await Promise.all(
+    cluster.config.nodes.map(({ id }) => cluster.start(id, createMachine && { machine: createMachine() })),
+  );
+  return cluster.servers.map(({ host, port }) => `${host}:${port}`);
 }
 
 async function runExample(code: string, addresses: readonly string[]): Promise<void> {

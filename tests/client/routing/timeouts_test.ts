@@ -18,6 +18,7 @@ import {
 } from "../../../src/client/mod.ts";
 import { errorResponse } from "../fake_server.ts";
 import { streamAll } from "../raw_reads.ts";
+import { ManualClock } from "../../platform/manual_clock.ts";
 
 const ROUND_TRIP_MS = 2;
 const NOT_FOUND: ClientResponse = {
@@ -37,22 +38,12 @@ interface Outcome {
 }
 
 /** Fake nodes with network latency, on a clock that advances in 1 ms steps. */
-class SlowNetwork implements ClientPlatform {
-  nowMs = 0;
+class SlowNetwork extends ManualClock implements ClientPlatform {
   connectMs = 1;
   deadPort = 0;
   respond: (request: ClientRequest, port: number) => ClientResponse | undefined = () => undefined;
   responseDelayMs: () => number = () => ROUND_TRIP_MS;
-  readonly #timers = new Set<{ atMs: number; run: () => void }>();
-
-  now = () => this.nowMs;
   random = () => 0;
-
-  after(delayMs: number, run: () => void): () => void {
-    const timer = { atMs: this.nowMs + delayMs, run };
-    this.#timers.add(timer);
-    return () => this.#timers.delete(timer);
-  }
 
   async connect({ port }: ServerAddress): Promise<ByteStream> {
     await new Promise<void>((resolve) => this.after(this.connectMs, resolve));
@@ -87,11 +78,10 @@ class SlowNetwork implements ClientPlatform {
 
   async pass(ms: number): Promise<void> {
     await settle();
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
-      this.nowMs++;
-      for (const timer of [...this.#timers]) {
-        if (timer.atMs > this.nowMs || !this.#timers.delete(timer)) continue;
-        timer.run();
+    for (const endMs = this.now() + ms; this.now() < endMs;) {
+      this.stall(1);
+      for (const run of this.takeDueTimers()) {
+        run();
         await settle();
       }
     }
@@ -99,7 +89,7 @@ class SlowNetwork implements ClientPlatform {
 
   track(call: Promise<unknown>): Outcome {
     const outcome: Outcome = {};
-    const end = (result: string) => Object.assign(outcome, { atMs: this.nowMs, result });
+    const end = (result: string) => Object.assign(outcome, { atMs: this.now(), result });
     call.then(() => end("ok"), (error: Error) => end(error.name));
     return outcome;
   }
@@ -118,7 +108,7 @@ Deno.test("a subscriber probes an idle node after two seconds and promptly detec
   const network = new SlowNetwork();
   const pingsMs: number[] = [];
   network.respond = ({ type }) => {
-    if (type === "PingRequest") return pingsMs.push(network.nowMs) === 1 ? errorResponse("busy") : undefined;
+    if (type === "PingRequest") return pingsMs.push(network.now()) === 1 ? errorResponse("busy") : undefined;
     return pingsMs.length > 0
       ? undefined
       : { type: "SubscribeResponse", done: false, progressVersion: 1, events: [] };
@@ -168,7 +158,7 @@ Deno.test("an event loop stall between two calls does not extend later timeouts"
   network.track(client.get("a"));
   await network.pass(3_000);
   network.track(client.put("a", "value"));
-  network.nowMs += 950;
+  network.stall(950);
   network.track(client.get("a"));
   await network.pass(10);
   const outcome = network.track(client.get("no response", { timeoutMs: 50 }));
@@ -205,7 +195,7 @@ async function sendQueuedQueries(timeoutMs: number): Promise<{ outcomes: Outcome
   const network = new SlowNetwork();
   let requestCount = 0;
   network.respond = () => QUERY_RESPONSE;
-  network.responseDelayMs = () => ++requestCount * 400 - network.nowMs;
+  network.responseDelayMs = () => ++requestCount * 400 - network.now();
   using client = new RpcClient({ servers: servers(1), platform: network, timeoutMs });
   const outcomes = Array.from({ length: 10 }, () => network.track(client.query(Uint8Array.of(1))));
   await network.pass(4_100);
@@ -223,7 +213,7 @@ Deno.test("a write or get queued behind earlier responses is not retried", async
   let requestCount = 0;
   network.respond = ({ type }) =>
     type === "GetRequest" ? NOT_FOUND : { type: "DeleteResponse", found: true, index: 1 };
-  network.responseDelayMs = () => ++requestCount * 400 - network.nowMs;
+  network.responseDelayMs = () => ++requestCount * 400 - network.now();
   using client = new RpcClient({ servers: servers(1), platform: network });
   const outcomes = Array.from(
     { length: 10 },
@@ -266,7 +256,7 @@ for (const isConnected of [true, false]) {
       requests.length = 0;
       network.connectMs = 1_510;
       const outcome = network.track(client.get("a"));
-      network.nowMs += 1_500;
+      network.stall(1_500);
       await network.pass(100);
       assertEquals([outcome.result, requests], ["ok", [1]]);
     }
@@ -281,7 +271,7 @@ Deno.test("a repeatedly stalling client still fails over from a frozen node and 
   await network.pass(10);
   const shortCall = network.track(client.get("a", { timeoutMs: 1_200 }));
   for (let round = 0; round < 3; round++) {
-    network.nowMs += 1_400;
+    network.stall(1_400);
     await network.pass(10);
     assert(shortCall.result !== undefined);
   }
@@ -294,7 +284,7 @@ Deno.test("after a stall, a call reserves time to try another node", async () =>
   using client = new RpcClient({ servers: servers(1, 2), platform: network });
   const outcome = network.track(client.get("a"));
   await network.pass(900);
-  network.nowMs += 3_200;
+  network.stall(3_200);
   await network.pass(900);
   assertEquals(outcome.result, "ok");
 });
@@ -337,7 +327,7 @@ Deno.test("a call gets its full timeout after an event loop stall", async () => 
   network.track(client.get("warm"));
   await network.pass(100);
   network.track(client.get("before"));
-  network.nowMs += 6_000;
+  network.stall(6_000);
   network.responseDelayMs = () => 100;
   const outcome = network.track(client.get("after"));
   await network.pass(200);

@@ -20,13 +20,9 @@ import {
   tlsPlatform,
   UnauthenticatedError,
 } from "../../../src/client/mod.ts";
-import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { diagnoseUnreachable } from "../../../src/diagnostics/explain/unreachable_reason.ts";
-import { startNode } from "../../../src/server/mod.ts";
-import type { RunningNode } from "../../../src/node/mod.ts";
-import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../../chaos/registration.ts";
-import { HOST, pause, testOnLoopback, until } from "../../node/loopback.ts";
+import { HOST, testOnLoopback, until } from "../../node/loopback.ts";
 import {
   type CertificateOptions,
   CLUSTER,
@@ -35,44 +31,33 @@ import {
   TRUSTED_CA,
 } from "../../platform/deno/certificates.ts";
 import { redact } from "../../node/redact.ts";
-import { RecordedLog } from "../../node/recorded_log.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/tls_slow.golden" with { type: "text" };
 import { transferLeadership } from "../../chaos/waiting.ts";
+import { HttpCluster } from "../../http/http_node.ts";
 
 const golden = goldenFile(import.meta, expected);
 
 /** A cluster of three nodes in this process. */
-class TlsCluster implements AsyncDisposable {
-  readonly directory = Deno.makeTempDirSync({ prefix: "drafty-tls-" });
-  readonly log = new RecordedLog();
-  readonly nodes: RunningNode[] = [];
-  readonly ports = freePorts(HOST, 9);
-
-  /** @param access the text of a token file */
-  async start(settings = "", certOptions: CertificateOptions = {}, access?: string): Promise<void> {
-    Deno.writeTextFileSync(`${this.directory}/ca.pem`, TRUSTED_CA.cert);
-    const text = [1, 2, 3].map((id) =>
-      `[[nodes]]\nid = ${id}\nhost = "${HOST}"\npeer_port = ${this.port(id, 0)}\nclient_port = ${
-        this.port(id, 1)
-      }\nhttp_port = ${this.port(id, 2)}\n`
-    ).join("");
-    const tls = ["ca = ", "cert = {node}", "key = {node}"].map((line) => {
-      const [name = "", file = ""] = line.split(" = ");
-      return `${name} = "${this.directory}/${file || "ca"}.${name === "key" ? "key" : "pem"}"\n`;
-    }).join("");
-    if (access !== undefined) Deno.writeTextFileSync(`${this.directory}/tokens`, access, { mode: 0o600 });
-    const tokens = access === undefined ? "" : `[access]\ntokens = "${this.directory}/tokens"\n`;
-    const config = parseClusterConfig(
-      `[cluster]\nid = "${CLUSTER}"\n${tokens}[tls]\n${tls}${settings}\n${text}`,
-      "the test",
-    );
-    await Promise.all([1, 2, 3].map(async (node) => {
-      await this.certify(node, certOptions);
-      const dataDirectory = `${this.directory}/data/${node}`;
-      const log = this.log.write;
-      this.nodes.push(await startNode({ config, node, dataDirectory, newCluster: true, log }));
-    }));
+class TlsCluster extends HttpCluster {
+  /**
+   * @param settings more lines for the `[tls]` table
+   * @param access the text of a token file
+   */
+  static async start(
+    settings = "",
+    certOptions: CertificateOptions = {},
+    access?: string,
+  ): Promise<TlsCluster> {
+    const tokens = access === undefined ? "" : '[access]\ntokens = "{directory}/tokens"\n';
+    const files =
+      'ca = "{directory}/ca.pem"\ncert = "{directory}/{node}.pem"\nkey = "{directory}/{node}.key"';
+    const cluster = new TlsCluster(3, `${tokens}[tls]\n${files}\n${settings}`, CLUSTER);
+    Deno.writeTextFileSync(`${cluster.directory}/ca.pem`, TRUSTED_CA.cert);
+    if (access !== undefined) Deno.writeTextFileSync(`${cluster.directory}/tokens`, access, { mode: 0o600 });
+    for (const { id } of cluster.config.nodes) await cluster.certify(id, certOptions);
+    await cluster.startAll();
+    return cluster;
   }
 
   async certify(node: number, certOptions: CertificateOptions = {}): Promise<void> {
@@ -81,27 +66,15 @@ class TlsCluster implements AsyncDisposable {
     Deno.writeTextFileSync(`${this.directory}/${node}.pem`, cert);
   }
 
-  port(node: number, which: number): number {
-    return this.ports[(node - 1) * 3 + which] ?? 0;
-  }
-
   options(tls: TlsOptions | undefined, more: Partial<ClientOptions> = {}): ClientOptions {
-    const servers = [1, 2, 3].map((id) => ({ host: HOST, port: this.port(id, 1) }));
-    return { servers, timeoutMs: 20_000, ...(tls === undefined ? {} : { tls }), ...more };
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.nodes.map((node) => node.stop()));
-    await pause(20);
-    Deno.removeSync(this.directory, { recursive: true });
+    return { servers: this.servers, timeoutMs: 20_000, ...(tls === undefined ? {} : { tls }), ...more };
   }
 }
 
 testOnLoopback(
   "a TLS cluster serves clients that trust its CA, and misconfigured clients get a diagnosis",
   async () => {
-    await using cluster = new TlsCluster();
-    await cluster.start();
+    await using cluster = await TlsCluster.start();
     const store = await connect(cluster.options({ ca: TRUSTED_CA.cert }));
     await store.put("colour", "green");
     assertEquals((await store.get("colour"))?.text, "green");
@@ -123,13 +96,13 @@ testOnLoopback(
     );
 
     const cause = await diagnoseUnreachable(
-      { host: HOST, port: cluster.port(1, 1) },
+      { host: HOST, port: cluster.address(1).clientPort },
       tlsPlatform({ ca: FOREIGN_CA.cert }),
     );
     assertEquals(cause, "untrusted");
 
     using http = Deno.createHttpClient({ caCerts: [TRUSTED_CA.cert] });
-    const url = `https://localhost:${cluster.port(2, 2)}/healthz`;
+    const url = `https://localhost:${cluster.address(2).httpPort}/healthz`;
     assertEquals((await fetch(url, { client: http }).then((response) => response.text())).length > 0, true);
   },
 );
@@ -137,8 +110,7 @@ testOnLoopback(
 testOnLoopback(
   "nodes reload certificates and rotate the CA on all three ports without a restart",
   async () => {
-    await using cluster = new TlsCluster();
-    await cluster.start();
+    await using cluster = await TlsCluster.start();
     const both = TRUSTED_CA.cert + FOREIGN_CA.cert;
     const store = await connect(cluster.options({ ca: both }));
     const reloads = () => cluster.log.count({ event: "certificate_reloaded" });
@@ -162,7 +134,8 @@ testOnLoopback(
     assertEquals((await after.get("step"))?.text, "nodes to drop the old CA");
     after.close();
     using http = Deno.createHttpClient({ caCerts: [FOREIGN_CA.cert] });
-    const fetchHealth = () => fetch(`https://localhost:${cluster.port(1, 2)}/healthz`, { client: http });
+    const fetchHealth = () =>
+      fetch(`https://localhost:${cluster.address(1).httpPort}/healthz`, { client: http });
     assertEquals((await (await fetchHealth()).text()).length > 0, true);
   },
 );
@@ -177,8 +150,7 @@ Deno.test("tls options require PEM text rather than paths, and cert requires key
 testOnLoopback(
   "a valid client certificate authenticates, and an invalid one is rejected with the reason",
   async () => {
-    await using cluster = new TlsCluster();
-    await cluster.start(
+    await using cluster = await TlsCluster.start(
       "",
       {},
       formatTokenTable({ name: "web", role: "read", tokenHash: undefined, scope: undefined }),
@@ -220,8 +192,7 @@ testOnLoopback(
 testOnProcesses(
   "the client verifies servers even with NODE_TLS_REJECT_UNAUTHORIZED=0",
   async () => {
-    await using cluster = new TlsCluster();
-    await cluster.start();
+    await using cluster = await TlsCluster.start();
     const program = `
     import { RpcClient } from ${JSON.stringify(import.meta.resolve("../../../src/client/mod.ts"))};
     using client = new RpcClient(${
@@ -236,7 +207,6 @@ testOnProcesses(
 );
 
 testOnLoopback("a follower forwards connections to the leader under the caller's identity", async () => {
-  await using cluster = new TlsCluster();
   const token = "drafty_token-of-the-shop";
   const tokenHash = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(token)));
   const grants = [
@@ -244,7 +214,11 @@ testOnLoopback("a follower forwards connections to the leader under the caller's
     { name: "shop", role: "write", tokenHash, scope: undefined },
     { name: "operator", role: "admin", tokenHash: undefined, scope: undefined },
   ] as const;
-  await cluster.start("", {}, grants.map((grant) => formatTokenTable(grant)).join("\n"));
+  await using cluster = await TlsCluster.start(
+    "",
+    {},
+    grants.map((grant) => formatTokenTable(grant)).join("\n"),
+  );
   const certify = async (client: string) => ({
     ca: TRUSTED_CA.cert,
     ...await issueCertificate({ cluster: CLUSTER, client }),
@@ -256,7 +230,7 @@ testOnLoopback("a follower forwards connections to the leader under the caller's
   const { leader } = await direct.cluster.members();
   const follower = leader % 3 + 1;
   const other = follower % 3 + 1;
-  const address = { host: HOST, port: cluster.port(follower, 1) };
+  const address = { host: HOST, port: cluster.address(follower).clientPort };
   const tunnel = (tls: TlsOptions) => {
     const secured = tlsPlatform(tls);
     const platform = withConnect(

@@ -37,8 +37,8 @@ export class ApiCluster extends HttpCluster {
     return cluster;
   }
 
-  startWithTokens(node: number, newCluster = false): Promise<void> {
-    return this.start(node, { config: { ...this.config, tokensFile: this.tokensFile }, newCluster });
+  async startWithTokens(node: number, newCluster = false): Promise<void> {
+    await this.start(node, { config: { ...this.config, tokensFile: this.tokensFile }, newCluster });
   }
 
   /** @param line such as "GET /v1/kv/a" */

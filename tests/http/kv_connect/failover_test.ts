@@ -5,7 +5,7 @@ import { type ClusterConfig, defaultClusterConfig } from "../../../src/config/mo
 import { Failover } from "../../../src/http/kv_connect/mod.ts";
 import { withHttpUrls } from "../../../src/http/members.ts";
 import { sleep } from "../../chaos/waiting.ts";
-import { ManualClock } from "../test_gateway.ts";
+import { ManualClock } from "../../platform/manual_clock.ts";
 import { TestRequest } from "../test_request.ts";
 
 const nodeUrl = (id: number) => `http://db${id}:9101`;

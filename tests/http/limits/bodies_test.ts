@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { setImmediate } from "node:timers/promises";
 import { BodyReader } from "../../../src/http/limits/bodies.ts";
 import { Pool } from "../../../src/node/mod.ts";
-import { ManualClock } from "../test_gateway.ts";
+import { ManualClock } from "../../platform/manual_clock.ts";
 import { TestRequest } from "../test_request.ts";
 
 function createRequest(byteCount: number, body: BodyInit): TestRequest {

@@ -7,7 +7,7 @@ import { assert, assertEquals, assertInstanceOf } from "@std/assert";
 import { type ConnectionHandle, HttpError } from "../../../src/http/mod.ts";
 import { PendingResponse, PendingResponses } from "../../../src/http/limits/pending_responses.ts";
 import { Pool } from "../../../src/node/mod.ts";
-import { ManualClock } from "../test_gateway.ts";
+import { ManualClock } from "../../platform/manual_clock.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/pending_responses.golden" with { type: "text" };
 

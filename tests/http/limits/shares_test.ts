@@ -8,7 +8,7 @@ import { PendingResponses } from "../../../src/http/limits/pending_responses.ts"
 import { HttpError } from "../../../src/http/mod.ts";
 import { FALLBACK_LIMITS, type Holder, Pool } from "../../../src/node/mod.ts";
 import { NO_WINDOW_FRAME, PREFACE, requestFrames } from "../../chaos/http2_frames.ts";
-import { ManualClock } from "../test_gateway.ts";
+import { ManualClock } from "../../platform/manual_clock.ts";
 import { hello } from "../test_listener.ts";
 import { TestRequest } from "../test_request.ts";
 import { TOKEN, VirtualServer } from "../transport/virtual_server.ts";

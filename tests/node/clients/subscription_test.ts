@@ -26,26 +26,15 @@ import { encodeStoreQuery } from "../../kv/store_commands.ts";
 import { HOST, testOnLoopback, until, untilLeader, writeAll } from "../loopback.ts";
 import { RecordedLog } from "../recorded_log.ts";
 import { slowTest } from "../../../tools/slow.ts";
+import { ManualClock } from "../../platform/manual_clock.ts";
 
 const decoder = new TextDecoder();
 
 /** A key-value state machine with manual timers. */
 class Fixture {
   readonly state = new ReplicatedState(new KeyValueMachine(0, 1024 * 1024));
-  readonly timers = {
-    after: (delayMs: number, run: () => void) => {
-      const timer = { atMs: this.#nowMs + delayMs, run };
-      this.#pendingTimers.add(timer);
-      return () => this.#pendingTimers.delete(timer);
-    },
-  };
-  readonly #pendingTimers = new Set<{ readonly atMs: number; readonly run: () => void }>();
-  #nowMs = 0;
+  readonly timers = new ManualClock();
   #index = 0;
-
-  get timerCount(): number {
-    return this.#pendingTimers.size;
-  }
 
   put(key: string, valueBytes = 1): void {
     const writer = new ByteWriter();
@@ -63,14 +52,6 @@ class Fixture {
     const watched = keys.map((key) => new TextEncoder().encode(key));
     STORE_QUERIES.watch.schema.write(writer, { database: "", keys: watched, ranges: [], afterVersion: 0 });
     return new WatchStream(this.state, writer.finish());
-  }
-
-  advance(ms: number): void {
-    this.#nowMs += ms;
-    for (const timer of [...this.#pendingTimers]) {
-      if (timer.atMs > this.#nowMs || !this.#pendingTimers.delete(timer)) continue;
-      timer.run();
-    }
   }
 }
 
@@ -117,10 +98,10 @@ Deno.test("a subscriber gets an initial response, then events, and heartbeats wh
   assertEquals(calls, 2);
   assertEquals(drain(subscriptions), ["b y x", "a x"]);
   assertEquals(subscriptions.hasEvents, false);
-  fixture.advance(2_500);
+  fixture.timers.advance(2_500);
   fixture.put("y");
   assertEquals(drain(subscriptions), ["b y"]);
-  fixture.advance(2_500);
+  fixture.timers.advance(2_500);
   assertEquals(drain(subscriptions), ["a"]);
 
   const writer = new ByteWriter();
@@ -130,7 +111,7 @@ Deno.test("a subscriber gets an initial response, then events, and heartbeats wh
   ]);
   assertEquals(parseResponses(writer.finish()), ["a done"]);
   subscriptions.close();
-  assertEquals([subscriptions.size, fixture.timerCount], [0, 0]);
+  assertEquals([subscriptions.size, fixture.timers.timerCount], [0, 0]);
 });
 
 Deno.test("an idle subscription gets progress notifications before its version is compacted", () => {

@@ -11,11 +11,11 @@ import {
   SETTING_NAMES,
   variableName,
 } from "../../../config/mod.ts";
-import { formatLogRecord, freePorts, type LogRecord, parseLogLine } from "../../../platform/deno/mod.ts";
+import { formatLogRecord, type LogRecord, parseLogLine } from "../../../platform/deno/mod.ts";
 import { readLines } from "../../terminal/lines.ts";
 import { type CommandLine, selfCommand } from "../../self.ts";
+import { allocateAddresses, formatNodeTables, HOST } from "./local_addresses.ts";
 
-const HOST = "127.0.0.1";
 /** Log lines retained per node for failure reports. */
 const KEPT_LOG_LINES = 20;
 const EXIT_INTERRUPTED = 130;
@@ -62,8 +62,7 @@ export class LocalCluster {
     { preset, tables = "", onLine = () => {} }: LocalClusterOptions = {},
   ) {
     const configPath = `${directory}/cluster.toml`;
-    const ports = freePorts(HOST, nodeCount * 3);
-    const text = `${clusterToml(nodeCount, ports, preset, ports.slice(nodeCount * 2))}\n${tables}`;
+    const text = `${formatConfig(allocateAddresses(nodeCount), preset)}\n${tables}`;
     Deno.writeTextFileSync(configPath, text);
     this.config = parseClusterConfig(text, configPath);
     this.#nodes = new Map(this.config.nodes.map((address) => {
@@ -219,17 +218,13 @@ export function interrupts(): Deno.Signal[] {
 }
 
 /** `ports` holds a peer port and a client port for each node. */
-export function clusterToml(
-  nodeCount: number,
-  ports: readonly number[],
-  preset = "production",
-  httpPorts: readonly number[] = [],
-): string {
-  const nodes = Array.from({ length: nodeCount }, (_, index) => {
-    const [peerPort, clientPort] = ports.slice(index * 2);
-    return `[[nodes]]\nid = ${index + 1}\nhost = "${HOST}"\n` +
-      `peer_port = ${peerPort}\nclient_port = ${clientPort}\n` +
-      (httpPorts[index] === undefined ? "" : `http_port = ${httpPorts[index]}\n`);
-  });
-  return `[cluster]\nid = "local"\npreset = "${preset}"\n\n${nodes.join("\n")}`;
+export function clusterToml(nodeCount: number, ports: readonly number[]): string {
+  return formatConfig(Array.from({ length: nodeCount }, (_, index) => {
+    const [peerPort = 0, clientPort = 0] = ports.slice(index * 2);
+    return { id: index + 1, host: HOST, peerPort, clientPort };
+  }));
+}
+
+function formatConfig(nodes: readonly NodeAddress[], preset = "production"): string {
+  return `[cluster]\nid = "local"\npreset = "${preset}"\n\n${formatNodeTables(nodes)}`;
 }
