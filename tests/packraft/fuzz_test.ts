@@ -14,6 +14,7 @@ import {
   readInChunks,
   type ReadOutcome,
 } from "./corrupt_frames.ts";
+import { slowTest } from "../../tools/slow.ts";
 
 const COUNT = numberFrom("DRAFTY_FUZZ_COUNT", 20_000);
 const SEED = numberFrom("DRAFTY_FUZZ_SEED", 1);
@@ -47,7 +48,7 @@ function fuzz(
   for (const outcome of outcomes) assert(seen.has(outcome), `none was ${outcome || "valid"}: ${[...seen]}`);
 }
 
-Deno.test(`${COUNT} corrupt streams yield packets or a PackraftError, regardless of chunking`, () => {
+slowTest(`${COUNT} corrupt streams yield packets or a PackraftError, regardless of chunking`, () => {
   fuzz(corruptStream, assertChunkingIndependent, [
     "badMagic",
     "badChecksum",
@@ -58,7 +59,7 @@ Deno.test(`${COUNT} corrupt streams yield packets or a PackraftError, regardless
   ]);
 });
 
-Deno.test(`${COUNT} corrupt bodies with valid checksums either round-trip or are rejected`, () => {
+slowTest(`${COUNT} corrupt bodies with valid checksums either round-trip or are rejected`, () => {
   fuzz(corruptBody, assertRoundTrips, [
     "",
     "truncated",
