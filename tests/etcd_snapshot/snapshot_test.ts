@@ -102,6 +102,20 @@ Deno.test("a snapshot needs the whole database, and fails if its revision is los
   assertEquals(await outcome(save(connect(store, ""))), "ok");
 });
 
+Deno.test("a cancelled snapshot does not stay queued behind a slow one", async () => {
+  const etcd = connect(restore(createFile(createKeys(2))), "");
+  const [stall, controller] = [Promise.withResolvers<void>(), new AbortController()];
+  const slow = save(etcd, () => stall.promise);
+  const cancelled = etcd.exportState(encodeEtcdSnapshot, controller.signal, async () => {}).catch(() => {});
+  assert(etcd.calls.replica.exports.hasWaiters);
+  controller.abort();
+  assert(!etcd.calls.replica.exports.hasWaiters);
+  await cancelled;
+  const next = save(etcd);
+  stall.resolve();
+  assertEquals(await next, await slow);
+});
+
 Deno.test("an imported lease is open to exactly the identities that may write all its keys", async () => {
   for (const count of [1, 600]) {
     const store = restore(createFile([...createKeys(count, 7n), ["c", "v", 7n], ["b", "v"]]));

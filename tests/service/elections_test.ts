@@ -66,6 +66,23 @@ Deno.test("a call that is cancelled as it wins releases the lock, unless its lea
   }
 });
 
+Deno.test("calls that were cancelled before their writes arrived neither evict a retry nor leave a key", async () => {
+  const { elections, join, release, listQueue } = await setUp();
+  const abandon = (lease: bigint) => {
+    const controller = new AbortController();
+    const call = elections.campaign({ name, lease }, controller.signal);
+    controller.abort();
+    return call.catch(() => {});
+  };
+  const [, retry] = [await join(1n), await join(2n)];
+  await abandon(2n);
+  await release(1n);
+  const { state } = retry;
+  await release(2n);
+  await Promise.all([abandon(3n), abandon(3n)]);
+  assertEquals([state, await listQueue()], ["won", []]);
+});
+
 Deno.test("a waiter whose lease has expired does not win", async () => {
   const { join, release } = await setUp();
   const [, expired, next] = [await join(1n), await join(2n), await join(3n)];

@@ -4,7 +4,6 @@
  * @module
  */
 import { encodeEtcdSnapshot, type SnapshotChunk } from "../../etcd_snapshot/mod.ts";
-import { GrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import { defineMethod } from "./method.ts";
 
@@ -24,19 +23,13 @@ export const SNAPSHOT = defineMethod({
     stream.onEnd = () => ended.abort();
     // Not charged to a pool, because a node writes one snapshot at a time.
     stream.take = () => chunks[0] && { responses: [{ ...chunks.shift() }], chargedBytes: 0 };
-    const onStall = () =>
-      stream.end(
-        new GrpcError("Unavailable", `the snapshot was not read for ${MAX_STALL_MS / 1_000} s; retry`),
-      );
-    const flush = () => {
-      stream.wake();
-      return stream.until(() => chunks.length === 0).finally(timers.after(MAX_STALL_MS, onStall));
-    };
+    const onStall = () => stream.request.abort(`snapshot unread for ${MAX_STALL_MS / 1_000} s`);
     await stream.readRequests().next();
     await etcd.exportState(encodeEtcdSnapshot, ended.signal, async (chunk) => {
-      if (chunk !== undefined && chunks.push(chunk) === BUFFERED_CHUNKS) await flush();
+      if (chunk === undefined || (chunks.push(chunk) < BUFFERED_CHUNKS && chunk.remainingBytes > 0)) return;
+      stream.wake();
+      await stream.until(() => chunks.length === 0).finally(timers.after(MAX_STALL_MS, onStall));
     });
-    await flush();
     stream.end();
   },
 });

@@ -145,8 +145,10 @@ export class ExpiryIndex {
 
   /** Whether each key of a lease without an owner is in one of the ranges. */
   isAttachedWithin(lease: Lease, ranges: readonly KeyRange[]): boolean {
-    const findRange = (record: number) =>
-      ranges.find(({ from, before }) => isBetween(this.#records.keyOf(record), from, before));
+    const findRange = (record: number) => {
+      const key = this.#records.keyOf(record);
+      return ranges.find(({ from, before }) => isBetween(key, from, before));
+    };
     const order = this.#keyOrders.get(lease);
     if (order === undefined) {
       return this.#byLease.get(lease)?.items().every(({ record }) => findRange(record)) ?? true;

@@ -101,6 +101,8 @@ export class TransactionPlan {
   readonly #steps: Step[] = [];
   /** Infinity if it deletes a range. */
   #writeCount = 0;
+  /** The leases without an owner that have been checked. Checking for each put could stall every node for seconds. */
+  #openLeases: Set<bigint> | undefined;
 
   /** Only a transaction without writes can be evaluated at an earlier position and revision. */
   constructor(
@@ -217,7 +219,10 @@ export class TransactionPlan {
     else if (alias !== 0n) {
       const lease = this.#state.leases.getByAlias(alias);
       if (lease === undefined || lease.isExpired(this.#state.now)) return "noSuchLease";
-      if (lease.owner !== owner && !this.#state.isOpenTo(lease, transaction)) return "notLeaseOwner";
+      if (lease.owner !== owner && !this.#openLeases?.has(alias)) {
+        if (!this.#state.isOpenTo(lease, transaction)) return "notLeaseOwner";
+        (this.#openLeases ??= new Set()).add(alias);
+      }
       step.expiry = { kind: LEASE, atMs: 0, lease };
     }
     this.#writeCount++;

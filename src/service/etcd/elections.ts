@@ -85,12 +85,16 @@ export class Elections {
     lease ||= (await etcd.grantLease(0n, DEFAULT_TTL_SECONDS, THROUGH_OUTAGES)).id;
     const queue = toQueue(name);
     const key = concat([queue.key, encoder.encode(lease.toString(16))]);
-    // A retry keeps its place. It writes the key again, so that the cancelled call that it replaces cannot delete it.
-    const { revision, succeeded: isNew } = await etcd.txn({
-      compare: [wasCreatedAt(key, 0n)],
-      success: [{ put: { key, lease, value } }],
-      failure: [{ put: { key, lease, value, ignoreValue: value === undefined } }],
-    }, THROUGH_OUTAGES);
+    const create = { compare: [wasCreatedAt(key, 0n)], success: [{ put: { key, lease, value } }] };
+    let written = await etcd.txn(create, THROUGH_OUTAGES);
+    if (!written.succeeded) {
+      // If an outage has delayed this call, the key belongs to the retry that replaced it.
+      signal.throwIfAborted();
+      // A retry keeps its place. It writes the key again, so that the cancelled call that it replaces cannot delete it.
+      const failure = [{ put: { key, lease, value, ignoreValue: value === undefined } }];
+      written = await etcd.txn({ ...create, failure }, THROUGH_OUTAGES);
+    }
+    const { revision, succeeded: isNew } = written;
     const createRevision = isNew ? revision : await this.#readCreateRevision(key);
     const leader = { key, lease, rev: BigInt(createRevision) };
     try {

@@ -210,15 +210,23 @@ export class EtcdService<Kv> {
    * Runs `encode` on the current revision, one step per slice, and passes its output to `write`. Needs access to the
    * whole database. Exports on a node take turns, because each needs memory for every key.
    */
-  exportState<Chunk>(
+  async exportState<Chunk>(
     encode: (view: RevisionView) => Iterator<Chunk>,
     signal: AbortSignal,
     write: (chunk: Chunk) => Promise<void>,
   ): Promise<void> {
     const { replica } = this.#store;
     this.#store.authorize("aliasedLeases", { database, alias: 0n, ranges: [] });
-    return replica.exports.run(1, async () => {
-      signal.throwIfAborted();
+    signal.throwIfAborted();
+    await new Promise<void>((resolve, reject) => {
+      // No pool is charged for a cancelled call, so it must not stay in the queue.
+      const cancel = replica.exports.whenAvailable(() => resolve(replica.exports.adjust(1)));
+      signal.addEventListener("abort", () => {
+        cancel();
+        reject(signal.reason);
+      });
+    });
+    try {
       using view = await replica.read({ signal }, () => this.#store.machine.viewEtcdState());
       const chunks = encode(view);
       const step = () => {
@@ -228,7 +236,9 @@ export class EtcdService<Kv> {
         return chunks.next();
       };
       for (let next; !(next = await replica.runSlice("large", step)).done;) await write(next.value);
-    });
+    } finally {
+      replica.exports.adjust(-1);
+    }
   }
 
   /** A command's `writable` field. To keep the log small, it is empty if all the leases are known to have owners. */
