@@ -11,7 +11,17 @@ const MAX_SEEDS = 200;
  * Seeds to try first, for the bugs that take long to find. A change to the simulator can make one stale, which only
  * costs time. `deno task mutants` prints the current ones.
  */
-const KILLING_SEEDS: Readonly<Record<string, number>> = {};
+const KILLING_SEEDS: Readonly<Record<string, number>> = {
+  "counts-old-terms": 40,
+  "counts-replies": 6,
+  "promoted-too-early": 8,
+  "reads-before-own-commit": 4,
+  "reads-compacted-revision": 3,
+  "response-buffer-reused": 4,
+  "sends-a-truncated-batch": 2,
+  "vote-needs-both": 43,
+  "votes-twice": 4,
+};
 
 Deno.test("MUTANTS has at least 25 bugs, each with a unique name, a summary and an origin", () => {
   assertGreaterOrEqual(MUTANTS.length, 25);
