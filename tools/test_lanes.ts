@@ -43,6 +43,7 @@ export interface JobListener {
 }
 
 const SKIPPED = "has skipped tests that no other job runs; take its folder out of PURE in tools/run_tests.ts";
+const EXITED_EARLY = "called Deno.exit(0) before all of its tests had run";
 /** Limits the failure output repeated in the final report. */
 const MAX_FAILURE_CHARS = 8_000;
 /** How long to wait for output after a job exits. An orphaned process can keep the pipe open. */
@@ -114,7 +115,9 @@ async function run(
   const summary = [...text.matchAll(/(\d+) passed[^|]*\| (\d+) failed(?:[^|\n]*\| (\d+) ignored)?/g)].at(-1);
   const failed = Number(summary?.[2] ?? 0);
   const ignored = Number(summary?.[3] ?? 0);
-  const ok = success && !(job.failOnSkip === true && ignored > 0);
+  // Deno then skips the remaining tests but exits with 0, even after a failure.
+  const hasExitedEarly = /^(note|warning) .* called `?Deno\.exit\(0\)/m.test(`${text}\n${errors}`);
+  const ok = success && !hasExitedEarly && !(job.failOnSkip === true && ignored > 0);
   return {
     job,
     ok,
@@ -127,7 +130,7 @@ async function run(
     failures: ok
       ? ""
       : success
-      ? SKIPPED
+      ? (hasExitedEarly ? EXITED_EARLY : SKIPPED)
       : timedOut
       ? formatTimeout(job, text)
       : extractFailures(text, errors),

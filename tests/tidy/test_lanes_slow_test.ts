@@ -46,3 +46,18 @@ testOnProcesses("the report names a failed test before its job ends, and omits p
   assertEquals([report.ok, lines[0], lines.at(-1)], [false, "FAILED job: bad", "1 passed, 1 failed"]);
   assertMatch(lines[1] ?? "", /^\nFAILED job\nseed 7\n.*boom/s);
 });
+
+testOnProcesses("a job fails if Deno.exit(0) cuts its tests short", async () => {
+  const path = await Deno.makeTempFile({ suffix: "_test.js" });
+  try {
+    for (const exit of ["Deno.exit(0)", "Deno.test('exits', { sanitizeExit: false }, () => Deno.exit(0))"]) {
+      await Deno.writeTextFile(path, `${exit}; Deno.test("never runs", () => {});`);
+      const args = ["test", "--no-config", path];
+      const [outcome] = await runJobs([{ name: "exits", args, timeoutMs: 300_000 }], 1);
+      assertEquals([outcome?.ok, outcome?.failed], [false, 1], exit);
+      assertMatch(outcome?.failures ?? "", /^called Deno.exit/);
+    }
+  } finally {
+    await Deno.remove(path);
+  }
+});

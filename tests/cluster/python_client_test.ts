@@ -12,7 +12,7 @@ import { withCluster } from "../chaos/cluster.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { errorResponse, FakeServer } from "../client/fake_server.ts";
-import { assertAllAgree } from "./agreement.ts";
+import { assertAllAgree } from "../end_to_end/agreement.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const SCRIPT = fileURLToPath(new URL("python_client.py", import.meta.url));
