@@ -133,6 +133,17 @@ inline setMessage(x, type_, from_, to_, term_, incarnation_, body_, nonce_) {
 #define discard(x) setMessage(x, 0, 0, 0, 0, 0, 0, 0)
 #define send(type, i, to, body) setMessage(m, type, i, to, disk[i].term, disk[i].incarnation, body, 0)
 
+inline printMessage() {
+  printm(m.type); printf(" from %c (term %d, ", name(m.from), m.term);
+  if
+  :: m.type == RequestVote ->
+     printf("incarnation %d, last entry %d of term %d)\n", m.incarnation, m.body % 8, m.body / 8)
+  :: m.type == Vote -> printf("incarnation %d, for incarnation %d)\n", m.incarnation, m.body)
+  :: m.type == Ack -> printf("incarnation %d, up to entry %d)\n", m.incarnation, m.body)
+  :: else -> printf("up to entry %d)\n", length(m.body))
+  fi
+}
+
 inline setDirectory(x, log_, term_, votedFor_, incarnation_, admissionTerm_) {
   x.log = log_; x.term = term_; x.votedFor = votedFor_;
   x.incarnation = incarnation_; x.admissionTerm = admissionTerm_
@@ -241,8 +252,7 @@ inline startIncarnation(i) {
 
 /* Handles m, and replaces it with the response, if any. */
 inline receive(i) {
-  printf("%c receives ", name(i)); printm(m.type);
-  printf(" from %c (term %d, body %x)\n", name(m.from), m.term, m.body);
+  printf("%c receives ", name(i)); printMessage();
   n = incarnationIn(disk[i].log, m.from);
   if
   :: m.type == Admission && m.nonce == node[i].nonce -> startIncarnation(i)
