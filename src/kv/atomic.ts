@@ -177,10 +177,10 @@ export class AtomicPlan {
   }
 
   *#executeSliced(entries: EntryStore): Sliced {
+    const shouldKeep = (key: Uint8Array) => this.#hasFinalPut(key);
     for (const [at, step] of this.#steps.entries()) {
       if (step.kind !== "deleteRange") yield this.#writeKey(entries, step, at);
-      else {this.deletedCount += yield* entries.deleteRange(step.range, this.#now, (key) =>
-          this.#hasFinalPut(key));}
+      else this.deletedCount += yield* entries.deleteRange(step.range, this.#now, shouldKeep);
     }
   }
 

@@ -225,7 +225,7 @@ export class Recorder {
         ? { count: new Set(view.roleState.granted).size, quorum }
         : undefined,
       log: before !== undefined && hasSameItems(before.state.log, log) ? before.state.log : log,
-      values: this.#keys.flatMap((key) => {
+      values: host.replica?.store.slicer.isPaused ? before?.state.values ?? "" : this.#keys.flatMap((key) => {
         const value = host.replica?.store.get(new TextEncoder().encode(key));
         return value === undefined ? [] : `${key}=${previewText(value)}`;
       }).join(" "),

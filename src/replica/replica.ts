@@ -519,8 +519,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     const applying = this.#applying ??= { entry, sinceMs: this.#nowMs, stateHashes: [], executedCount: 0 };
     this.#sliceStartMs = this.#output.now?.() ?? 0;
     if (isResumed) this.#store.resume();
-    else {this.#store.apply(entry, (index, result) =>
-        this.#onApplied(applying, index, result), this.#shouldPause);}
+    else this.#store.apply(entry, this.#onApplied.bind(this, applying), this.#shouldPause);
     const { isPaused } = this.#store.slicer;
     const durationMs = (this.#output.now?.() ?? 0) - this.#sliceStartMs;
     if (isPaused || isResumed) this.#throttle.recordSlice();

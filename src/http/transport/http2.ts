@@ -55,7 +55,7 @@ const MAX_IGNORED_STREAMS = 256;
 const MAX_REMEMBERED_BYTES = 2 * 1024;
 /**
  * The payload with which grpc-go estimates the bandwidth-delay product. It sends one after any DATA frame unless one is
- * outstanding, which doubles the system calls of a small response on both sides, and it sets no deadline for the answer.
+ * outstanding, which doubles the system calls of a small response on both sides, and it sets no deadline for the response.
  */
 const BDP_PING = new Uint8Array([2, 4, 16, 16, 9, 14, 7, 7]);
 /** That PING is acknowledged once per this much data. A sample widens no window until it is nearly three times as large. */
