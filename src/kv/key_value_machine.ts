@@ -639,11 +639,12 @@ export class KeyValueMachine implements StateMachine {
     const { watch } = STORE_QUERIES;
     if (query[0] === OPCODE_MARKER && query[1] === watch.number) {
       let fields = read(watch.schema, query);
+      const version = this.#uncheckedState.now.index;
       // A watch from now on must not get the second half of a command.
       if (this.slicer.isPaused && fields.afterVersion === 0 && !fields.minRevision) {
-        fields = { ...fields, afterVersion: this.#uncheckedState.now.index };
+        fields = { ...fields, afterVersion: version };
       }
-      return this.#historyWatches.trySubscribe(fields, this.#watches, changed) ??
+      return this.#historyWatches.trySubscribe(fields, this.#watches, version, changed) ??
         this.#watches.subscribe(fields, changed);
     }
     throw new RangeError("invalid subscription: expected a watch query");

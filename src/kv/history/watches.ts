@@ -125,12 +125,25 @@ export class HistoryWatches {
   }
 
   /** Serves a watch query that needs history, or that starts before the watch buffer and within the history. */
-  trySubscribe(watch: Watch, buffer: Watches, changed: () => void): Subscription | undefined {
+  trySubscribe(
+    watch: Watch,
+    buffer: Watches,
+    appliedVersion: number,
+    changed: () => void,
+  ): Subscription | undefined {
     const history = this.#findHistory(watch.database);
     let after = watch.afterVersion;
     const isBuffered = after >= buffer.log.compactedVersion;
     const isOnlyInHistory = after > 0 && !isBuffered && after >= (history?.trimmed.version ?? Infinity);
     if (!watch.minRevision && !watch.previous && !isOnlyInHistory) return undefined;
+    // This node may not have enabled the history yet. The client resubscribes, whereas "compacted" would end its watch.
+    if (history === undefined && after > appliedVersion) {
+      return {
+        done: true,
+        next: () => undefined,
+        close() {},
+      };
+    }
     if (after === 0 && !watch.minRevision && history !== undefined) {
       const { log, trimmed } = history;
       after = Math.max(trimmed.version, log.oldest ? log.at(log.end - 1).version : 0);

@@ -144,6 +144,16 @@ Deno.test("a watch resumes before the start of history, unless it needs somethin
   assertEquals([overtaken(), resume(2, { previous: true })()], [["compacted"], ["compacted"]]);
 });
 
+Deno.test("a node without a database's history reports it as compacted only once it has reached the watch", () => {
+  const store = new Harness();
+  fill(store, 1);
+  const watch = { database: "other", keys: [], ranges: [], previous: true, afterVersion: store.index + 1 };
+  const early = store.machine.subscribe(encodeStoreQuery("watch", watch), () => {});
+  assertEquals([early.next(), early.done], [undefined, true]);
+  fill(store, 1);
+  assertEquals(watchKey(store, "k", watch)(), ["compacted"]);
+});
+
 Deno.test("stalled watchers of several databases share one bound", () => {
   const store = new Harness();
   const logs = ["a", "b", "c"].map((database) => {
