@@ -16,7 +16,9 @@ const CLIENTS_PER_NODE = 3;
 /** Clients use only nodes that are never killed, because Deno's retries could apply a write twice. */
 const GATEWAYS = [1, 2];
 const VICTIM = 3;
-const ROUNDS = 4;
+/** The faults leave little time for requests, so a slow host needs more rounds to complete enough of them. */
+const ROUNDS = { min: 4, max: 12 };
+const MIN_OPERATIONS = 100;
 
 testOnProcesses(
   "Deno.openKv is linearizable across nodes under pauses and crashes",
@@ -37,7 +39,10 @@ testOnProcesses(
           return runClient(kv, client, new Random(seed, `client ${client}`), recorder, stop.signal);
         })
       );
-      for (let round = 0; round < ROUNDS; round++) await injectFaults(cluster, GATEWAYS[round % 2] ?? 1);
+      for (let round = 0; round < ROUNDS.max; round++) {
+        if (round >= ROUNDS.min && recorder.operations().length > MIN_OPERATIONS) break;
+        await injectFaults(cluster, GATEWAYS[round % 2] ?? 1);
+      }
       stop.abort();
       await Promise.all(clients);
       for (const kv of databases) kv.close();
@@ -48,7 +53,7 @@ testOnProcesses(
         "linearizable",
         result.outcome === "linearizable" ? "" : `seed ${seed}: ${describeViolation(result)}`,
       );
-      assertGreater(history.length, 100);
+      assertGreater(history.length, MIN_OPERATIONS);
     });
   },
 );
