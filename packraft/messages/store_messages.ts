@@ -517,7 +517,7 @@ export type WatchEvents = {
   /** Whether more changes of the same entry follow. */
   readonly more: boolean;
   /**
-   * If non-zero, the watch was cancelled because history up to this version has been compacted. Re-read the
+   * If non-zero, the watch was cancelled because changes up to this version have been compacted. Re-read the
    * keys and watch from the version of that read.
    */
   readonly compactedVersion: number;

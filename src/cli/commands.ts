@@ -132,7 +132,7 @@ export const CLIENT_COMMAND: Command = {
   options: REQUEST_OPTIONS,
   commands: CLIENT_COMMANDS,
   details:
-    `Without a command, opens a REPL with history and tab completion, or runs one command per line of standard
+    `Without a command, opens a REPL with prompt history and tab completion, or runs one command per line of standard
 input. A failure does not stop a script. The exit code is that of the first error, or 1 if there were only
 negative results such as a missing key.
 

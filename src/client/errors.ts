@@ -281,7 +281,7 @@ export class ClaimLostError extends ClientError {
   override readonly fault = "cluster";
 }
 
-/** The history that a watch or read needs has been compacted. Re-read the keys and watch from there. */
+/** The changes that a watch or read needs have been compacted. Re-read the keys and watch from there. */
 export class CompactedError extends ClientError {
   /** The class name. */
   override readonly name = "CompactedError";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MAX_NODE_ID } from "../../packraft/mod.ts";
+import { MAX_CLUSTER_ID_BYTES, MAX_HOST_BYTES, MAX_NODE_ID } from "../../packraft/mod.ts";
 import { normalizeHost } from "./addresses/host_normalization.ts";
 import { isWildcardAddress } from "./addresses/wildcard_address.ts";
 import type { ClusterConfig, NodeAddress, TlsConfig } from "./cluster_config.ts";
@@ -32,9 +32,6 @@ const PRESET_NAMES = Object.keys(PRESETS) as (keyof typeof PRESETS)[];
 export const MAX_NODES = 7;
 /** Keeps a single late or lost heartbeat from triggering an election. */
 const MIN_HEARTBEATS_PER_ELECTION_TIMEOUT = 2.5;
-/** packraft's limits for envelopes and redirects. A test keeps them in sync. */
-export const MAX_CLUSTER_ID_BYTES = 64;
-export const MAX_HOST_BYTES = 255;
 const MAX_HEARTBEAT_MS = 10_000;
 /** Stays below the receiver's 5 s idle timeout, because a message that races with the close is lost. */
 const MAX_LINGER_MS = 4_000;

@@ -6,7 +6,7 @@
 import type { Transit } from "../platform/virtual/mod.ts";
 import { RAFT_RULES, type RaftView, type Rules } from "../raft/mod.ts";
 import {
-  checkHistory,
+  checkOperations,
   decodePackets,
   type Host,
   type InvariantName,
@@ -187,7 +187,7 @@ export class Recorder {
     const operations = history.operations().slice(-MAX_OPERATIONS);
     this.#operations = operations.map((each) => describeOperation(each, history.failedIds.has(each.id)));
     this.#keys = [...new Set(operations.map(({ key }) => key))].sort();
-    if (this.#isInteractive) checker.guard(() => checkHistory(this.#world));
+    if (this.#isInteractive) checker.guard(() => checkOperations(this.#world));
   }
 
   #captureNode(host: Host): NodeState {

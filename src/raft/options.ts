@@ -40,7 +40,7 @@ export interface RaftOptions {
   readonly encodeTimestamp?: (stamp: Timestamp) => Uint8Array;
   /** The feature levels that this server supports. */
   readonly levels?: readonly string[];
-  /** Forces bootstrap by assuming that unreachable nodes are empty, unless a peer shows existing history. */
+  /** Forces bootstrap by assuming that unreachable nodes are empty, unless a peer shows prior state. */
   readonly isNewCluster?: boolean;
   /** Defaults to `RAFT_RULES`. Only the simulator overrides it. */
   readonly rules?: Rules;

@@ -69,7 +69,7 @@ export interface Rules {
   matchesDivergedHash(ownHash: number | undefined, wrongHash: number): boolean;
   acceptsRejoinRequest(isRequestFresh: boolean): boolean;
   matchesAdmission(admission: number, round: number): boolean;
-  mayBootstrap(isForced: boolean, hasSeenHistory: boolean): boolean;
+  mayBootstrap(isForced: boolean, hasSeenPriorState: boolean): boolean;
   usesPreVote(): boolean;
   adaptsElectionTimeout(): boolean;
   matchesRound(round: number, requestRound: number): boolean;
@@ -248,8 +248,8 @@ export const RAFT_RULES: Rules = {
   /** Admit only the attempt whose nonce is in the log, so that each incarnation starts once (`rejoin.ts`). */
   matchesAdmission: (admission, round) => admission === round,
 
-  /** Never bootstrap if a peer has history. Forcing only overrides unreachable peers (`bootstrap.ts`). */
-  mayBootstrap: (_isForced, hasSeenHistory) => !hasSeenHistory,
+  /** Never bootstrap if a peer has prior state. Forcing only overrides unreachable peers (`bootstrap.ts`). */
+  mayBootstrap: (_isForced, hasSeenPriorState) => !hasSeenPriorState,
 
   /** Check that an election is winnable before incrementing the term (PreVote; thesis, 9.6). */
   usesPreVote: () => true,

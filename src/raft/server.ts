@@ -418,7 +418,7 @@ export class RaftServer {
     if (wallMs !== undefined) state.clocks.recordWallClock(from, wallMs);
     if (level !== undefined) state.levels.set(from, level);
     this.#maybeEmitTermOutOfRange(from, message.term);
-    maybeAbortForcedBootstrap(state, message, sender); // rejoin messages can reveal history too
+    maybeAbortForcedBootstrap(state, message, sender); // rejoin messages can reveal prior state too
     switch (type) {
       case "RejoinRequest":
         return handleRejoinRequest(state, from, message);

@@ -25,7 +25,7 @@ import {
 } from "../platform/deno/mod.ts";
 import { createEmbeddedNode, type EmbeddedNode, LeadershipTracker } from "./embedded_node.ts";
 import { joinCluster, type JoiningClient, type JoinOptions } from "./join.ts";
-import { startNode as startBareNode } from "./start.ts";
+import { startBareNode } from "./start.ts";
 
 /** Maps each state machine instance in use to its node id. */
 const machineOwners = new WeakMap<object, number>();

@@ -53,7 +53,7 @@ import { collectTokenMetrics, formatTokenWarnings } from "./token_health.ts";
  * @throws {DraftyError} if the configuration is invalid, the data directory is unusable or belongs to another
  * node, or a port is in use
  */
-export async function startNode(options: BareNodeOptions): Promise<BareNode> {
+export async function startBareNode(options: BareNodeOptions): Promise<BareNode> {
   // Imported lazily: it takes longer to load than everything that a client command needs.
   registerNativeCrc32((await import("node:zlib")).crc32);
   const log = options.log ?? createLineLog();

@@ -22,7 +22,7 @@ export { runMutant } from "./mutants/run.ts";
 export { formatColumns } from "./report/columns.ts";
 export { formatReport, formatTrace, invariantTitle, type TestedProperty } from "./report/report.ts";
 export { type ShrinkResult, shrinkSteps } from "./report/shrink.ts";
-export { catchFailure, checkHistory, type Failure, type RunOptions, type RunResult } from "./run.ts";
+export { catchFailure, checkOperations, type Failure, type RunOptions, type RunResult } from "./run.ts";
 export { runVariant, selectScenario, toRunOptions, type Variant } from "./variant.ts";
 export { FIGURE_7_LOGS } from "./scenarios/replication.ts";
 export type { Settings } from "./settings.ts";

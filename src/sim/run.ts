@@ -79,7 +79,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
     if (!await advanceAsync(world, etcdClients, LIVENESS_LIMIT_MS, areClientsDone)) {
       throw new Violation("availability", `an etcd client did not catch up within ${LIVENESS_LIMIT_MS} ms`);
     }
-    checkHistory(world);
+    checkOperations(world);
   } catch (error) {
     failure = toFailure(error, world);
   }
@@ -287,7 +287,7 @@ function checkDurability(world: World, core: readonly NodeId[]): void {
 }
 
 /** Throws unless the client history is linearizable. */
-export function checkHistory(world: World): void {
+export function checkOperations(world: World): void {
   const verdict = checkLinearizability(world.history.operations());
   if (verdict.outcome === "linearizable") return;
   throw new Violation("linearizability", describeViolation(verdict));

@@ -38,7 +38,7 @@ import { isMembershipFault, Membership, type MembershipWorld } from "./faults/me
 import { Operator } from "./faults/operator.ts";
 import { DATA_PATH, Host } from "./host.ts";
 import type { HostWorld } from "./host_world.ts";
-import { HistoryRecorder } from "./linearizability/history.ts";
+import { OperationRecorder } from "./linearizability/history.ts";
 import type { Mutant } from "./mutant.ts";
 import { KIND_OF_EVENT, kindOfRequest, Trace } from "./report/trace.ts";
 import type { Settings } from "./settings.ts";
@@ -69,7 +69,7 @@ const STATUS_REQUESTS = [{ type: "StatusRequest", includeActivity: false }, { ty
 
 export class World implements HostWorld, ClientWorld, MembershipWorld, DiskIntegrityWorld, DirectoriesWorld {
   readonly queue = new EventQueue();
-  readonly history = new HistoryRecorder();
+  readonly history = new OperationRecorder();
   readonly trace: Trace;
   readonly settings: Settings;
   readonly mutant: Mutant | undefined;

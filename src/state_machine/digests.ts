@@ -1,5 +1,5 @@
 /**
- * 32-bit hashes of states and histories, which nodes compare to detect divergence. They are not
+ * 32-bit hashes of states and applied logs, which nodes compare to detect divergence. They are not
  * cryptographic: they catch accidents, not attacks.
  *
  * @module
@@ -37,7 +37,7 @@ function mixStep(hash: number, word: number): number {
   return (Math.imul((next << 13) | (next >>> 19), 5) + 0xe6546b64) | 0;
 }
 
-/** Extends a history digest with an entry's raw bytes. */
-export function mixEntryData(history: number, index: number, data: Uint8Array): number {
-  return finalizeHash(mixNumber(mixNumber(history, index), crc32(data)));
+/** Extends a log digest with an entry's raw bytes. */
+export function mixEntryData(logDigest: number, index: number, data: Uint8Array): number {
+  return finalizeHash(mixNumber(mixNumber(logDigest, index), crc32(data)));
 }

@@ -94,9 +94,12 @@ export class LoggedCommand implements SessionFields {
     return (this.#digest ||= hashBytes(this.command) | 0) >>> 0;
   }
 
-  /** Extends a history digest with all fields of this write, reusing the cached command hash. */
-  digestAfter(history: number): number {
-    let digest = mixNumber(mixNumber(mixNumber(history, this.digest), this.sequence), this.acknowledgedUpTo);
+  /** Extends a log digest with all fields of this write, reusing the cached command hash. */
+  digestAfter(logDigest: number): number {
+    let digest = mixNumber(
+      mixNumber(mixNumber(logDigest, this.digest), this.sequence),
+      this.acknowledgedUpTo,
+    );
     for (let at = 0; at < CLIENT_ID_BYTES; at += 4) digest = mixNumber(digest, readU32(this.clientId, at));
     const { principal } = this;
     return principal === undefined

@@ -1,6 +1,6 @@
 /**
  * Everything derived from the committed log: the state machine, client sessions, cluster membership,
- * replicated time and a digest of the history.
+ * replicated time and a digest of the applied log.
  *
  * The same entries produce the same state on every node. A malformed command is a no-op everywhere rather
  * than an exception (bug 11 of the original systems: an unexpected command killed the commit loop).
@@ -66,7 +66,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** Avoids allocating a closure per write. */
   readonly #execute = (write: LoggedCommand) => this.execute(write);
   #lastApplied = 0;
-  #historyDigest = 0;
+  #logDigest = 0;
   #time = NO_TIME;
   #configuration: Configuration | undefined;
   #hasDigestMismatch = false;
@@ -190,8 +190,8 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
    */
   get digest(): number {
     try {
-      // Coerce before adding: a NaN from the state machine would erase the history digest too.
-      return ((this.machine.digest | 0) + this.#historyDigest) >>> 0;
+      // Coerce before adding: a NaN from the state machine would erase the log digest too.
+      return ((this.machine.digest | 0) + this.#logDigest) >>> 0;
     } catch (error) {
       throw this.#violation(`failed to compute its digest after entry ${this.#lastApplied}`, error);
     }
@@ -299,13 +299,13 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   #applyWrite(write: LoggedCommand): WriteResult {
     const result = this.sessions.once(write, this.#execute);
     if (this.slicer.isPaused) return result;
-    const history = write.digestAfter(mixNumber(this.#historyDigest, write.index));
-    this.#historyDigest = finalizeHash(mixResult(history, result));
+    const logDigest = write.digestAfter(mixNumber(this.#logDigest, write.index));
+    this.#logDigest = finalizeHash(mixResult(logDigest, result));
     return result;
   }
 
   #skipMalformed(data: Uint8Array): WriteResult {
-    this.#historyDigest = mixEntryData(this.#historyDigest, this.#lastApplied, data);
+    this.#logDigest = mixEntryData(this.#logDigest, this.#lastApplied, data);
     return { kind: "invalid" };
   }
 
@@ -314,7 +314,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     if (stamp === undefined) return;
     this.#time = this.timeAfter(stamp);
     const { timeMs, elapsedMs } = this.#time;
-    this.#historyDigest = finalizeHash(mixNumber(mixNumber(this.#historyDigest, timeMs), elapsedMs));
+    this.#logDigest = finalizeHash(mixNumber(mixNumber(this.#logDigest, timeMs), elapsedMs));
     const { nextDeadline: deadline } = this;
     if (deadline === undefined || (timeMs < deadline.timeMs && elapsedMs < deadline.elapsedMs)) return;
     try {
@@ -338,7 +338,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.requireLevels(configuration);
     this.#configuration = configuration;
     this.quotas.update(configuration.members);
-    this.#historyDigest = mixEntryData(this.#historyDigest, index, data);
+    this.#logDigest = mixEntryData(this.#logDigest, index, data);
   }
 
   /** Throws unless this build supports the configuration's feature levels. */
@@ -412,7 +412,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   snapshotPages(): Generator<Uint8Array> {
     const header = encodeHeaderPage({
       lastApplied: this.#lastApplied,
-      historyDigest: this.#historyDigest,
+      logDigest: this.#logDigest,
       digest: this.digest,
       sessionCount: this.sessions.clientCount,
       time: this.#time,
@@ -500,7 +500,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
 
   /** Restores the header and sessions. Returns the recorded digest. */
   #restoreHeader(page: Uint8Array, source: PageSource): number {
-    const { lastApplied, historyDigest, digest, sessionCount, time, machineName, configuration, quotas } =
+    const { lastApplied, logDigest, digest, sessionCount, time, machineName, configuration, quotas } =
       decodeHeaderPage(
         page,
       );
@@ -517,7 +517,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     }
     if (count > sessionCount) throw malformed(`expected ${sessionCount} sessions, got ${count}`);
     this.#lastApplied = lastApplied;
-    this.#historyDigest = historyDigest;
+    this.#logDigest = logDigest;
     this.#time = time;
     this.#configuration = configuration;
     this.quotas.update(configuration.members, quotas);
@@ -537,7 +537,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.sessions.clear();
     this.quotas.update([]);
     this.#lastApplied = 0;
-    this.#historyDigest = 0;
+    this.#logDigest = 0;
     this.#time = NO_TIME;
     this.#configuration = undefined;
     this.#hasDigestMismatch = false;

@@ -338,18 +338,18 @@ function resultOfRetry(known: CachedResult, write: SessionWrite): WriteResult {
   return { kind: "done", index, digest, result: fromByteString(known.result) };
 }
 
-/** Extends a history digest with a write's result. */
-export function mixResult(history: number, result: WriteResult): number {
+/** Extends a log digest with a write's result. */
+export function mixResult(logDigest: number, result: WriteResult): number {
   switch (result.kind) {
     case "done": {
-      const digest = mixNumber(history, result.index * 4);
+      const digest = mixNumber(logDigest, result.index * 4);
       return result.result.length === 0 ? digest : mixNumber(digest, crc32(result.result) + 1);
     }
     case "stale":
-      return mixNumber(history, 3);
+      return mixNumber(logDigest, 3);
     case "conflict":
-      return mixNumber(history, 11);
+      return mixNumber(logDigest, 11);
     case "invalid":
-      return mixNumber(history, 7);
+      return mixNumber(logDigest, 7);
   }
 }

@@ -5,7 +5,7 @@
  *
  * ```
  * header page
- *   0      varint content version (7), lastApplied, history digest, state digest, session count,
+ *   0      varint content version (7), lastApplied, log digest, state digest, session count,
  *          wall-clock time, elapsed time; text state machine name; packraft CONFIGURATION as of lastApplied;
  *          to the end of the page, for each member with a storage quota: varint id, varint quota
  *
@@ -55,8 +55,8 @@ export const OVERSIZED_RESULT: Uint8Array = new Uint8Array(MAX_RESULT_BYTES + 1)
 
 export interface StateHeader {
   readonly lastApplied: number;
-  readonly historyDigest: number;
-  /** The combined history and state machine digest that nodes compare. */
+  readonly logDigest: number;
+  /** The combined log and state machine digest that nodes compare. */
   readonly digest: number;
   readonly sessionCount: number;
   readonly time: LoggedTime;
@@ -68,8 +68,8 @@ export interface StateHeader {
 
 export function encodeHeaderPage(header: StateHeader): Uint8Array {
   const writer = new ByteWriter(64);
-  const { lastApplied, historyDigest, digest, sessionCount, time, machineName, configuration } = header;
-  for (const number of [CONTENT_VERSION, lastApplied, historyDigest, digest, sessionCount]) {
+  const { lastApplied, logDigest, digest, sessionCount, time, machineName, configuration } = header;
+  for (const number of [CONTENT_VERSION, lastApplied, logDigest, digest, sessionCount]) {
     writer.varint(number);
   }
   writer.varint(time.timeMs);
@@ -88,7 +88,7 @@ export function decodeHeaderPage(page: Uint8Array): StateHeader {
   const reader = new ByteReader(page);
   const header = {
     lastApplied: readLastApplied(reader),
-    historyDigest: reader.varint(),
+    logDigest: reader.varint(),
     digest: reader.varint(),
     sessionCount: reader.varint(),
     time: { timeMs: reader.varint(), elapsedMs: reader.varint() },

@@ -3,7 +3,7 @@
  * machine turns them into the same state.
  *
  * A state machine knows nothing about clients, nodes or disks. `replicated_state.ts` wraps it with write
- * deduplication, cluster membership, the history digest and the snapshot header.
+ * deduplication, cluster membership, the log digest and the snapshot header.
  *
  * @module
  */

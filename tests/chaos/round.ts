@@ -5,7 +5,7 @@
  * @module
  */
 import { AcknowledgedWrites } from "../../src/sim/checkers/acknowledged_writes.ts";
-import { HistoryRecorder, type Operation } from "../../src/sim/linearizability/history.ts";
+import { type Operation, OperationRecorder } from "../../src/sim/linearizability/history.ts";
 import { checkLinearizability, describeViolation } from "../../src/sim/linearizability/linearizability.ts";
 import type { TestCluster } from "./cluster.ts";
 import { CONSOLE_FAULTS, type Fault, LINK_FAULTS, PROCESS_FAULTS, SYSTEM_CALL_FAULTS } from "./faults.ts";
@@ -48,7 +48,7 @@ const RECOVERY_TIMEOUT_MS = 30_000;
 /** Reports cluster failures as violations. Rejects only if the harness itself fails. */
 export async function runRound(options: RoundOptions): Promise<RoundResult> {
   const { cluster, seed, name, durationMs, acknowledged } = options;
-  const recorder = new HistoryRecorder();
+  const recorder = new OperationRecorder();
   const keys = Array.from({ length: KEY_COUNT }, (_, at) => `${name}-${"abcdefgh"[at]}`);
   const violations: string[] = [];
   const ackTimes = new AcknowledgedWrites();
@@ -127,7 +127,7 @@ function defaultFaultGroups({ cluster, hasStrace }: RoundOptions): Record<string
 async function readAll(
   cluster: TestCluster,
   keys: readonly string[],
-  recorder: HistoryRecorder,
+  recorder: OperationRecorder,
 ): Promise<void> {
   using client = cluster.client();
   const decoder = new TextDecoder();

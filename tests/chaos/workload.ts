@@ -5,7 +5,7 @@
  */
 import { ClientError, OutcomeUnknownError, RpcClient, type ServerAddress } from "../../src/client/mod.ts";
 import type { AcknowledgedWrites } from "../../src/sim/checkers/acknowledged_writes.ts";
-import type { HistoryRecorder } from "../../src/sim/linearizability/history.ts";
+import type { OperationRecorder } from "../../src/sim/linearizability/history.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
 import type { Acknowledged } from "./stored_logs.ts";
 import { sleep } from "./waiting.ts";
@@ -19,7 +19,7 @@ export interface WorkloadOptions {
   readonly seed: number;
   /** Maximum think time between a client's calls, uniformly distributed. */
   readonly maxThinkTimeMs: number;
-  readonly recorder: HistoryRecorder;
+  readonly recorder: OperationRecorder;
   /** The workload appends its acknowledged writes to this array. */
   readonly acknowledged: Acknowledged[];
   readonly ackTimes: AcknowledgedWrites;

@@ -4,7 +4,7 @@
  * @module
  */
 import { assertEquals, assertGreater } from "@std/assert";
-import { HistoryRecorder } from "../../src/sim/linearizability/history.ts";
+import { OperationRecorder } from "../../src/sim/linearizability/history.ts";
 import { checkLinearizability, describeViolation } from "../../src/sim/linearizability/linearizability.ts";
 import { Random } from "../../src/platform/virtual/random.ts";
 import { type TestCluster, withCluster } from "../chaos/cluster.ts";
@@ -27,7 +27,7 @@ testOnProcesses(
     Deno.env.set("DENO_KV_ACCESS_TOKEN", "any-token-will-do");
     await withCluster({ hasHttp: true }, async (cluster) => {
       await cluster.waitForLeader();
-      const recorder = new HistoryRecorder();
+      const recorder = new OperationRecorder();
       const stop = new AbortController();
       const databases = await Promise.all(
         // Not the advertised address, so that failover does not direct a client to the victim.
@@ -62,7 +62,7 @@ async function runClient(
   kv: Deno.Kv,
   client: number,
   random: Random,
-  recorder: HistoryRecorder,
+  recorder: OperationRecorder,
   stop: AbortSignal,
 ): Promise<void> {
   for (let i = 0; !stop.aborted; i++) {

@@ -1,7 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import * as packraft from "../../packraft/limits.ts";
 import { ConfigError, DEFAULT_LIMITS, parseClusterConfig } from "../../src/config/mod.ts";
-import { MAX_CLUSTER_ID_BYTES, MAX_HOST_BYTES } from "../../src/config/parse.ts";
 import { goldenFile } from "../../tools/golden.ts";
 import expected from "./testdata/parse.golden" with { type: "text" };
 
@@ -20,11 +18,6 @@ peer_port = 8002
 client_port = 9002
 `;
 const TWO_NODES = NODE_1 + NODE_2;
-
-Deno.test("string length limits match those of the wire protocol", () => {
-  assertEquals(MAX_CLUSTER_ID_BYTES, packraft.MAX_CLUSTER_ID_BYTES);
-  assertEquals(MAX_HOST_BYTES, packraft.MAX_HOST_BYTES);
-});
 
 Deno.test("parseClusterConfig() reads every field", () => {
   const config = parseClusterConfig(

@@ -65,7 +65,7 @@ export class DraftyFolder implements AsyncDisposable {
   }
 
   #command(args: string[], stdin: "null" | "piped", stdout: "null" | "piped" = "null"): Deno.Command {
-    const env = { PATH: `${this.path}/bin:${Deno.env.get("PATH")}`, DRAFTY_HISTORY: "" };
+    const env = { PATH: `${this.path}/bin:${Deno.env.get("PATH")}`, DRAFTY_PROMPT_HISTORY: "" };
     const all = args.length === 0 ? ["-c", "exec 2>&1; exec sh"] : args;
     return new Deno.Command("sh", { args: all, cwd: this.path, env, stdin, stdout, stderr: "null" });
   }

@@ -1,7 +1,7 @@
 /** Runs the commands in docs/guides/cli.md against a three-node cluster. */
 import { assertEquals } from "@std/assert";
 import { HISTORY_COMMANDS } from "../../src/cli/commands/client/history_commands.ts";
-import { STORE_COMMANDS } from "../../src/cli/commands/client/store_commands.ts";
+import { KEY_COMMANDS } from "../../src/cli/commands/client/store_commands.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
@@ -61,7 +61,7 @@ testOnProcesses("the commands in docs/guides/cli.md produce the documented outpu
 
 tidyTest("docs/guides/cli.md covers every key-value command", () => {
   const source = parseExamples().map(({ command }) => `${command} `).join("\n");
-  const missing = [...STORE_COMMANDS, ...HISTORY_COMMANDS].filter(({ name }) =>
+  const missing = [...KEY_COMMANDS, ...HISTORY_COMMANDS].filter(({ name }) =>
     !source.includes(`drafty ${name} `)
   );
   assertEquals(missing.map(({ name }) => name), []);

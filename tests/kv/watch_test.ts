@@ -159,7 +159,7 @@ Deno.test("a watch resumed on another node has no gaps or duplicates", () => {
   }));
 });
 
-Deno.test("a watch behind the history reports compaction and can resume from the compacted version", () => {
+Deno.test("a watch behind the watch buffer reports compaction and can resume from the compacted version", () => {
   const machine = new KeyValueMachine(0, 512 * 1024);
   const slow = new Watcher(machine, {});
   const idle = new Watcher(machine, { keys: [bytes("quiet")] });
@@ -220,7 +220,7 @@ Deno.test("only the matching watches of ten thousand are woken, and none after c
   assertEquals(watchers.reduce((sum, { calls }) => sum + calls, 0), 2);
 });
 
-Deno.test("a watch scans a long history incrementally before delivering its event", () => {
+Deno.test("a watch scans a long watch buffer incrementally before delivering its event", () => {
   const machine = new KeyValueMachine();
   apply(machine, 1, atomic([set("first")]));
   for (let index = 2; index < 10; index++) {
@@ -375,7 +375,7 @@ Deno.test("watchers of the same keys each get every event once, however they ope
   }));
 });
 
-Deno.test("history is retained for a connected watcher up to the backlog bound, and released afterwards", () => {
+Deno.test("the watch buffer is retained for a connected watcher up to the backlog bound, and released afterwards", () => {
   const machine = new KeyValueMachine(0, 512 * 1024);
   let index = 0;
   const write = (count: number) => {
@@ -384,7 +384,7 @@ Deno.test("history is retained for a connected watcher up to the backlog bound, 
   const isCompacted = (watcher: Watcher) => watcher.take().length === 1 && watcher.isDone;
   const [fast, stalled] = [new Watcher(machine, {}), new Watcher(machine, {})];
   for (let burst = 0; burst < 2; burst++) {
-    write(60); // seven times the history size
+    write(60); // seven times the watch buffer size
     assertEquals(fast.take().length, 60);
   }
   write(5);

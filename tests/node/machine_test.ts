@@ -3,7 +3,7 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { OutcomeUnknownError, RequestError, RpcClient } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { startNode } from "../../src/server/start.ts";
+import { startBareNode } from "../../src/server/start.ts";
 import { type RunningNode, UnknownNodeError } from "../../src/node/mod.ts";
 import { type StateMachine, StateMachineError } from "../../src/state_machine/mod.ts";
 import { run } from "../cli/fake_clock_capture.ts";
@@ -77,7 +77,7 @@ class Fixture implements AsyncDisposable {
     const toml =
       `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\n`;
     const config = parseClusterConfig(toml, "the test");
-    return this.#node = await startNode({
+    return this.#node = await startBareNode({
       config,
       node: 1,
       dataDirectory: this.dataDirectory,
@@ -352,7 +352,7 @@ testOnLoopback("an invalid node id is rejected even if the directory exists", as
   );
   const dataDirectory = Deno.makeTempDirSync({ prefix: "drafty-machine-" });
   await assertRejects(
-    () => startNode({ config, node: NaN, dataDirectory }),
+    () => startBareNode({ config, node: NaN, dataDirectory }),
     UnknownNodeError,
     "NaN",
   );

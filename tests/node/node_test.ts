@@ -8,7 +8,7 @@ import {
 } from "../../packraft/mod.ts";
 import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { startNode } from "../../src/server/start.ts";
+import { startBareNode } from "../../src/server/start.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
 import { HOST, pause, readToEnd, testOnLoopback, until, untilLeader, writeAll } from "./loopback.ts";
 import { redact } from "./redact.ts";
@@ -51,7 +51,7 @@ class Fixture implements AsyncDisposable {
   }
 
   async start(): Promise<RunningNode> {
-    const running = await startNode({
+    const running = await startBareNode({
       config: this.config,
       node: 1,
       dataDirectory: this.dataDirectory,
@@ -134,7 +134,7 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("a failed startNode() releases its ports and directory, and suggests a fix", async () => {
+testOnLoopback("a failed startBareNode() releases its ports and directory, and suggests a fix", async () => {
   await using fixture = new Fixture();
   Deno.mkdirSync(fixture.dataDirectory);
   Deno.chmodSync(fixture.dataDirectory, 0o755);

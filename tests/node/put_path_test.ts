@@ -6,7 +6,7 @@ import { assert, assertEquals } from "@std/assert";
 import DOCUMENT from "../../docs/internals/ARCHITECTURE.md" with { type: "text" };
 import { connect } from "../../src/client/public.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
-import { startNode } from "../../src/server/start.ts";
+import { startBareNode } from "../../src/server/start.ts";
 import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
 import { EtcdClient } from "../http/etcd/client.ts";
@@ -41,7 +41,7 @@ testOnProcesses("a put executes every file that ARCHITECTURE.md lists for it", a
     "this test",
   );
   const dataDirectory = await Deno.makeTempDir({ prefix: "drafty-put-path-" });
-  const node = await startNode({ config, node: 1, dataDirectory, log: () => {} });
+  const node = await startBareNode({ config, node: 1, dataDirectory, log: () => {} });
   try {
     await using client = await connect(`127.0.0.1:${clientPort}`, { timeoutMs: 20_000 });
     await client.put("colour", "red"); // waits for the election

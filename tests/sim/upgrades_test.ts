@@ -7,7 +7,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
-import { checkHistory } from "../../src/sim/run.ts";
+import { checkOperations } from "../../src/sim/run.ts";
 import { generateSettings } from "../../src/sim/settings.ts";
 import { Violation } from "../../src/sim/checkers/violation.ts";
 import { World } from "../../src/sim/world.ts";
@@ -125,7 +125,7 @@ for (
         world.advanceUntil(() => world.checker.committedUpTo > written + 10, 30_000),
         "writes have stalled",
       );
-      checkHistory(world);
+      checkOperations(world);
       // A downgrade now stops the node with the required version instead of reporting divergence.
       assertThrows(() => cluster.startWith(3, OLD), Violation, "9.0.0");
     },

@@ -9,6 +9,7 @@ const BANNED_WORDS: Readonly<Record<string, string>> = {
   "askers?": "requester",
   "doors?": "listener, gateway",
   "history gone": "compacted",
+  "history digest": "log digest",
   "mend(?:s|ed|ing)?": "fix, repair",
   "(?:new|earlier|later|former) (?:life|lives)": "incarnation",
   "news": "events",
@@ -25,6 +26,7 @@ const BANNED_WORDS: Readonly<Record<string, string>> = {
   "strangers?": "unauthenticated client, foreign node",
   "troubles?": "warning, error",
   "under way": "in flight, in progress",
+  "unknown outcome error": "OutcomeUnknownError",
   "wish(?:es)?": "request",
 };
 const PATTERN = new RegExp(

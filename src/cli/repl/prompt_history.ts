@@ -11,9 +11,9 @@ import { belongsInHistory, HISTORY_SIZE } from "./line_editor.ts";
 
 const READABLE_BY_OWNER = 0o600;
 
-/** DRAFTY_HISTORY overrides the path. An empty value disables the history. */
+/** DRAFTY_PROMPT_HISTORY overrides the path. An empty value disables the history. */
 export function historyPath(variable: (name: string) => string | undefined): string | undefined {
-  const chosen = variable("DRAFTY_HISTORY");
+  const chosen = variable("DRAFTY_PROMPT_HISTORY");
   if (chosen !== undefined) return chosen === "" ? undefined : chosen;
   // The XDG specification requires ignoring relative paths.
   const state = variable("XDG_STATE_HOME");

@@ -78,7 +78,7 @@ export interface WatchOptions {
 const STABLE_MS = 1_000;
 /**
  * How long writes wait for a new watch to subscribe once its start version is known. A burst that overtook the
- * subscription could push that version out of the node's history.
+ * subscription could push that version out of the node's watch buffer.
  */
 const SUBSCRIBE_GRACE_MS = 100;
 
@@ -239,7 +239,7 @@ export class ResumableWatch {
     this.#version = version ?? this.#version;
   }
 
-  /** Delivers the current contents if the watch is new or its history was compacted. */
+  /** Delivers the current contents if the watch is new or its position was compacted. */
   async *#synchronize(
     signal: AbortSignal | undefined,
     onRead: () => void,
@@ -314,7 +314,7 @@ export class ResumableWatch {
     this.#onStatus?.(status);
   }
 
-  /** Tries every server before failing: a recently restarted node may have less history than the others. */
+  /** Tries every server before failing: a recently restarted node may have buffered fewer changes than the others. */
   #onCompacted(compactedVersion: number): void {
     this.#compactedAttempts++;
     if (this.#compactedAttempts > this.#calls.serverCount) {

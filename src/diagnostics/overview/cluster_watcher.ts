@@ -14,7 +14,7 @@ import {
 } from "../explain/cluster_reports.ts";
 import { type NodeStatus, toNodeStatuses } from "../explain/node_status.ts";
 import type { StatusOptions } from "../explain/polled_node.ts";
-import { ActivityHistory } from "./activity_history.ts";
+import { ActivityBuffer } from "./activity_buffer.ts";
 import { buildOverview } from "./overview_builder.ts";
 import type { Overview } from "./overview.ts";
 
@@ -26,14 +26,14 @@ export interface ClusterWatcherOptions extends Pick<StatusOptions, "token" | "in
   readonly wallNow: () => number;
   /** Overrides the default advice, which mentions no CLI commands. */
   readonly advise?: ClusterAdviser | undefined;
-  /** Lets the history outlive this watcher. */
-  readonly history?: ActivityHistory;
+  /** Lets the activity outlive this watcher. */
+  readonly activity?: ActivityBuffer;
 }
 
 export class ClusterWatcher {
   readonly #options: ClusterWatcherOptions;
   readonly #poller: ClusterPoller;
-  readonly #history: ActivityHistory;
+  readonly #activity: ActivityBuffer;
   #isClosed = false;
   #last: Overview | undefined;
   /** The reports behind the latest overview. */
@@ -42,7 +42,7 @@ export class ClusterWatcher {
 
   constructor(options: ClusterWatcherOptions) {
     this.#options = options;
-    this.#history = options.history ?? new ActivityHistory();
+    this.#activity = options.activity ?? new ActivityBuffer();
     const { targets, platform, token, insecure } = options;
     this.#poller = new ClusterPoller(targets, {
       platform,
@@ -94,7 +94,7 @@ export class ClusterWatcher {
     }
     const cluster = await this.#poller.poll();
     this.#cluster = cluster;
-    const activity = this.#history.merge(cluster.reports);
+    const activity = this.#activity.merge(cluster.reports);
     return this.#last = buildOverview(cluster, { atMs: platform.now(), wallMs: wallNow() }, advise, activity);
   }
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-export { ActivityHistory } from "./activity_history.ts";
+export { ActivityBuffer } from "./activity_buffer.ts";
 export { ClusterWatcher, type ClusterWatcherOptions } from "./cluster_watcher.ts";
 export type {
   BrokenLink,

@@ -19,7 +19,7 @@ import { capitalize, describeRoleReason, formatCount, formatDuration, nodeList }
 import { findRoundTripMs, findSlowness, isDiskHung, type Slowness } from "../explain/slowness.ts";
 import { isRejection, REJECTION_LABELS, UNREACHABLE_MESSAGES } from "../explain/unreachable_reason.ts";
 import { WRITE_BLOCK_MESSAGES } from "../explain/write_blocks.ts";
-import type { NodeActivity } from "./activity_history.ts";
+import type { NodeActivity } from "./activity_buffer.ts";
 import type {
   BrokenLink,
   Health,

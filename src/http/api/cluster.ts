@@ -8,7 +8,7 @@ import { ANONYMOUS } from "../../auth/mod.ts";
 import { RpcClient } from "../../client/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import { type ClusterAdviser, type Target, toJsonValue } from "../../diagnostics/mod.ts";
-import { ActivityHistory, ClusterWatcher, type Overview } from "../../diagnostics/overview/mod.ts";
+import { ActivityBuffer, ClusterWatcher, type Overview } from "../../diagnostics/overview/mod.ts";
 import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
 import type { Principal } from "../gateway/principals.ts";
 import { HttpError } from "../http_error.ts";
@@ -213,7 +213,7 @@ function membersReply(config: ClusterConfig, { leader, members }: MembersRespons
 export class ClusterWatchers {
   readonly #options: ClusterOptions;
   /** Shared, because all identities receive the same events and rates. */
-  readonly #history = new ActivityHistory();
+  readonly #activity = new ActivityBuffer();
   /** Least recently used first. */
   readonly #entries = new Map<
     Principal,
@@ -234,7 +234,7 @@ export class ClusterWatchers {
         targets: [self],
         wallNow: wallMs,
         advise,
-        history: this.#history,
+        activity: this.#activity,
       });
     known?.cancelTimer();
     this.#entries.delete(principal);

@@ -45,7 +45,7 @@ const COMMON = {
   response: { "text/event-stream": ref("EventData") },
   statuses: {
     ...HISTORY_STATUSES,
-    410: "The history has been compacted. List the keys again and watch after that version.",
+    410: "The changes have been compacted. List the keys again and watch after that version.",
   },
 } as const;
 const PARAMETERS = ["db", "key_encoding", "after", "previous", "preview", "Last-Event-ID"] as const;
@@ -172,7 +172,7 @@ export class ChangeStream implements EventStream {
         return await this.#readInTurn();
       }
       return await this.#take().then((events) => {
-        // While this watch was idle, changes to other keys may have pushed its previous position out of the history.
+        // While this watch was idle, changes to other keys may have pushed its previous position out of the watch buffer.
         const version = (events[0]?.position.version ?? 0) - 1;
         const start = this.#lastStart = version > previous.version ? { version, count: Infinity } : previous;
         if (countBytes(events) <= SMALL_INPUT_BYTES) return this.#convert(events);

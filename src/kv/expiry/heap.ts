@@ -14,7 +14,7 @@ export class Heap<Item extends HeapItem> {
   readonly #compare: (a: Item, b: Item) => number;
 
   /**
-   * @param compare must never return 0 for distinct items, or their order would depend on the heap's history
+   * @param compare must never return 0 for distinct items, or their order would depend on insertion order
    */
   constructor(compare: (a: Item, b: Item) => number) {
     this.#compare = compare;

@@ -1,5 +1,5 @@
 /**
- * The change filter of one watch. After a failover, a thousand watches may rescan the same history, so it
+ * The change filter of one watch. After a failover, a thousand watches may rescan the same changes, so it
  * matches bytes in place without allocating.
  *
  * @module

@@ -141,7 +141,7 @@ export class Watches {
     for (const watcher of this.#watchers) watcher.wake();
   }
 
-  /** Resets the history after a snapshot restore. */
+  /** Resets the watch buffer after a snapshot restore. */
   restart(compactedVersion: number): void {
     this.#log = new ChangeLog(this.#maxBytes, compactedVersion, this.#firstUnsent);
     this.#wokenAtBytes = 0;
@@ -308,7 +308,7 @@ class StoreWatcher implements Watcher, Subscription {
     return events.finish(false);
   }
 
-  /** Closes the watch and returns its final message, which reports that the history was compacted. */
+  /** Closes the watch and returns its final message, which reports that its position was compacted. */
   #closeCompacted(compactedVersion: number): Uint8Array {
     this.close();
     return new EventWriter(compactedVersion).finish(false, compactedVersion);

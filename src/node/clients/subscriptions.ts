@@ -1,6 +1,6 @@
 /**
  * A connection's subscriptions, keyed by transaction id. Events are encoded only when the connection can send
- * them; until then a subscription is just a position in the state machine's history.
+ * them; until then a subscription is just a position in the state machine's changes.
  *
  * @module
  */

@@ -1,10 +1,10 @@
 /**
  * Cluster bootstrap. A server with an empty disk bootstraps once all other voters report that they have no
- * history. `isNewCluster` forces bootstrap by assuming the same of unreachable voters.
+ * prior state. `isNewCluster` forces bootstrap by assuming the same of unreachable voters.
  *
  * That assumption can be wrong, for example if the flag was left in a unit file and the disk was later lost.
  * The server is therefore marked `forcedBootstrap` until it has an entry or a new incarnation, and rejoins
- * (`rejoin.ts`) if it sees existing history first. The mark is persisted. Otherwise a restart would make it a
+ * (`rejoin.ts`) if it sees prior state first. The mark is persisted. Otherwise a restart would make it a
  * normal voter, which could elect a leader that lacks entries it once acknowledged.
  *
  * @module
@@ -14,13 +14,13 @@ import type { Rejoining } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { PeerMessage, SenderInfo } from "../types.ts";
 
-/** Starts with an empty log if no peer has any history. Returns whether it did. */
+/** Starts with an empty log if no peer has any prior state. Returns whether it did. */
 export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllResponded: boolean): boolean {
   const isForced = state.options.isNewCluster === true;
-  const hasSeenHistory = [...role.responses.values()].some(({ diskState, term }) =>
+  const hasSeenPriorState = [...role.responses.values()].some(({ diskState, term }) =>
     diskState !== "empty" && (diskState !== "intact" || term > 0)
   );
-  if (!state.rules.mayBootstrap(isForced, hasSeenHistory)) return false;
+  if (!state.rules.mayBootstrap(isForced, hasSeenPriorState)) return false;
   if (!haveAllResponded && !(isForced && hasWaited(state, role) && haveResponded(role, role.contactedBy))) {
     return false;
   }
@@ -41,20 +41,22 @@ export function maybeAbortForcedBootstrap(
   const { suspicion } = state;
   if (suspicion?.kind !== "forcedBootstrap" || state.role.name === "rejoining") return;
   if (state.log.lastIndex > 0) return void (state.suspicion = undefined);
-  // A sender with a cluster uid has seen a commit. That proves history even if a delayed request won this
+  // A sender with a cluster uid has seen a commit. That proves prior state even if a delayed request won this
   // server's vote.
-  if (state.rules.mayBootstrap(true, clusterUid !== "" || showsHistory(message, suspicion.firstVoteTerm))) {
+  if (
+    state.rules.mayBootstrap(true, clusterUid !== "" || showsPriorState(message, suspicion.firstVoteTerm))
+  ) {
     return;
   }
   becomeRejoining(state, "damaged", "bootstrap was forced, but the cluster already exists");
 }
 
 /**
- * History is anything committed without this server, or written before its first vote. Later entries belong
+ * Prior state is anything committed without this server, or written before its first vote. Later entries belong
  * to the bootstrap it took part in. If they counted, two of three nodes would deadlock after one missed the
  * first append.
  */
-function showsHistory(message: PeerMessage, firstVoteTerm: number): boolean {
+function showsPriorState(message: PeerMessage, firstVoteTerm: number): boolean {
   const isOld = (term: number) => term > 0 && (firstVoteTerm === 0 || term < firstVoteTerm);
   switch (message.type) {
     case "PreVoteRequest":

@@ -28,7 +28,7 @@
  * Admission requires a quorum without this server. In two cases there is none, and the server needs a response
  * from every voter instead:
  *
- * - *A new cluster* (`bootstrap.ts`): all report that they have no history.
+ * - *A new cluster* (`bootstrap.ts`): all report that they have no prior state.
  * - *A moved or restored cluster* (`moved_cluster.ts`): each resumes from its files and must catch up with
  *   the most up-to-date log.
  *
@@ -114,7 +114,7 @@ function recordContact({ contactedBy }: Rejoining, from: NodeId): void {
   if (contactedBy.size < MAX_CONTACTS) contactedBy.add(from);
 }
 
-/** Returns the nodes that have made contact and may have history under a different membership. */
+/** Returns the nodes that have made contact and may have prior state under a different membership. */
 function findUnknownPeers(state: ServerState, role: Rejoining): NodeId[] {
   const learners = learnersToQuery(state, role);
   return [...role.contactedBy].filter((node) => {

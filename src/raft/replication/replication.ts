@@ -276,7 +276,7 @@ function appendNew(state: ServerState, from: NodeId, entries: readonly Entry[]):
 
 /**
  * A single conflict with a committed entry may be a corrupt message. A persistent one means that the other
- * servers were restored from older data and have a different history. Report it, or this server would wait
+ * servers were restored from older data and have a different log. Report it, or this server would wait
  * forever.
  */
 function recordContradiction(state: ServerState, leader: NodeId, index: number): void {

@@ -1,6 +1,6 @@
 /**
  * Turns a state machine subscription into responses. They are built on demand, so a slow watcher costs only
- * its cursor into the history.
+ * its cursor into the state machine's changes.
  *
  * A response without events is a progress notification: it asserts that nothing has changed. An isolated node
  * cannot know that, so it fails its subscriptions instead, and the clients switch nodes.

@@ -23,7 +23,7 @@ import { EtcdChecker } from "../etcd/checker.ts";
 import { CorruptedStates } from "../faults/corrupted_states.ts";
 import { CommittedMembers, votersIn } from "./committed_members.ts";
 import { checkSyncBeforeSend, type DiskRecord } from "./durability_checker.ts";
-import { EntryHistory, isSameBytes, isSameEntry } from "./entry_history.ts";
+import { isSameBytes, isSameEntry, SeenEntries } from "./seen_entries.ts";
 import { ReadChecker } from "./read_checker.ts";
 import { StoreChecker } from "./store_checker.ts";
 import { TimeChecker } from "./time_checker.ts";
@@ -65,8 +65,8 @@ export class Checker {
   readonly #members: CommittedMembers;
   readonly #nodes = new Map<NodeId, NodeRecord>();
   readonly #leaders = new Map<number, NodeId>();
-  readonly #votes = new VoteHistory();
-  readonly #entries = new EntryHistory();
+  readonly #votes = new SeenVotes();
+  readonly #entries = new SeenEntries();
   readonly #committed: Committed[] = [];
   readonly #applied: Applied[] = [];
   readonly #executedAt = new Map<string, number>();
@@ -513,7 +513,7 @@ function checkRecovery(node: NodeId, record: DiskRecord, recovered: Recovered): 
  * All votes cast, across restarts. A new incarnation may vote again, because rejoining must make its lost
  * votes harmless. If it does not, the Election Safety check fails.
  */
-class VoteHistory {
+class SeenVotes {
   /** Keyed by node and incarnation, then by term. */
   readonly #votes = new Map<string, Map<number, NodeId>>();
 

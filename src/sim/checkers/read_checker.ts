@@ -8,7 +8,7 @@ import type { ClientRequest, ClientResponse, ClientResponseOf } from "../../../p
 import type { Command } from "../../kv/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { AcknowledgedWrites, writtenAt } from "./acknowledged_writes.ts";
-import { isSameBytes } from "./entry_history.ts";
+import { isSameBytes } from "./seen_entries.ts";
 import { Violation } from "./violation.ts";
 
 /** A key's value as of `index`; undefined if that entry deleted it. */

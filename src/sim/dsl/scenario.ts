@@ -30,7 +30,7 @@ import { HEALTHY_NETWORK, Random } from "../../platform/virtual/mod.ts";
 import { collectLogs } from "../report/node_logs.ts";
 import {
   catchFailure,
-  checkHistory,
+  checkOperations,
   countFaults,
   countOperations,
   type Failure,
@@ -147,7 +147,7 @@ export function runScenario(
     context.clear();
     livenessPhase(world, new Random(seed, "liveness"));
     context.readAll();
-    checkHistory(world);
+    checkOperations(world);
   });
   const failure = finalFailure === undefined || finalFailure.invariant === "expectation"
     ? unmet ?? finalFailure

@@ -62,7 +62,7 @@ export class Impostor {
     const wall = new WallClock(queue, new Random(node, "wall clock of another cluster"), false);
     this.#host = new Host(node, foreignWorld, random, random, new LocalClock(queue, wall));
     this.#host.hasDisk = true;
-    this.#writeHistory(node, settings.nodes);
+    this.#writePriorState(node, settings.nodes);
     this.#host.join(undefined);
   }
 
@@ -70,7 +70,7 @@ export class Impostor {
     this.#host.kill();
   }
 
-  #writeHistory(node: NodeId, nodeCount: number): void {
+  #writePriorState(node: NodeId, nodeCount: number): void {
     const { members } = initialConfiguration(nodeCount);
     const data = MEMBERSHIP_CODEC.encode({ clusterUid: FOREIGN_UID, hasAddresses: false, members });
     const entries = Array.from({ length: FOREIGN_ENTRY_COUNT }, (_, i): Entry => {

@@ -50,7 +50,7 @@ export type Invocation =
   | { readonly client: number; readonly key: string; readonly kind: "get" | "delete" };
 
 /** Records invocations and responses. */
-export class HistoryRecorder {
+export class OperationRecorder {
   /** The operations that ended in an error, for display. To the checker, their outcome is still unknown. */
   readonly failedIds = new Set<number>();
   readonly #operations = new Map<number, Operation>();

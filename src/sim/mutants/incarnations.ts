@@ -116,7 +116,7 @@ export const INCARNATION_MUTANTS: readonly Mutant[] = [
     name: "new-cluster-flag-trusted",
     summary: "--new-cluster overrides evidence of an existing cluster",
     origin: "a flag left in a unit file",
-    rules: { mayBootstrap: (isForced, hasSeenHistory) => isForced || !hasSeenHistory },
+    rules: { mayBootstrap: (isForced, hasSeenPriorState) => isForced || !hasSeenPriorState },
     scenario: "flags-left",
   },
   {

@@ -23,7 +23,7 @@ import {
 } from "../../client/mod.ts";
 import type { EventQueue, Process, Random } from "../../platform/virtual/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
-import type { HistoryRecorder } from "../linearizability/history.ts";
+import type { OperationRecorder } from "../linearizability/history.ts";
 import type { Mutant } from "../mutant.ts";
 import type { Trace } from "../report/trace.ts";
 import { Violation } from "../checkers/violation.ts";
@@ -45,7 +45,7 @@ export interface ClientConfiguration {
 /** The part of the simulated world that a client depends on. */
 export interface ClientWorld {
   readonly queue: EventQueue;
-  readonly history: HistoryRecorder;
+  readonly history: OperationRecorder;
   readonly trace: Trace;
   readonly nodes: readonly NodeId[];
   readonly mutant: Mutant | undefined;

@@ -11,7 +11,7 @@ import { LibraryClient } from "./library_client.ts";
 import {
   advanceAsync,
   buildResult,
-  checkHistory,
+  checkOperations,
   livenessPhase,
   prepareRun,
   type RunOptions,
@@ -94,7 +94,7 @@ async function runPhases(
       `a client did not ${findUnmetGoal()} within ${COORDINATION_LIMIT_MS} ms`,
     );
   }
-  checkHistory(world);
+  checkOperations(world);
 }
 
 /** Whether any member is still running at an address the clients know. */

@@ -1,12 +1,12 @@
 /**
- * The state machine conformance test: checks each rule (`machine_rules.ts`) against many short histories
- * (`histories.ts`).
+ * The state machine conformance test: checks each rule (`machine_rules.ts`) against many short sequences
+ * (`sequences.ts`).
  *
  * @module
  */
 import type { StateMachine } from "../mod.ts";
 import { ConformanceError } from "./errors.ts";
-import { generateHistories, largeResultHistories } from "./histories.ts";
+import { generateSequences, largeResultSequences } from "./sequences.ts";
 import { type CopyInput, MachineHost } from "./machine_host.ts";
 import { APPLY_RULES, MACHINE_RULES, type MachineRule } from "./machine_rules.ts";
 import type { CheckContext } from "./check_context.ts";
@@ -21,8 +21,8 @@ export interface StateMachineSamples {
   readonly queries: readonly Uint8Array[];
   /** Queries for `subscribe`. Defaults to `queries`. */
   readonly subscriptionQueries?: readonly Uint8Array[];
-  /** The number of random histories. Defaults to 20. Histories with oversized inputs always run as well. */
-  readonly histories?: number;
+  /** The number of random command sequences. Defaults to 20. Sequences with oversized inputs always run as well. */
+  readonly sequences?: number;
 }
 
 /**
@@ -56,7 +56,7 @@ export interface StateMachineSamples {
  * samples are missing or invalid
  */
 export function checkStateMachine(create: () => StateMachine, samples: StateMachineSamples): void {
-  const { commands, queries, subscriptionQueries = queries, histories = 20 } = samples;
+  const { commands, queries, subscriptionQueries = queries, sequences = 20 } = samples;
   for (const [name, values] of Object.entries({ commands, queries, subscriptionQueries })) {
     const at = values.findIndex((sample) => !(sample instanceof Uint8Array));
     if (at < 0) continue;
@@ -73,9 +73,9 @@ export function checkStateMachine(create: () => StateMachine, samples: StateMach
   }
   const createHost = (copyInput?: CopyInput) => new MachineHost(create(), copyInput);
   let number = 0;
-  const check = (history: readonly Uint8Array[], rules: readonly MachineRule[]) => {
+  const check = (sequence: readonly Uint8Array[], rules: readonly MachineRule[]) => {
     number++;
-    const context = { create: createHost, queries, subscriptionQueries, commands: history };
+    const context = { create: createHost, queries, subscriptionQueries, commands: sequence };
     for (const { rule, findViolation } of rules) {
       const problem = attempt(findViolation, context);
       if (problem === undefined) continue;
@@ -86,13 +86,13 @@ export function checkStateMachine(create: () => StateMachine, samples: StateMach
         : "";
       throw new ConformanceError(
         "brokenMachine",
-        `state machine "${create().name}" violates its contract: ${rule}. In history ${number}, ${problem}${hint}`,
+        `state machine "${create().name}" violates its contract: ${rule}. In sequence ${number}, ${problem}${hint}`,
         rule,
       );
     }
   };
-  for (const history of generateHistories(commands, histories)) check(history, MACHINE_RULES);
-  for (const history of largeResultHistories(commands)) check(history, APPLY_RULES);
+  for (const sequence of generateSequences(commands, sequences)) check(sequence, MACHINE_RULES);
+  for (const sequence of largeResultSequences(commands)) check(sequence, APPLY_RULES);
   // Checked last, so that a `requiredLevel()` that throws is reported as a rule violation.
   const host = createHost();
   if (commands.every((command) => host.requiredLevel(command) === Infinity)) {

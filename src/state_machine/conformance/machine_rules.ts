@@ -44,7 +44,7 @@ export interface MachineRule {
   readonly findViolation: (context: CheckContext) => string | undefined;
 }
 
-/** The rules that only call `apply()`, and are cheap enough for many more histories. */
+/** The rules that only call `apply()`, and are cheap enough for many more sequences. */
 export const APPLY_RULES: readonly MachineRule[] = [{
   rule: "apply() and advanceTime() must not throw",
   findViolation: checkApplyDoesNotThrow,
@@ -442,7 +442,7 @@ function checkSubscriberIsolation(
   }
 }
 
-/** Far more events than a history can produce. Keeps an endless subscription from hanging the check. */
+/** Far more events than a sequence can produce. Keeps an endless subscription from hanging the check. */
 const MAX_NEXT_CALLS = 100_000;
 
 /**

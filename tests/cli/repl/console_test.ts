@@ -7,7 +7,7 @@ import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { CONSOLE_COMMANDS } from "../../../src/observability/console/mod.ts";
 import { isSameHost } from "../../../src/node/net/addresses.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
-import { startNode } from "../../../src/server/start.ts";
+import { startBareNode } from "../../../src/server/start.ts";
 import type { NodeOptions, RunningNode } from "../../../src/node/mod.ts";
 import { permitted, run, runWith } from "../capture.ts";
 import { atomic, mutation } from "../../kv/store_commands.ts";
@@ -44,7 +44,7 @@ function consoleTest(
       const config = parseClusterConfig(clusterToml(1, ports), "the test");
       const recorded = new RecordedLog();
       const log = recorded.write;
-      const node = await startNode({
+      const node = await startBareNode({
         config,
         node: 1,
         dataDirectory: folder,

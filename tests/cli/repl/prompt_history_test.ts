@@ -5,13 +5,13 @@ import { permitted } from "../capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write");
 
-Deno.test("the history path is DRAFTY_HISTORY or defaults to the XDG state directory", () => {
+Deno.test("the history path is DRAFTY_PROMPT_HISTORY or defaults to the XDG state directory", () => {
   const path = (variables: Record<string, string>) => historyPath((name) => variables[name]);
   assertEquals(path({ HOME: "/home/ann" }), "/home/ann/.local/state/drafty/history");
   assertEquals(path({ HOME: "/home/ann", XDG_STATE_HOME: "/s" }), "/s/drafty/history");
   assertEquals(path({ HOME: "/home/ann", XDG_STATE_HOME: "s" }), "/home/ann/.local/state/drafty/history");
-  assertEquals(path({ HOME: "/home/ann", DRAFTY_HISTORY: "/h" }), "/h");
-  assertEquals(path({ HOME: "/home/ann", DRAFTY_HISTORY: "" }), undefined);
+  assertEquals(path({ HOME: "/home/ann", DRAFTY_PROMPT_HISTORY: "/h" }), "/h");
+  assertEquals(path({ HOME: "/home/ann", DRAFTY_PROMPT_HISTORY: "" }), undefined);
   assertEquals(path({}), undefined);
 });
 

@@ -229,9 +229,9 @@ async function prompt(server: FakeServer, ...args: string[]): Promise<Repl> {
 
 // Keep test commands out of the developer's history file.
 if (isAllowed) {
-  Deno.env.set("DRAFTY_HISTORY", "");
+  Deno.env.set("DRAFTY_PROMPT_HISTORY", "");
   // Other test files share this process.
-  addEventListener("unload", () => Deno.env.delete("DRAFTY_HISTORY"));
+  addEventListener("unload", () => Deno.env.delete("DRAFTY_PROMPT_HISTORY"));
 }
 
 promptTest("the REPL stays open after a result, an error or a missing key", async (server, cluster) => {

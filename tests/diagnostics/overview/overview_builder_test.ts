@@ -1,6 +1,6 @@
 /** Tests the cluster overview built from status reports. */
 import { assertEquals } from "@std/assert";
-import { ActivityHistory } from "../../../src/diagnostics/overview/mod.ts";
+import { ActivityBuffer } from "../../../src/diagnostics/overview/mod.ts";
 import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { follower, leader, report } from "../explain/node_reports.ts";
 import { fakeOverview, withFields } from "./fake_overview.ts";
@@ -173,9 +173,9 @@ Deno.test("an outage appears once, whichever nodes saw its start and its end", (
 });
 
 Deno.test("a node's events outlast its outage and its restart", () => {
-  const history = new ActivityHistory();
+  const buffer = new ActivityBuffer();
   const [first, second] = [peerEvent(1, "peerDown"), peerEvent(2, "peerUp")];
-  for (const _ of [1, 2]) history.merge([report(1, { events: [first] })]);
-  assertEquals(history.merge([])[0]?.events, [first]);
-  assertEquals(history.merge([report(1, { events: [second] })])[0]?.events, [first, second]);
+  for (const _ of [1, 2]) buffer.merge([report(1, { events: [first] })]);
+  assertEquals(buffer.merge([])[0]?.events, [first]);
+  assertEquals(buffer.merge([report(1, { events: [second] })])[0]?.events, [first, second]);
 });

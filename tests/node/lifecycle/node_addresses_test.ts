@@ -8,7 +8,7 @@ import { DraftyError, PacketReader } from "../../../packraft/mod.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
-import { startNode } from "../../../src/server/start.ts";
+import { startBareNode } from "../../../src/server/start.ts";
 import type { NodeOptions } from "../../../src/node/mod.ts";
 import { HOST, testOnLoopback } from "../loopback.ts";
 import { RecordedLog } from "../recorded_log.ts";
@@ -52,7 +52,7 @@ async function withNode(
       ? {}
       : { address: { host: settings.address, peerPort: peer, clientPort: client } }),
   };
-  const running = await startNode(options);
+  const running = await startBareNode(options);
   try {
     await use([peer, client], log);
   } finally {
@@ -83,7 +83,7 @@ testOnLoopback(
     for (const more of ["", '[access]\ntokens = "tokens.toml"\n']) {
       const config = parseClusterConfig(text + more, "the test");
       const error = await assertRejects(
-        () => startNode({ config, node: 1, dataDirectory: `${directory}/1`, log: () => {} }),
+        () => startBareNode({ config, node: 1, dataDirectory: `${directory}/1`, log: () => {} }),
         DraftyError,
       );
       assertEquals(error.code, "exposed");

@@ -19,7 +19,7 @@ function commandsOf({ entries }: Pick<Disk, "entries">): string[] {
 }
 
 class Run {
-  readonly history: string[] = [];
+  readonly steps: string[] = [];
   readonly #random: () => number;
   readonly #cluster: TestCluster;
   readonly #backups = new Map<NodeId, Disk>();
@@ -30,7 +30,7 @@ class Run {
   constructor(seed: number) {
     this.#random = seededRandom(seed);
     const size = 3 + this.#pick(3);
-    this.history.push(`seed ${seed}, ${size} nodes`);
+    this.steps.push(`seed ${seed}, ${size} nodes`);
     this.#cluster = new TestCluster(size);
     this.#cluster.elect(1);
   }
@@ -65,7 +65,7 @@ class Run {
     for (const id of this.#ids) this.#cluster.crash(id);
     for (const [at, id] of this.#ids.entries()) {
       const disk = structuredClone(disks[at] ?? this.#cluster.server(id).disk);
-      this.history.push(`node ${id} has ${disk.entries.length} entries`);
+      this.steps.push(`node ${id} has ${disk.entries.length} entries`);
       // Some directories stay in place, so their nodes skip the rejoin protocol.
       const isMoved = disks[at] === this.#backups.get(id) || this.#random() < 0.6;
       this.#cluster.server(id).disk = {
@@ -77,7 +77,7 @@ class Run {
     this.#injectFaults();
     this.#cluster.wait(40 * ELECTION_MAX_MS, 10);
     const [leader, second] = this.#cluster.leaders;
-    const report = this.history.join("; ");
+    const report = this.steps.join("; ");
     assertEquals([typeof leader, second], ["number", undefined], `expected exactly one leader: ${report}`);
     const log = leader === undefined ? [] : this.#cluster.server(leader).log;
     const has = new Set(commandsOf({ entries: log }));
@@ -97,7 +97,7 @@ class Run {
       this.#cluster.wait(this.#pick(400));
       if (this.#random() < 0.5) this.#cluster.restart(id);
       else this.#cluster.partition(this.#ids.filter((other) => other !== id));
-      this.history.push(`fault on node ${id}`);
+      this.steps.push(`fault on node ${id}`);
       this.#cluster.wait(this.#pick(1_500));
       this.#cluster.heal();
     }
@@ -125,12 +125,12 @@ class Run {
     if (id > 7) return;
     this.#cluster.change(leader, register(id));
     this.#cluster.add(id, { diskState: "empty" });
-    this.history.push(`node ${id} joins`);
+    this.steps.push(`node ${id} joins`);
   }
 
   #wipe(id: NodeId): void {
     this.#cluster.wipe(id);
-    this.history.push(`node ${id} gets a new disk`);
+    this.steps.push(`node ${id} gets a new disk`);
   }
 
   #pick(count: number): number {

@@ -22,7 +22,7 @@ import { type InvariantName, INVARIANTS } from "../../../src/sim/checkers/invari
 import { Random } from "../../../src/platform/virtual/random.ts";
 import { findMutant } from "../../../src/sim/mutants/mod.ts";
 import { runMutant } from "../../../src/sim/mutants/run.ts";
-import { catchFailure, checkHistory, livenessPhase, runSeed } from "../../../src/sim/run.ts";
+import { catchFailure, checkOperations, livenessPhase, runSeed } from "../../../src/sim/run.ts";
 import { generateSettings } from "../../../src/sim/settings.ts";
 import { type StoreChecker, WatchChecker } from "../../../src/sim/checkers/store_checker.ts";
 import { Violation } from "../../../src/sim/checkers/violation.ts";
@@ -701,7 +701,7 @@ function findLivenessFailure(prepare: (world: World) => void): InvariantName | u
   return catchFailure(world, () => {
     prepare(world);
     livenessPhase(world, new Random(ALL_IN_THE_CORE, "liveness"));
-    checkHistory(world);
+    checkOperations(world);
   })?.invariant;
 }
 

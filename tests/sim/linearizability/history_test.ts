@@ -1,12 +1,12 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { HistoryRecorder } from "../../../src/sim/linearizability/history.ts";
+import { OperationRecorder } from "../../../src/sim/linearizability/history.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/history.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
 Deno.test("operations() is in invocation order, with calls and responses numbered by one counter", () => {
-  const history = new HistoryRecorder();
+  const history = new OperationRecorder();
   const put = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   const get = history.invoke({ client: 2, key: "k", kind: "get" });
   const removal = history.invoke({ client: 3, key: "k", kind: "delete" });
@@ -21,7 +21,7 @@ Deno.test("operations() is in invocation order, with calls and responses numbere
 });
 
 Deno.test("operations() keeps a call without a response as an unknown outcome", () => {
-  const history = new HistoryRecorder();
+  const history = new OperationRecorder();
   const id = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   assertEquals(history.operations(), [
     { id, client: 1, key: "k", kind: "put", input: "a", invokedAt: 1, returnedAt: undefined },
@@ -29,7 +29,7 @@ Deno.test("operations() keeps a call without a response as an unknown outcome", 
 });
 
 Deno.test("complete() distinguishes a get of a missing key from a get without a response", () => {
-  const history = new HistoryRecorder();
+  const history = new OperationRecorder();
   const completed = history.invoke({ client: 1, key: "k", kind: "get" });
   history.invoke({ client: 2, key: "k", kind: "get" });
   history.complete(completed, undefined);
@@ -37,7 +37,7 @@ Deno.test("complete() distinguishes a get of a missing key from a get without a 
 });
 
 Deno.test("drop() removes a call that is known to have had no effect", () => {
-  const history = new HistoryRecorder();
+  const history = new OperationRecorder();
   const dropped = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   const kept = history.invoke({ client: 1, key: "k", kind: "put", input: "b" });
   history.drop(dropped);
@@ -45,7 +45,7 @@ Deno.test("drop() removes a call that is known to have had no effect", () => {
 });
 
 Deno.test("complete() and drop() reject an id that is not pending", () => {
-  const history = new HistoryRecorder();
+  const history = new OperationRecorder();
   const id = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   history.complete(id, undefined);
   golden("already-completed", assertThrows(() => history.complete(id, undefined), RangeError).message);
@@ -54,7 +54,7 @@ Deno.test("complete() and drop() reject an id that is not pending", () => {
 });
 
 Deno.test("complete() rejects a result of the wrong type", () => {
-  const history = new HistoryRecorder();
+  const history = new OperationRecorder();
   const put = history.invoke({ client: 1, key: "k", kind: "put", input: "a" });
   const get = history.invoke({ client: 1, key: "k", kind: "get" });
   const removal = history.invoke({ client: 1, key: "k", kind: "delete" });

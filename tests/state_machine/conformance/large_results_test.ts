@@ -34,7 +34,7 @@ function checkQueue(take: Take, maxJobLength: number): void {
     };
   };
   const commands = ['{"push":"a"}', '{"push":"b"}', "pop"].map(bytes);
-  checkStateMachine(create, { commands, queries: [bytes("")], histories: 1 });
+  checkStateMachine(create, { commands, queries: [bytes("")], sequences: 1 });
 }
 
 const OVERSIZED: readonly (readonly [string, Take, number])[] = [

@@ -87,13 +87,13 @@ slowTest("the key-value store conforms, including with large snapshot pages", ()
       }),
       encodeStoreQuery("watch", { database: "other", keys: [], ranges: [], afterVersion: 0 }),
     ],
-    histories: 5,
+    sequences: 5,
   });
 });
 
 slowTest("the example counter's digest distinguishes sums that differ only above 32 bits", () => {
   const commands = [1, 2 ** 32, -(2 ** 33)].map((step) => encoder.encode(`${step}`));
-  checkStateMachine(() => new Counter(), { commands, queries: [new Uint8Array()], histories: 1 });
+  checkStateMachine(() => new Counter(), { commands, queries: [new Uint8Array()], sequences: 1 });
 });
 
 /** These always break the same rule, but not always at the same command. */
@@ -121,7 +121,7 @@ slowTest("checkStateMachine() passes the snapshot's last applied index to restor
       this.#index = lastApplied;
     }
   }
-  checkStateMachine(() => new Indexed(), { ...SAMPLES, histories: 2 });
+  checkStateMachine(() => new Indexed(), { ...SAMPLES, sequences: 2 });
 });
 
 slowTest("checkStateMachine() allows closing a slow reader's subscription", () => {
@@ -144,7 +144,7 @@ slowTest("checkStateMachine() allows closing a slow reader's subscription", () =
       };
     }
   }
-  checkStateMachine(() => new Impatient(), { ...SAMPLES, histories: 2 });
+  checkStateMachine(() => new Impatient(), { ...SAMPLES, sequences: 2 });
 });
 
 Deno.test("checkStateMachine() protects the samples from modification", () => {

@@ -10,7 +10,7 @@ import { QUEUE_COMMANDS } from "../queue/queue_commands.ts";
 import type { ClientCommand } from "./client_context.ts";
 import { CA_OPTION, INSECURE_OPTION, TOKEN_FILE_OPTION } from "./credentials.ts";
 import { HISTORY_COMMANDS } from "./history_commands.ts";
-import { GUID, LONG_TIMEOUT_MS, STALE, STORE_COMMANDS } from "./store_commands.ts";
+import { GUID, KEY_COMMANDS, LONG_TIMEOUT_MS, STALE } from "./store_commands.ts";
 
 /** The options of every request. */
 export const REQUEST_OPTIONS: readonly Option[] = [
@@ -45,7 +45,7 @@ const machine = () => import("./machine_actions.ts");
 const members = () => import("../cluster/member_actions.ts");
 
 export const CLIENT_COMMANDS: readonly ClientCommand[] = [
-  ...STORE_COMMANDS,
+  ...KEY_COMMANDS,
   ...HISTORY_COMMANDS,
   ...LEASE_COMMANDS,
   ...QUEUE_COMMANDS,

@@ -89,7 +89,7 @@ export const LONG_TIMEOUT_MS = 10 * 60_000;
 const entries = () => import("./entry_actions.ts");
 const keys = () => import("./key_actions.ts");
 
-export const STORE_COMMANDS: readonly ClientCommand[] = [
+export const KEY_COMMANDS: readonly ClientCommand[] = [
   {
     name: "put",
     group: "keys",

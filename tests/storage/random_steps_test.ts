@@ -78,7 +78,7 @@ function withSnapshot(state: PersistentState, snapshot: readonly Entry[] | undef
   return state.log[last.index - 1]?.term === last.term ? state : { ...state, log: snapshot };
 }
 
-function runHistory(seed: number, steps: readonly Step[]): void {
+function runSteps(seed: number, steps: readonly Step[]): void {
   const disk = createDisk(seed, { ...CRASH_FAULTS, shortWrite: 0.2 });
   let opened = open(disk, { segmentBytes: 2048 });
   // The states from the last synced to the newest, one per record, and the candidates for the latest durable
@@ -215,7 +215,7 @@ slowTest(
   "no sequence of appends, rotations, snapshots and crashes loses synced data",
   () => {
     fc.assert(
-      fc.property(fc.nat(), fc.array(STEP, { maxLength: 60, size: "max" }), runHistory),
+      fc.property(fc.nat(), fc.array(STEP, { maxLength: 60, size: "max" }), runSteps),
       { numRuns: 1000 },
     );
   },

@@ -8,7 +8,7 @@ import type { Entry } from "../../../packraft/mod.ts";
 import type { NodeId } from "../../raft/mod.ts";
 import { Violation } from "./violation.ts";
 
-export class EntryHistory {
+export class SeenEntries {
   /** By term, then by index: the entry, and the term of the one before it. */
   readonly #terms = new Map<number, Map<number, { readonly entry: Entry; readonly prevTerm: number }>>();
 

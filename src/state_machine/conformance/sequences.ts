@@ -1,12 +1,12 @@
 /**
- * Generates command histories from samples, corrupted samples and random bytes. They are seeded, so failures
+ * Generates command sequences from samples, corrupted samples and random bytes. They are seeded, so failures
  * are reproducible.
  *
  * @module
  */
 import { MAX_COMMAND_BYTES, MAX_RESULT_BYTES } from "../../../packraft/mod.ts";
 
-const MAX_HISTORY_COMMANDS = 60;
+const MAX_SEQUENCE_COMMANDS = 60;
 const MAX_NOISE_BYTES = 40;
 /** Too long to echo in a result. */
 const LONG_BYTES = 2 * MAX_RESULT_BYTES;
@@ -17,33 +17,33 @@ const MAX_PADDING_OFFSETS = 32;
 
 type RandomInt = (limit: number) => number;
 
-/** Yields `count` mixed histories, then a single one with very long commands, which are slow to check. */
-export function* generateHistories(samples: readonly Uint8Array[], count: number): Generator<Uint8Array[]> {
-  for (let seed = 1; seed <= count; seed++) yield mixedHistory(samples, seed);
-  yield longHistory(samples, count + 1);
+/** Yields `count` mixed sequences, then a single one with very long commands, which are slow to check. */
+export function* generateSequences(samples: readonly Uint8Array[], count: number): Generator<Uint8Array[]> {
+  for (let seed = 1; seed <= count; seed++) yield mixedSequence(samples, seed);
+  yield longSequence(samples, count + 1);
 }
 
 /** All samples in order, followed by a mix of intact samples, corrupted samples and random bytes. */
-function mixedHistory(samples: readonly Uint8Array[], seed: number): Uint8Array[] {
+function mixedSequence(samples: readonly Uint8Array[], seed: number): Uint8Array[] {
   const randomInt = createRandom(seed);
-  const history = [...samples];
-  while (history.length < Math.max(MAX_HISTORY_COMMANDS, 2 * samples.length)) {
+  const sequence = [...samples];
+  while (sequence.length < Math.max(MAX_SEQUENCE_COMMANDS, 2 * samples.length)) {
     const sample = oneOf(samples, randomInt);
     const kind = randomInt(8);
-    if (kind > 2) history.push(sample);
-    else if (kind === 2) history.push(sample.slice(0, randomInt(sample.length + 1)));
-    else if (kind === 1) history.push(sample.map((byte, at) => at === seed % 8 ? randomInt(256) : byte));
-    else history.push(randomBytes(randomInt(MAX_NOISE_BYTES), randomInt));
+    if (kind > 2) sequence.push(sample);
+    else if (kind === 2) sequence.push(sample.slice(0, randomInt(sample.length + 1)));
+    else if (kind === 1) sequence.push(sample.map((byte, at) => at === seed % 8 ? randomInt(256) : byte));
+    else sequence.push(randomBytes(randomInt(MAX_NOISE_BYTES), randomInt));
   }
   return [
-    ...history,
+    ...sequence,
     randomBytes(randomInt(LONG_BYTES), randomInt),
     pad(oneOf(samples, randomInt), randomInt(LONG_BYTES)),
   ];
 }
 
 /** Pads every sample, because each kind of command may have its own parser. */
-function longHistory(samples: readonly Uint8Array[], seed: number): Uint8Array[] {
+function longSequence(samples: readonly Uint8Array[], seed: number): Uint8Array[] {
   const randomInt = createRandom(seed);
   return [
     ...samples,
@@ -55,10 +55,10 @@ function longHistory(samples: readonly Uint8Array[], seed: number): Uint8Array[]
 }
 
 /**
- * Histories in which one command may return what others have stored, as a queue's pop does. Each sample is padded at
+ * Sequences in which one command may return what others have stored, as a queue's pop does. Each sample is padded at
  * several offsets, because padding at the end would only make a format such as JSON invalid.
  */
-export function* largeResultHistories(samples: readonly Uint8Array[]): Generator<Uint8Array[]> {
+export function* largeResultSequences(samples: readonly Uint8Array[]): Generator<Uint8Array[]> {
   for (const sample of samples) {
     const step = Math.ceil(sample.length / MAX_PADDING_OFFSETS);
     for (let offset = sample.length; offset > 0; offset -= step) {

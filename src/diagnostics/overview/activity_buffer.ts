@@ -8,7 +8,7 @@ import type { NodeReport } from "../explain/cluster_reports.ts";
 
 export type NodeActivity = Pick<NodeReport, "node" | "events" | "rates">;
 
-export class ActivityHistory {
+export class ActivityBuffer {
   /** Least recently reported first. */
   readonly #nodes = new Map<number, NodeActivity>();
 
