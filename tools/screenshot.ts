@@ -59,14 +59,14 @@ async function captureDashboard(
 async function capturePlayground(executablePath: string): Promise<void> {
   await using server = await startPlayground();
   await using browser = await chromium.launch({ executablePath, args: ["--disable-gpu"] });
-  const page = await browser.newPage({ viewport: { width: 1280, height: 864 } });
+  const page = await browser.newPage({ viewport: { width: 1280, height: 908 } });
   await page.goto(`${server.url}#lesson=partition`);
   await page.getByLabel("Speed").selectOption("1");
   for (let i = 0; i < 2; i++) await page.getByRole("button", { name: "Continue" }).click();
   await page.getByText("There are two leaders").waitFor();
   await page.getByLabel("Speed").selectOption("0.05");
   const timeline = page.getByLabel("Timeline");
-  await timeline.fill(`${Number(await timeline.inputValue()) + 10}`); // messages in mid-flight
+  await timeline.fill(`${Number(await timeline.inputValue()) + 72}`); // after the first acknowledgements
   await timeline.blur();
   await page.screenshot({ path: fileURLToPath(new URL("../docs/images/playground.png", import.meta.url)) });
 }

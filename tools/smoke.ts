@@ -55,7 +55,9 @@ async function smokeTest(program: string, cwd: string, children: Deno.ChildProce
 
   step = "the playground";
   requireText(await run("playground", "--out", "playground"), "Wrote");
-  requireText(await Deno.readTextFile(`${cwd}/playground/worker.js`), "postMessage");
+  const worker = await Deno.readTextFile(`${cwd}/playground/worker.js`);
+  requireText(worker, "postMessage");
+  requireText(worker, "export const RAFT_RULES"); // the source that it displays
 
   step = "starting a node";
   const [peer, client, http] = freePorts("127.0.0.1", 3);

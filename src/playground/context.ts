@@ -5,11 +5,13 @@
  */
 import { type Mutant, ScenarioContext, type Settings, type SimClient, type World } from "../sim/mod.ts";
 import type { Recorder } from "./recorder.ts";
-import type { Caption, LessonInfo } from "./recording.ts";
+import type { Caption, LessonInfo, Message } from "./recording.ts";
 
 /** The one-way latency of every link, long enough for messages to be seen next to the timers. */
 export const DELAY_MS = 30;
 const SLOW_LINK_MS = 3 * DELAY_MS;
+/** Several round trips, but short enough that a write commits before the client retries it. */
+export const SLOW_SYNC_MS = 200;
 
 export interface Lesson extends LessonInfo {
   readonly nodes: number;
@@ -73,6 +75,11 @@ export class LessonContext extends ScenarioContext {
     return this.view(node)?.commitIndex ?? 0;
   }
 
+  /** A message in flight, by the name that the page shows. */
+  findMessage(name: string): Message | undefined {
+    return this.#recorder.inFlight.find((message) => message.name === name);
+  }
+
   /** The value of x in a node's state machine. */
   x(node: number): string {
     return new TextDecoder().decode(this.#world.host(node).replica?.store.get(new TextEncoder().encode("x")));
@@ -108,7 +115,14 @@ export class LessonContext extends ScenarioContext {
         return host().pause(Infinity);
       case "resume":
         this.#recorder.addEvent("fault", `node ${name} resumes`);
-        return host().heal();
+        return host().resume();
+      case "slow-disk":
+        return this.#setSyncMs(host().id, SLOW_SYNC_MS);
+      case "restore-disk":
+        return this.#setSyncMs(host().id, this.#world.settings.syncMs);
+      case "drop":
+        if (!/^\d+$/.test(name ?? "")) throw new RangeError(`"${command}" has no message number`);
+        return this.#recorder.drop(Number(name));
       case "timeout":
         this.#recorder.addEvent("fault", `the election timer of node ${name} is forced to expire`);
         return host().requestRole("candidate");
@@ -147,6 +161,11 @@ export class LessonContext extends ScenarioContext {
     }
     this.wipe(node);
     this.perform(`restart ${node}`);
+  }
+
+  #setSyncMs(node: number, syncMs: number): void {
+    this.#world.host(node).diskFaults.syncMs = syncMs;
+    this.#recorder.addEvent("fault", `the disk of node ${node} now takes ${syncMs} ms per fsync`);
   }
 
   #changeLink(change: "cut" | "slow" | "restore", a: number, b: number): void {

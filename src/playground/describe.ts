@@ -14,7 +14,7 @@ import {
 import type { Operation } from "../sim/mod.ts";
 import type { Frame, LogCell, Message } from "./recording.ts";
 
-type Description = Omit<Message, "from" | "to" | "departMs" | "arriveMs">;
+type Description = Omit<Message, "id" | "from" | "to" | "departMs" | "arriveMs">;
 
 export function describePacket(packet: Packet, from: number): Description | undefined {
   const { type, ...ownFields } = packet.message;
@@ -28,14 +28,16 @@ export function describePacket(packet: Packet, from: number): Description | unde
     isAccepted: type.endsWith("Response") ? isAccepted : undefined,
     fields: Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, formatField(value)])),
   });
+  // The reply to a handshake must not look like the acknowledgement of the write that follows it.
+  const kind = type.startsWith("Hello") ? "other" : "client";
   switch (packet.family) {
     case "peer":
       return describe(formatPeerMessage(packet.message), describePeerMessage(packet.message, from));
     case "request":
-      return describe(formatClientRequest(packet.message), { kind: "client" });
+      return describe(formatClientRequest(packet.message), { kind });
     case "response": {
       const isAccepted = type !== "ErrorResponse" && type !== "RedirectResponse";
-      return describe(formatClientResponse(packet.message), { kind: "client", isAccepted });
+      return describe(formatClientResponse(packet.message), { kind, isAccepted });
     }
     default:
       return undefined;
@@ -98,18 +100,19 @@ const CELLS = new WeakMap<Entry, LogCell>();
 
 /** Returns the same object for the same entry, so that frames share it. */
 export function describeEntry(entry: Entry): LogCell {
-  const cell = CELLS.get(entry) ?? { index: entry.index, term: entry.term, label: formatEntry(entry) };
+  const cell = CELLS.get(entry) ?? { index: entry.index, term: entry.term, ...describePayload(entry) };
   CELLS.set(entry, cell);
   return cell;
 }
 
-function formatEntry({ kind, data }: Entry): string {
-  if (kind !== "command") return kind === "noop" ? "no-op" : "config";
+function describePayload({ kind, data }: Entry): Pick<LogCell, "label" | "writeId"> {
+  if (kind !== "command") return { label: kind === "noop" ? "no-op" : "config" };
   try {
-    const { kind, key, value } = decodeCommand(data);
-    return kind === "put" ? `${previewText(key)}=${previewText(value)}` : `del ${previewText(key)}`;
+    const { kind, key, value, clientId, sequence } = decodeCommand(data);
+    const label = kind === "put" ? `${previewText(key)}=${previewText(value)}` : `del ${previewText(key)}`;
+    return { label, writeId: `${clientId.toHex()}/${sequence}` };
   } catch {
-    return "command"; // a transaction or lease, or an entry that a mutant has corrupted
+    return { label: "command" }; // a transaction or lease, or an entry that a mutant has corrupted
   }
 }
 

@@ -4,13 +4,15 @@
  *
  * @module
  */
-import { catchFailure, runVariant, SETTINGS, type Settings, World } from "../sim/mod.ts";
+import { encodePacket } from "../../packraft/mod.ts";
+import { catchFailure, decodePackets, runVariant, SETTINGS, type Settings, World } from "../sim/mod.ts";
 import { MUTANTS } from "../sim/mutants/mod.ts";
 import { SCENARIOS } from "../sim/scenarios/mod.ts";
 import { BUGS } from "./bugs.ts";
 import { DELAY_MS, favour, type Lesson, LessonContext } from "./context.ts";
 import { Recorder } from "./recorder.ts";
 import type { LessonInfo, Recording } from "./recording.ts";
+import { findRuleSource } from "./rule_source.ts";
 import { SANDBOX, TOUR } from "./tour.ts";
 
 const LESSONS = [SANDBOX, ...TOUR, ...BUGS];
@@ -50,6 +52,8 @@ export function recordLesson(link: URLSearchParams, untilMs: number, seed = 1): 
     onCreate(world) {
       recorder.attach(world);
       recorder.tolerateViolations();
+      // Messages that are written together must not be dropped together.
+      world.streams.split = (bytes) => [...decodePackets(bytes)].map((packet) => encodePacket(packet));
       favour(world, 1);
     },
   });
@@ -132,7 +136,7 @@ async function recordSimulation(link: URLSearchParams): Promise<Omit<Recording, 
 }
 
 function describeLesson({ run: _, ...info }: Lesson): LessonInfo {
-  return info;
+  return info.rule === undefined ? info : { ...info, source: findRuleSource(info.name) };
 }
 
 function findNamed<T extends { readonly name: string }>(

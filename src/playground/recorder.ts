@@ -1,8 +1,9 @@
 /**
- * Observes a simulated world between events and records frames. It never changes the course of a run.
+ * Observes a simulated world between events and records frames. Only `drop` changes the course of a run.
  *
  * @module
  */
+import { type Entry, splitBatches } from "../../packraft/mod.ts";
 import type { Transit } from "../platform/virtual/mod.ts";
 import { RAFT_RULES, type RaftView, type Rules } from "../raft/mod.ts";
 import {
@@ -19,6 +20,8 @@ import type { Caption, Frame, LogCell, Message, NodeState, Recording, RunEvent }
 
 const MAX_LOG_CELLS = 40;
 const MAX_OPERATIONS = 5;
+/** A disk is shown as slow if an fsync takes this long. */
+const MIN_SLOW_SYNC_MS = 50;
 
 /** Other invariants are listed only if they are violated first or end the run. */
 const LISTED_INVARIANTS: Partial<Record<InvariantName, string>> = {
@@ -42,6 +45,8 @@ export class Recorder {
   readonly #nodes = new Map<Host, { readonly view: RaftView | undefined; readonly state: NodeState }>();
   #events: RunEvent[] = [];
   #inFlight: Message[] = [];
+  readonly #transits = new WeakMap<Message, Transit>();
+  #messageCount = 0;
   #arrived: Message[] = [];
   #operations: Frame["operations"] = [];
   #keys: string[] = [];
@@ -77,6 +82,21 @@ export class Recorder {
       return actual;
     };
     return Object.fromEntries(names.map((name) => [name, (...args: unknown[]) => decide(name, args)]));
+  }
+
+  get inFlight(): readonly Message[] {
+    return this.#inFlight;
+  }
+
+  /** Does nothing if the message has arrived or was already dropped. */
+  drop(id: number): void {
+    const message = this.#inFlight.find((message) => message.id === id);
+    if (message === undefined || message.droppedAtMs !== undefined) return;
+    this.#transits.get(message)?.drop();
+    // Earlier frames share the original.
+    this.#inFlight[this.#inFlight.indexOf(message)] = { ...message, droppedAtMs: this.#world.queue.nowMs };
+    const { name, from, to } = message;
+    this.addEvent("fault", `${name} from ${formatHost(from)} to ${formatHost(to)} is dropped`);
   }
 
   addEvent(kind: string, text: string): void {
@@ -122,12 +142,16 @@ export class Recorder {
     }
   }
 
-  #onTransit({ from, to, bytes, arriveMs }: Transit): void {
+  #onTransit(transit: Transit): void {
+    const { from, to, bytes, arriveMs } = transit;
     const departMs = this.#world.queue.nowMs;
     try {
       for (const packet of decodePackets(bytes)) {
         const description = describePacket(packet, from);
-        if (description !== undefined) this.#inFlight.push({ from, to, departMs, arriveMs, ...description });
+        if (description === undefined) continue;
+        const message = { id: ++this.#messageCount, from, to, departMs, arriveMs, ...description };
+        this.#inFlight.push(message);
+        this.#transits.set(message, transit);
       }
     } catch {
       // A partial or corrupt frame is for its receiver to handle.
@@ -164,15 +188,16 @@ export class Recorder {
 
   #captureArrivals(): void {
     const { queue: { nowMs }, network, hosts } = this.#world;
-    const arrived = this.#inFlight.filter(({ arriveMs }) => arriveMs <= nowMs);
+    const arrived = this.#inFlight.filter(({ arriveMs, droppedAtMs }) =>
+      arriveMs <= nowMs && droppedAtMs === undefined
+    );
     this.#inFlight = this.#inFlight.filter(({ arriveMs }) => arriveMs > nowMs);
     this.#arrived.push(...arrived);
-    const format = (node: number) => node === 0 ? "the client" : `node ${node}`;
     // An arrival precedes the events that it caused. The trace already reports messages on cut links.
     this.#events.unshift(
       ...arrived.filter(({ from, to }) => !network.isCut(from, to)).map(({ from, to, name }) => ({
         kind: "arrival",
-        text: `${name} from ${format(from)} reaches ${format(to)}${
+        text: `${name} from ${formatHost(from)} reaches ${formatHost(to)}${
           hosts[to - 1]?.isUp === false ? ", which is down" : ""
         }`,
       })),
@@ -195,18 +220,13 @@ export class Recorder {
     const view = host.view();
     const before = this.#nodes.get(host);
     const isWiped = view === undefined && host.disk.paths().length === 0;
+    const hasSlowDisk = host.diskFaults.syncMs >= MIN_SLOW_SYNC_MS;
+    const hasSameFaults = before?.state.isPaused === isPaused && before.state.hasSlowDisk === hasSlowDisk;
     // A server returns the same view until its next input.
-    if (before?.state.isPaused === isPaused && before.view === view && !isWiped) return before.state;
+    if (hasSameFaults && before.view === view && !isWiped) return before.state;
     const { hardState, durable } = this.#world.checker.diskOf(id);
     const { currentTerm, votedFor } = view ?? (isWiped ? { currentTerm: 0, votedFor: 0 } : hardState);
-    const lastIndex = view?.lastLogIndex ?? (isWiped ? 0 : durable.length);
-    const log: LogCell[] = [];
-    for (let index = Math.max(1, lastIndex - MAX_LOG_CELLS + 1); index <= lastIndex; index++) {
-      // The checker also has the entries that the node has compacted or unloaded.
-      const entry = durable[index - 1];
-      const term = view?.log.termAt(index) ?? entry?.term ?? 0;
-      log.push(entry?.term === term ? describeEntry(entry) : { index, term, label: "unsynced" });
-    }
+    const log = isWiped ? [] : describeLog(view, durable);
     const members = view?.configuration.members ?? [];
     const isLearner = view?.role === "follower" &&
       members.find((member) => member.id === id)?.role === "learner";
@@ -216,10 +236,17 @@ export class Recorder {
       id,
       role: isLearner ? "learner" : view?.role ?? "down",
       isPaused,
+      hasSlowDisk,
       currentTerm,
       votedFor,
       commitIndex: view?.commitIndex ?? 0,
       lastApplied: view?.lastApplied ?? 0,
+      durableIndex: view?.log.durableIndex ?? log.at(-1)?.index ?? 0,
+      progress: [...view?.progress ?? []].map(([id, { nextIndex, matchIndex }]) => ({
+        id,
+        nextIndex,
+        matchIndex,
+      })),
       timeoutAtMs: hasTimer ? this.#world.queue.nowMs + view.electionDeadlineMs - view.nowMs : undefined,
       votes: view && "granted" in view.roleState
         ? { count: new Set(view.roleState.granted).size, quorum }
@@ -233,6 +260,25 @@ export class Recorder {
     this.#nodes.set(host, { view, state });
     return state;
   }
+}
+
+/** @param durable the checker's copy of the disk, which also has the entries that were compacted or unloaded */
+function describeLog(view: RaftView | undefined, durable: readonly Entry[]): LogCell[] {
+  const lastIndex = view?.lastLogIndex ?? durable.length;
+  const log: LogCell[] = [];
+  for (let index = Math.max(1, lastIndex - MAX_LOG_CELLS + 1); index <= lastIndex; index++) {
+    const stored = durable[index - 1];
+    const term = view?.log.termAt(index) ?? stored?.term ?? 0;
+    const entry = stored?.term === term
+      ? stored
+      : splitBatches(view?.log.slice(index - 1, index) ?? []).find((entry) => entry.index === index);
+    log.push(entry ? describeEntry(entry) : { index, term, label: "unknown" });
+  }
+  return log;
+}
+
+function formatHost(id: number): string {
+  return id === 0 ? "the client" : `node ${id}`;
 }
 
 function findFaultyLinks({ nodes, network }: World): Frame["links"] {

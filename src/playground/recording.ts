@@ -29,6 +29,16 @@ export interface LessonInfo {
   readonly section?: string;
   /** Set if the lesson shows the mutant of the same name: the rule that prevents the harm. */
   readonly rule?: string;
+  /** The code of that rule. */
+  readonly source?: RuleSource;
+}
+
+export interface RuleSource {
+  /** Relative to the repository root. */
+  readonly path: string;
+  readonly excerpts: readonly { readonly firstLine: number; readonly lines: readonly string[] }[];
+  /** The mutant's version of the rule. */
+  readonly replacement: string;
 }
 
 export interface Caption {
@@ -66,10 +76,19 @@ export interface NodeState {
   /** A Raft role, "learner" or "down". A node that is down shows what is on its disk. */
   readonly role: string;
   readonly isPaused: boolean;
+  readonly hasSlowDisk: boolean;
   readonly currentTerm: number;
   readonly votedFor: number;
   readonly commitIndex: number;
   readonly lastApplied: number;
+  /** Later entries are waiting for an fsync. */
+  readonly durableIndex: number;
+  /** What a leader knows of each follower's log. Empty on other nodes. */
+  readonly progress: readonly {
+    readonly id: number;
+    readonly nextIndex: number;
+    readonly matchIndex: number;
+  }[];
   /** Undefined unless the election timer is running. */
   readonly timeoutAtMs: number | undefined;
   /** The votes or pre-votes that a candidate has, and how many it needs. */
@@ -84,13 +103,19 @@ export interface LogCell {
   readonly index: number;
   readonly term: number;
   readonly label: string;
+  /** The client id and sequence number of a put or delete, which its retries share. */
+  readonly writeId?: string;
 }
 
 export interface Message {
+  /** Counts the messages of a run, so a replay assigns the same ids. */
+  readonly id: number;
   readonly from: number;
   readonly to: number;
   readonly departMs: number;
   readonly arriveMs: number;
+  /** Set in the frames after it was dropped. */
+  readonly droppedAtMs?: number;
   readonly name: string;
   readonly kind: "vote" | "entries" | "heartbeat" | "client" | "other";
   /** Undefined for a request. */

@@ -4,7 +4,7 @@
  * @module
  */
 import { FIGURE_7_LOGS } from "../sim/mod.ts";
-import { DELAY_MS, type Lesson, type LessonContext } from "./context.ts";
+import { DELAY_MS, type Lesson, type LessonContext, SLOW_SYNC_MS } from "./context.ts";
 
 export const SANDBOX: Lesson = {
   name: "sandbox",
@@ -14,13 +14,45 @@ export const SANDBOX: Lesson = {
     c.clear();
     c.advance(400);
     c.explain(
-      "These are real drafty nodes on a simulated network. Once they have elected a leader, press “Isolate the leader” to split the cluster. New to Raft? Start with the tour.",
+      "Raft keeps copies of data in agreement while nodes and links fail. These are real drafty nodes on a simulated network: once they have a leader, press “Isolate the leader”. New to Raft? Start with the tour.",
       () => c.nodes.some((node) => c.isUp(node)),
     );
   },
 };
 
 const FIVE = [1, 2, 3, 4, 5];
+
+/** What node 1, as the leader, knows of a follower. */
+function progress(c: LessonContext, node: number) {
+  return c.view(1)?.progress?.get(node);
+}
+
+function whyRaft(c: LessonContext): void {
+  const allHave = (value: string) => [1, 2, 3].every((node) => c.x(node) === value);
+  c.prepare(2);
+  c.explain(
+    "Data on one server is out of reach when that server fails, so these three nodes each keep a copy: x=old. The problem is to keep the copies in agreement while nodes crash and messages get lost.",
+    () => allHave("old"),
+  );
+  c.startPut("x", "cat", { at: 1 });
+  c.advance(DELAY_MS / 2);
+  c.startPut("x", "dog", { at: 1 });
+  c.explain(
+    "Two writes are on their way: x=cat and x=dog. If one copy applied x=cat last and another x=dog, they would disagree from then on. Agreeing on one order, despite failures, is called consensus.",
+    () => allHave("old"),
+  );
+  c.explain(
+    "In Raft, one node is the leader. It numbers the writes in a log, which the others copy. The same writes in the same order give the same result: x=dog everywhere. But what if the leader fails?",
+    () => allHave("dog"),
+  );
+  c.crash(1);
+  c.until("node 2 leads", () => c.leader === 2);
+  const read = c.startGet("x", { at: 2 });
+  c.explain(
+    "The other two elected a new leader, and the client still reads x=dog. As long as a majority can communicate, the cluster acts like one server that does not fail. The next lessons show how.",
+    () => read.value === "dog",
+  );
+}
 
 function election(c: LessonContext): void {
   c.advance(300);
@@ -33,7 +65,7 @@ function election(c: LessonContext): void {
     () => c.role(1) === "preCandidate" && c.term(1) === 0,
   );
   c.explain(
-    "A majority agreed. Node 1 becomes a candidate: it starts term 1, votes for itself and sends RequestVote. Click a message to see its fields.",
+    "A majority agreed. Node 1 becomes a candidate: it starts term 1, votes for itself and sends RequestVote. Click a message to see its fields, or to drop it.",
     () => c.role(1) === "candidate" && c.term(1) === 1,
   );
   c.explain(
@@ -66,8 +98,10 @@ function replication(c: LessonContext): void {
     () => [1, 2, 3].every((node) => c.terms(node).length === index && c.x(node) === "old"),
   );
   c.explain(
-    "Three copies are a majority. The leader commits the entry, applies it and responds to the client.",
-    () => c.commitIndex(1) === index && c.x(1) === "new",
+    `The leader's matchIndex for both, the line under their logs, reaches ${index}. Three copies are a majority, so it commits the entry, applies it and responds to the client.`,
+    () =>
+      [2, 3].every((node) => progress(c, node)?.matchIndex === index) && c.commitIndex(1) === index &&
+      c.x(1) === "new",
   );
   c.explain(
     "The followers learn of the commit from leaderCommit in the next heartbeat, and apply the entry too. Next, nodes 4 and 5 restart.",
@@ -77,6 +111,67 @@ function replication(c: LessonContext): void {
   c.explain(
     "The leader retried until both had caught up. Your turn: crash three followers and put another value.",
     () => FIVE.every((node) => c.x(node) === "new"),
+  );
+}
+
+function slowDisk(c: LessonContext): void {
+  c.prepare(2);
+  const index = c.terms(1).length + 1;
+  c.perform("slow-disk 3");
+  const first = c.startPut("x", "1", { at: 1 });
+  c.explain(
+    `A node acknowledges an entry only after an fsync, so that a power cut cannot erase it. On node 3, that now takes ${SLOW_SYNC_MS} ms. Entry ${index} is striped while it is not yet on disk.`,
+    () => c.terms(3).length === index && !c.isDurable(3) && c.isDurable(2),
+  );
+  c.explain(
+    "The client already has its response, because nodes 1 and 2 are a majority. One slow disk delays no write. Next, the disk of node 2 slows down too.",
+    () => first.isDone && !c.isDurable(3),
+  );
+  c.settle();
+  c.perform("slow-disk 2");
+  const second = c.startPut("x", "2", { at: 1 });
+  c.advance(SLOW_SYNC_MS);
+  c.explain(
+    `Both followers have entry ${
+      index + 1
+    }, and nextIndex (▲) has moved on. But matchIndex (the line) waits for their disks, and so does the client.`,
+    () =>
+      !second.isDone &&
+      [2, 3].every((node) =>
+        progress(c, node)?.matchIndex === index && progress(c, node)?.nextIndex === index + 2
+      ),
+  );
+  c.explain(
+    "The write took as long as the fastest majority. Heartbeats do not wait for the disk, so there was no election. Your turn: make only the leader's disk slow, and put a value.",
+    () => second.isDone && c.leader === 1 && c.term(1) === 1,
+  );
+}
+
+function retry(c: LessonContext): void {
+  c.prepare(2);
+  const index = c.terms(1).length + 1;
+  const write = c.startPut("x", "cat", { at: 1 });
+  c.explain(
+    `The leader has committed x=cat as entry ${index}. Its reply to the client is about to be dropped.`,
+    () => c.x(1) === "cat" && c.findMessage("Put reply") !== undefined,
+  );
+  c.advance(DELAY_MS / 2);
+  c.perform(`drop ${c.findMessage("Put reply")?.id}`);
+  const other = c.startPut("x", "dog", { at: 1 });
+  c.explain(
+    "The client cannot tell whether its request or the reply was lost, so it must retry. Meanwhile, another client has written x=dog.",
+    () => other.isDone && !write.isDone,
+  );
+  c.retry(write, { at: 1 });
+  c.explain(
+    `The leader appends the retry like any other write, so x=cat is in the log twice. Will entry ${
+      index + 2
+    } undo x=dog?`,
+    () => c.terms(1).length === index + 2,
+  );
+  c.explain(
+    `No, it is still x=dog. Every node recognized the retry and skipped it, and the client got the saved result of entry ${index}. Your turn: put a value, click a message and drop it.`,
+    () => write.isDone && [1, 2, 3].every((node) => c.hasCaughtUp(node) && c.x(node) === "dog"),
   );
 }
 
@@ -148,12 +243,20 @@ function logRepair(c: LessonContext): void {
     () => c.nodes.filter(matches).length === 1,
   );
   c.explain(
-    "Node 1 wins term 8, although nodes 4 and 5 have newer logs and reject it. Its AppendEntries names the preceding entry: index 10, term 6.",
-    () => c.role(1) === "leader" && c.term(1) === 8 && c.view(4)?.votedFor === 0 && c.view(5)?.votedFor === 0,
+    "Node 1 wins term 8, although nodes 4 and 5 have newer logs and reject it. It starts every nextIndex (▲) at 11, so its AppendEntries names the preceding entry: index 10, term 6.",
+    () =>
+      progress(c, 2)?.nextIndex === 11 && c.role(1) === "leader" && c.term(1) === 8 &&
+      c.view(4)?.votedFor === 0 && c.view(5)?.votedFor === 0,
   );
   c.explain(
     "Nodes 4 and 5 have that entry, so they replace what follows it. The others fail the consistency check, and the leader will retry further back.",
     () => c.nodes.filter(matches).join() === "1,4,5",
+  );
+  c.explain(
+    "Each rejection moved that node's nextIndex (▲) back. It is only a guess, whereas matchIndex (the line) is what a node has confirmed. So far, only nodes 4 and 5 have confirmed anything.",
+    () =>
+      [2, 3, 6, 7].every((node) => (progress(c, node)?.nextIndex ?? 11) < 11) &&
+      c.nodes.filter((node) => progress(c, node)?.matchIndex).join() === "4,5",
   );
   c.explain(
     "The leader found where each log agrees with its own and overwrote the rest. It never removed an entry from its own log.",
@@ -193,7 +296,7 @@ export const FIGURE_8: Lesson = {
         (hasBug
           ? "With the bug, it commits the entry and applies x=new."
           : "It does not commit it, because no entry of its current term is on a majority yet."),
-      () => c.view(1)?.progress?.get(3)?.matchIndex === index && c.x(1) === (hasBug ? "new" : "old"),
+      () => progress(c, 3)?.matchIndex === index && c.x(1) === (hasBug ? "new" : "old"),
     );
     c.perform("partition 1");
     c.restart(5);
@@ -215,10 +318,13 @@ export const FIGURE_8: Lesson = {
 };
 
 export const TOUR: readonly Lesson[] = [
+  { name: "why-raft", title: "Why Raft?", section: "§2", nodes: 3, run: whyRaft },
   { name: "election", title: "Election", section: "§5.2", nodes: 5, run: election },
   { name: "replication", title: "Replication", section: "§5.3", nodes: 5, run: replication },
+  { name: "slow-disk", title: "Slow disk", section: "§5.3", nodes: 3, run: slowDisk },
   { name: "split-vote", title: "Split vote", section: "§5.2", nodes: 4, run: splitVote },
   { name: "partition", title: "Partition", section: "§5.1 to §5.3", nodes: 5, run: partition },
   { name: "log-repair", title: "Log repair", section: "§5.3", nodes: 7, run: logRepair },
   FIGURE_8,
+  { name: "retry", title: "Retry", section: "§8", nodes: 3, run: retry },
 ];

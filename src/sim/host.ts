@@ -349,13 +349,18 @@ export class Host {
     );
   }
 
+  /** Ends a pause early. */
+  resume(): void {
+    this.#process?.wake();
+  }
+
   /** Clears all faults and ensures that the node is running. */
   heal(): void {
     this.diskFaults.clear();
     this.msPerCommand = 0;
     this.setClockRate(1);
     this.#isStartDue = this.#isStopping;
-    if (this.isUp) this.#process?.wake();
+    if (this.isUp) this.resume();
     else if (this.#status === "nonMember") this.join(undefined);
     else this.start();
   }

@@ -3,6 +3,8 @@ import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
 import { findMutant } from "../../src/sim/mutants/mod.ts";
 import { findScenario, runScenario } from "../../src/sim/scenarios/mod.ts";
+import { serveFile } from "../../src/web/mod.ts";
+import { PERMISSIONS } from "../../tools/permissions.ts";
 import { startPlayground } from "../../tools/playground_server.ts";
 import { assertAccessible, browserTest, openPage, saveScreenshot } from "./browser.ts";
 import { eventually } from "../chaos/waiting.ts";
@@ -98,6 +100,7 @@ browserTest(
       const [label, panel, text] of [
         ["Heal", ".events", "all links are restored"],
         ["Slow", ".link.slow", ""],
+        ["Slow disk", ".slow-disk", "slow disk"],
         ["Cut", ".link.cut", ""],
         ["Pause", ".node.paused", "1"],
         ["Resume", ".events", "node 1 resumes"],
@@ -136,5 +139,68 @@ browserTest(
       for (const startMs = performance.now(); performance.now() < startMs + 300;);`);
     await see("[role=alert]", "unknown lesson");
     assertEquals(problems, []);
+  },
+);
+
+/** Returns the files that `drafty playground --out` writes, by their URL path under `prefix`. */
+async function buildSite(prefix: string): Promise<Map<string, string>> {
+  const folder = await Deno.makeTempDir();
+  try {
+    const args = [
+      "run",
+      ...PERMISSIONS,
+      import.meta.resolve("../../drafty.ts"),
+      "playground",
+      "--out",
+      folder,
+    ];
+    assert((await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output()).success);
+    return new Map(
+      [...Deno.readDirSync(folder)].map((
+        { name },
+      ) => [prefix + name, Deno.readTextFileSync(`${folder}/${name}`)]),
+    );
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+}
+
+browserTest(
+  "on a static site under a sub-path, a keyboard user drops a reply and shares the retry",
+  async (browser) => {
+    const site = await buildSite("/drafty/");
+    const missing: string[] = [];
+    await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url }) => {
+      const { body, ...head } = serveFile(site, new URL(url).pathname.replace(/\/$/, "/index.html"));
+      if (head.status !== 200) missing.push(url);
+      return new Response(body, head);
+    });
+    const base = `http://127.0.0.1:${server.addr.port}/drafty/`;
+    const page = await openPage(browser, { reducedMotion: "reduce" });
+    await using _context = page.context(); // its connections would delay the server's shutdown
+    const button = (name: string) => page.getByRole("button", { name, exact: true });
+    const see = (panel: string, text: string) => page.locator(panel, { hasText: text }).first().waitFor();
+
+    await page.goto(`${base}#do=1000+put+1+x+1&t=1100`);
+    await page.getByRole("img", { name: "node 2: matchIndex 3, nextIndex 4" }).waitFor();
+    await button("Put reply 1 → client").press("Enter");
+    await page.keyboard.press("Tab");
+    await see(":focus", "Drop message");
+    await page.keyboard.press("Enter");
+    await see("button:focus", "Put reply 1 → client (dropped)");
+    await page.keyboard.press("ArrowLeft");
+    await button("Put reply 1 → client").press("Enter");
+    await page.getByLabel("Timeline").fill("3000");
+    assert(await button("Drop message").isDisabled());
+
+    await page.waitForURL(/drop.*t=3000/);
+    await page.reload();
+    await see(".retry-note", "Entry 4 is a retry of entry 3");
+    await button("Start the tour").press("Enter");
+    await see("h1", "Why Raft?");
+    await page.getByRole("link", { name: "Double vote" }).press("Enter");
+    await see(".source li", "mayVoteFor: (candidate, votedFor) =>");
+    await see(".source code", "mayVoteFor: () => true");
+    assertEquals(missing, []);
   },
 );

@@ -9,7 +9,7 @@ async function actionlint(...args: string[]): Promise<void> {
 
 testOnProcesses(
   "the GitHub workflows pass actionlint",
-  () => actionlint("ci.yml", "nightly.yml", "release.yml"),
+  () => actionlint("ci.yml", "nightly.yml", "playground.yml", "release.yml"),
   processProblem ?? await actionlint("-version").then(() => undefined, () => "needs actionlint"),
 );
 

@@ -1,5 +1,5 @@
 /** Runs the playground's lessons, commands and links without a browser. */
-import { assert, assertArrayIncludes, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertArrayIncludes, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import CLASSROOM from "../../docs/learn/classroom.md" with { type: "text" };
 import PAPER from "../../docs/learn/paper.md" with { type: "text" };
 import GUIDE from "../../docs/learn/playground.md" with { type: "text" };
@@ -7,6 +7,8 @@ import { BUGS } from "../../src/playground/bugs.ts";
 import { record, recordLesson } from "../../src/playground/record.ts";
 import type { Frame, Recording } from "../../src/playground/recording.ts";
 import { TOUR } from "../../src/playground/tour.ts";
+import RULES from "../../src/raft/rules.ts" with { type: "text" };
+import { RAFT_RULES, type Rules } from "../../src/raft/mod.ts";
 import { runVariant, type Variant } from "../../src/sim/mod.ts";
 import { findMutant } from "../../src/sim/mutants/mod.ts";
 import { findScenario } from "../../src/sim/scenarios/mod.ts";
@@ -61,11 +63,7 @@ for (const { name } of BUGS) {
 Deno.test("a partitioned leader cannot commit, and the client retries at the new leader", () => {
   const run = play("1000 partition 1", "1001 put 1 x a b", "4500 heal", "5000 get 1 x");
   const leader = nodeAt(run, 1_300, 1);
-  assertEquals([leader?.role, leader?.log.at(-1), leader?.commitIndex], ["leader", {
-    index: 3,
-    term: 1,
-    label: "x=a b",
-  }, 2]);
+  assertEquals([leader?.role, leader?.log[2]?.label, leader?.commitIndex], ["leader", "x=a b", 2]);
   assertEquals(frameAt(run, 1_300).operations, [{
     text: "put x=a b",
     result: "pending",
@@ -126,6 +124,83 @@ Deno.test("a slow link delays messages, and a cut one lets the election timer ex
   assertEquals([-2, 2].map((ms) => nodeAt(run, timeoutAtMs + ms, 3)?.role), ["follower", "preCandidate"]);
 });
 
+Deno.test("a dropped AppendEntries holds back one matchIndex until the leader resends it", () => {
+  const original = play("1000 put 1 x 1");
+  const message = frameAt(original, 1_040).messages.find(({ kind, to }) => kind === "entries" && to === 2);
+  assert(message);
+  const run = play("1000 put 1 x 1", `1041 drop ${message.id}`, `1042 drop ${message.id}`);
+  assertEquals(frameAt(run, 1_040), frameAt(original, 1_040));
+  assertEquals(frameAt(run, 1_042).messages.filter((each) => each.droppedAtMs), [{
+    ...message,
+    droppedAtMs: 1_041,
+  }]);
+  assertEquals(frameAt(run, message.arriveMs + 1).nodes.map(({ log }) => log.length), [3, 2, 3, 3, 3]);
+  assertEquals(nodeAt(run, message.arriveMs, 1)?.progress[0], { id: 2, nextIndex: 4, matchIndex: 2 });
+  assertEquals(nodeAt(run, 2_000, 1)?.progress[0], { id: 2, nextIndex: 4, matchIndex: 3 });
+  assertEquals(findViolated(run), []);
+});
+
+Deno.test("a message that was written together with a dropped one still arrives", () => {
+  const commands = ["1000 put 1 x 1", "1500 pause 1", "1501 put 1 y 2", "1502 get 1 x", "1600 resume 1"];
+  const sent = frameAt(play(...commands), 1_601).messages.filter(({ to }) => to === 2);
+  assertEquals(new Set(sent.map(({ kind }) => kind)), new Set(["entries", "heartbeat"]));
+  const run = play(...commands, `1602 drop ${sent.find(({ kind }) => kind === "heartbeat")?.id}`);
+  assertEquals(nodeAt(run, 1_635, 2)?.log.at(-1)?.label, "y=2");
+});
+
+Deno.test("a retry after a dropped reply has the original's write id, and an equal put has another", () => {
+  const reply = play("1000 put 1 x 1").frames.flatMap(({ messages }) => messages).find(({ name }) =>
+    name === "Put reply"
+  );
+  assert(reply);
+  const run = play("1000 put 1 x 1", `${Math.ceil(reply.departMs) + 1} drop ${reply.id}`, "4000 put 1 x 1");
+  const ids = nodeAt(run, 6_000, 1)?.log.flatMap(({ writeId }) => writeId ?? []);
+  assertEquals(ids?.map((id) => ids.indexOf(id)), [0, 0, 2]);
+  assertEquals(frameAt(run, 6_000).operations.map(({ result }) => result), ["OK", "OK"]);
+});
+
+Deno.test("a disk stays slow through a pause and a restart, until it is restored", () => {
+  const run = play(
+    "1000 slow-disk 2",
+    "1001 pause 2",
+    "1002 resume 2",
+    "1003 restart 2",
+    "2000 put 1 x 1",
+    "3000 restore-disk 2",
+    "3001 put 1 x 2",
+  );
+  const disk = (ms: number) => {
+    const node = nodeAt(run, ms, 2);
+    return [node?.hasSlowDisk, node?.log.at(-1)?.label, node?.durableIndex];
+  };
+  assertEquals([999, 1_000, 2_200, 2_900, 3_200].map(disk), [
+    [false, "config", 2],
+    [true, "config", 2],
+    [true, "x=1", 2],
+    [true, "x=1", 3],
+    [false, "x=2", 4],
+  ]);
+  assertEquals(findViolated(run), []);
+});
+
+Deno.test("each bug shows the code that runs with and without it, under the right line numbers", async () => {
+  const { lessons } = await record("");
+  // Transpiling changes the layout and removes types.
+  const normalize = (code: string) => code.replace(/(:| as) (readonly )?number(\[\])?|[\s()]/g, "");
+  for (const { name } of BUGS) {
+    const source = lessons.find((lesson) => lesson.name === name)?.source;
+    const [rule, broken] = Object.entries(findMutant(name)?.rules ?? {})[0] ?? [];
+    assert(source, name);
+    assertEquals(normalize(source.replacement), normalize(`${rule}: ${broken}`));
+    const shown = source.excerpts.flatMap(({ lines }) => lines).join("\n");
+    assertStringIncludes(normalize(shown), normalize(`${RAFT_RULES[rule as keyof Rules]}`));
+    for (const { firstLine, lines } of source.excerpts) {
+      const actual = RULES.split("\n").slice(firstLine - 1, firstLine - 1 + lines.length);
+      assertEquals(lines.map((line) => line.trim()), actual.map((line) => line.trim()));
+    }
+  }
+});
+
 Deno.test("a command ends a lesson's script and leaves the past unchanged", async () => {
   const original = await record("lesson=partition");
   const atMs = Math.floor(original.captions[1]?.atMs ?? 0) + 1;
@@ -169,6 +244,8 @@ Deno.test("invalid links are rejected", async () => {
       "seed=1&bug=x",
       "seed=1&nodes=99",
       "do=1+x",
+      "do=1+drop",
+      "do=1+slow-disk+9",
       "do=1+put+1",
       "do=1+crash+9",
       "do=9999999+heal",

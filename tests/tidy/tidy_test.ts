@@ -266,6 +266,8 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
   { from: "src/client/", to: ["src/platform/deno/workarounds/node_sockets.ts"] },
   // The declarations of client/mod.ts need Deno's types, which npm users lack.
   { from: "src/testing/", to: ["src/client/public.ts"] },
+  // Imported as text, to be displayed.
+  { from: "src/playground/rule_source.ts", to: ["src/raft/rules.ts", "src/sim/mutants/"] },
   // Mutants patch internals.
   { from: "src/sim/mutants/", to: ["src/"] },
   // packraft/mod.ts is public API, and some byte helpers are not.

@@ -50,6 +50,8 @@ export interface Transit {
   readonly to: HostId;
   readonly bytes: Uint8Array;
   readonly arriveMs: number;
+  /** Prevents its delivery. */
+  readonly drop: () => void;
 }
 
 export class Network {
@@ -176,8 +178,18 @@ export class Network {
       this.counts.clogged++;
       atMs = clogUntilMs + this.#delayMs();
     }
-    if (bytes !== undefined) this.onTransit?.({ from, to, bytes, arriveMs: atMs });
+    let isDropped = false;
+    if (bytes !== undefined) {
+      this.onTransit?.({
+        from,
+        to,
+        bytes,
+        arriveMs: atMs,
+        drop: () => isDropped = true,
+      });
+    }
     this.#queue.at(atMs, () => {
+      if (isDropped) return;
       if (this.isCut(from, to)) {
         this.counts.cut++;
         onLost?.("cut");

@@ -63,6 +63,8 @@ export class Streams {
   readonly #network: Network;
   readonly #ports = new Map<number, VirtualPort>();
   interceptor: WriteInterceptor | undefined;
+  /** Divides an unreliable write into parts that travel independently. */
+  split: ((bytes: Uint8Array) => Uint8Array[]) | undefined;
   /** The socket buffer of new reliable connections. A small one causes partial writes. */
   bufferBytes = Infinity;
   /** Called for each unreliable write that the network drops. */
@@ -178,10 +180,10 @@ export class Streams {
     const to = this.#ports.get(port)?.process.hostId;
     if (to === undefined) return;
     const send = (sent: Uint8Array) =>
-      this.#sendUnreliable(process, to, sent, () => {
+      this.#sendUnreliable(process, to, sent, (part) => {
         const target = this.portAt(port);
         if (!local.shouldDeliver()) return;
-        if (target !== undefined) target.process.handle(() => this.#deliverUnreliable(local, target, sent));
+        if (target !== undefined) target.process.handle(() => this.#deliverUnreliable(local, target, part));
         else if (refused !== undefined) this.#network.send(to, process.hostId, this.#queue.nowMs, refused);
       });
     if (this.interceptor === undefined) send(bytes);
@@ -198,7 +200,7 @@ export class Streams {
           target.process,
           local.process.hostId,
           response,
-          () => local.process.handle(() => local.receive(response)),
+          (part) => local.process.handle(() => local.receive(part)),
         );
       remote.transport = { send, close: () => {} };
       target.accept(remote);
@@ -207,17 +209,19 @@ export class Streams {
     if (!local.isOpen) remote.end(); // a one-shot sender has already closed
   }
 
-  #sendUnreliable(from: Process, to: HostId, bytes: Uint8Array, deliver: () => void): void {
+  #sendUnreliable(from: Process, to: HostId, bytes: Uint8Array, deliver: (part: Uint8Array) => void): void {
     const { onLost } = this;
     const departMs = Math.max(from.trueMs, this.#queue.nowMs);
-    this.#network.send(
-      from.hostId,
-      to,
-      departMs,
-      deliver,
-      onLost && ((reason) => onLost(from.hostId, to, bytes, reason)),
-      bytes,
-    );
+    for (const part of this.split?.(bytes) ?? [bytes]) {
+      this.#network.send(
+        from.hostId,
+        to,
+        departMs,
+        () => deliver(part),
+        onLost && ((reason) => onLost(from.hostId, to, part, reason)),
+        part,
+      );
+    }
   }
 }
 

@@ -34,7 +34,7 @@ export function Faults(view) {
   const { nodes, links } = frame;
   const node = nodes.find(({ id }) => id === selection.node) ?? nodes[0];
   if (node === undefined) return null;
-  const { id, role, isPaused } = node;
+  const { id, role, isPaused, hasSlowDisk } = node;
   const others = nodes.filter((other) => other !== node);
   const peer = (others.find((other) => other.id === selection.peer) ?? others[0])?.id ?? id;
   const group = chosen.join(" ") || findLeader(frame)?.id;
@@ -88,8 +88,15 @@ export function Faults(view) {
       dropdown("Selected node", id, nodeOptions(nodes), (node) => select({ node })),
       isDown ? action("Restart", `restart ${id}`) : action("Crash", `crash ${id}`),
       isPaused ? action("Resume", `resume ${id}`) : action("Pause", `pause ${id}`, isDown),
-      action("Wipe disk", `wipe ${id}`),
       action("Force timeout", `timeout ${id}`, isDown || role === "leader"),
+    ),
+    row(
+      "Disk",
+      dropdown("Node of the disk", id, nodeOptions(nodes), (node) => select({ node })),
+      button("Slow disk", () => player.perform(`${hasSlowDisk ? "restore" : "slow"}-disk ${id}`), {
+        "aria-pressed": hasSlowDisk,
+      }),
+      action("Wipe disk", `wipe ${id}`),
     ),
     row(
       "Link",

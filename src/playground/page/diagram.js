@@ -5,7 +5,7 @@
  * @module
  */
 import { h } from "preact";
-import { formatRole, messageClass, termClass } from "./widgets.js";
+import { formatRole, isSelected, messageClass, termClass } from "./widgets.js";
 /** @import { Message, NodeState } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 /** @typedef {{ x: number, y: number }} Point */
@@ -19,6 +19,7 @@ const CLEARANCE = 46;
 const LANE_OFFSET = 9;
 /** Where a cut is drawn. Off centre, because the diagonals of an even ring cross there. */
 const CUT_FRACTION = 0.42;
+const CROSS = "M-5 -5L5 5M-5 5L5 -5";
 
 /** @param {View} view */
 export function Diagram(view) {
@@ -63,7 +64,7 @@ function link({ frame: { links }, select }, a, b, locate) {
     fault === "cut" &&
       h("path", {
         class: "cross",
-        d: "M-5 -5L5 5M-5 5L5 -5",
+        d: CROSS,
         transform: translate(along(from, to, CUT_FRACTION, 0)),
       }),
   );
@@ -71,7 +72,7 @@ function link({ frame: { links }, select }, a, b, locate) {
 
 /** @param {View} view @param {NodeState} state @param {Point} at */
 function node({ player, recording, selection, select }, state, at) {
-  const { id, role, isPaused, currentTerm, timeoutAtMs = 0, votes } = state;
+  const { id, role, isPaused, hasSlowDisk, currentTerm, timeoutAtMs = 0, votes } = state;
   const timeLeft = (timeoutAtMs - player.nowMs) / recording.maxTimeoutMs;
   const labelY = at.y < -1 ? -61 : 56;
   return h(
@@ -89,6 +90,13 @@ function node({ player, recording, selection, select }, state, at) {
       h("circle", { class: "timer", r: TIMER_RADIUS, pathLength: 1, "stroke-dasharray": `${timeLeft} 1` }),
     h("circle", { class: "body", r: role === "leader" ? NODE_RADIUS + 4 : NODE_RADIUS }),
     h("text", { class: "number", y: 9 }, id),
+    hasSlowDisk &&
+      h(
+        "g",
+        { class: "slow-disk" },
+        h("rect", { x: -36, y: 19, width: 72, height: 19, rx: 9 }),
+        h("text", { y: 33 }, "slow disk"),
+      ),
     h("text", { class: "role", y: labelY }, formatRole(state)),
     h(
       "text",
@@ -101,9 +109,12 @@ function node({ player, recording, selection, select }, state, at) {
 
 /** @param {View} view @param {Message} message @param {Point} from @param {Point} to */
 function message({ player, frame, selection, select }, message, from, to) {
-  const progress = (player.nowMs - message.departMs) / (message.arriveMs - message.departMs);
+  const { departMs, arriveMs, droppedAtMs } = message;
+  const progress = ((droppedAtMs ?? player.nowMs) - departMs) / (arriveMs - departMs);
   const cutAt = message.from < message.to ? CUT_FRACTION : 1 - CUT_FRACTION;
   const limit = frame.links[`${message.from}-${message.to}`] === "cut" ? cutAt : 1;
+  const transform = translate(along(from, to, Math.min(progress, limit), LANE_OFFSET));
+  if (droppedAtMs !== undefined) return h("path", { class: "cross", d: CROSS, transform });
   const heading = Math.atan2(to.y - from.y, to.x - from.x) * 180 / Math.PI;
   const mark = message.isAccepted === undefined
     ? { d: "M-1.5 -3.5L2 0L-1.5 3.5", transform: `rotate(${heading})` }
@@ -112,13 +123,15 @@ function message({ player, frame, selection, select }, message, from, to) {
     "g",
     {
       class: messageClass(message),
-      transform: translate(along(from, to, Math.min(progress, limit), LANE_OFFSET)),
+      transform,
       opacity: progress > limit ? (1 - progress) / (1 - limit) : 1,
       // A moving target would be gone before the click completes.
       onPointerDown: () => select({ message }),
+      // The inspector may open under the finger, and the tap must not press its buttons.
+      onTouchEnd: (/** @type {Event} */ event) => event.preventDefault(),
     },
     h("title", null, message.name),
-    h("circle", { class: selection.message === message ? "target selected" : "target", r: 16 }),
+    h("circle", { class: isSelected(message, selection) ? "target selected" : "target", r: 16 }),
     h("circle", { class: "dot", r: message.kind === "heartbeat" ? 7 : 9 }),
     h("path", mark),
   );

@@ -70,6 +70,25 @@ export function Guide(view) {
   );
 }
 
+/** The code of the rule that the current bug breaks. @param {View} view */
+export function Source({ frame, recording: { lesson, lessons } }) {
+  const { source } = lessons.find(({ name }) => name === frame.bug) ?? lesson ?? {};
+  if (source === undefined) return null;
+  /** @param {string} line */
+  const item = (line) => h("li", { class: /^\s*[/*]/.test(line) ? "aside" : "" }, line);
+  const [rule, ...helpers] = source.excerpts.map(({ firstLine, lines }) =>
+    h("ol", { start: firstLine }, lines.map(item))
+  );
+  return card(
+    "source",
+    `The rule in ${source.path}`,
+    rule,
+    frame.bug &&
+      h("p", null, "The bug replaces it with ", h("code", { class: "is-bug" }, source.replacement)),
+    helpers,
+  );
+}
+
 /**
  * Narrates a partition in the sandbox, and leads on from there to a bug.
  *

@@ -7,7 +7,7 @@ import { Fragment, h, render } from "preact";
 import { useMemo } from "preact/hooks";
 import { AddMember, Client, Faults, Playback } from "./controls.js";
 import { Diagram } from "./diagram.js";
-import { Guide, Lessons } from "./guide.js";
+import { Guide, Lessons, Source } from "./guide.js";
 import { Events, Headline, Inspector, Invariants, Logs, Step } from "./panels.js";
 import { Player } from "./player.js";
 import { card } from "./widgets.js";
@@ -27,9 +27,9 @@ function select(change) {
 /** @param {View} view */
 function Panels(view) {
   // While playing, only the diagram, the guide and the timeline change between the recording's frames.
-  const [headline, faults, logs, client, invariants, step, events] = useMemo(
+  const [headline, faults, logs, source, client, invariants, step, events] = useMemo(
     () =>
-      [Headline, Faults, Logs, Client, Invariants, Step, Events].map((panel) =>
+      [Headline, Faults, Logs, Source, Client, Invariants, Step, Events].map((panel) =>
         h(panel, { ...view, key: `${panel.name} ${player.openCount}` })
       ),
     [view.frame, view.selection, player.nowMs >= view.recording.endMs],
@@ -41,12 +41,21 @@ function Panels(view) {
     kinds.map((kind) => h("span", null, h("i", { class: `message is-${kind}` }), kind)),
     h("span", null, h("i", { class: "message reply" }), "reply"),
     h("span", null, h("i", { class: "message reply rejected" }), "rejection"),
+    view.recording.lesson && h("span", null, "Click a message to inspect or drop it."),
   );
   return h(
     "main",
     null,
     h(Playback, view),
-    h("div", { class: "column" }, h(Guide, view), logs, client, invariants, step),
+    h(
+      "div",
+      { class: "column" },
+      h(Guide, view),
+      logs,
+      view.recording.lesson?.rule ? [source, client] : [client, source],
+      invariants,
+      step,
+    ),
     h(
       "div",
       { class: "column left" },

@@ -6,8 +6,17 @@
 import { h } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { isStep } from "./player.js";
-import { button, card, formatRole, formatTime, messageClass, termClass } from "./widgets.js";
-/** @import { Message, NodeState } from "../recording.ts" */
+import {
+  button,
+  card,
+  findLeader,
+  formatRole,
+  formatTime,
+  isSelected,
+  messageClass,
+  termClass,
+} from "./widgets.js";
+/** @import { LogCell, Message, NodeState } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 
 const MIN_COLUMNS = 5;
@@ -18,16 +27,18 @@ const MAX_EVENTS = 50;
 const MINOR_EVENTS = ["message", "lost", "arrival", "note"];
 
 /** @param {View} view */
-export function Logs({ frame: { nodes } }) {
+export function Logs({ frame }) {
+  const { nodes } = frame;
+  const leader = findLeader(frame);
   const lastIndex = Math.max(0, ...nodes.map(({ log }) => log.at(-1)?.index ?? 0));
   const firstIndex = Math.max(1, lastIndex - MAX_COLUMNS + 1);
   const indexes = Array.from(
-    { length: Math.max(MIN_COLUMNS, lastIndex - firstIndex + 1) },
+    { length: Math.max(MIN_COLUMNS, lastIndex - firstIndex + 2) }, // nextIndex can be past the end
     (_, i) => firstIndex + i,
   );
   const scroller = useRef(/** @type {HTMLDivElement | null} */ (null));
   useLayoutEffect(
-    () => void scroller.current?.scrollTo(lastIndex < MIN_COLUMNS ? 0 : scroller.current.scrollWidth, 0),
+    () => void scroller.current?.scrollTo(lastIndex + 1 < MIN_COLUMNS ? 0 : scroller.current.scrollWidth, 0),
     [lastIndex],
   );
   return card(
@@ -49,7 +60,7 @@ export function Logs({ frame: { nodes } }) {
             indexes.map((index) => h("th", null, index)),
           ),
         ),
-        h("tbody", null, nodes.map((node) => logRow(node, indexes))),
+        h("tbody", null, nodes.map((node) => logRow(node, indexes, leader))),
       ),
     ),
     h(
@@ -59,35 +70,82 @@ export function Logs({ frame: { nodes } }) {
       ["uncommitted", "committed", "applied"].map((state) =>
         h("span", null, h("i", { class: `cell term-1 ${state}` }), state)
       ),
+      h("span", null, h("i", { class: "cell term-1 applied unsynced" }), "not on disk"),
     ),
+    h(
+      "p",
+      { class: "legend" },
+      h("span", null, leader ? `Leader ${leader.id} tracks:` : "A leader tracks:"),
+      h("span", null, h("i", { class: "match-index" }), "matchIndex (confirmed)"),
+      h("span", null, h("i", { class: "next-index" }), "nextIndex (to send next)"),
+    ),
+    explainRetry(leader ? [leader, ...nodes] : nodes),
   );
 }
 
-/** @param {NodeState} node @param {number[]} indexes */
-function logRow(node, indexes) {
-  const { id, role, currentTerm, votedFor, commitIndex, lastApplied, log, values } = node;
-  const cells = indexes.map((index) => {
-    const cell = log.find((cell) => cell.index === index);
-    if (cell === undefined) return h("td", null, h("div", { class: "cell" }));
-    const state = role === "down"
-      ? "stored"
-      : index <= lastApplied
-      ? "applied"
-      : index <= commitIndex
-      ? "committed"
-      : "uncommitted";
-    const title = `${cell.label}, term ${cell.term}, ${state}`;
+/** The earlier entry that `cell` is a retry of. @param {LogCell} cell @param {readonly LogCell[]} log */
+function findOriginal({ index, writeId }, log) {
+  return writeId === undefined
+    ? undefined
+    : log.find((other) => other.writeId === writeId && other.index < index);
+}
+
+/** Explains the latest retry in the first log that has one. @param {readonly NodeState[]} nodes */
+function explainRetry(nodes) {
+  for (const { log } of nodes) {
+    const retry = log.findLast((cell) => findOriginal(cell, log));
+    if (retry === undefined) continue;
     return h(
+      "p",
+      { class: "retry-note" },
+      h("b", null, `↻ Entry ${retry.index} is a retry of entry ${findOriginal(retry, log)?.index}. `),
+      `The client had no confirmation of ${retry.label} and sent it again. Both entries have the same client id and sequence number, so only the first takes effect.`,
+    );
+  }
+}
+
+/** @param {NodeState} node @param {number} index */
+function logCell({ role, commitIndex, lastApplied, durableIndex, log }, index) {
+  const cell = log.find((cell) => cell.index === index);
+  if (cell === undefined) return h("div", { class: "cell" });
+  const state = role === "down"
+    ? "stored"
+    : index <= lastApplied
+    ? "applied"
+    : index <= commitIndex
+    ? "committed"
+    : "uncommitted";
+  const original = findOriginal(cell, log);
+  const isUnsynced = index > durableIndex;
+  const title = [
+    cell.label,
+    `term ${cell.term}`,
+    state,
+    isUnsynced && "not on disk",
+    original && `retry of entry ${original.index}`,
+  ].filter(Boolean).join(", ");
+  return h(
+    "div",
+    { class: `cell ${state} ${termClass(cell.term)} ${isUnsynced ? "unsynced" : ""}`, title },
+    h("b", null, cell.term, original && "↻"),
+    h("span", null, cell.label),
+  );
+}
+
+/** @param {NodeState} node @param {number[]} indexes @param {NodeState | undefined} leader */
+function logRow(node, indexes, leader) {
+  const { id, role, currentTerm, votedFor, commitIndex, lastApplied, values } = node;
+  const { nextIndex = 0, matchIndex = 0 } = leader?.progress.find((each) => each.id === id) ?? {};
+  const title = `node ${id}: matchIndex ${matchIndex}, nextIndex ${nextIndex}`;
+  const cells = indexes.map((index) =>
+    h(
       "td",
       null,
-      h(
-        "div",
-        { class: `cell ${state} ${termClass(cell.term)}`, title },
-        h("b", null, cell.term),
-        h("span", null, cell.label),
-      ),
-    );
-  });
+      logCell(node, index),
+      index <= matchIndex && h("i", { class: "match-index", title }),
+      index === nextIndex && h("i", { class: "next-index", role: "img", "aria-label": title, title }),
+    )
+  );
   return h(
     "tr",
     { class: role },
@@ -145,8 +203,8 @@ export function Invariants({ recording, frame }) {
 }
 
 /** @param {Message} message */
-function formatMessage({ name, from, to }) {
-  return `${name} ${from || "client"} → ${to || "client"}`;
+function formatMessage({ name, from, to, droppedAtMs }) {
+  return `${name} ${from || "client"} → ${to || "client"}${droppedAtMs === undefined ? "" : " (dropped)"}`;
 }
 
 /** @param {View} view */
@@ -180,6 +238,7 @@ export function Step(view) {
           button(
             [h("i", { class: messageClass(message) }), formatMessage(message)],
             () => select({ message }),
+            { key: message.id }, // keeps the focus on its message
           )
         ),
       ),
@@ -208,21 +267,49 @@ export function Events({ player, recording: { frames }, frame }) {
 }
 
 /** The fields of the selected message. @param {View} view */
-export function Inspector({ selection: { message }, select }) {
+export function Inspector({ player, recording, frame, selection, select }) {
+  const { message } = selection;
+  const dialog = useRef(/** @type {HTMLElement | null} */ (null));
+  useLayoutEffect(() => {
+    if (message === undefined) return;
+    const opener = document.activeElement;
+    dialog.current?.focus();
+    return () => {
+      const isFocusLost = document.activeElement === document.body;
+      if (isFocusLost && opener instanceof HTMLElement) opener.focus({ preventScroll: true });
+    };
+  }, [message]);
+  if (message === undefined) return null;
+  const isInFlight = frame.messages.some((each) =>
+    isSelected(each, selection) && each.droppedAtMs === undefined && each.arriveMs > player.commandMs
+  );
+  const close = () => select({ message: undefined });
+  const drop = () => {
+    close();
+    return player.perform(`drop ${message.id}`);
+  };
   return h(
-    "div",
-    { "aria-live": "polite" },
-    message &&
-      card(
-        "inspector",
-        formatMessage(message),
-        h(
-          "dl",
-          null,
-          Object.entries(message.fields).map(([name, value]) => [h("dt", null, name), h("dd", null, value)]),
-        ),
-        h("p", { class: "aside" }, message.summary),
-        button("Close", () => select({ message: undefined }), { title: "Close (Escape)" }),
-      ),
+    "section",
+    {
+      class: "card inspector",
+      role: "dialog",
+      "aria-label": formatMessage(message),
+      tabIndex: -1,
+      ref: dialog,
+    },
+    h("h2", null, formatMessage(message)),
+    h(
+      "dl",
+      null,
+      Object.entries(message.fields).map(([name, value]) => [h("dt", null, name), h("dd", null, value)]),
+    ),
+    h("p", { class: "aside" }, message.summary),
+    h(
+      "div",
+      { class: "row" },
+      recording.lesson && button("Drop message", drop, { disabled: !isInFlight }),
+      button("Close", close, { title: "Close (Escape)" }),
+      !isInFlight && h("small", null, "Not in flight now."),
+    ),
   );
 }

@@ -46,6 +46,11 @@ export class Player {
     return new URL(`#${new URLSearchParams([...this.link, ["t", `${this.nowMs}`]])}`, location.href).href;
   }
 
+  /** When a command would take effect: after everything that is on the screen. */
+  get commandMs() {
+    return Math.floor(this.nowMs) + 1;
+  }
+
   /** @param {string} fragment */
   async open(fragment) {
     clearTimeout(this.#addressTimer);
@@ -68,7 +73,7 @@ export class Player {
    */
   async perform(command) {
     for (const old of this.link.getAll("do")) if (parseInt(old) > this.nowMs) this.link.delete("do", old);
-    this.nowMs = Math.floor(this.nowMs) + 1;
+    this.nowMs = this.commandMs;
     this.link.append("do", `${this.nowMs} ${command}`);
     this.#updateAddress();
     await this.#extend();

@@ -62,6 +62,15 @@ export function messageClass({ kind, isAccepted }) {
   return `message is-${kind} ${isAccepted === undefined ? "" : isAccepted ? "reply" : "reply rejected"}`;
 }
 
+/**
+ * A selection outlives its recording, and after an action in the past its id may belong to another message.
+ *
+ * @param {Message} message @param {Selection} selection
+ */
+export function isSelected({ id, departMs, summary }, { message }) {
+  return id === message?.id && departMs === message.departMs && summary === message.summary;
+}
+
 /** @param {NodeState} node */
 export function formatRole({ role, isPaused }) {
   return `${isPaused ? "paused " : ""}${role === "preCandidate" ? "pre-candidate" : role}`;
