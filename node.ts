@@ -9,10 +9,11 @@
  * const { reason, error } = await node.exited; // `error` is undefined after stop()
  * ```
  *
+ * The client's types are in `@drafty/drafty/client`.
+ *
  * @module
  */
 export { DraftyError, type Endpoint, type Fault } from "./packraft/mod.ts";
-export type * from "./src/client/public.ts";
 export * from "./src/config/public.ts";
 export type { LogDetails, LogFields, LogLevel } from "./src/observability/console/mod.ts";
 export type { ClusterAdviser, ClusterNotice } from "./src/diagnostics/explain/advice.ts";

@@ -2,10 +2,10 @@
  * Profiles three nodes under load with V8's sampling profiler and prints the time per stage, file and
  * function.
  *
- *     deno run -A bench/profile.ts [--work put] [--connect] [--inflight 256] [--connections 1] [--seconds 5]
+ *     deno run -A bench/profile.ts [--work put] [--deno-kv] [--inflight 256] [--connections 1] [--seconds 5]
  *       [--save FOLDER]
  *
- * `--connect` sends the load to node 1 with the Deno KV client. `--save` keeps `.cpuprofile` files for Chrome
+ * `--deno-kv` sends the load to node 1 with the Deno KV client. `--save` keeps `.cpuprofile` files for Chrome
  * or VS Code. `(program)` is time outside JavaScript: the event loop's system calls and scheduling delays.
  *
  * @module
@@ -93,7 +93,7 @@ const STAGES: readonly (readonly [stage: string, pattern: RegExp])[] = [
 
 const flags = parseArgs(Deno.args, {
   string: ["work", "inflight", "connections", "seconds", "save"],
-  boolean: ["connect"],
+  boolean: ["deno-kv"],
 });
 const work = flags.work ?? "put";
 const inFlight = Number(flags.inflight ?? 256);
@@ -119,7 +119,7 @@ try {
     () => Deno.openKv(cluster.nodes[0]?.kvUrl).catch(() => undefined),
   );
   using clients = new LoadClients(cluster.servers, Number(flags.connections ?? 1));
-  const calls = flags.connect
+  const calls = flags["deno-kv"]
     ? [(key: string) => work === "get" ? kv.get([key]) : kv.set([key], VALUE)]
     : clients.all.map((client) => (key: string) => work === "get" ? client.get(key) : client.put(key, VALUE));
   await load(calls, 2);
@@ -136,7 +136,7 @@ try {
       Deno.mkdirSync(`${flags.save}`, { recursive: true });
       Deno.writeTextFileSync(`${flags.save}/node-${i + 1}.cpuprofile`, JSON.stringify(profile));
     }
-    if (flags.connect || i + 1 === leader || i === leader % 3) {
+    if (flags["deno-kv"] || i + 1 === leader || i === leader % 3) {
       report(`node ${i + 1}, ${i + 1 === leader ? "the leader" : "a follower"}`, profile, count);
     }
     inspector.close();

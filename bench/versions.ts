@@ -3,12 +3,12 @@
  *
  *     git worktree add /tmp/before REVISION
  *     deno run -A bench/versions.ts /tmp/before [--pairs 1] [--rounds 15] [--warm-seconds 2] [--work put,get]
- *       [--inflight 1,64,256] [--connections N] [--connect] [--json]
+ *       [--inflight 1,64,256] [--connections N] [--deno-kv] [--json]
  *
  * Each request in flight has its own connection, unless `--connections` sets a lower limit.
  *
  * Both clusters stay up and run in alternating slices, each with its own version's client, so that host noise
- * affects them equally. The result is the median ratio. CPU time covers the client and all nodes. `--connect`
+ * affects them equally. The result is the median ratio. CPU time covers the client and all nodes. `--deno-kv`
  * uses the Deno KV client.
  *
  * Variance between cluster instances exceeds variance between rounds. To resolve a few percent, use
@@ -22,7 +22,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "@std/cli/parse-args";
-import Table from "cli-table3";
+import { table } from "../src/cli/terminal/table.ts";
 import { lowerMedian } from "../src/cli/commands/bench/load/mod.ts";
 import type { Cost, Load } from "./versions_worker.ts";
 
@@ -147,7 +147,7 @@ function compare(load: Omit<Load, "forMs">, pairs: readonly Round[][]): Comparis
 async function main(): Promise<void> {
   const flags = parseArgs(Deno.args, {
     string: ["pairs", "rounds", "warm-seconds", "work", "inflight", "connections", "tokens"],
-    boolean: ["json", "connect"],
+    boolean: ["json", "deno-kv"],
   });
   const [other] = flags._;
   if (other === undefined) throw new RangeError("specify the path of the other checkout");
@@ -160,7 +160,7 @@ async function main(): Promise<void> {
       work,
       inflight: Number(inflight),
       connections: Math.min(Number(inflight), Number(flags.connections ?? Infinity)),
-      isConnect: flags.connect === true,
+      isDenoKv: flags["deno-kv"] === true,
     }))
   );
   const plan = {
@@ -178,37 +178,32 @@ async function main(): Promise<void> {
   }
   const comparisons = loads.map((load, at) => compare(load, pairs.map((costs) => costs[at] ?? [])));
   if (flags.json) return console.log(JSON.stringify(comparisons));
-  const table = new Table({
-    head: [
-      "",
-      "in flight",
-      "connections",
-      "CPU time",
-      "CPU ratio",
-      "pairs",
-      "client",
-      "leader",
-      "time",
-      "time ratio",
-    ],
-    style: { head: [], border: [] },
-  });
+  const head = [
+    "",
+    "in flight",
+    "connections",
+    "CPU time",
+    "CPU ratio",
+    "pairs",
+    "client",
+    "leader",
+    "time",
+    "time ratio",
+  ];
   const times = (ratio: number) => `${ratio.toFixed(2)} x`;
-  for (const one of comparisons) {
-    table.push([
-      one.work,
-      one.inflight,
-      flags.connect ? 1 : one.connections,
-      `${one.processorUs.toFixed(1)} us`,
-      times(one.cpuRatio),
-      `${one.pairRatios[0]?.toFixed(2)} to ${one.pairRatios.at(-1)?.toFixed(2)}`,
-      times(one.clientRatio),
-      times(one.leaderRatio),
-      `${one.wallUs.toFixed(1)} us`,
-      times(one.wallRatio),
-    ]);
-  }
-  console.log(table.toString());
+  const rows = comparisons.map((one) => [
+    one.work,
+    one.inflight,
+    flags["deno-kv"] ? 1 : one.connections,
+    `${one.processorUs.toFixed(1)} us`,
+    times(one.cpuRatio),
+    `${one.pairRatios[0]?.toFixed(2)} to ${one.pairRatios.at(-1)?.toFixed(2)}`,
+    times(one.clientRatio),
+    times(one.leaderRatio),
+    `${one.wallUs.toFixed(1)} us`,
+    times(one.wallRatio),
+  ]);
+  console.log(table(head, rows).trimEnd());
 }
 
 if (import.meta.main) await main();

@@ -13,7 +13,7 @@ import { readCpuTimeNs } from "./process_usage.ts";
 export interface Load {
   readonly work: "put" | "get";
   /** Use the Deno KV client and node 1's HTTP port. */
-  readonly isConnect: boolean;
+  readonly isDenoKv: boolean;
   readonly inflight: number;
   readonly connections: number;
   readonly forMs: number;
@@ -102,7 +102,7 @@ async function main(checkout: string, tokens: string | undefined): Promise<void>
       for (let end = rest.indexOf("\n"); end >= 0; end = rest.indexOf("\n")) {
         const load: Load = JSON.parse(rest.slice(0, end));
         rest = rest.slice(end + 1);
-        const used = load.isConnect ? kvClients : await openClients(load.connections);
+        const used = load.isDenoKv ? kvClients : await openClients(load.connections);
         console.log(JSON.stringify(await measureCost(load, used, pids)));
       }
     }

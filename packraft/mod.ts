@@ -1,22 +1,5 @@
 /**
- * packraft is drafty's binary wire format. It has no dependencies, needs no permissions and runs in any
- * JavaScript runtime. See `docs/reference/protocol.md` for the specification and `packraft/vectors.json` for test
- * vectors.
- *
- * @example
- * ```ts
- * import { assertEquals } from "@std/assert";
- * import { encodePacket, type Packet, PacketReader } from "./mod.ts";
- *
- * const packet: Packet = {
- *   family: "request",
- *   envelope: { transactionId: "t1" },
- *   message: { type: "GetRequest", key: new TextEncoder().encode("color"), mode: "leader" },
- * };
- * const reader = new PacketReader();
- * reader.push(encodePacket(packet));
- * assertEquals(reader.next(), packet);
- * ```
+ * All of packraft, as the rest of drafty uses it. `public.ts` is the part that the package exports.
  *
  * @module
  */

@@ -117,7 +117,7 @@ export async function createBundle(entry = PROGRAM, ...flags: string[]): Promise
       entry,
     ]);
     if (!ok) throw new Error(`deno bundle failed: ${stderr}`);
-    return await embedWorker(toAscii(withLazyRequire(await Deno.readTextFile(bundle))));
+    return await embedWorker(toAscii(await Deno.readTextFile(bundle)));
   } finally {
     await Deno.remove(bundle);
   }
@@ -170,16 +170,6 @@ function launcher(deno: string, flags: readonly string[]): string {
     `$drafty_mask true 2>/dev/null || drafty_mask=`,
     `exec $drafty_mask "$D" ${flags.join(" ")} "$0" "$@"`,
   ].join("; ");
-}
-
-/**
- * The bundler's `require` loads Deno's whole Node compatibility layer at startup, only for the table library.
- * Loading modules on demand halves the startup time.
- */
-function withLazyRequire(bundle: string): string {
-  return bundle
-    .replace(/^import \{ createRequire as __deno_internal_createRequire \} from "node:module";\n/m, "")
-    .replace("__deno_internal_createRequire(import.meta.url)", "(name) => process.getBuiltinModule(name)");
 }
 
 /** The bundler escapes strings, but not comments or regular expressions. One such character costs each node 2.5 MB. */

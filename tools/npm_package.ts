@@ -16,7 +16,7 @@ const WORKAROUNDS = "src/platform/deno/workarounds/node_sockets.ts";
 const ENTRIES = {
   ".": "src/client/public",
   "./client": "src/client/public",
-  "./packraft": "packraft/mod",
+  "./packraft": "packraft/public",
   "./testing": "src/testing/mod",
 } as const;
 /** The runtime that the server package depends on. */
@@ -78,6 +78,8 @@ async function buildServerPackage(output: string): Promise<void> {
     os: ["linux", "darwin"],
     dependencies: { deno: DENO_VERSION },
   });
+  // The client package needs no such file, because it contains no third-party code.
+  await Deno.copyFile(new URL("src/web/licenses.txt", ROOT), `${folder}/licenses.txt`);
   await writeScript(`${folder}/drafty`, await createBundle(), FIND_DENO);
   await writeFile(`${folder}/test_node.js`, await createBundle(`${ROOT}src/server/test_node.ts`));
   await writeFile(

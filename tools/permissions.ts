@@ -7,7 +7,6 @@
 
 /** Every environment variable that the program reads or sets. */
 export const VARIABLES = [
-  "DENO_KV_ACCESS_TOKEN",
   "DRAFTY_*",
   "HOME",
   "XDG_STATE_HOME",

@@ -5,7 +5,8 @@
  *
  * @module
  */
-import { benchValue, fillKv, lowerMedian, runKvLoad } from "../../src/cli/commands/bench/load/mod.ts";
+import { benchValue, lowerMedian } from "../../src/cli/commands/bench/load/mod.ts";
+import { fillKv, runKvLoad } from "./kv_load.ts";
 import { connect, openKv } from "../../src/client/public.ts";
 import { sleep } from "../../tests/chaos/waiting.ts";
 import { FloorCluster } from "../floor/cluster.ts";

@@ -26,7 +26,11 @@ export * from "./records.ts";
 
 // ---------------------------------------------------------------------------------------- envelopes
 
-/** The metadata that precedes every peer message. */
+/**
+ * The metadata that precedes every peer message.
+ *
+ * @internal
+ */
 export type PeerEnvelope = {
   /** The sender's cluster. Messages from other clusters are ignored. */
   readonly clusterId: string;

@@ -245,7 +245,11 @@ export type ReadIndexResponse = {
   readonly readIndex: number;
 };
 
-/** Any peer message, discriminated by `type`. */
+/**
+ * Any peer message, discriminated by `type`.
+ *
+ * @internal
+ */
 export type PeerMessage =
   | PreVoteRequest
   | PreVoteResponse

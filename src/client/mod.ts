@@ -25,7 +25,6 @@ export { MAX_DATE_MS } from "./store/entry.ts";
 export { checkedDatabase, encodedValue, keyBounds, keyBytes, selectorBounds } from "./store/keys.ts";
 export { toRejectedError } from "./store/rejections.ts";
 export { encodeValue as encodeKvValue } from "./deno_kv/entries.ts";
-export { MAX_VALUE_BYTES } from "./deno_kv/limits.ts";
 export { decodeContender, decodeLockKey } from "./store/lock.ts";
 export { createEnqueue, createQueueCalls } from "./store/queue.ts";
 export {

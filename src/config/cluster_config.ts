@@ -89,7 +89,7 @@ export interface ClusterConfig {
  *
  * @example
  * ```ts
- * import { defaultClusterConfig, nodeAddress } from "@drafty/drafty";
+ * import { defaultClusterConfig, nodeAddress } from "./mod.ts";
  *
  * console.log(nodeAddress(defaultClusterConfig(), 2).clientPort); // 9002
  * ```

@@ -10,5 +10,4 @@ export { healthRoutes } from "./admin/health.ts";
 export { HttpListener, type HttpListenerOptions, type HttpService } from "./listener.ts";
 export { HttpError } from "./http_error.ts";
 export { type RequiredRole, type Route } from "./route.ts";
-export { createLocalPlatform } from "./local_clients.ts";
 export { type HttpServer, startHttpServer } from "./server.ts";

@@ -11,7 +11,8 @@ import {
   RequestError,
   validateOptions,
 } from "../client/mod.ts";
-import { createLocalPlatform, type HttpServer } from "../http/mod.ts";
+import { createLocalPlatform } from "../http/local_clients.ts";
+import type { HttpServer } from "../http/mod.ts";
 import type { BareNode, Log, NodeExit, NodeOptions, RunningNode } from "../node/mod.ts";
 
 /** One node's view of who leads. It can lag behind the cluster, so use a lock for mutual exclusion. */

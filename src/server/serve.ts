@@ -7,7 +7,6 @@ import type { AccessPolicy } from "../auth/mod.ts";
 import { formatServerAddress } from "../client/mod.ts";
 import { type ClusterConfig, type ClusterSettings, ConfigError, createClusterConfig } from "../config/mod.ts";
 import type { ClusterAdviser } from "../diagnostics/mod.ts";
-import { startHttpServer } from "../http/mod.ts";
 import {
   type BareNodeOptions,
   createSafeLog,
@@ -153,6 +152,8 @@ async function startWithHttp(
   options: OptionsWithAccess,
   nodeLog: Log,
 ): Promise<EmbeddedNode> {
+  // Loading blocks the event loop, so do it before the node starts if the port is already known.
+  if (resolveHttpPort(options) !== undefined) await loadHttp();
   const tracker = new LeadershipTracker(options.node, nodeLog);
   const node = await startBareNode({ ...options, onLeader: tracker.update });
   const httpPort = resolveHttpPort(options, node.address);
@@ -169,6 +170,7 @@ async function startWithHttp(
       hasDatabases,
     };
     const backend = { ...node, access: options.access, log: nodeLog };
+    const { startHttpServer } = await loadHttp();
     const httpServer = await startHttpServer(httpOptions, backend, options.adviseOnCluster);
     const url = `${backend.certificate === undefined ? "http" : "https"}://${
       formatServerAddress({ host, port: httpPort })
@@ -184,6 +186,11 @@ async function startWithHttp(
     await node.stop();
     throw error;
   }
+}
+
+/** A node without an HTTP port needs neither the gateways nor the dashboard's browser libraries. */
+function loadHttp() {
+  return import("../http/mod.ts");
 }
 
 /** Precedence: `options.address`, then the configuration file, then the cluster's membership. */

@@ -9,7 +9,7 @@
  *
  * @module
  */
-import Table from "cli-table3";
+import { type Cell, table } from "../../src/cli/terminal/table.ts";
 import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts";
 import { TestCluster } from "./cluster.ts";
 import { type LockContentionResult, runLockContention } from "./lock_contention.ts";
@@ -42,14 +42,14 @@ function progressLine(
 function formatSummary(
   { grants, rejectedTokens, longestGapMs, faults, violations }: LockContentionResult,
 ): string {
-  const table = new Table({ style: { head: [], border: [] }, colAligns: ["left", "right"] });
-  table.push(["grants", grants], ["stale fencing tokens rejected", rejectedTokens]);
-  table.push(["longest gap between grants", seconds(longestGapMs)]);
+  const rows: Cell[][] = [];
+  rows.push(["grants", grants], ["stale fencing tokens rejected", rejectedTokens]);
+  rows.push(["longest gap between grants", seconds(longestGapMs)]);
   for (const [name, count] of [...faults].sort(([a], [b]) => a < b ? -1 : 1)) {
-    table.push([`fault: ${name}`, count]);
+    rows.push([`fault: ${name}`, count]);
   }
-  table.push(["violations", violations.length]);
-  return table.toString();
+  rows.push(["violations", violations.length]);
+  return table(["result", "value"], rows).trimEnd();
 }
 
 function seconds(ms: number): string {

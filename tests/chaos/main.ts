@@ -10,7 +10,7 @@
  *
  * @module
  */
-import Table from "cli-table3";
+import { type Cell, table } from "../../src/cli/terminal/table.ts";
 import { TestCluster } from "./cluster.ts";
 import { type RoundResult, runRound, stopAndVerify } from "./round.ts";
 import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts";
@@ -41,18 +41,18 @@ class Totals {
   }
 
   toString(): string {
-    const table = new Table({ style: { head: [], border: [] }, colAligns: ["left", "right"] });
+    const rows: Cell[][] = [];
     const { ok, unknown, failed } = this.operations;
-    table.push(["rounds", this.rounds], ["clusters", this.clusters]);
-    table.push(["operations ok", ok], ["operations with unknown outcome", unknown]);
-    table.push(["operations failed without effect", failed]);
-    table.push(["staleness bounds checked", this.stalenessChecks]);
-    table.push(["acknowledged writes found in every log", this.acknowledged]);
+    rows.push(["rounds", this.rounds], ["clusters", this.clusters]);
+    rows.push(["operations ok", ok], ["operations with unknown outcome", unknown]);
+    rows.push(["operations failed without effect", failed]);
+    rows.push(["staleness bounds checked", this.stalenessChecks]);
+    rows.push(["acknowledged writes found in every log", this.acknowledged]);
     for (const [name, count] of [...this.faults].sort(([a], [b]) => a < b ? -1 : 1)) {
-      table.push([`fault: ${name}`, count]);
+      rows.push([`fault: ${name}`, count]);
     }
-    table.push(["violations", this.violations]);
-    return table.toString();
+    rows.push(["violations", this.violations]);
+    return table(["result", "value"], rows).trimEnd();
   }
 }
 

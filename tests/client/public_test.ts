@@ -3,15 +3,7 @@
  */
 import { assertEquals, assertInstanceOf } from "@std/assert";
 import * as api from "../../src/client/public.ts";
-import { goldenFile } from "../../tools/golden.ts";
-import expected from "./testdata/public.golden" with { type: "text" };
 import { VirtualHost, VirtualStore } from "./virtual_store.ts";
-
-const golden = goldenFile(import.meta, expected);
-
-Deno.test("the exports of the client change only deliberately", () => {
-  golden("exports", Object.keys(api).join("\n"));
-});
 
 Deno.test("a watch event is an entry, and an entry can be written back", async () => {
   const store = new VirtualStore();

@@ -25,7 +25,10 @@ testOnProcesses(
       await deno(["task", "build", `${folder}/drafty`, Deno.build.target], { DENORT_BIN: STAND_IN });
       const { metadata, files } = readCompiledProgram(await Deno.readFile(`${folder}/drafty`));
       assertEquals(files, ["drafty.js"]);
-      assertEquals((await createBundle()).match(TEST_CODE), null);
+      const bundle = await createBundle();
+      assertEquals(bundle.match(TEST_CODE), null);
+      // A library that calls require() adds such an import, which doubles the startup time of every command.
+      assertEquals(bundle.match(/^import .* from "node:.*/gm), null);
       assertEquals(metadata.entrypoint_key, "drafty.js");
       assertEquals(metadata.code_cache_key, null);
       const granted = Object.entries(metadata.permissions).filter(([name, value]) =>

@@ -73,6 +73,7 @@ testOnProcesses(
     const flags = ["--no-audit", "--no-fund", "--prefer-offline", "--ignore-scripts"];
     await run(project, "npm", "install", ...flags, ...await buildTarballs(folder), ...TOOLS);
     const bin = `${project}/node_modules/.bin`;
+    assert(Deno.readTextFileSync(`${project}/node_modules/@drafty/server/licenses.txt`).includes("preact"));
     await run(project, "npx", "--offline", "drafty", "help");
     await run(ROOT, Deno.execPath(), "task", "smoke", `${bin}/drafty`);
 

@@ -66,7 +66,7 @@ Deno.test("drafty sim --seed runs that one seed and shows speed, time, operation
   const { exitCode, out } = await run("sim", "--seed", "1");
   assertEquals(exitCode, 0);
   golden("one-seed", summary(out));
-  assertMatch(out, /│ message \w+ +│ +\d/);
+  assertMatch(out, /message \w+ {2,}\d/);
 });
 
 Deno.test("drafty sim picks a random first seed and prints it", async () => {

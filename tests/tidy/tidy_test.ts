@@ -268,9 +268,11 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
   { from: "src/testing/", to: ["src/client/public.ts"] },
   // Imported as text, to be displayed.
   { from: "src/playground/rule_source.ts", to: ["src/raft/rules.ts", "src/sim/mutants/"] },
+  // A node without an HTTP port does not load the HTTP server.
+  { from: "src/server/", to: ["src/http/local_clients.ts"] },
   // Mutants patch internals.
   { from: "src/sim/mutants/", to: ["src/"] },
-  // packraft/mod.ts is public API, and some byte helpers are not.
+  // Low-level byte helpers that packraft/mod.ts omits.
   { from: "src/", to: ["packraft/bytes/byte_order.ts", "packraft/bytes/byte_reader.ts"] },
   // These load node:crypto and node:tls when imported, which only TLS users should pay for.
   { from: "src/", to: ["src/platform/deno/tls/credentials.ts", "src/platform/deno/tls/tls_transport.ts"] },
@@ -462,6 +464,7 @@ tidyTest(
       visit({ path, text: Deno.readTextFileSync(new URL(path, ROOT)) });
     }
     const entryPoints = [
+      "packraft/public.ts",
       "src/raft/mod.ts",
       "src/encodings/mod.ts",
       "src/state_machine/mod.ts",

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { eastAsianWidth } from "get-east-asian-width";
 import type { CliIo } from "./io.ts";
 
 export type CellStyle = "good" | "bad" | "warning" | "dim";
@@ -24,15 +25,24 @@ const UNKNOWN = "-";
 const QUANTITY = /^(-|(?!0\d)\d[\d,]*(\.\d+)?( [a-zA-Z]+)?)$/;
 const GAP = "  ";
 
-type Screen = Pick<CliIo, "columns" | "useColour">;
+export type Screen = Pick<CliIo, "columns" | "useColour">;
+
+const PLAIN: Screen = { columns: undefined, useColour: false };
 
 /** Each row has one cell per column in `head`. */
-export function table(head: readonly string[], rows: readonly (readonly Cell[])[], screen: Screen): string {
+export function table(
+  head: readonly string[],
+  rows: readonly (readonly Cell[])[],
+  screen: Screen = PLAIN,
+): string {
   const columns = head.map((name, i) => {
     const cells = rows.map((row) => row[i] ?? null);
-    const width = Math.max(name.length, ...cells.map((cell) => cellText(cell).length));
+    const width = Math.max(displayWidth(name), ...cells.map((cell) => displayWidth(cellText(cell))));
     const isNumeric = cells.every((cell) => QUANTITY.test(cellText(cell)));
-    const padded = (text: string) => isNumeric ? text.padStart(width) : text.padEnd(width);
+    const padded = (text: string) => {
+      const padding = " ".repeat(width - displayWidth(text));
+      return isNumeric ? padding + text : text + padding;
+    };
     return {
       width,
       lines: [
@@ -53,6 +63,17 @@ export function colourize(
   { useColour }: Pick<CliIo, "useColour">,
 ): string {
   return useColour && style !== undefined ? `\x1b[${CODES[style]}m${text}\x1b[0m` : text;
+}
+
+/** In terminal columns. The `string-width` package would load Unicode data at startup, even for ASCII tables. */
+function displayWidth(text: string): number {
+  if (/^[ -~]*$/.test(text)) return text.length;
+  let width = 0;
+  for (const { segment } of new Intl.Segmenter().segment(text)) {
+    if (/\p{Emoji_Presentation}|\ufe0f/u.test(segment)) width += 2;
+    else if (!/^[\p{Mark}\p{Format}]+$/u.test(segment)) width += eastAsianWidth(segment.codePointAt(0) ?? 0);
+  }
+  return width;
 }
 
 /** Groups the columns into blocks that fit the width. The first column is in every block. */

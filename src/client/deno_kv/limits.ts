@@ -8,7 +8,7 @@ import type { Check, Mutation } from "../../../packraft/mod.ts";
 const MAX_WRITTEN_KEY_BYTES = 2_048;
 /** Deno allows one byte more for the end of a range. */
 const MAX_READ_KEY_BYTES = MAX_WRITTEN_KEY_BYTES + 1;
-export const MAX_VALUE_BYTES = 65_536;
+const MAX_VALUE_BYTES = 65_536;
 const MAX_RANGES = 10;
 const MAX_ENTRIES = 1_000;
 const MAX_CHECKS = 100;

@@ -1,6 +1,6 @@
 /** Misuse of `startNode`, such as options of the wrong type and a failing logger. */
 import { fileURLToPath } from "node:url";
-import { assertEquals, assertRejects, fail } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects, fail } from "@std/assert";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../../src/config/mod.ts";
 import { startNode, type StartNodeOptions } from "../../../src/server/mod.ts";
@@ -58,6 +58,28 @@ testOnLoopback("an option of the wrong type causes a ConfigError that names it",
     assertEquals(error.field, field);
   }
   assertEquals((await assertRejects(() => startNode(undefined as never), ConfigError)).field, "config");
+});
+
+slowTest("a node loads the browser libraries only if it has an HTTP port", async () => {
+  using options = validOptions();
+  const { imports } = JSON.parse(Deno.readTextFileSync(new URL("../../../deno.json", import.meta.url)));
+  for (const name of ["preact", "preact/hooks", "uplot"]) delete imports[name];
+  const configPath = `${options.dataDirectory}.json`;
+  Deno.writeTextFileSync(configPath, JSON.stringify({ imports }));
+  const program = `
+    import { startNode } from "${import.meta.resolve("../../../node.ts")}";
+    const options = { ...${JSON.stringify({ ...options, machine: undefined })}, log() {} };
+    await (await startNode(options)).stop();
+    console.log("started without HTTP");
+    options.config.nodes[0].httpPort = ${freePorts(HOST, 1)[0]};
+    await (await startNode(options)).stop();`;
+  const lockPath = fileURLToPath(import.meta.resolve("../../../deno.lock"));
+  Deno.copyFileSync(lockPath, options.dataDirectory.replace(/1$/, "deno.lock"));
+  const args = ["eval", "--config", configPath, program];
+  const { stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+  const errors = new TextDecoder().decode(stderr);
+  assertEquals(new TextDecoder().decode(stdout), "started without HTTP\n", errors);
+  assertMatch(errors, /"(preact|uplot).*not a dependency/);
 });
 
 slowTest("a relative data directory is unaffected by a later chdir", async () => {

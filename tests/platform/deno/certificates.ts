@@ -4,6 +4,7 @@
  * @module
  */
 import { X509Certificate } from "node:crypto";
+import "reflect-metadata"; // must precede @peculiar/x509
 import * as x509 from "@peculiar/x509";
 import type { CertificateIdentity } from "../../../packraft/mod.ts";
 import { createCa, issue, type KeyPair } from "../../../src/cli/commands/security/certificate_authority.ts";

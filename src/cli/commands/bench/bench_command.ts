@@ -45,9 +45,6 @@ interface Target {
 
 export async function runBench(args: Arguments, io: CliIo): Promise<number> {
   const options = parseBenchOptions(args);
-  if (args.flags.has("connect")) {
-    return await (await import("./connect_bench.ts")).runConnectBench(options, io);
-  }
   const { servers } = options;
   if (servers === undefined) {
     return await withLocalCluster("drafty-bench-", NODE_COUNT, async (cluster, directory) => {

@@ -12,7 +12,7 @@ import {
   minConnections,
   WRITES_PER_CLIENT,
 } from "./load/mod.ts";
-import { MAX_VALUE_BYTES as MAX_KV_VALUE_BYTES, type ServerAddress } from "../../../client/mod.ts";
+import type { ServerAddress } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { addressPlatform } from "../client/client_tls.ts";
 import { type Credentials, loadCredentials } from "../client/credentials.ts";
@@ -28,16 +28,6 @@ const MAX_INFLIGHT = 16_384;
 const MAX_CONNECTIONS = 1_024;
 const MIN_SECONDS = 0.1;
 const MAX_SECONDS = 86_400;
-/** Rejected with `--connect`: ignoring them would give misleading results. */
-const CONNECT_CONFLICTS = [
-  "server",
-  "ca",
-  "token-file",
-  "insecure",
-  "one-shot",
-  "connections",
-  ...LOAD_OPERATIONS,
-];
 
 export interface Workload {
   readonly operation: LoadOperation;
@@ -60,14 +50,6 @@ export interface BenchOptions {
 export function parseBenchOptions(args: Arguments): BenchOptions {
   const [extra] = args.positionals;
   if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; bench takes only options`);
-  const isConnect = args.flags.has("connect");
-  const conflict = CONNECT_CONFLICTS.find((name) => args.flags.has(name) || args.values.has(name));
-  if (isConnect && conflict !== undefined) {
-    throw new UsageError(
-      `--${conflict} cannot be used with --connect, which sets up its own nodes, clients and workloads`,
-    );
-  }
-  const maxValueBytes = isConnect ? MAX_KV_VALUE_BYTES : MAX_VALUE_BYTES;
   const requested = LOAD_OPERATIONS.filter((operation) => args.flags.has(operation));
   const operations = requested.length === 0 ? DEFAULT_OPERATIONS : requested;
   const inflights = parseInflight(args.values.get("inflight"));
@@ -81,7 +63,7 @@ export function parseBenchOptions(args: Arguments): BenchOptions {
   );
   return {
     workloads,
-    valueBytes: parseIntegerOption(args, "value-bytes", 0, maxValueBytes) ?? DEFAULT_VALUE_BYTES,
+    valueBytes: parseIntegerOption(args, "value-bytes", 0, MAX_VALUE_BYTES) ?? DEFAULT_VALUE_BYTES,
     keys: parseIntegerOption(args, "keys", 1, MAX_KEYS) ?? DEFAULT_KEYS,
     seconds: parseSeconds(args.values.get("seconds")),
     oneShot: args.flags.has("one-shot"),

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import "reflect-metadata"; // must precede @peculiar/x509
 import {
   AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,

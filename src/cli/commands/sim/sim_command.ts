@@ -103,7 +103,7 @@ async function simulate(args: Arguments, io: CliIo): Promise<number> {
     saveTrace(options.tracePath, await run(options.firstSeed, { recordTrace: true }), io);
   }
   // With --bug, only the failure report is of interest.
-  if (options.mutant === undefined && !options.isJson) io.out(formatSummary(tally, wallMs, io.useColour));
+  if (options.mutant === undefined && !options.isJson) io.out(formatSummary(tally, wallMs, io));
   const needsReport = !options.isJson || options.tracePath !== undefined;
   const failures = needsReport ? await reportFailures(options, tally, traced, run, io) : "";
   io.out(options.isJson ? tallyToJson(tally, wallMs) : failures);
@@ -274,7 +274,7 @@ async function runMutants(args: Arguments, io: CliIo): Promise<number> {
     ));
     io.out(JSON.stringify({ mutants, survivors: survivors.length }) + "\n");
   } else {
-    io.out(mutantTable(results, io.useColour));
+    io.out(mutantTable(results, io));
     const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
     io.out(`${results.length - survivors.length} of ${results.length} mutants killed in ${seconds} s\n`);
   }

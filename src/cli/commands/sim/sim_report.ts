@@ -3,12 +3,11 @@
  *
  * @module
  */
-import Table from "cli-table3";
 import { type CampaignTotals, type FailedSeed, invariantTitle, type MutantResult } from "../../../sim/mod.ts";
 import { snakeCase } from "../../formats/json.ts";
+import { type Cell, type Screen, table } from "../../terminal/table.ts";
 
 const MAX_LISTED = 20;
-const FAULT_COLUMNS = 3;
 
 export function tallyToJson(tally: CampaignTotals, wallMs: number): string {
   const { ok, unknown } = tally.operations;
@@ -35,7 +34,7 @@ function faultsJson({ faults }: CampaignTotals): unknown {
   return others;
 }
 
-export function formatSummary(tally: CampaignTotals, wallMs: number, useColour: boolean): string {
+export function formatSummary(tally: CampaignTotals, wallMs: number, screen: Screen): string {
   const { ok, unknown, retries } = tally.operations;
   const wallSeconds = Math.max(wallMs, 1) / 1_000;
   const rows = [
@@ -55,7 +54,7 @@ export function formatSummary(tally: CampaignTotals, wallMs: number, useColour: 
     ],
   ];
   const text = rows.map(([name = "", value]) => `${name.padEnd(12)}${value}\n`).join("");
-  return `${text}\n${faultTable(tally, useColour)}\n`;
+  return `${text}\n${faultTable(tally, screen)}`;
 }
 
 export function failureReport(
@@ -87,43 +86,31 @@ export function failedList(failed: readonly FailedSeed[], replay: (seed: number)
   return lines.map((line) => line + "\n").join("");
 }
 
-export function mutantTable(results: readonly MutantResult[], useColour: boolean): string {
-  const table = new Table({
-    head: ["mutant", "found in", "killed by", "seeds"],
-    style: tableStyle(useColour),
-    colWidths: [28, 44, 28, 8],
-    wordWrap: true,
-  });
-  for (const { mutant, killed, seeds } of results) {
-    table.push([mutant.name, mutant.origin, killed?.failure.invariant ?? "SURVIVES", seeds]);
-  }
-  return table.toString() + "\n";
+export function mutantTable(results: readonly MutantResult[], screen: Screen): string {
+  const rows = results.map((
+    { mutant, killed, seeds },
+  ): Cell[] => [
+    mutant.name,
+    killed?.failure.invariant ?? { text: "SURVIVES", style: "bad" },
+    seeds,
+    mutant.origin,
+  ]);
+  return table(["mutant", "killed by", "seeds", "found in"], rows, screen);
 }
 
-function faultTable(tally: CampaignTotals, useColour: boolean): string {
+function faultTable(tally: CampaignTotals, screen: Screen): string {
   const faults = Object.entries(tally.faults).filter(([, count]) => count > 0)
-    .map(([kind, count]) => [FAULT_NAMES[kind] ?? kind, count] as const)
+    .map(([kind, count]) => [FAULT_NAMES[kind] ?? kind, formatInteger(count)] as const)
     .sort(([a], [b]) => a < b ? -1 : 1);
-  if (faults.length === 0) return "no faults were injected";
-  const table = new Table({
-    head: Array.from({ length: FAULT_COLUMNS }, () => ["fault", "count"]).flat(),
-    style: tableStyle(useColour),
-    colAligns: Array.from({ length: FAULT_COLUMNS }, () => ["left", "right"] as const).flat(),
-    chars: NO_LINES_BETWEEN_ROWS,
+  if (faults.length === 0) return "no faults were injected\n";
+  const height = Math.ceil(faults.length / 2);
+  const rows = faults.slice(0, height).map((left, row) => [...left, ...faults[height + row] ?? []]);
+  // Splitting would repeat the first column next to unrelated counts.
+  return table(["fault", "count", "fault", "count"], rows, {
+    useColour: screen.useColour,
+    columns: undefined,
   });
-  const height = Math.ceil(faults.length / FAULT_COLUMNS);
-  for (let row = 0; row < height; row++) {
-    const cells: string[] = [];
-    for (let column = 0; column < FAULT_COLUMNS; column++) {
-      const [name, count] = faults[column * height + row] ?? ["", undefined];
-      cells.push(name, count === undefined ? "" : formatInteger(count));
-    }
-    table.push(cells);
-  }
-  return table.toString();
 }
-
-const NO_LINES_BETWEEN_ROWS = { mid: "", "left-mid": "", "mid-mid": "", "right-mid": "" };
 
 /** Display names that distinguish per-message faults from link faults. */
 const FAULT_NAMES: Readonly<Record<string, string>> = {
@@ -134,10 +121,6 @@ const FAULT_NAMES: Readonly<Record<string, string>> = {
   clogged: "message clogged",
   intercepted: "message intercepted",
 };
-
-function tableStyle(useColour: boolean): { head: string[]; border: string[] } {
-  return { head: useColour ? ["bold"] : [], border: useColour ? ["grey"] : [] };
-}
 
 function formatInteger(value: number): string {
   return Math.round(value).toLocaleString("en-US");

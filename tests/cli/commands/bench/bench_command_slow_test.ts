@@ -1,20 +1,14 @@
 /** Tests the options, output and cleanup of `drafty bench`. */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import {
-  benchValue,
-  fillKv,
-  LatencyHistogram,
-  type LoadResult,
-} from "../../../../src/cli/commands/bench/load/mod.ts";
+import { LatencyHistogram, type LoadResult } from "../../../../src/cli/commands/bench/load/mod.ts";
 import {
   formatResult,
   formatSummary,
   resultToJson,
 } from "../../../../src/cli/commands/bench/bench_report.ts";
-import { formatConnectTable } from "../../../../src/cli/commands/bench/connect_bench.ts";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
-import { PROGRAM_PATH, programCommand } from "../../../chaos/program.ts";
-import { failureText, permitted, run, SILENT_IO, withoutWaitNotices } from "../../capture.ts";
+import { programCommand } from "../../../chaos/program.ts";
+import { failureText, permitted, run, withoutWaitNotices } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/bench_command_slow.golden" with { type: "text" };
 
@@ -49,9 +43,6 @@ const USAGE_ERRORS = [
   "--seconds 5s",
   "--server 127.0.0.1:9001,nowhere",
   "--put --put",
-  "--connect --server 127.0.0.1:9001",
-  "--connect --get",
-  "--connect --value-bytes 65537",
 ];
 
 for (const args of USAGE_ERRORS) {
@@ -183,46 +174,3 @@ async function inTempDirectory(use: (folder: string) => Promise<void>): Promise<
     await Deno.remove(folder, { recursive: true });
   }
 }
-
-Deno.test({
-  name: named("drafty bench --connect compares three nodes with a local file, using Deno's client"),
-  ignore: !isAllowed,
-  async fn() {
-    const args = ["bench", "--connect", "--inflight", "2", "--seconds", "0.1", "--keys", "10", "--json"];
-    const flags = ["run", "--quiet", "--no-prompt", "--allow-all"];
-    const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-      args: [...flags, PROGRAM_PATH, ...args],
-    }).output();
-    assertEquals(code, 0, new TextDecoder().decode(stderr));
-    const rows = JSON.parse(new TextDecoder().decode(stdout)) as { workload: string; inflight: number }[];
-    assertEquals(rows.map(({ workload, inflight }) => `${workload} ${inflight}`), [
-      "get 2",
-      "set 2",
-      "atomic 2",
-      "list 2",
-    ]);
-  },
-});
-
-Deno.test({
-  name: named(
-    "drafty bench --connect preloads large values within Deno KV's limits",
-  ),
-  ignore: !isAllowed,
-  async fn() {
-    using kv = await Deno.openKv(":memory:");
-    for (const [keys, valueBytes] of [[600, 4_096], [30, 65_536]] as const) {
-      await fillKv(kv, { keys, value: benchValue(valueBytes) });
-      assertEquals((await kv.get<Uint8Array>(["bench", keys - 1])).value?.length, valueBytes);
-    }
-  },
-});
-
-Deno.test("drafty bench --connect shows a dash for missing measurements", () => {
-  const empty = { perSecond: 0, latencies: new LatencyHistogram() };
-  const text = formatConnectTable(
-    [{ operation: "get", inflight: 8, cluster: empty, file: empty }],
-    SILENT_IO,
-  );
-  assertMatch(text, /get +8 +0 +- +- +0 +-\n/);
-});

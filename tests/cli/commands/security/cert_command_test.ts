@@ -1,5 +1,6 @@
 /** Tests `drafty cert` and a node's validation of its TLS files. */
 import { X509Certificate } from "node:crypto";
+import "reflect-metadata"; // must precede @peculiar/x509
 import * as x509 from "@peculiar/x509";
 import { assertEquals, assertMatch, assertNotEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { DraftyError } from "../../../../packraft/mod.ts";

@@ -2,6 +2,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { createPrivateKey } from "node:crypto";
 import { issueCertificate, TRUSTED_CA } from "../certificates.ts";
+import "reflect-metadata"; // must precede @peculiar/x509
 import * as x509 from "@peculiar/x509";
 import { RpcClient, tlsPlatform } from "../../../../src/client/mod.ts";
 import { CredentialsError } from "../../../../src/platform/deno/tls/credentials.ts";

@@ -3,7 +3,6 @@
  *
  * @module
  */
-export { fillKv, KV_OPERATIONS, type KvLoadResult, type KvOperation, runKvLoad } from "./kv_load.ts";
 export { LatencyHistogram, lowerMedian } from "./latencies.ts";
 export { type HostLimits, measureLimits, minWriteLatencyMs } from "./limits.ts";
 export {

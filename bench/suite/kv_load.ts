@@ -1,13 +1,12 @@
 /**
- * A load generator like `load.ts` for the Deno KV API. Works with anything that `Deno.openKv` can open.
+ * A load generator for the Deno KV API. Works with anything that `Deno.openKv` can open.
  *
  * @module
  */
-import { LatencyHistogram } from "./latencies.ts";
+import { LatencyHistogram } from "../../src/cli/commands/bench/load/mod.ts";
 
 /** "atomic" is a check, a sum and a set. "list" reads 100 entries starting at a random key. */
-export const KV_OPERATIONS = ["get", "set", "atomic", "list"] as const;
-export type KvOperation = typeof KV_OPERATIONS[number];
+type KvOperation = "get" | "set" | "atomic" | "list";
 
 const LIST_LENGTH = 100;
 const KEYS_PER_ATOMIC = 500;
