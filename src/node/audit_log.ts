@@ -15,6 +15,7 @@ const EVENTS = {
   authorization_failed: { level: "warn", text: "permission denied" },
   admin_action: { level: "info", text: "administrative action" },
   admin_action_failed: { level: "info", text: "administrative action failed" },
+  admin_action_redirected: { level: "info", text: "administrative action redirected to the leader" },
 } as const;
 
 /** No field may contain a credential, key or value. */

@@ -110,6 +110,18 @@ testOnLoopback("failures and administrative actions are audited without secrets"
   assertEquals(cluster.log.count({ text: /secret/ }), 0);
 });
 
+testOnLoopback("a redirect to the leader is not audited as a failure", async () => {
+  await using cluster = new Cluster(2);
+  await Promise.all([1, 2].map((node) => cluster.startWith(node, ADMIN)));
+  await using client = await connect(cluster.options(ADMIN.token));
+  await client.put("a", "1"); // now both nodes know the leader
+  for (const node of [1, 2]) {
+    await cluster.request(node, "/v1/txn", ADMIN.token, '{"writes":[{"delete_prefix":"a"}]}');
+  }
+  assert(cluster.log.count({ event: "admin_action_redirected" }) > 0);
+  assertEquals(cluster.log.count({ event: "admin_action_failed", text: /redirected/ }), 0);
+});
+
 testOnLoopback("range deletes are audited through every API, and single deletes are not", async () => {
   await using cluster = new Cluster(1);
   await cluster.startWith(1, ADMIN, SHOP);

@@ -80,3 +80,16 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
   assertEquals(successText(await queue(`cancel mail ${id}`, "yes")), "deleted 1 message\n");
   assertEquals(successText(await queue("purge mail --yes", "no")), "deleted 1 message\n");
 });
+
+testOnProcesses("drafty queue list --json prints every message unless it is limited", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  const list = (...words: string[]) =>
+    runWith({}, "queue", "list", "mail", ...words, ...serverOptions(cluster));
+  const count = async (...words: string[]) => JSON.parse(successText(await list("--json", ...words))).length;
+  assertEquals(await count(), 0);
+  await Promise.all(Array.from({ length: 101 }, (_, id) => client.queue("mail").enqueue(id)));
+  assertEquals([await count(), await count("--limit", "3")], [101, 3]);
+  assertMatch((await list()).err, /showing the first 100/);
+});

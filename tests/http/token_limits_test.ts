@@ -178,6 +178,7 @@ slowTest("an admin lists locks, force-releases one and clears a removed token's 
   assertEquals(await node.metrics("leases", "locks", 'members{role="voter"}'), [3, 2, 1]);
   await assertRejects(() => guest.leases(), ForbiddenError);
 
+  assertEquals(await json("locks", "--db", "other"), []);
   const [{ name, holder, waiters }] = await json("locks");
   const [first, second, ...others] = await json("lease", "list", "--owner", "guest");
   assertEquals([name, waiters[0].owner, first.keys, others], ["deploy", "shop", 1, []]);

@@ -109,9 +109,11 @@ export class ClientAudit {
     const record = { ...describeClient(client), action };
     this.#log[method]({ event: "admin_action", ...record });
     return (response) => {
-      if (response?.type !== "ErrorResponse" && response?.type !== "RedirectResponse") return;
-      const reason = response.type === "ErrorResponse" ? response.code : "redirected";
-      this.#log[method]({ event: "admin_action_failed", ...record, reason });
+      if (response?.type === "RedirectResponse") {
+        this.#log[method]({ event: "admin_action_redirected", ...record });
+      } else if (response?.type === "ErrorResponse") {
+        this.#log[method]({ event: "admin_action_failed", ...record, reason: response.code });
+      }
     };
   }
 

@@ -92,6 +92,7 @@ historyTest("versions and revisions cannot be mixed up", async (client) => {
 historyTest("the history commands work in the REPL, with JSON and with mistakes", async (_client, server) => {
   const script = `history status
 get k --at 1
+watch k --previous
 history enable --max-age 90m --max-revisions 50
 history enable --max-quota-percent 0 --json
 put k a

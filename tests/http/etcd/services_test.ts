@@ -123,6 +123,8 @@ testOnProcesses("the CLI and the JSON API know etcd's leases and locks by their 
   await client.waitForQueue("job", 2);
   assertMatch(await cli("lease", "list"), new RegExp(`694d77aa9e38260f.*${large}`));
   assertMatch(await cli("locks"), /job.*etcd.*held.*694d77aa9e38260f.*\n.*waiting.*0000000000000010/);
+  assertEquals(await cli("locks", "--db", "etcd"), await cli("locks"));
+  assertMatch(await cli("locks", "--db", "orders"), /^no locks/);
   const { locks } = JSON.parse((await cluster.get(1, "/v1/locks")).text);
   assertEquals([locks.length, locks[0].holder.fencing_token], [1, "2"]);
   await cli("lease", "revoke", large);

@@ -33,7 +33,6 @@ export async function watch(context: ActionContext, words: readonly string[]): P
         typeof point === "string" ? `version ${point}` : `revision ${point.revision}`
       }\n`,
     );
-  if (after !== undefined) announce(after);
   let wasDisconnected = false;
   const onStatus = ({ connected, error }: WatchStatus) => {
     if (!connected) io.err(`watch disconnected (${error?.code}); reconnecting\n`);
@@ -41,6 +40,8 @@ export async function watch(context: ActionContext, words: readonly string[]): P
     wasDisconnected = !connected;
   };
   using watcher = createStore(context, database).watch(selector, { initial, after, previous, onStatus });
+  await watcher.ready;
+  if (after !== undefined) announce(after);
   for await (const batch of watcher.batches()) {
     for (const event of batch.events) {
       await io.print(

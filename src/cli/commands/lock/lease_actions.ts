@@ -4,7 +4,7 @@
  * @module
  */
 import { ETCD_DATABASE, type LeaseReport, LOCK_DATABASE } from "../../../../packraft/mod.ts";
-import { type StoreCalls, toRejectedError } from "../../../client/mod.ts";
+import { checkedDatabase, type StoreCalls, toRejectedError } from "../../../client/mod.ts";
 import { formatCount, formatDuration } from "../../../diagnostics/explain/phrases.ts";
 import { leaseToJson, locksToJson, readEtcdLocks } from "../../../formats/mod.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
@@ -75,14 +75,20 @@ export async function revokeLeases(context: ActionContext, [id]: readonly string
 }
 
 export async function listLocks(context: ActionContext): Promise<number> {
-  const { io, isJson } = context;
+  const { io, isJson, args } = context;
+  const database = args.values.get("db");
+  if (database !== undefined) checkedDatabase(database);
+  const isListed = (db: string | null) => database === undefined || db === database;
   const calls = createStoreCalls(context);
   const { ranges: [all] } = await calls.read({
     database: LOCK_DATABASE,
     ranges: [{ from: UNBOUNDED, before: UNBOUNDED, limit: 0, reverse: false, select: "entries" }],
   });
   const leases = await calls.leases();
-  const locks = [...locksToJson(all?.entries ?? [], leases), ...await readEtcdLocks(calls, leases)];
+  const locks = [
+    ...locksToJson(all?.entries ?? [], leases).filter(({ db }) => isListed(db)),
+    ...isListed(ETCD_DATABASE) ? await readEtcdLocks(calls, leases) : [],
+  ];
   if (isJson) {
     io.out(jsonLine(locks));
   } else {

@@ -13,12 +13,12 @@ export const LEASE_COMMANDS: readonly ClientCommand[] = [
     group: "locks",
     summary: "list the holders and waiters of all locks",
     parameters: [],
-    options: [],
+    options: [{ name: "db", value: "NAME", summary: "list only the locks of this database" }],
     details:
       `Needs the admin role. The owner is the name of the client's token; host and pid are reported by the client.
 To force-release a lock, pass its holder's lease to drafty lease revoke. The locks and elections of etcd clients are
 listed too.`,
-    examples: ["drafty locks", "drafty locks --json"],
+    examples: ["drafty locks", "drafty locks --db etcd --json"],
     loadAction: async () => (await actions()).listLocks,
   },
   {

@@ -116,24 +116,34 @@ export async function list(context: ActionContext, [name = ""]: Words): Promise<
   const { io, isJson, args } = context;
   const queue = openQueue(context, name);
   const only = parseState(context);
-  const limit = parseIntegerOption(args, "limit", 1, MAX_LIMIT) ?? DEFAULT_LIMIT;
-  const found: [QueueState, MessageRecord][] = [];
-  // Failed messages come first, so that a backlog does not hide them.
-  for (const state of only ? [only] : QUEUE_STATES.toReversed()) {
-    if (found.length > limit) break;
-    for await (const record of queue.list(state)) if (found.push([state, record]) > limit) break;
-  }
-  const shown = found.slice(0, limit);
+  const limit = parseIntegerOption(args, "limit", 1, MAX_LIMIT) ?? (isJson ? Infinity : DEFAULT_LIMIT);
   if (isJson) {
-    io.out("[");
-    for (const [at, item] of shown.entries()) {
-      io.out((at > 0 ? "," : "") + escapeJson(runToEnd(formatQueuedMessage(...item))));
+    let count = 0;
+    for await (const item of readMessages(queue, only, limit)) {
+      await io.print((count++ === 0 ? "[" : ",") + escapeJson(runToEnd(formatQueuedMessage(...item))));
     }
-    io.out("]\n");
-  } else if (shown.length === 0) io.out(`no ${only ?? "queued"} messages\n`);
-  else io.out(table(["id", "state", "attempts", "time", "message", "error"], shown.map(toRow), io));
-  if (found.length > limit && !isJson) io.err(`showing the first ${limit}; use --limit for more\n`);
+    await io.print(count === 0 ? "[]\n" : "]\n");
+    return EXIT_CODES.success;
+  }
+  const rows = await Array.fromAsync(readMessages(queue, only, limit + 1), toRow);
+  if (rows.length === 0) io.out(`no ${only ?? "queued"} messages\n`);
+  else io.out(table(["id", "state", "attempts", "time", "message", "error"], rows.slice(0, limit), io));
+  if (rows.length > limit) io.err(`showing the first ${limit}; use --limit for more, or --json for all\n`);
   return EXIT_CODES.success;
+}
+
+/** Failed messages come first, so that a backlog does not hide them. */
+async function* readMessages(
+  queue: QueueCalls,
+  only: QueueState | undefined,
+  limit: number,
+): AsyncGenerator<[QueueState, MessageRecord]> {
+  for (const state of only ? [only] : QUEUE_STATES.toReversed()) {
+    for await (const record of queue.list(state)) {
+      yield [state, record];
+      if (--limit === 0) return;
+    }
+  }
 }
 
 function toRow([state, record]: [QueueState, MessageRecord]) {

@@ -74,7 +74,7 @@ how long the oldest ready message has been waiting. Dropped messages had failed 
     longRunning: true,
     options: [
       STATE,
-      { name: "limit", value: "N", summary: "maximum number of messages (default: 100)" },
+      { name: "limit", value: "N", summary: "maximum number of messages (default: 100, or all with --json)" },
       DATABASE,
     ],
     details:
