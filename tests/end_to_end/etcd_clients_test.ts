@@ -9,9 +9,15 @@ const KILL_COUNT = await countFromEnvironment("DRAFTY_ETCD_KILLS", 1);
 const NODES = [1, 2, 3];
 const DRAFTY = `deno run -A --no-check ${shellLine([PROGRAM_PATH])}`;
 
+const localize = (text: string) => text.replaceAll(/host(\d):9101/g, "127.0.0.1:910$1");
+
 function readRecipe(heading: string, index = 0): string {
-  return readCodeBlocks("guides/etcd", heading, "sh|yaml")[index]!
-    .replaceAll(/host(\d):9101/g, "127.0.0.1:910$1");
+  return localize(readCodeBlocks("guides/etcd", heading, "sh|yaml")[index]!);
+}
+
+async function installPackages({ directory }: Sandbox, ...packages: string[]): Promise<void> {
+  const args = ["install", "--prefix", directory, "--no-audit", "--prefer-offline", ...packages];
+  assert((await new Deno.Command("npm", { args, stderr: "inherit" }).output()).success);
 }
 
 const withEtcdctl = (script: string) => `${readRecipe("etcdctl")}${script}`;
@@ -117,8 +123,7 @@ testOnProcesses(
   "npm's etcd3 keeps its watch, lease and lock, and forwarded writes apply exactly once",
   async () => {
     await using sandbox = await Sandbox.create();
-    const args = ["install", "--prefix", sandbox.directory, "--no-audit", "--prefer-offline", "etcd3@1.1.2"];
-    assert((await new Deno.Command("npm", { args, stderr: "inherit" }).output()).success);
+    await installPackages(sandbox, "etcd3@1.1.2");
     const cluster = await startCluster(sandbox);
     for (let round = 0; round < KILL_COUNT; round++) {
       const leader = await cluster.findLeader();
@@ -138,6 +143,19 @@ testOnProcesses(
   },
   sandboxProblem("node", "npm"),
 );
+
+testOnProcesses("Keyv works with TLS and a token", async () => {
+  await using sandbox = await Sandbox.create();
+  const [install = "", program = ""] = readCodeBlocks("guides/libraries", "Keyv", "sh|js");
+  const [credentials] = readCodeBlocks("guides/libraries", "TLS and tokens", "js");
+  await installPackages(sandbox, ...install.trim().split(" ").slice(2));
+  await startCluster(sandbox);
+  await Deno.writeTextFile(
+    `${sandbox.directory}/app.mjs`,
+    localize(program.replace("const cache", `${credentials}$&`)),
+  );
+  assertEquals(await sandbox.run("timeout 60 node app.mjs"), "{ name: 'Ada' }\n");
+}, sandboxProblem("node", "npm"));
 
 testOnProcesses(
   "Patroni keeps its primary through a leader kill, and then fails over PostgreSQL",

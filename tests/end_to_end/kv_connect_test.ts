@@ -144,7 +144,7 @@ testOnProcesses("the programs in docs/guides/deno-kv.md run against a node", asy
       await Deno.writeTextFile(program, source.replace("Deno.serve", "await serveOnce") + serveOnce);
       outputs.push(language === "ts" ? await runInDeno(program) : await run("node", [program]));
     }
-    assertEquals(outputs, ['{ name: "Ada" }\n[ "users", 1 ]\n', "{ name: 'Ada' }\n", "true\n", "hello\n"]);
+    assertEquals(outputs, ['{ name: "Ada" }\n[ "users", 1 ]\n', "{ name: 'Ada' }\n", "true\n"]);
   });
 }, nodeProblem);
 

@@ -2,6 +2,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import GUIDE from "../../docs/guides/recipes.md" with { type: "text" };
 import { watchConfig } from "../../examples/recipes/config_watcher.ts";
 import { runCron } from "../../examples/recipes/cron_job.ts";
+import { authenticate, logIn, logOut } from "../../examples/recipes/login_sessions.ts";
 import { admit } from "../../examples/recipes/rate_limiter.ts";
 import { submit, work } from "../../examples/recipes/work_queue.ts";
 import { connect } from "../../mod.ts";
@@ -100,4 +101,14 @@ testOnProcesses("the work queue handles every message when the leader is killed"
   await eventually("every mail", WAIT_TIMEOUT_MS, () => sent.size === 30);
   stop.abort();
   await Promise.all(workers);
+});
+
+testOnProcesses("a login session outlives the leader, but not a logout", async () => {
+  await using cluster = await startTestCluster({ nodes: 3 });
+  const client = await cluster.connect(PATIENT);
+  const id = await logIn(client, "ada", 600_000);
+  await cluster.kill(await cluster.leader());
+  assertEquals(await authenticate(client, id), "ada");
+  await Promise.all([authenticate(client, id, 3_600_000), logOut(client, id)]);
+  assertEquals(await authenticate(client, id), undefined);
 });

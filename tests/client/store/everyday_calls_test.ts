@@ -11,6 +11,7 @@ import {
 } from "../../../src/client/mod.ts";
 import { VirtualHost, VirtualStore } from "../virtual_store.ts";
 import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
+import { authenticate, logIn } from "../../../examples/recipes/login_sessions.ts";
 
 function virtualTest(
   name: string,
@@ -262,3 +263,14 @@ virtualTest("a tuple's keyText names the same key", async (client) => {
     assertEquals((await db.get((await db.get(key))!.keyText))?.keyTuple, key);
   }
 });
+
+virtualTest(
+  "the login recipe extends a session in use, and lets an idle one expire",
+  async (client, host) => {
+    const id = await logIn(client, "ada", 1_000);
+    for (const idleMs of [600, 600, 600, 1_200]) {
+      await new Promise<void>((resolve) => host.after(idleMs, resolve));
+      assertEquals(await authenticate(client, id, 1_000), idleMs < 1_000 ? "ada" : undefined);
+    }
+  },
+);

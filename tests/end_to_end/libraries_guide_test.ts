@@ -1,0 +1,58 @@
+/** Runs the programs of docs/guides/libraries.md with the versions that it installs. */
+import { assertEquals } from "@std/assert";
+import { programProblem, testOnProcesses } from "../chaos/registration.ts";
+import { HttpCluster } from "../http/http_node.ts";
+import { installNpmClient, run } from "../http/kv_clients.ts";
+import { readCodeBlocks } from "../packaging/sandbox.ts";
+
+/** The clock stands still, so that no window or TTL ends by accident. */
+const PRELUDE = `import assert from "node:assert/strict";
+  let nowMs = Date.now();
+  Date.now = () => nowMs;`;
+
+/** By heading. Each continues the guide's program. */
+const CHECKS = {
+  "Keyv": `
+    cache.on("error", assert.ifError);
+    await store.client.getRoles(); // the adapter's connection check
+    await cache.set("a", 1);
+    await cache.set("b", 2);
+    assert.deepEqual(await cache.get(["a", "missing"]), [1, undefined]);
+    assert.deepEqual([await cache.delete("a"), await cache.has("a")], [true, false]);
+    nowMs += 61_000;
+    assert.equal(await cache.get("user:1"), undefined);
+    assert.deepEqual(await store.client.getAll().keys(), ["cache:b"]);
+    await cache.clear();
+    assert.equal(await cache.has("b"), false);`,
+  "unstorage": `
+    await storage.setItem("brief", 1, { ttl: 0.1 });
+    while (await storage.hasItem("brief"));
+    assert.deepEqual(await storage.getKeys(), ["user:1"]);`,
+  "rate-limiter-flexible": `
+    const admitted = await Promise.all(["bob", "bob", "bob", "bob"].map(admit));
+    assert.equal(admitted.filter(Boolean).length, 2);
+    const pastKey = minute() + ":ada";
+    nowMs += 120_000;
+    await assert.rejects(limiter.consume(pastKey), RateLimiterRes, "the adapter now resets its counters");
+    assert(await admit("ada"));
+    await prune();
+    assert.deepEqual(await etcd.getAll().prefix("rate:").keys(), ["rate:" + minute() + ":ada"]);`,
+};
+
+const readBlock = (heading: string, language: string) =>
+  readCodeBlocks("guides/libraries", heading, language)[0]!;
+
+testOnProcesses("Keyv, unstorage and rate-limiter-flexible work as the guide shows", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  const packages = Object.keys(CHECKS).flatMap((heading) =>
+    readBlock(heading, "sh").trim().split(" ").slice(2)
+  );
+  const program = `${await installNpmClient(`${cluster.directory}/app`, ...packages)}/app.mjs`;
+  for (const [heading, checks] of Object.entries(CHECKS)) {
+    const source = readBlock(heading, "js").replace(":9101", `:${cluster.config.nodes[0]?.httpPort}`);
+    await Deno.writeTextFile(program, PRELUDE + source + checks);
+    const output = await run("node", [program], { no_proxy: "127.0.0.1" });
+    assertEquals(output, /^console\.log.* \/\/ (.*\n)/m.exec(source)?.[1], heading);
+  }
+}, programProblem("node", "npm"));
