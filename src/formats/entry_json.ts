@@ -203,7 +203,7 @@ function bytesFromHex(hex: unknown, label: string): Uint8Array {
 /**
  * Adds the input position to errors. Like Deno KV, the encoders throw a TypeError when a limit is exceeded.
  */
-export function encodeAt<Data>(location: string, encode: (data: Data) => Uint8Array, data: Data): Uint8Array {
+function encodeAt<Data>(location: string, encode: (data: Data) => Uint8Array, data: Data): Uint8Array {
   try {
     return encode(data);
   } catch (error) {

@@ -27,7 +27,7 @@ const UNBOUNDED: Uint8Array = new Uint8Array();
 const decoder = new TextDecoder();
 
 /** As etcdctl prints it. Null for a native lease. */
-export function formatEtcdLeaseId(alias: bigint): string | null {
+function formatEtcdLeaseId(alias: bigint): string | null {
   if (alias === 0n) return null;
   return alias < 0n ? `-${(-alias).toString(16).padStart(15, "0")}` : alias.toString(16).padStart(16, "0");
 }

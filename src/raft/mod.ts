@@ -37,7 +37,7 @@
  */
 export * from "./types.ts";
 export { findMember, isNewer, withAddresses } from "./membership/configurations.ts";
-export { ENTRY_OVERHEAD_BYTES, entryBytes } from "./log/entry_list.ts";
+export { entryBytes } from "./log/entry_list.ts";
 export { lastIndexAfter, lastIndexOf } from "./log/entry_span.ts";
 export { hasConflictingLevels } from "./membership/feature_levels.ts";
 export type { RaftOptions } from "./options.ts";

@@ -11,7 +11,7 @@ export {
   type EntryStreamer,
   type EtcdOptions,
 } from "./etcd/response_reader.ts";
-export { readRange, RetainedRead } from "./etcd/retained_read.ts";
+export { RetainedRead } from "./etcd/retained_read.ts";
 export { EtcdService } from "./etcd/service.ts";
 export type * from "./etcd/requests.ts";
 export { FlatTransaction } from "./etcd/transaction.ts";

@@ -28,7 +28,6 @@ export {
   type AppliedWrite,
   MAX_CLIENTS,
   MAX_RESULTS_PER_CLIENT,
-  MAX_SESSION_BYTES,
   type SessionLimits,
   Sessions,
   type SessionWrite,

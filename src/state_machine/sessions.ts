@@ -38,7 +38,7 @@ export const MAX_CLIENTS = 65_536;
 export const MAX_RESULTS_PER_CLIENT = 1_024;
 
 /** Memory limit for the cached results of all clients. */
-export const MAX_SESSION_BYTES = 64 * 1024 * 1024;
+const MAX_SESSION_BYTES = 64 * 1024 * 1024;
 /** Accounting overhead per result. Must be the same on all nodes, or they would evict different results. */
 const RESULT_OVERHEAD_BYTES = 128;
 /** The limits are split into at most this many shares, so that a share stays useful with many identities. */

@@ -47,7 +47,6 @@ export {
   type DiskCall,
   type DiskTask,
   invoke,
-  io,
   runInBackground,
   runSync,
 } from "./disk_task.ts";

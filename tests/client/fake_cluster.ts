@@ -108,9 +108,11 @@ export class FakeCluster implements EventPlatform {
         const workMs = this.workMs?.(node, packet.message) ?? 0;
         for (let ms = 150; this.sendsKeepAlives && ms < workMs; ms += 150) deliver(ms, KEEP_ALIVE);
         if (this.transferMs === 0) deliver(workMs, frame);
-        else {frame.forEach((byte, i) =>
+        else {
+          frame.forEach((byte, i) =>
             deliver(workMs + this.transferMs * i / frame.length, Uint8Array.of(byte))
-          );}
+          );
+        }
       }
     };
     const close = () => events = undefined;

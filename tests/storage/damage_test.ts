@@ -370,11 +370,13 @@ Deno.test("empty and truncated files are detected", () => {
       // Truncating the last segment is indistinguishable from a torn write.
       if (damage === undefined) {
         assert(last && length > 512 && truncatedBytes > 0, `${path} cut to ${length}`);
-      } else {assertEquals(
+      } else {
+        assertEquals(
           [storage.recovered.diskState, damage.path],
           ["damaged", path],
           `${path} cut to ${length}`,
-        );}
+        );
+      }
     }
   }
 });

@@ -10,7 +10,7 @@ const START_BYTES = 32;
 /** `start` is matched against one character per byte. */
 const FILE_KINDS = {
   backup: {
-    start: /^draftysn/,
+    start: "draftysn",
     advice:
       "a backup; use drafty revert --from FILE to get keys back in a running cluster, or drafty restore for a new one",
   },
@@ -21,12 +21,11 @@ const FILE_KINDS = {
   },
   export: { start: /^\{\s*"(export|db|key)"/, advice: "an export; load it with drafty import" },
   sqlite: {
-    start: /^SQLite format 3/,
+    start: "SQLite format 3",
     advice: "a SQLite file; if it is from Deno KV, pass its path to drafty import",
   },
-  // deno-lint-ignore no-control-regex
-  gzip: { start: /^\x1f\x8b/, advice: "compressed; decompress it with gunzip first" },
-  zstd: { start: /^\x28\xb5\x2f\xfd/, advice: "compressed; decompress it with unzstd first" },
+  gzip: { start: "\x1f\x8b", advice: "compressed; decompress it with gunzip first" },
+  zstd: { start: "\x28\xb5\x2f\xfd", advice: "compressed; decompress it with unzstd first" },
 };
 
 export type FileKind = keyof typeof FILE_KINDS;
@@ -67,7 +66,9 @@ export function checkKind(
   accepted: readonly FileKind[],
 ): FileKind | undefined {
   const text = String.fromCharCode(...start.subarray(0, START_BYTES));
-  const kind = (Object.keys(FILE_KINDS) as FileKind[]).find((kind) => FILE_KINDS[kind].start.test(text));
+  const matches = (magic: string | RegExp) =>
+    typeof magic === "string" ? text.startsWith(magic) : magic.test(text);
+  const kind = (Object.keys(FILE_KINDS) as FileKind[]).find((kind) => matches(FILE_KINDS[kind].start));
   if (kind === undefined || accepted.includes(kind)) return kind;
   throw new UsageError(`${name} is ${FILE_KINDS[kind].advice}`);
 }

@@ -260,24 +260,9 @@ export class Client implements AsyncDisposable {
       const { entries: [entry] } = await this.#readPast(range, options.at, options);
       return entry && new Entry(entry, this.databaseName);
     }
-    const {
-      found,
-      value,
-      encoding,
-      version,
-      expiresAtMs,
-      ttlMs,
-      lease,
-      createRevision,
-      modRevision,
-      writeCount,
-    } = await this.#calls.client.readKey(this.databaseName, bytes, options);
-    if (!found) return undefined;
-    return new Entry(
-      { key: bytes, value, encoding, expiresAtMs, ttlMs, lease, createRevision, modRevision, writeCount },
-      this.databaseName,
-      version,
-    );
+    const response = await this.#calls.client.readKey(this.databaseName, bytes, options);
+    // Nothing else holds the response, so it need not be copied.
+    return response.found ? new Entry(Object.assign(response, { key: bytes }), this.databaseName) : undefined;
   }
 
   /**

@@ -53,7 +53,7 @@ export class DatabaseMetrics {
 
 /**
  * @param http connection counts of the HTTP port
- * @param memory memory pools of the HTTP port and the KV Connect gateway
+ * @param memory memory pools of the HTTP port and its gateways
  */
 export function metricsRoutes(
   node: MetricsProvider,

@@ -16,7 +16,7 @@ const MAX_BODY_BYTES = 2_000_000;
 /** Fraction of a share reserved for small bodies, so that a few stalled uploads cannot block every get. */
 const RESERVED_FRACTION = 1 / 4;
 const SMALL_BODY_BYTES = 4 * 1024;
-/** Fixed overhead per request in the gateway and its client. */
+/** Fixed overhead per request in the gateway and the service. */
 const REQUEST_BYTES = 8 * 1024;
 /** With the request's own timeout, it stays below that of a typical proxy. */
 const MAX_WAIT_MS = 9_000;

@@ -247,11 +247,13 @@ export class EntryStore {
       this.#untrack(record, keyLength);
       const retainer = this.#views.findRetainer(record);
       if (retainer === undefined) this.#records.overwrite(record, entry, digest, epoch);
-      else {this.#views.retain(
+      else {
+        this.#views.retain(
           retainer,
           record,
           this.#records.retainAndOverwrite(record, entry, digest, epoch),
-        );}
+        );
+      }
     }
     this.#setMetadata(record, version, encoding, expiry);
     this.#digest = (this.#digest + digest) | 0;

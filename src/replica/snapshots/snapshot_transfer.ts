@@ -182,12 +182,14 @@ export class SnapshotInstaller {
       const receiver = this.#receiver;
       if (receiver !== undefined && receiver.receivedBytes === receiver.info.totalBytes) {
         this.#install(chunk, receiver);
-      } else {raft.step({
+      } else {
+        raft.step({
           kind: "chunkStored",
           from,
           lastIncludedIndex: request.lastIncludedIndex,
           nextOffset,
-        });}
+        });
+      }
     });
   }
 

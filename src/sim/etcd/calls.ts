@@ -157,9 +157,11 @@ export class CallGenerator {
       const own = rest.splice(0, 1 + this.#random.below(3));
       const roll = this.#random.next();
       if (roll < 0.3 && this.readsInTransactions) operations.push({ range: this.#range() });
-      else {operations.push(
+      else {
+        operations.push(
           roll < 0.5 && depth < MAX_DEPTH ? { txn: this.#txn(own, depth + 1) } : this.#write(own),
-        );}
+        );
+      }
     }
     return this.#random.shuffled(operations);
   }

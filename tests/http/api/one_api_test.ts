@@ -14,9 +14,8 @@ import { HttpCluster } from "../http_node.ts";
 import { ApiCluster, readChanges, TOKENS } from "./api_cluster.ts";
 import { main } from "../../../src/cli/main.ts";
 import { writeTokens } from "../token_files.ts";
+import type { Json } from "../etcd/client.ts";
 
-// deno-lint-ignore no-explicit-any
-type Json = any;
 type Read = { at?: PointInTime; stale?: true };
 type Options = Record<string, PointInTime | number | true | undefined>;
 

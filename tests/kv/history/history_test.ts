@@ -88,10 +88,12 @@ Deno.test("a transaction gets its response despite a compaction in between, unti
       success: [{ put: { key, prevKv: true } }, { range: { key, revision: 2 } }],
     });
     if (delayMs > HOLD_MS) assertEquals(await outcome(call), "responseLost");
-    else {assertEquals(
+    else {
+      assertEquals(
         (await call).responses.map(({ put, range }) => (put?.prevKv ?? range?.kvs[0])?.value),
         [bytes("2"), bytes("1")],
-      );}
+      );
+    }
   }
 });
 

@@ -67,9 +67,11 @@ export async function exportEntries(
   const total = headers.reduce((sum, { keys }) => sum + keys, 0);
   if (isJson) {
     io.out(jsonLine({ ok: true, keys: total, databases: headers, databases_skipped: skipped, warning }));
-  } else {io.err(`exported ${formatCount(total, "key")}, ${
-      formatVersions(headers.map(({ version }) => version))
-    }\n`);}
+  } else {
+    io.err(
+      `exported ${formatCount(total, "key")}, ${formatVersions(headers.map(({ version }) => version))}\n`,
+    );
+  }
   // Otherwise a Deno KV user could mistake this for a full backup.
   if (!isJson && skipped.length > 0) {
     const names = printable(skipped.join(", "));

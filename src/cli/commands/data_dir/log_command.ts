@@ -257,9 +257,11 @@ function logEntryToJson(entry: Entry, machine: string): Readonly<Record<string, 
 function* expandBatches(records: Iterable<InspectedRecord>): Generator<InspectedRecord> {
   for (const record of records) {
     if (record.kind !== "record" || record.content.type !== "entry") yield record;
-    else {for (const entry of splitBatch(record.content.entry)) {
+    else {
+      for (const entry of splitBatch(record.content.entry)) {
         yield { ...record, content: { type: "entry", entry } };
-      }}
+      }
+    }
   }
 }
 
