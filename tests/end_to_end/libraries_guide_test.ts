@@ -5,7 +5,7 @@ import { HttpCluster } from "../http/http_node.ts";
 import { installNpmClient, run } from "../http/kv_clients.ts";
 import { readCodeBlocks } from "../packaging/sandbox.ts";
 
-/** The clock stands still, so that no window or TTL ends by accident. */
+/** The clock is frozen, so that no window or TTL ends by accident. */
 const PRELUDE = `import assert from "node:assert/strict";
   let nowMs = Date.now();
   Date.now = () => nowMs;`;
