@@ -4,7 +4,6 @@
  * @module
  */
 import type { ServerAddress } from "../../src/client/mod.ts";
-import { parseRoleReason } from "../../src/raft/mod.ts";
 import { TestCluster } from "../../tests/chaos/cluster.ts";
 import { eventually } from "../../tests/chaos/waiting.ts";
 import { PERMISSIONS } from "../../tools/permissions.ts";
@@ -83,8 +82,7 @@ function createDrafty({ program, folder, isProxied }: SystemOptions): System {
     },
     write: () => writer.put("probe", "value"),
     countTransfers: () =>
-      cluster.nodes.flatMap((node) => node.logged({ text: / to candidate / }))
-        .filter((text) => parseRoleReason(text.slice(text.indexOf(": ") + 2)) === "transfer").length,
+      cluster.nodes.flatMap((node) => node.logged({ event: "role", reason: "transfer" })).length,
     formatLogs: () => cluster.nodes.flatMap(({ log }) => log).sort().join("\n"),
     async [Symbol.asyncDispose]() {
       writer.close();

@@ -261,7 +261,7 @@ VOTE = {
 }
 STATUS = {
     **NODE, **LOG, "leader": INTEGER, **HOST, **CLUSTER, **MACHINE,
-    "roleReason": TEXT, **integers("roleMs sinceLeaderContactMs durableIndex"),
+    "roleReasonCode": TEXT, "roleReason": TEXT, **integers("roleMs sinceLeaderContactMs durableIndex"),
     "writeBlock": ("none", "noSpace", "noDescriptor", "fileTooLarge", "displacedFiles"),
     "configuration": {
         **integers("index term"), "clusterUid": WORD, "hasAddresses": BOOL, "members": [MEMBER, 16], **LEVELS,

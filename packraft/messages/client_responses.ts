@@ -94,7 +94,9 @@ export type StatusResponse = {
    * The latest feature level of that state machine that this node supports. Absent for the initial version.
    */
   readonly machineVersion?: string;
-  /** The reason for the last role change, and the time since. */
+  /** Identifies the reason for the last role change, such as "electionTimeout". Later versions may add codes. */
+  readonly roleReasonCode: string;
+  /** That reason in words, and the time since. */
   readonly roleReason: string;
   readonly roleMs: number;
   /** Time since the last message from the leader; 0 on the leader. */
@@ -334,6 +336,7 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         ...CLUSTER_FIELDS,
         machine: text({ max: MAX_MACHINE_NAME_BYTES }),
         machineVersion: text({ max: MAX_VERSION_BYTES }),
+        roleReasonCode: text({ max: MAX_REASON_BYTES }),
         roleReason: text({ max: MAX_REASON_BYTES }),
         roleMs: varint,
         sinceLeaderContactMs: varint,

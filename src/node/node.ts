@@ -36,7 +36,7 @@ import {
 } from "../observability/console/mod.ts";
 import { formatReplicaEvent, namedEvent } from "../observability/mod.ts";
 import type { NodeInternals } from "../observability/metrics/mod.ts";
-import { lastIndexAfter, type MemberAddress, parseRoleReason } from "../raft/mod.ts";
+import { lastIndexAfter, type MemberAddress } from "../raft/mod.ts";
 import {
   type Cluster,
   FOREIGN_NODE_NOTICE,
@@ -876,5 +876,5 @@ function isFirstStartNoise(event: ReplicaEvent, lastLogIndex: () => number): boo
   // A peer that finishes the check sooner may already have started an election.
   if (event.kind === "ignored") return event.reason === "this node is rejoining" && lastLogIndex() === 0;
   return event.kind === "role" && event.term === 0 &&
-    (event.from === "rejoining" || parseRoleReason(event.reason) === "diskEmpty");
+    (event.from === "rejoining" || event.reason.code === "diskEmpty");
 }

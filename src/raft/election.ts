@@ -10,7 +10,7 @@ import type {
   RequestVoteRequest,
   RequestVoteResponse,
 } from "../../packraft/mod.ts";
-import { formatRoleReason } from "./role_reasons.ts";
+import { createRoleReason, type RoleReason } from "./role_reasons.ts";
 import { findMember } from "./membership/configurations.ts";
 import { isRemoved, maybeAcceptRemoval, maybeEmitRemoved, maybeProbeRemoval } from "./membership/removal.ts";
 import { maybeRejoinIfSuperseded } from "./rejoin/incarnations.ts";
@@ -28,14 +28,14 @@ export function maybeStartElection(state: ServerState): void {
   if (!mayCampaign(state)) return clearLeader(state);
   // A new leader cannot serve clients until it has applied its backlog. This defers only once, because this may be the
   // only server that can win.
-  if (hasBacklog(state)) return deferElection(state, "to apply a backlog");
+  if (hasBacklog(state)) return deferElection(state);
   // The current election has not failed while this server's part in it is still being written.
   const isSoleFollower = state.voters.length === 1 && state.role.name === "follower";
   if (!state.outbox.isHardStateDurable && !isSoleFollower) {
-    return deferElection(state, "until its term is durable");
+    return deferElection(state);
   }
   if (state.role.name === "candidate") state.electionTimeout.lengthen(state.monotonicMs);
-  campaign(state, formatRoleReason("electionTimeout"));
+  campaign(state, createRoleReason("electionTimeout"));
 }
 
 /**
@@ -58,20 +58,15 @@ function hasBacklog({ role, applyingIndex, commitIndex }: ServerState): boolean 
   return role.name === "follower" && role.leader !== 0 && applyingIndex < commitIndex;
 }
 
-function deferElection(state: ServerState, why: string): void {
+function deferElection(state: ServerState): void {
   if (state.role.name === "follower") {
-    becomeFollower(
-      state,
-      state.currentTerm,
-      0,
-      `lost contact with the leader; deferring the election ${why}`,
-    );
+    becomeFollower(state, state.currentTerm, 0, createRoleReason("leaderLost"));
   }
   state.resetElectionTimer();
 }
 
 /** The caller must check {@linkcode mayCampaign}. */
-export function campaign(state: ServerState, reason: string): void {
+export function campaign(state: ServerState, reason: RoleReason): void {
   if (state.rules.usesPreVote()) becomePreCandidate(state, reason);
   else becomeCandidate(state, reason);
   if (state.role.name === "preCandidate") maybeWin(state, state.role);
@@ -106,12 +101,7 @@ export function mayCampaign(state: ServerState): boolean {
 function clearLeader(state: ServerState): void {
   const hasLeader = state.role.name === "follower" && state.role.leader !== 0;
   if (hasLeader) {
-    becomeFollower(
-      state,
-      state.currentTerm,
-      0,
-      "lost contact with the leader and is not eligible for election",
-    );
+    becomeFollower(state, state.currentTerm, 0, createRoleReason("leaderLost"));
   }
   maybeEmitRemoved(state);
   maybeRestartRejoin(state);
@@ -181,7 +171,7 @@ function maybeYield(state: ServerState, other: NodeId, { lastLogIndex, lastLogTe
   if (isEqual && state.id < other) return;
   state.hasYielded = !state.hasYielded;
   if (!state.hasYielded) return;
-  becomeFollower(state, state.currentTerm, 0, `yielded to node ${other}, which is also campaigning`);
+  becomeFollower(state, state.currentTerm, 0, createRoleReason("yielded", other));
 }
 
 export function handleRequestVoteRequest(
@@ -247,8 +237,9 @@ function maybeWin(state: ServerState, role: PreCandidate | Candidate): void {
   const votes = state.rules.countVotes(role.granted.filter((node) => state.isCounted(node)));
   if (votes < state.quorum) return;
   const tally = [votes, state.voters.length];
-  if (role.name === "preCandidate") becomeCandidate(state, formatRoleReason("preVoteWon", ...tally));
-  else becomeLeader(state, formatRoleReason("elected", ...tally));
+  if (role.name === "preCandidate") becomeCandidate(state, createRoleReason("preVoteWon", ...tally));
+  else if (state.voters.length === 1) becomeLeader(state, createRoleReason("electedAlone"));
+  else becomeLeader(state, createRoleReason("elected", ...tally));
 }
 
 function checkPreVote(state: ServerState, request: PreVoteRequest): VoteRejection {

@@ -46,6 +46,6 @@ export { MAX_COMMITTED, RaftServer } from "./server.ts";
 export { preferKeptUp } from "./transfer.ts";
 export type { RaftView } from "./view.ts";
 export type { DiskState, Entry, Member, MemberAddress } from "./types.ts";
-export { formatRoleReason, parseRoleReason } from "./role_reasons.ts";
+export { createRoleReason, type RoleReason } from "./role_reasons.ts";
 export { RaftLog } from "./log/log.ts";
 export { ackLatencyMs } from "./replication/progress.ts";

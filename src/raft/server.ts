@@ -68,7 +68,7 @@ import {
   retainAfter,
 } from "./replication/snapshots.ts";
 import { nextDeadlineMs } from "./role.ts";
-import { formatRoleReason } from "./role_reasons.ts";
+import { createRoleReason } from "./role_reasons.ts";
 import { ServerState } from "./state.ts";
 import { maybeFreshen, readOwnClock } from "./time/staleness.ts";
 import { advanceElapsedTime, currentTimestamp } from "./time/timestamps.ts";
@@ -95,7 +95,7 @@ import type {
 } from "./types.ts";
 import { createView, type RaftView } from "./view.ts";
 
-const OPERATOR_REASON = "requested by an operator";
+const OPERATOR_REASON = createRoleReason("operator");
 
 /**
  * The default limit on committed entries per Ready, so that a large backlog does not starve message handling.
@@ -466,7 +466,7 @@ export class RaftServer {
     }
     const isFromLeader = message.type === "AppendEntriesRequest" || message.type === "InstallSnapshotRequest";
     const leader = isFromLeader ? from : 0;
-    becomeFollower(state, message.term, leader, formatRoleReason("higherTerm", from, message.term));
+    becomeFollower(state, message.term, leader, createRoleReason("higherTerm", from, message.term));
   }
 
   #dispatch(from: NodeId, message: PeerMessage, senderIncarnation = 0): void {

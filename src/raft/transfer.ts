@@ -8,7 +8,7 @@
  * @module
  */
 import type { LeadershipRequest, TimeoutNowRequest } from "../../packraft/mod.ts";
-import { formatRoleReason } from "./role_reasons.ts";
+import { createRoleReason, type RoleReason } from "./role_reasons.ts";
 import { findMember } from "./membership/configurations.ts";
 import { isRecentlyActive } from "./replication/followers.ts";
 import { notMember } from "./membership/membership.ts";
@@ -156,11 +156,11 @@ export function handleTimeoutNow(state: ServerState, from: NodeId, request: Time
       : "sender is not the current leader";
     return state.outbox.emitIgnored(from, request.type, reason);
   }
-  becomeCandidate(state, formatRoleReason("transfer", from), true);
+  becomeCandidate(state, createRoleReason("transfer", from), true);
 }
 
 /** Steps down after removal, and has the best successor campaign without waiting for a timeout. */
-export function transferAndStepDown(state: ServerState, leader: Leader, reason: string): void {
+export function transferAndStepDown(state: ServerState, leader: Leader, reason: RoleReason): void {
   broadcastHeartbeat(state, leader); // propagate the commit index
   const to = bestSuccessor(state, leader);
   if (to !== 0) state.outbox.send({ to, message: { type: "TimeoutNowRequest", term: state.currentTerm } });

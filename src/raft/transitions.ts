@@ -9,9 +9,10 @@ import { openElection, type Role } from "./role.ts";
 import { newFollower, type ServerState } from "./state.ts";
 import { recordLeadershipEnd, recordWorkingLeader, takeFirstTimestamp } from "./time/timestamps.ts";
 import type { NodeId } from "./types.ts";
+import type { RoleReason } from "./role_reasons.ts";
 
 /** `term` must be at least currentTerm. `leader` is 0 if unknown. */
-export function becomeFollower(state: ServerState, term: number, leader: NodeId, reason: string): void {
+export function becomeFollower(state: ServerState, term: number, leader: NodeId, reason: RoleReason): void {
   if (term > state.currentTerm) state.setHardState(term, state.rules.votedForInNewTerm(state.votedFor));
   const wasFollower = state.role.name === "follower";
   setRole(state, newFollower(), reason);
@@ -36,7 +37,7 @@ export function recordLeaderContact(state: ServerState, leader: NodeId): void {
 }
 
 /** Starts a pre-vote without incrementing the term (thesis, 9.6). */
-export function becomePreCandidate(state: ServerState, reason: string): void {
+export function becomePreCandidate(state: ServerState, reason: RoleReason): void {
   setRole(state, {
     name: "preCandidate",
     election: openElection(state.role),
@@ -48,7 +49,7 @@ export function becomePreCandidate(state: ServerState, reason: string): void {
 }
 
 /** Starts an election in the next term (section 5.2). */
-export function becomeCandidate(state: ServerState, reason: string, isTransfer = false): void {
+export function becomeCandidate(state: ServerState, reason: RoleReason, isTransfer = false): void {
   state.setHardState(state.currentTerm + 1, state.rules.voteOfCandidate(state.id));
   setRole(state, { name: "candidate", granted: [], rejected: new Map() }, reason);
   state.resetElectionTimer();
@@ -77,7 +78,7 @@ export function becomeCandidate(state: ServerState, reason: string, isTransfer =
 }
 
 /** Becomes leader and appends a no-op, which commits the entries of earlier terms (section 8). */
-export function becomeLeader(state: ServerState, reason: string): void {
+export function becomeLeader(state: ServerState, reason: RoleReason): void {
   const lastIndex = state.log.lastIndex;
   const progress = new Map(state.others.map(({ id }) => [id, newProgress(lastIndex, state.nowMs)]));
   setRole(state, {
@@ -113,7 +114,7 @@ function maybeAssignClusterUid(state: ServerState): void {
   state.appendMembership({ clusterUid: generateClusterUid() });
 }
 
-export function setRole(state: ServerState, role: Role, reason: string): void {
+export function setRole(state: ServerState, role: Role, reason: RoleReason): void {
   const from = state.role.name;
   rejectReads(state, role.name);
   if (state.role.name === "leader" && role.name !== "leader") {

@@ -22,6 +22,7 @@ import type {
 } from "../../packraft/mod.ts";
 import type { LogPosition } from "./log/entry_span.ts";
 import type { RaftLog } from "./log/log.ts";
+import type { RoleReason } from "./role_reasons.ts";
 
 export type {
   Configuration,
@@ -330,7 +331,7 @@ export type RaftEvent =
     readonly from: RoleName;
     readonly to: RoleName;
     readonly term: number;
-    readonly reason: string;
+    readonly reason: RoleReason;
   }
   | { readonly kind: "leader"; readonly term: number; readonly leader: NodeId }
   | {

@@ -8,7 +8,14 @@ import type { RateReport, TrafficReport } from "../../packraft/mod.ts";
 import type { StatusResponse } from "../../src/client/mod.ts";
 import type { NodeReport } from "../../src/diagnostics/explain/cluster_reports.ts";
 import type { Overview } from "../../src/diagnostics/overview/overview.ts";
-import { follower, leader, NO_VOTE, PRE_CANDIDATE, report } from "../diagnostics/explain/node_reports.ts";
+import {
+  follower,
+  leader,
+  NO_VOTE,
+  PRE_CANDIDATE,
+  reasonFields,
+  report,
+} from "../diagnostics/explain/node_reports.ts";
 import { fakeOverview, withFields } from "../diagnostics/overview/fake_overview.ts";
 
 /** A cluster state to display: the nodes' responses at each second. */
@@ -49,7 +56,7 @@ export const SCENES: readonly Scene[] = [
         [3],
       ),
       createStatus(
-        report(3, { ...CAUGHT_UP, leader: 0, roleReason: "node 2 is in term 4", term: 4 }),
+        report(3, { ...CAUGHT_UP, leader: 0, ...reasonFields("higherTerm", 2, 4), term: 4 }),
         second,
         [2],
       ),

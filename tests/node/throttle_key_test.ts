@@ -9,6 +9,12 @@ Deno.test("getThrottleKey() groups vote rejections by node and reason, regardles
 });
 
 Deno.test("getThrottleKey() never throttles role changes", () => {
-  const event = { kind: "role", from: "follower", to: "leader", term: 1, reason: "2 of 3 votes" } as const;
+  const event = {
+    kind: "role",
+    from: "follower",
+    to: "leader",
+    term: 1,
+    reason: { code: "elected", text: "2 of 3 votes" },
+  } as const;
   assertEquals(getThrottleKey(event), undefined);
 });

@@ -1,7 +1,7 @@
 /** Leadership transfer (thesis §3.10). */
 import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../packraft/mod.ts";
-import { formatRoleReason } from "../../src/raft/role_reasons.ts";
+import { createRoleReason } from "../../src/raft/role_reasons.ts";
 import type { NodeId, Ready } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
 import {
@@ -254,7 +254,7 @@ Deno.test("TimeoutNow skips PreVote and sets isTransfer on the vote requests", (
   const ready = server.receive(1, TIMEOUT_NOW);
   assertEquals(findEvents(ready, "role").map(({ to, reason }) => [to, reason]), [[
     "candidate",
-    formatRoleReason("transfer", 1),
+    createRoleReason("transfer", 1),
   ]]);
   assertEquals(findSent(ready, "RequestVoteRequest"), [], "its own vote is not durable yet");
   const requests = findSent(server.settle(), "RequestVoteRequest");

@@ -4,7 +4,7 @@
  * @module
  */
 import type { VoteReport } from "../../../packraft/mod.ts";
-import { parseRoleReason } from "../../raft/role_reasons.ts";
+import { hasRoleReason } from "../../raft/role_reasons.ts";
 import { formatServerAddress } from "../../client/mod.ts";
 import type { NodeReport } from "./cluster_reports.ts";
 import { type ClusterView, formatPeerAddress, isOverdue } from "./cluster_view.ts";
@@ -22,7 +22,7 @@ export function explainCandidate(view: ClusterView, report: NodeReport): string 
   const { node, role, roleReason, term, roleMs } = report;
   const isPreVote = role === "preCandidate";
   // An election timeout is the usual reason and not worth mentioning.
-  const why = parseRoleReason(roleReason) === "transfer" ? ` (${roleReason})` : "";
+  const why = hasRoleReason(report, "transfer") ? ` (${roleReason})` : "";
   const what = isPreVote
     ? `has been requesting pre-votes for term ${term + 1}`
     : `has been a candidate in term ${term}`;

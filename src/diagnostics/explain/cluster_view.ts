@@ -9,7 +9,7 @@ import {
   type Member,
   NO_CONFIGURATION,
 } from "../../../packraft/mod.ts";
-import { parseRoleReason } from "../../raft/role_reasons.ts";
+import { hasRoleReason } from "../../raft/role_reasons.ts";
 import { formatServerAddress, type ServerAddress } from "../../client/mod.ts";
 import { type ClusterAdviser, type ClusterNotice, defaultClusterAdvice } from "./advice.ts";
 import {
@@ -89,9 +89,9 @@ export class ClusterView {
    * Whether a node runs an incarnation that a later one has superseded. It is notified once that entry is known to be
    * committed. Until then, candidates that have the entry silently discard its votes.
    */
-  isSuperseded({ node, role, roleReason, configuration }: NodeReport): boolean {
-    const code = parseRoleReason(roleReason);
-    if (role === "rejoining") return code === "supersededByPeer" || code === "supersededByLog";
+  isSuperseded(report: NodeReport): boolean {
+    const { node, role, configuration } = report;
+    if (role === "rejoining") return hasRoleReason(report, "supersededByPeer", "supersededByLog");
     const incarnation = ({ members }: Configuration) =>
       members.find(({ id }) => id === node)?.incarnation ?? 0;
     return this.reports.some((other) =>

@@ -31,6 +31,7 @@ const ENUM_FIELDS: ReadonlySet<string> = new Set([
   "use",
   "diskState",
   "role",
+  "roleReasonCode",
   "mode",
   "result",
   "rejection",

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { parseRoleReason } from "../../raft/role_reasons.ts";
+import { hasRoleReason } from "../../raft/role_reasons.ts";
 import type { NodeReport } from "./cluster_reports.ts";
 import { type ClusterView, type LeaderClaim } from "./cluster_view.ts";
 import {
@@ -110,8 +110,8 @@ export function explainPendingBootstrap(view: ClusterView): string | undefined {
 
 /** Restored nodes wait for all other members, one of which may never return. */
 function adviseRestored(view: ClusterView): string[] {
-  const restored = view.reports.filter(({ node, role, roleReason }) =>
-    view.isVoter(node) && role === "rejoining" && parseRoleReason(roleReason) === "diskRestored"
+  const restored = view.reports.filter((report) =>
+    view.isVoter(report.node) && report.role === "rejoining" && hasRoleReason(report, "diskRestored")
   );
   if (restored.length === 0) return [];
   const unreachable = view.configuration.members
@@ -164,8 +164,8 @@ function adviseRemoved({ configuration: { index }, reports }: ClusterView): stri
   ];
 }
 
-function hasEmptyDisk({ role, roleReason }: NodeReport): boolean {
-  return role === "rejoining" && parseRoleReason(roleReason) === "diskEmpty";
+function hasEmptyDisk(report: NodeReport): boolean {
+  return report.role === "rejoining" && hasRoleReason(report, "diskEmpty");
 }
 
 /** Why the reachable voters cannot form a quorum; undefined if they can. */

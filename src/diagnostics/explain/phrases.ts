@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { RoleName, VoteRejection } from "../../../packraft/mod.ts";
-import { formatRoleReason, parseRoleReason } from "../../raft/role_reasons.ts";
+import type { VoteRejection } from "../../../packraft/mod.ts";
+import { hasRoleReason } from "../../raft/role_reasons.ts";
 
 /** "node 2", "nodes 2 and 3", "no node". */
 export function nodeList(nodes: readonly number[]): string {
@@ -43,16 +43,14 @@ export function formatDuration(ms: number): string {
 }
 
 /** Why a node has its role, as a clause that can end a sentence. */
-export function describeRoleReason({ role, roleReason }: { role: RoleName; roleReason: string }): string {
-  const code = parseRoleReason(roleReason);
-  if (role === "leader" && code === "elected") {
-    return roleReason === formatRoleReason("elected", 1, 1)
-      ? "it is the only voter"
-      : `it received ${roleReason}`;
+export function describeRoleReason(report: { roleReasonCode: string; roleReason: string }): string {
+  if (hasRoleReason(report, "electedAlone")) return "it is the only voter";
+  if (hasRoleReason(report, "elected")) return `it received ${report.roleReason}`;
+  if (hasRoleReason(report, "started")) return "nodes start as followers";
+  if (hasRoleReason(report, "electionTimeout")) {
+    return "its election timeout expired without contact from a leader";
   }
-  if (code === "started") return "nodes start as followers";
-  if (code === "electionTimeout") return "its election timeout expired without contact from a leader";
-  return code === "quorumLost" || code === "removed" ? `it ${roleReason}` : roleReason;
+  return hasRoleReason(report, "quorumLost", "removed") ? `it ${report.roleReason}` : report.roleReason;
 }
 
 /** Completes "node 3 rejected the request because …". */

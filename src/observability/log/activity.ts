@@ -14,7 +14,6 @@ import {
   type RateReport,
   type TrafficReport,
 } from "../../../packraft/mod.ts";
-import { parseRoleReason } from "../../raft/mod.ts";
 import { type ReplicaEvent, truncateUtf8 } from "../../replica/mod.ts";
 import { formatReplicaEvent } from "./message_format.ts";
 
@@ -190,16 +189,16 @@ function classifyRoleChange({ from, to }: RoleEvent): string {
 
 /** Describes a role change for readers who don't know Raft's role names. */
 function formatRoleChange({ from, to, term, reason }: RoleEvent): string {
-  if (to === "leader") return `was elected leader in term ${term}: ${reason}`;
-  if (from === "leader") return `stepped down: ${reason}`;
+  if (to === "leader") return `was elected leader in term ${term}: ${reason.text}`;
+  if (from === "leader") return `stepped down: ${reason.text}`;
   if (to === "candidate") return `started an election in term ${term}`;
-  if (to === "rejoining") return `is rejoining: ${reason}`;
+  if (to === "rejoining") return `is rejoining: ${reason.text}`;
   if (to === "follower") {
     return `${
-      parseRoleReason(reason) === "leaderFound" ? "became a follower" : "is waiting for a leader"
-    }: ${reason}`;
+      reason.code === "leaderFound" ? "became a follower" : "is waiting for a leader"
+    }: ${reason.text}`;
   }
-  return parseRoleReason(reason) === "electionTimeout"
+  return reason.code === "electionTimeout"
     ? "started a pre-vote: no contact with a leader"
-    : `started a pre-vote: ${reason}`;
+    : `started a pre-vote: ${reason.text}`;
 }

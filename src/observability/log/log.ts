@@ -52,7 +52,7 @@ function eventFields(event: ReplicaEvent): LogFields {
   }
   if (event.kind === "role") {
     const { from, to, term, reason } = event;
-    return { from: snakeCase(from), to: snakeCase(to), term, reason };
+    return { from: snakeCase(from), to: snakeCase(to), term, reason: snakeCase(reason.code) };
   }
   const { kind: _, ...fields } = event;
   return Object.fromEntries(

@@ -204,7 +204,7 @@ export function formatClientResponse(response: ClientResponse): string {
 export function formatReplicaEvent(event: ReplicaEvent): string {
   switch (event.kind) {
     case "role":
-      return `changed from ${event.from} to ${event.to} in term ${event.term}: ${event.reason}`;
+      return `changed from ${event.from} to ${event.to} in term ${event.term}: ${event.reason.text}`;
     case "leader":
       return `recognized node ${event.leader} as the leader of term ${event.term}`;
     case "voteRejected":

@@ -80,7 +80,7 @@ export class NodeMetrics {
       case "role":
         // A pre-vote and the vote that follows it count as one election.
         if (event.to === "preCandidate" || (event.to === "candidate" && event.from !== "preCandidate")) {
-          this.elections.add(withoutNumbers(event.reason));
+          this.elections.add(event.reason.code);
         }
         return;
       case "leader":
@@ -118,11 +118,6 @@ const SNAPSHOT_EVENTS = {
   snapshotRejected: "rejected",
   sendingSnapshot: "sent",
 } as const;
-
-/** Strips node ids and terms to bound label cardinality. */
-function withoutNumbers(reason: string): string {
-  return reason.replace(/ \d+/g, "");
-}
 
 export function classifyRequest(type: string): RequestKind {
   switch (type) {

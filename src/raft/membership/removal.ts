@@ -4,7 +4,7 @@
  * @module
  */
 import type { PreVoteResponse, RequestVoteResponse } from "../../../packraft/mod.ts";
-import { formatRoleReason } from "../role_reasons.ts";
+import { createRoleReason } from "../role_reasons.ts";
 import { findMember } from "./configurations.ts";
 import type { ServerState } from "../state.ts";
 import { transferAndStepDown } from "../transfer.ts";
@@ -16,7 +16,7 @@ export function maybeLeave(state: ServerState): void {
   if (state.role.name !== "leader") return;
   const { newest } = state.configurations;
   if (newest.index > state.commitIndex || findMember(newest, state.id) !== undefined) return;
-  transferAndStepDown(state, state.role, formatRoleReason("removed", newest.index));
+  transferAndStepDown(state, state.role, createRoleReason("removed", newest.index));
   markRemoved(state, newest.index);
   emitRemoved(state); // no grace period: the leader's log is complete
 }
@@ -63,7 +63,7 @@ export function maybeAcceptRemoval(
   // The log may lack the entry that added this server, so compare with the incarnation too.
   if (rejection !== "removed" || !isNew || index < state.incarnation) return;
   markRemoved(state, index);
-  becomeFollower(state, state.currentTerm, 0, `removed by entry ${index}, according to node ${from}`);
+  becomeFollower(state, state.currentTerm, 0, createRoleReason("removalReported", index, from));
 }
 
 /** Records the removal at `index`, which stops this server from campaigning. */

@@ -13,6 +13,7 @@ import { becomeRejoining, hasWaited, haveResponded, rejoin } from "./rejoin_role
 import type { Rejoining } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { PeerMessage, SenderInfo } from "../types.ts";
+import { createRoleReason } from "../role_reasons.ts";
 
 /** Starts with an empty log if no peer has any prior state. Returns whether it did. */
 export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllResponded: boolean): boolean {
@@ -25,10 +26,7 @@ export function maybeBootstrap(state: ServerState, role: Rejoining, haveAllRespo
     return false;
   }
   if (!haveAllResponded) state.suspicion = { kind: "forcedBootstrap", firstVoteTerm: 0 };
-  const reason = haveAllResponded
-    ? "all nodes are new"
-    : "bootstrap was forced and no peer reports an existing cluster";
-  rejoin(state, 0, reason);
+  rejoin(state, 0, createRoleReason(haveAllResponded ? "allNodesNew" : "bootstrapForced"));
   return true;
 }
 
@@ -48,7 +46,7 @@ export function maybeAbortForcedBootstrap(
   ) {
     return;
   }
-  becomeRejoining(state, "damaged", "bootstrap was forced, but the cluster already exists");
+  becomeRejoining(state, "damaged", createRoleReason("clusterExists"));
 }
 
 /**

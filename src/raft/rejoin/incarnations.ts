@@ -20,7 +20,7 @@
  * @module
  */
 import type { AppendEntriesResponse, IncarnationNotice } from "../../../packraft/mod.ts";
-import { formatRoleReason } from "../role_reasons.ts";
+import { createRoleReason } from "../role_reasons.ts";
 import { findMember } from "../membership/configurations.ts";
 import type { Progress } from "../replication/progress.ts";
 import { becomeRejoining } from "./rejoin_role.ts";
@@ -79,7 +79,7 @@ export function handleIncarnationNotice(state: ServerState, from: NodeId, notice
   }
   // A later incarnation is in the replicated log, but only this leader knows of a rollback, so persist it.
   if (incarnation === state.incarnation) state.markRolledBack();
-  becomeRejoining(state, "damaged", formatRoleReason("supersededByPeer", from));
+  becomeRejoining(state, "damaged", createRoleReason("supersededByPeer", from));
 }
 
 /**
@@ -90,7 +90,7 @@ export function handleIncarnationNotice(state: ServerState, from: NodeId, notice
 export function maybeRejoinIfSuperseded(state: ServerState): void {
   const incarnation = findMember(state.configuration, state.id)?.incarnation ?? 0;
   if (state.role.name === "rejoining" || !state.isVoter || incarnation <= state.incarnation) return;
-  becomeRejoining(state, "damaged", formatRoleReason("supersededByLog", incarnation));
+  becomeRejoining(state, "damaged", createRoleReason("supersededByLog", incarnation));
 }
 
 /**

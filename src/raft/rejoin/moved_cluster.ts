@@ -27,6 +27,7 @@ import {
 import type { PeerRejoinState, Rejoining } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { LogPosition } from "../types.ts";
+import { createRoleReason } from "../role_reasons.ts";
 
 /** How long to wait for responses from non-members that have made contact, in election timeouts. */
 const UNKNOWN_PEER_TIMEOUTS = 10;
@@ -58,8 +59,8 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
   const newestTerm = Math.max(state.currentTerm, state.log.lastTerm, ...responses.map(({ term }) => term));
   if (state.isCounterExhausted(newestTerm)) return;
   const reason = furthest === own
-    ? "the whole cluster was moved or restored, and no peer has a newer log"
-    : `the whole cluster was moved or restored, and the newest log ends at index ${furthest.index}`;
+    ? createRoleReason("movedWithNewestLog")
+    : createRoleReason("movedWithOlderLog", furthest.index);
   // The files may be from an earlier incarnation. `requiredLogEnd` also covers what later ones acknowledged.
   state.incarnation = Math.max(state.incarnation, ...responses.map(({ incarnation }) => incarnation));
   state.suspicion = undefined; // `requiredLogEnd` ensures safety from here on
@@ -72,7 +73,7 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
  */
 export function maybeRestartRejoin(state: ServerState): void {
   if (!state.lacksRequiredEntries || ++state.timeoutsWhileBehind < REJOIN_RETRY_TIMEOUTS) return;
-  becomeRejoining(state, "restored", "its restored log is behind, and no up-to-date node was elected");
+  becomeRejoining(state, "restored", createRoleReason("restoreOutdated"));
 }
 
 /** Whether the nodes that may have become voters since these files were written have responded. */

@@ -43,7 +43,7 @@
  *
  * @module
  */
-import { formatRoleReason } from "../role_reasons.ts";
+import { createRoleReason } from "../role_reasons.ts";
 import { isOutdated } from "../membership/feature_levels.ts";
 import { findMember, isNewer, voterIds } from "../membership/configurations.ts";
 import { maybeAcceptFiles } from "./moved_cluster.ts";
@@ -71,9 +71,9 @@ const UNKNOWN_PEER_WARNING_TIMEOUTS = 2;
 
 /** The role reason for each disk state that requires a rejoin at startup. */
 export const REJOIN_REASONS = {
-  empty: formatRoleReason("diskEmpty"),
-  damaged: formatRoleReason("diskDamaged"),
-  restored: formatRoleReason("diskRestored"),
+  empty: createRoleReason("diskEmpty"),
+  damaged: createRoleReason("diskDamaged"),
+  restored: createRoleReason("diskRestored"),
 } as const;
 
 /**
@@ -295,7 +295,7 @@ function startIncarnation(
   if (committed !== undefined && isNewer(committed, state.configurations.newest)) {
     state.advanceConfiguration(committed);
   }
-  becomeFollower(state, state.currentTerm, 0, `admitted by node ${leader}`);
+  becomeFollower(state, state.currentTerm, 0, createRoleReason("admitted", leader));
   state.outbox.emit({ kind: "rejoined", term: state.currentTerm });
 }
 

@@ -9,12 +9,13 @@ import type { Rejoining } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import { becomeFollower, setRole } from "../transitions.ts";
 import type { Configuration, DiskState, LogPosition, MemberAddress, NodeId, RaftEvent } from "../types.ts";
+import type { RoleReason } from "../role_reasons.ts";
 
 /** Stops participating in Raft and starts a rejoin attempt. */
 export function becomeRejoining(
   state: ServerState,
   diskState: Exclude<DiskState, "intact">,
-  reason: string,
+  reason: RoleReason,
 ): void {
   // A random nonce rules out responses to earlier attempts.
   const round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
@@ -79,7 +80,12 @@ export function hasUsableLog(state: ServerState, role: Rejoining, node: NodeId):
 }
 
 /** Resumes from the data on disk. `term` must be one in which this server cannot have voted. */
-export function rejoin(state: ServerState, term: number, reason: string, requiredLogEnd?: LogPosition): void {
+export function rejoin(
+  state: ServerState,
+  term: number,
+  reason: RoleReason,
+  requiredLogEnd?: LogPosition,
+): void {
   const { role } = state;
   state.enterTerm(term, requiredLogEnd);
   state.timeoutsWhileBehind = 0;

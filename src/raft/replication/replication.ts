@@ -13,7 +13,7 @@ import { appendMembers, checkChangeAllowed } from "../membership/membership.ts";
 import { maybeLeave, maybeMarkRemoved } from "../membership/removal.ts";
 import { maybeDetectLostEntries } from "../rejoin/incarnations.ts";
 import type { Leader } from "../role.ts";
-import { formatRoleReason } from "../role_reasons.ts";
+import { createRoleReason } from "../role_reasons.ts";
 import type { ServerState } from "../state.ts";
 import { ownClockMs, recordFreshness, recordReading } from "../time/staleness.ts";
 import { recordCommit, takeTimestamp } from "../time/timestamps.ts";
@@ -102,7 +102,7 @@ export function checkQuorum(state: ServerState, leader: Leader): void {
       state,
       state.currentTerm,
       0,
-      formatRoleReason("quorumLost", active, state.voters.length),
+      createRoleReason("quorumLost", active, state.voters.length),
     );
   }
 }
@@ -193,7 +193,7 @@ export function handleAppendEntriesRequest(
     return;
   }
   if (state.rules.yieldsToLeader(state.role.name)) {
-    becomeFollower(state, request.term, from, formatRoleReason("leaderFound", from, request.term));
+    becomeFollower(state, request.term, from, createRoleReason("leaderFound", from, request.term));
   }
   recordLeaderContact(state, from);
   // Keep the latest round rather than the highest, or one corrupt value would be echoed forever.

@@ -10,7 +10,7 @@
  * @module
  */
 import type { InstallSnapshotRequest, InstallSnapshotResponse } from "../../../packraft/mod.ts";
-import { formatRoleReason } from "../role_reasons.ts";
+import { createRoleReason } from "../role_reasons.ts";
 import { maybeFreshen } from "../time/staleness.ts";
 import { abortSearch } from "../integrity/divergence.ts";
 import { recordContact } from "./followers.ts";
@@ -209,7 +209,7 @@ export function handleInstallSnapshotRequest(
     return state.outbox.emitIgnored(from, request.type, reason);
   }
   if (state.rules.yieldsToLeader(state.role.name)) {
-    becomeFollower(state, request.term, from, formatRoleReason("leaderFound", from, request.term));
+    becomeFollower(state, request.term, from, createRoleReason("leaderFound", from, request.term));
   }
   recordLeaderContact(state, from);
   if (request.lastIncludedIndex <= state.lastApplied) {

@@ -7,7 +7,7 @@
 import type { ClientRequest, ClientResponse, ClientResponseOf, MachineField } from "../../../packraft/mod.ts";
 import {
   type Accepted,
-  formatRoleReason,
+  createRoleReason,
   type RaftEvent,
   type RaftServer,
   type Rejected,
@@ -58,7 +58,7 @@ export class Requests<Requester> {
   /**
    * The reason for the last role change. Its time uses Raft's clock, like the other times in status reports.
    */
-  #roleReason = formatRoleReason("started");
+  #roleReason = createRoleReason("started");
   #roleSinceMs: number;
   #nextToken = 1;
   readonly #streams = new Set<WatchStream>();

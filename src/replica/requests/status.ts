@@ -13,7 +13,7 @@ import {
   type WriteBlock,
 } from "../../../packraft/mod.ts";
 import { readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
-import type { RaftServer, RaftView } from "../../raft/mod.ts";
+import type { RaftServer, RaftView, RoleReason } from "../../raft/mod.ts";
 import { membersBelow } from "./level_gate.ts";
 import { type HostInfo, nodeList } from "./responses.ts";
 import { truncateUtf8 } from "./truncate.ts";
@@ -29,7 +29,7 @@ export interface StatusInputs {
   readonly clusterId: string;
   readonly host: HostInfo;
   readonly timings: Timings;
-  readonly roleReason: string;
+  readonly roleReason: RoleReason;
   readonly roleSinceMs: number;
   readonly writeBlock: WriteBlock;
   readonly warnings: readonly string[];
@@ -59,7 +59,8 @@ export function buildStatus(
     type: "StatusResponse",
     node: view.id,
     role: view.role,
-    roleReason: truncateReason(roleReason),
+    roleReasonCode: roleReason.code,
+    roleReason: truncateReason(roleReason.text),
     roleMs: sinceMs(roleSinceMs),
     term: view.currentTerm,
     leader: view.leader,

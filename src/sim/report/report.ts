@@ -141,8 +141,8 @@ function dropNoise(lines: readonly TraceLine[], failure: Failure | undefined): T
 }
 
 /** A new leader emits its role change after sending its first entries. The report shows it first. */
-function isElectionWin({ kind, text }: TraceLine): boolean {
-  return kind === "role" && /candidate to leader .*: (?!1 of 1)/.test(text);
+function isElectionWin({ event }: TraceLine): boolean {
+  return event?.kind === "role" && event.reason.code === "elected";
 }
 
 /** Drops the lines after the inconsistent response, if the failure identifies one. */

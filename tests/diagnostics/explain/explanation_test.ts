@@ -1,7 +1,16 @@
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { explainCluster } from "../../../src/diagnostics/explain/explanation.ts";
 import { testExplainCluster, testExplainNode } from "./golden_explanations.ts";
-import { cluster, follower, leader, member, NO_VOTE, PRE_CANDIDATE, report, voters } from "./node_reports.ts";
+import {
+  cluster,
+  follower,
+  leader,
+  member,
+  NO_VOTE,
+  PRE_CANDIDATE,
+  reasonFields,
+  report,
+  voters,
+} from "./node_reports.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/explanation.golden" with { type: "text" };
 
@@ -34,7 +43,7 @@ testExplainCluster(golden, "deduplicated-warnings", [
 ]);
 
 testExplainCluster(golden, "single-node", [
-  leader({ followers: [], roleReason: formatRoleReason("elected", 1, 1), configuration: ONE }),
+  leader({ followers: [], ...reasonFields("electedAlone"), configuration: ONE }),
 ]);
 
 testExplainCluster(golden, "quorum-lost", [
@@ -148,7 +157,7 @@ testExplainCluster(golden, "partitioned-old-leader", [
   }),
   report(2, {
     role: "leader",
-    roleReason: formatRoleReason("elected", 2, 3),
+    ...reasonFields("elected", 2, 3),
     leader: 2,
     roleMs: 400,
     followers: [
@@ -177,7 +186,7 @@ testExplainCluster(golden, "transfer-and-membership-change", [
     followers: [follower(2), follower(4, { role: "learner" })],
   }),
   report(2),
-  report(3, { role: "rejoining", roleReason: formatRoleReason("diskEmpty"), leader: 0 }),
+  report(3, { role: "rejoining", ...reasonFields("diskEmpty"), leader: 0 }),
   report(4, { configuration: CHANGE, isConfigurationCommitted: false }),
 ]);
 

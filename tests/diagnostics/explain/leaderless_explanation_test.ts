@@ -1,10 +1,18 @@
 import { assertEquals } from "@std/assert";
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { clusterAdvice } from "../../../src/cli/hints.ts";
 import type { NodeReport } from "../../../src/diagnostics/explain/cluster_reports.ts";
 import { explainCluster } from "../../../src/diagnostics/explain/explanation.ts";
 import { testExplainCluster } from "./golden_explanations.ts";
-import { cluster, missingNode, NO_VOTE, PRE_CANDIDATE, report, target, voters } from "./node_reports.ts";
+import {
+  cluster,
+  missingNode,
+  NO_VOTE,
+  PRE_CANDIDATE,
+  reasonFields,
+  report,
+  target,
+  voters,
+} from "./node_reports.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/leaderless_explanation.golden" with { type: "text" };
 
@@ -18,17 +26,17 @@ testExplainCluster(golden, "leader-just-killed", [
 testExplainCluster(golden, "election-in-progress", [
   report(2, {
     role: "candidate",
-    roleReason: formatRoleReason("preVoteWon", 2, 3),
+    ...reasonFields("preVoteWon", 2, 3),
     roleMs: 12,
     term: 4,
     leader: 0,
     votes: [{ id: 1, ...NO_VOTE }, { id: 3, result: "granted", rejection: "none" }],
   }),
-  report(3, { term: 4, leader: 0, roleMs: 11, roleReason: formatRoleReason("higherTerm", 2, 4) }),
+  report(3, { term: 4, leader: 0, roleMs: 11, ...reasonFields("higherTerm", 2, 4) }),
 ]);
 
 testExplainCluster(golden, "rejoining-voter", [
-  report(1, { leader: 0, role: "rejoining", roleReason: formatRoleReason("diskDamaged") }),
+  report(1, { leader: 0, role: "rejoining", ...reasonFields("diskDamaged") }),
   report(2, { ...PRE_CANDIDATE, roleMs: 4_000, votes: [{ id: 1, ...NO_VOTE }, { id: 3, ...NO_VOTE }] }),
 ]);
 
@@ -42,7 +50,7 @@ testExplainCluster(golden, "rejected-candidates", [
     ],
   }),
   report(2, { ...PRE_CANDIDATE, roleMs: 4_000, votes: [{ id: 1, ...NO_VOTE }, { id: 3, ...NO_VOTE }] }),
-  report(3, { leader: 0, roleReason: formatRoleReason("started") }),
+  report(3, { leader: 0, ...reasonFields("started") }),
 ]);
 
 testExplainCluster(golden, "majority-killed", [
@@ -50,7 +58,7 @@ testExplainCluster(golden, "majority-killed", [
 ]);
 
 testExplainCluster(golden, "leader-stepped-down", [
-  report(1, { leader: 0, roleReason: formatRoleReason("quorumLost", 1, 3), roleMs: 80 }),
+  report(1, { leader: 0, ...reasonFields("quorumLost", 1, 3), roleMs: 80 }),
   report(2, { sinceLeaderContactMs: 500 }),
   report(3, { sinceLeaderContactMs: 500 }),
 ]);
@@ -58,7 +66,7 @@ testExplainCluster(golden, "leader-stepped-down", [
 testExplainCluster(golden, "bootstrap-one-of-three", [
   report(1, {
     role: "rejoining",
-    roleReason: formatRoleReason("diskEmpty"),
+    ...reasonFields("diskEmpty"),
     term: 0,
     leader: 0,
     lastLogIndex: 0,
@@ -68,7 +76,7 @@ testExplainCluster(golden, "bootstrap-one-of-three", [
 
 const EMPTY = {
   role: "rejoining",
-  roleReason: formatRoleReason("diskEmpty"),
+  ...reasonFields("diskEmpty"),
   term: 0,
   leader: 0,
   lastLogIndex: 0,
@@ -78,7 +86,7 @@ testExplainCluster(golden, "bootstrap-two-of-three", [report(1, EMPTY), report(2
 
 const RESTORED = {
   role: "rejoining",
-  roleReason: formatRoleReason("diskRestored"),
+  ...reasonFields("diskRestored"),
   leader: 0,
 } as const;
 
@@ -102,7 +110,7 @@ Deno.test("a restored cluster with all voters reachable waits for a started lear
 });
 
 testExplainCluster(golden, "empty-disk-breaks-quorum", [
-  report(1, { leader: 0, roleReason: formatRoleReason("quorumLost", 1, 3), roleMs: 80 }),
+  report(1, { leader: 0, ...reasonFields("quorumLost", 1, 3), roleMs: 80 }),
   report(2, EMPTY),
 ]);
 
@@ -130,15 +138,15 @@ Deno.test("explainCluster() gives a distinct diagnosis for each cause of unreach
 });
 
 testExplainCluster(golden, "too-few-voters", [
-  report(1, { role: "rejoining", roleReason: formatRoleReason("diskEmpty"), leader: 0 }),
-  report(2, { role: "rejoining", roleReason: formatRoleReason("diskDamaged"), leader: 0 }),
-  report(3, { leader: 0, roleReason: formatRoleReason("higherTerm", 1, 3) }),
+  report(1, { role: "rejoining", ...reasonFields("diskEmpty"), leader: 0 }),
+  report(2, { role: "rejoining", ...reasonFields("diskDamaged"), leader: 0 }),
+  report(3, { leader: 0, ...reasonFields("higherTerm", 1, 3) }),
 ]);
 
 Deno.test("explainCluster() does not mention other voters in a single-voter cluster", () => {
   const alone = report(1, {
     role: "rejoining",
-    roleReason: formatRoleReason("diskEmpty"),
+    ...reasonFields("diskEmpty"),
     leader: 0,
     configuration: voters(1),
   });
@@ -168,7 +176,7 @@ Deno.test("a superseded data directory is diagnosed with its remedy, without bla
     const text = explainCluster(cluster([candidate, ...others]), clusterAdvice).join(" ");
     return { recover: /drafty recover.* node 1\b/.test(text), network: text.includes("network") };
   };
-  const notified = { role: "rejoining", roleReason: formatRoleReason("supersededByPeer", 1) } as const;
+  const notified = { role: "rejoining", ...reasonFields("supersededByPeer", 1) } as const;
   assertEquals(diagnose(report(3, PRE_CANDIDATE)), { recover: true, network: false });
   assertEquals(diagnose(report(3, { leader: 0, ...notified })), { recover: true, network: false });
   assertEquals(diagnose(report(2, PRE_CANDIDATE), report(3, PRE_CANDIDATE)), {

@@ -1,6 +1,6 @@
 /** Status report fixtures. Node N has the address 127.0.0.1:900N. */
 import type { Configuration, FollowerReport, Member } from "../../../packraft/mod.ts";
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
+import { createRoleReason } from "../../../src/raft/role_reasons.ts";
 import type {
   ClusterReports,
   MissingNode,
@@ -30,7 +30,7 @@ export function report(node: number, fields: Partial<NodeReport> = {}): NodeRepo
     type: "StatusResponse",
     node,
     role: "follower",
-    roleReason: formatRoleReason("leaderFound", 1, 3),
+    ...reasonFields("leaderFound", 1, 3),
     roleMs: 120_000,
     term: 3,
     leader: 1,
@@ -91,7 +91,7 @@ export function follower(id: number, fields: Partial<FollowerReport> = {}): Foll
 export function leader(fields: Partial<NodeReport> = {}): NodeReport {
   return report(1, {
     role: "leader",
-    roleReason: formatRoleReason("elected", 2, 3),
+    ...reasonFields("elected", 2, 3),
     sinceLeaderContactMs: 0,
     followers: [follower(2), follower(3)],
     ...fields,
@@ -127,8 +127,13 @@ export function cluster(
 
 export const PRE_CANDIDATE = {
   role: "preCandidate",
-  roleReason: formatRoleReason("electionTimeout"),
+  ...reasonFields("electionTimeout"),
   leader: 0,
   sinceLeaderContactMs: 0,
 } as const;
 export const NO_VOTE = { result: "none", rejection: "none" } as const;
+
+export function reasonFields(...args: Parameters<typeof createRoleReason>) {
+  const { code, text } = createRoleReason(...args);
+  return { roleReasonCode: code, roleReason: text };
+}

@@ -1,8 +1,7 @@
 /** Tests the readiness conditions of `/readyz`. */
 import { assertEquals } from "@std/assert";
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
 import { explainNotReady } from "../../../src/diagnostics/explain/readiness.ts";
-import { follower, leader, member, report, voters } from "./node_reports.ts";
+import { follower, leader, member, reasonFields, report, voters } from "./node_reports.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/readiness.golden" with { type: "text" };
 
@@ -24,7 +23,7 @@ Deno.test("a node that is not ready gives a one-sentence reason", () => {
   golden("disk-full", String(explainNotReady(report(3, { writeBlock: "noSpace" }))));
   golden(
     "rejoining",
-    String(explainNotReady(report(3, { role: "rejoining", roleReason: formatRoleReason("diskEmpty") }))),
+    String(explainNotReady(report(3, { role: "rejoining", ...reasonFields("diskEmpty") }))),
   );
   const others = { ...voters(2), members: [member(1), member(2)] };
   golden("not-a-member", String(explainNotReady(report(3, { configuration: others }))));

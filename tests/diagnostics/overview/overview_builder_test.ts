@@ -1,8 +1,7 @@
 /** Tests the cluster overview built from status reports. */
 import { assertEquals } from "@std/assert";
 import { ActivityBuffer } from "../../../src/diagnostics/overview/mod.ts";
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
-import { follower, leader, report } from "../explain/node_reports.ts";
+import { follower, leader, reasonFields, report } from "../explain/node_reports.ts";
 import { fakeOverview, withFields } from "./fake_overview.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/overview_builder.golden" with { type: "text" };
@@ -77,7 +76,7 @@ Deno.test("the cluster is down without a leader or if the leader's disk is full"
   const waiting = [1, 2, 3].map((node) => report(node, { leader: 0 }));
   assertEquals(fakeOverview(waiting).health.status, "down");
   golden("no-leader", fakeOverview(waiting).health.text);
-  const empty = report(1, { leader: 0, role: "rejoining", roleReason: formatRoleReason("diskEmpty") });
+  const empty = report(1, { leader: 0, role: "rejoining", ...reasonFields("diskEmpty") });
   assertEquals(fakeOverview([empty]).health.status, "down");
   golden("bootstrapping", fakeOverview([empty]).health.text);
   assertEquals(fakeOverview([]).health.status, "down");

@@ -10,7 +10,13 @@ import expected from "./testdata/activity.golden" with { type: "text" };
 const golden = goldenFile(import.meta, expected);
 
 function elected(term: number): ReplicaEvent {
-  return { kind: "role", from: "candidate", to: "leader", term, reason: "2 of 3 votes" };
+  return {
+    kind: "role",
+    from: "candidate",
+    to: "leader",
+    term,
+    reason: { code: "elected", text: "2 of 3 votes" },
+  };
 }
 
 Deno.test("counts messages by category and peer", () => {
@@ -78,7 +84,7 @@ Deno.test("a node's own tenure does not count as leaderless time", () => {
     from: "leader",
     to: "follower",
     term: 2,
-    reason: "quorum lost",
+    reason: { code: "quorumLost", text: "quorum lost" },
   });
   nowMs = 21_800;
   activity.recordEvent(elected(3));

@@ -1,6 +1,6 @@
 /** Metrics derived from event loop iterations and replica events. */
 import { assertEquals } from "@std/assert";
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
+import { createRoleReason, type RoleReason } from "../../../src/raft/role_reasons.ts";
 import { quantileMs } from "../../../src/observability/metrics/histogram.ts";
 import { NodeMetrics } from "../../../src/observability/metrics/mod.ts";
 import { goldenFile } from "../../../tools/golden.ts";
@@ -52,11 +52,14 @@ Deno.test("a leaderless gap runs from the last leader contact to the next leader
 
 Deno.test("an election is counted once, with a reason label that has no node id", () => {
   const { metrics } = new Fixture();
-  const changeRole = (from: "follower" | "preCandidate", to: "preCandidate" | "candidate", reason: string) =>
-    metrics.recordEvent({ kind: "role", from, to, term: 3, reason });
-  changeRole("follower", "preCandidate", formatRoleReason("electionTimeout"));
-  changeRole("preCandidate", "candidate", "2 of 3 likely");
-  changeRole("follower", "candidate", formatRoleReason("transfer", 12));
+  const changeRole = (
+    from: "follower" | "preCandidate",
+    to: "preCandidate" | "candidate",
+    reason: RoleReason,
+  ) => metrics.recordEvent({ kind: "role", from, to, term: 3, reason });
+  changeRole("follower", "preCandidate", createRoleReason("electionTimeout"));
+  changeRole("preCandidate", "candidate", createRoleReason("preVoteWon", 2, 3));
+  changeRole("follower", "candidate", createRoleReason("transfer", 12));
   golden("election-reasons", [...metrics.elections].map((entry) => entry.join(": ")));
 });
 

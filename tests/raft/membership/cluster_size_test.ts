@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
+import { createRoleReason } from "../../../src/raft/role_reasons.ts";
 import { TestCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, TestServer } from "../harness.ts";
 import { assertReady, noop, preVoteResponse, toEach, voteRequest, voteResponse } from "../messages.ts";
@@ -101,14 +101,14 @@ Deno.test("a single node elects itself immediately and commits once the entry is
         from: "follower",
         to: "preCandidate",
         term: 0,
-        reason: formatRoleReason("electionTimeout"),
+        reason: createRoleReason("electionTimeout"),
       },
       {
         kind: "role",
         from: "preCandidate",
         to: "candidate",
         term: 1,
-        reason: formatRoleReason("preVoteWon", 1, 1),
+        reason: createRoleReason("preVoteWon", 1, 1),
       },
     ],
   });
@@ -116,7 +116,7 @@ Deno.test("a single node elects itself immediately and commits once the entry is
   assertReady(server.take(), {
     persist: { sequence: 2, hardState: undefined, entries: [noop(1, 1)] },
     events: [
-      { kind: "role", from: "candidate", to: "leader", term: 1, reason: formatRoleReason("elected", 1, 1) },
+      { kind: "role", from: "candidate", to: "leader", term: 1, reason: createRoleReason("electedAlone") },
       { kind: "leader", term: 1, leader: 1 },
     ],
   });
@@ -160,6 +160,8 @@ Deno.test("simultaneous pre-candidates avoid a split vote: the higher id yields"
   assertEquals(cluster.alive.map(({ view }) => [view.currentTerm, view.votedFor]), [[1, 1], [1, 1]]);
   golden(
     "tie-break",
-    cluster.findEvents("role").filter(([id]) => id === 2).map(([, { to, reason }]) => `${to}: ${reason}`),
+    cluster.findEvents("role").filter(([id]) => id === 2).map(([, { to, reason }]) =>
+      `${to}: ${reason.text}`
+    ),
   );
 });

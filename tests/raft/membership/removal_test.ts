@@ -1,7 +1,7 @@
 /** Removal of the leader, a follower or an offline member. */
 import { assert, assertEquals } from "@std/assert";
 import type { Entry } from "../../../packraft/mod.ts";
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
+import { createRoleReason } from "../../../src/raft/role_reasons.ts";
 import { TestCluster } from "../cluster.ts";
 import {
   acknowledge,
@@ -92,7 +92,7 @@ Deno.test("a removed leader steps down, broadcasts the commit and sends TimeoutN
   const ready = acknowledge(leader, 2, 3);
   assertEquals(findEvents(ready, "role").map(({ to, reason }) => [to, reason]), [[
     "follower",
-    formatRoleReason("removed", 2),
+    createRoleReason("removed", 2),
   ]]);
   assertEquals(findEvents(ready, "removed"), [{ kind: "removed", index: 2 }]);
   assertEquals(findSent(ready, "TimeoutNowRequest"), [{
@@ -369,7 +369,7 @@ Deno.test("a removed candidate learns of its removal from the first rejection an
   removed.settle();
   const ready = removed.receiveDurably(1, removedAt(7));
   assertEquals(findEvents(ready, "removed"), []);
-  golden("removal-notice", findEvents(ready, "role").map(({ to, reason }) => `${to}: ${reason}`));
+  golden("removal-notice", findEvents(ready, "role").map(({ to, reason }) => `${to}: ${reason.text}`));
   removed.waitForWake();
   assertEquals(removed.settle().messages, []);
   removed.waitForWake();

@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
+import { createRoleReason } from "../../../src/raft/role_reasons.ts";
 import { TestCluster } from "../cluster.ts";
 import { createLeader, ELECTION_MAX_MS, ELECTION_MIN_MS, HEARTBEAT_MS, TestServer } from "../harness.ts";
 import {
@@ -200,7 +200,7 @@ Deno.test("thesis §6.2 a leader steps down after an election timeout without a 
   const ready = leader.settle();
   assertEquals(leader.view.role, "follower");
   assertEquals([leader.view.currentTerm, leader.view.leader], [2, 0]);
-  assertEquals(findEvents(ready, "role").map(({ reason }) => reason), [formatRoleReason("quorumLost", 2, 5)]);
+  assertEquals(findEvents(ready, "role").map(({ reason }) => reason), [createRoleReason("quorumLost", 2, 5)]);
   assertEquals(ready.rejected, [{ token: 7, reason: "leadershipLost" }]);
 });
 

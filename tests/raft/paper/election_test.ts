@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
+import { createRoleReason } from "../../../src/raft/role_reasons.ts";
 import { type Packet, TestCluster } from "../cluster.ts";
 import { createLeader, ELECTION_MAX_MS, ELECTION_MIN_MS, TestServer } from "../harness.ts";
 import {
@@ -53,7 +53,7 @@ Deno.test("§5.2 after an election timeout a follower runs a pre-vote, then camp
       from: "follower",
       to: "preCandidate",
       term: 2,
-      reason: formatRoleReason("electionTimeout"),
+      reason: createRoleReason("electionTimeout"),
     }],
   });
   assertReady(server.receive(2, preVoteResponse(2, 3)), {
@@ -63,7 +63,7 @@ Deno.test("§5.2 after an election timeout a follower runs a pre-vote, then camp
       from: "preCandidate",
       to: "candidate",
       term: 3,
-      reason: formatRoleReason("preVoteWon", 2, 3),
+      reason: createRoleReason("preVoteWon", 2, 3),
     }],
   });
   server.finishWrite();
@@ -79,7 +79,7 @@ Deno.test("§5.2 a candidate with a majority becomes leader and immediately send
     ),
     persist: { sequence: 2, hardState: undefined, entries: [noop(3, 3)] },
     events: [
-      { kind: "role", from: "candidate", to: "leader", term: 3, reason: formatRoleReason("elected", 2, 3) },
+      { kind: "role", from: "candidate", to: "leader", term: 3, reason: createRoleReason("elected", 2, 3) },
       { kind: "leader", term: 3, leader: 1 },
     ],
   });

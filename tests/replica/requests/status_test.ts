@@ -1,7 +1,7 @@
 /** The status response on which `explain` is based. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { type ClientResponseOf, encodePacket, type VoteRejection } from "../../../packraft/mod.ts";
-import { formatRoleReason } from "../../../src/raft/role_reasons.ts";
+import { createRoleReason } from "../../../src/raft/role_reasons.ts";
 import { REJOIN_REASONS } from "../../../src/raft/rejoin/rejoin.ts";
 import { buildStatus } from "../../../src/replica/requests/status.ts";
 import { NO_HOST } from "../../../src/replica/requests/responses.ts";
@@ -33,7 +33,8 @@ Deno.test("a freshly started node reports its initial state and no leader", () =
     type: "StatusResponse",
     node: 1,
     role: "follower",
-    roleReason: formatRoleReason("started"),
+    roleReasonCode: "started",
+    roleReason: createRoleReason("started").text,
     roleMs: 0,
     term: 0,
     leader: 0,
@@ -79,14 +80,15 @@ Deno.test("a freshly started node reports its initial state and no leader", () =
 Deno.test("no rejoin reason is long enough to be truncated", () => {
   for (const roleReason of Object.values(REJOIN_REASONS)) {
     const status = buildStatus(new Fixture(VOTERS).replica.view(), { ...CONTEXT, roleReason });
-    assertEquals(status.roleReason, roleReason);
+    assertEquals(status.roleReason, roleReason.text);
+    assertEquals(status.roleReasonCode, roleReason.code);
   }
 });
 
 Deno.test("a long role reason is truncated to fit the message", () => {
   const message = buildStatus(new Fixture(VOTERS).replica.view(), {
     ...CONTEXT,
-    roleReason: "🦕".repeat(500),
+    roleReason: { code: "started", text: "🦕".repeat(500) },
   });
   assertMatch(message.roleReason, /^🦕+…$/u);
   encodePacket({ family: "response", envelope: { transactionId: "t" }, message });
@@ -114,8 +116,8 @@ Deno.test("a candidate reports each voter's response and rejection reason", () =
     });
   respond(2, "none");
   respond(3, "logBehind");
-  const { role, roleReason, leader, votes } = fetchStatus(fixture);
-  assertEquals([role, roleReason, leader], ["preCandidate", formatRoleReason("electionTimeout"), 0]);
+  const { role, roleReasonCode, leader, votes } = fetchStatus(fixture);
+  assertEquals([role, roleReasonCode, leader], ["preCandidate", "electionTimeout", 0]);
   assertEquals(votes, [
     { id: 2, result: "granted", rejection: "none" },
     { id: 3, result: "rejected", rejection: "logBehind" },
@@ -129,8 +131,8 @@ Deno.test("a leader reports its election, and each follower's progress and last 
   fixture.wait(10);
   fixture.receive(2, acknowledgement(1, 1));
   fixture.wait(20);
-  const { role, roleReason, roleMs, leader, followers } = fetchStatus(fixture);
-  assertEquals([role, roleReason, roleMs, leader], ["leader", formatRoleReason("elected", 2, 3), 30, 1]);
+  const { role, roleReasonCode, roleMs, leader, followers } = fetchStatus(fixture);
+  assertEquals([role, roleReasonCode, roleMs, leader], ["leader", "elected", 30, 1]);
   assertEquals(followers, [
     { id: 2, role: "voter", mode: "replicate", matchIndex: 1, sinceContactMs: 20, roundTripMs: 0, ackMs: 0 },
     { id: 3, role: "voter", mode: "probe", matchIndex: 0, sinceContactMs: 30, roundTripMs: 0, ackMs: 0 },

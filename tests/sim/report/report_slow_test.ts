@@ -135,7 +135,18 @@ Deno.test("formatColumns() shows each node's events and final log in its own col
     ...resultWith([
       { atMs: 1, kind: "lifecycle", text: "node 2 is killed" },
       { atMs: 2, kind: "message", text: "node 3 to node 1: vote granted for term 2" },
-      { atMs: 2, kind: "role", text: "node 1 changed from candidate to leader in term 2: 2 of 3 votes" },
+      {
+        atMs: 2,
+        kind: "role",
+        text: "node 1 changed from candidate to leader in term 2: 2 of 3 votes",
+        event: {
+          kind: "role",
+          from: "candidate",
+          to: "leader",
+          term: 2,
+          reason: { code: "elected", text: "" },
+        },
+      },
       { atMs: 3, kind: "fault", text: "all links are restored" },
     ]),
     logs,

@@ -38,7 +38,7 @@ Deno.test("a JSON log line has structured fields as well as the message", async 
       from: "follower",
       to: "preCandidate",
       term: 3,
-      reason: "election timeout",
+      reason: { code: "electionTimeout", text: "election timeout" },
     }),
   );
   log(
@@ -57,7 +57,7 @@ Deno.test("a JSON log line has structured fields as well as the message", async 
       from: "follower",
       to: "pre_candidate",
       term: 3,
-      reason: "election timeout",
+      reason: "election_timeout",
       text: "changed from follower to preCandidate in term 3: election timeout",
     },
     {
