@@ -54,10 +54,13 @@ export class PackraftError extends DraftyError {
   override readonly code: PackraftErrorCode;
   /** The responsible party. */
   override readonly fault = "sender";
+  /** The other protocol or message family that was received, which suggests a wrong port. */
+  readonly detected: "http" | "http2" | "tls" | "peer" | "request" | "response" | undefined;
 
   /** `message` should include the offending value and the limit. */
-  constructor(code: PackraftErrorCode, message: string) {
+  constructor(code: PackraftErrorCode, message: string, detected?: PackraftError["detected"]) {
     super(message);
+    this.detected = detected;
     this.code = code;
   }
 }

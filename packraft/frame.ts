@@ -51,7 +51,7 @@ const CRC_OFFSET = 12;
 const HAS_HEADERS = 1;
 
 /** The first four bytes of HTTP requests and responses. */
-const HTTP_STARTS = ["GET ", "POST", "PUT ", "HEAD", "DELE", "OPTI", "PATC", "CONN", "TRAC", "PRI ", "HTTP"];
+const HTTP_STARTS = ["GET ", "POST", "PUT ", "HEAD", "DELE", "OPTI", "PATC", "CONN", "TRAC", "HTTP"];
 
 interface Kind {
   readonly family: Packet["family"];
@@ -142,7 +142,9 @@ export function checkHeaderStart(bytes: Uint8Array, length: number): void {
   for (let i = 0; i < MAGIC.length && i < length; i++) {
     if (bytes[i] !== MAGIC[i]) {
       const start = bytes.subarray(0, Math.min(length, MAGIC.length));
-      throw new PackraftError("badMagic", `not packraft (got ${formatHex(start)}${guessProtocol(start)})`);
+      const protocol = guessProtocol(start);
+      const guess = protocol === undefined ? "" : `; ${protocol.toUpperCase()}?`;
+      throw new PackraftError("badMagic", `not packraft (got ${formatHex(start)}${guess})`, protocol);
     }
   }
   if (length > VERSION_OFFSET) checkVersion(bytes[VERSION_OFFSET]);
@@ -169,6 +171,7 @@ export function frameBytes(
     throw new PackraftError(
       "unknownType",
       `unexpected ${kind.name}: only ${families.join(" and ")} messages are accepted`,
+      kind.family,
     );
   }
   const flags = readU32(bytes, start + VERSION_OFFSET) & 0xffff;
@@ -240,11 +243,12 @@ function wordHex(word: number): string {
   return word.toString(16).padStart(8, "0");
 }
 
-/** Returns an error message suffix, based on up to four leading bytes. */
-function guessProtocol(start: Uint8Array): string {
-  if (start[0] === 0x16 && (start.length < 2 || start[1] === 0x03)) return "; TLS?";
-  const isHttp = HTTP_STARTS.includes(String.fromCharCode(...start));
-  return isHttp ? "; HTTP?" : "";
+/** Recognizes a protocol by up to four leading bytes. */
+function guessProtocol(start: Uint8Array): PackraftError["detected"] {
+  if (start[0] === 0x16 && (start.length < 2 || start[1] === 0x03)) return "tls";
+  const text = String.fromCharCode(...start);
+  if (text === "PRI ") return "http2";
+  return HTTP_STARTS.includes(text) ? "http" : undefined;
 }
 
 function createKinds<Envelope extends Packet["envelope"]>(

@@ -70,7 +70,7 @@ async function writeFile(path: string, text: string): Promise<void> {
 }
 
 async function buildServerPackage(output: string): Promise<void> {
-  const description = "Server and CLI of drafty, a replicated key-value store built on Raft";
+  const description = "Server and CLI of drafty, a Deno-first Raft key-value store in one executable";
   const folder = await createPackage(output, {
     name: "@drafty/server",
     description,
@@ -178,7 +178,7 @@ function manifest() {
   );
   return {
     name: "@drafty/drafty",
-    description: "Client for drafty, a replicated key-value store built on Raft",
+    description: "Client for drafty, a Deno-first Raft key-value store with its own binary protocol",
     keywords: ["raft", "key-value", "consensus", "client"],
     sideEffects: false,
     exports,

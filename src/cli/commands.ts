@@ -19,7 +19,7 @@ export const SERVE_COMMAND: Command = {
   group: "cluster",
   summary: "run a node",
   usage: [
-    "serve --node N [--config FILE] [--nodes LIST] [--set KEY=VALUE] [--data DIR] [--join HOST:CLIENT] [--token-file FILE] [--listen HOST:PEER:CLIENT] [--new-cluster | --rejoin] [--insecure] [--log text|json] [--log-level LEVEL] [--server-msgs] [--client-msgs] [--polite] [--console]",
+    "serve --node N [--config FILE] [--nodes LIST] [--set KEY=VALUE] [--data DIR] [--join HOST:CLIENT] [--token-file FILE] [--listen HOST:PEER:CLIENT] [--new-cluster | --rejoin] [--insecure] [--log pretty|text|json] [--log-level LEVEL] [--server-msgs] [--client-msgs] [--polite] [--console]",
   ],
   options: [
     { name: "node", value: "N", variable: "DRAFTY_NODE", summary: "ID of the node to run" },
@@ -79,7 +79,7 @@ export const SERVE_COMMAND: Command = {
       name: "log",
       variable: "DRAFTY_LOG",
       value: "FORMAT",
-      summary: "log format: text or json (default: text on a terminal)",
+      summary: "pretty (a summary; the default on a terminal), text or json",
     },
     {
       name: "log-level",
@@ -107,7 +107,7 @@ A node with an empty data directory cannot tell whether it is new or has lost it
 its peers before voting. A cluster therefore bootstraps once all its nodes are running, or once a quorum
 has been started with --new-cluster. A node with a damaged or copied directory also checks with its peers.`,
   examples: [
-    "drafty serve --node 1",
+    "drafty --node 1",
     "drafty serve --node 2 --server-msgs",
     "drafty serve --node 3 --config /etc/drafty/cluster.toml --data /var/lib/drafty",
     "drafty serve --node 4 --join 127.0.0.1:9001",

@@ -35,11 +35,15 @@ export async function formatHelp(
   const first = topic[0]?.toLowerCase();
   if (first === undefined || first === "help" || first === "version") {
     return paragraphs([
-      wrapText(`drafty ${VERSION}, a replicated key-value store built on Raft`, columns),
+      wrapText(`drafty ${VERSION}, a replicated key-value store built on Raft, in one executable`, columns),
       "Usage: drafty COMMAND [OPTIONS]",
+      wrapText(
+        "To start a cluster, run drafty --node 1, 2 and 3 in three terminals. Then write a random key with drafty client putrnd.",
+        columns,
+      ),
       ...formatGroups(commands, columns),
       wrapText(
-        "Run drafty help COMMAND for options and examples, or drafty version for the version. To get started, try drafty demo.",
+        "Run drafty help COMMAND for options and examples, or drafty version for the version. For a guided tour, try drafty demo.",
         columns,
       ),
     ]);

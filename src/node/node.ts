@@ -129,6 +129,9 @@ const STALL_MS = 1_000;
 /** A slower recovery is logged as a stall. */
 const SLOW_RECOVERY_MS = 1_000;
 
+/** The socket errors that a stopped process causes. */
+const PEER_CLOSED = /refused|reset|broken pipe|EPIPE|closed by peer/i;
+
 const newReplica: ReplicaFactory = (...deps) => new Replica(...deps);
 
 export class Node {
@@ -613,9 +616,10 @@ export class Node {
         warnings.warn(
           `${isExpected ? "awaiting" : "link"} ${node}`,
           formatMessageLoss(node, address, reason, messageCount),
-          isExpected
-            ? { level: "info", fields: { event: "peer_not_started", peer: node } }
-            : { level: "warn", fields: { warning: "link", peer: node } },
+          isExpected ? { level: "info", fields: { event: "peer_not_started", peer: node } } : {
+            level: "warn",
+            fields: { warning: "link", peer: node, peer_closed: PEER_CLOSED.test(reason) },
+          },
         );
       },
     });

@@ -69,6 +69,8 @@ export interface BareNodeOptions extends NodeOptions {
   readonly access?: AccessPolicy;
   /** Called synchronously whenever the known leader may have changed. */
   readonly onLeader?: (leader: number | undefined, term: number) => void;
+  /** Called once the node is listening, with a function that returns its current status. */
+  readonly watchStatus?: (getStatus: MetricsProvider["report"]) => void;
   /** Test clusters simulate a partition by dropping the messages from these peers. */
   readonly isPeerBlocked?: (peer: number) => boolean;
 }

@@ -112,7 +112,7 @@ function toAbsolutePath(path: string): string {
 
 /** Like {@linkcode startNode}, for a validated configuration whose paths are used as they are. */
 export async function startConfiguredNode(
-  options: StartNodeOptions & Pick<BareNodeOptions, "isPeerBlocked">,
+  options: StartNodeOptions & Pick<BareNodeOptions, "isPeerBlocked" | "watchStatus">,
 ): Promise<EmbeddedNode> {
   requireDenoVersion();
   validateNodeOptions("startNode", options);
@@ -180,6 +180,7 @@ async function startWithHttp(
       : "token required";
     nodeLog(
       `is serving ${hasDatabases ? `Deno.openKv("${url}")` : url} (${accessNote})`,
+      { level: "info", fields: { event: "http_listening", url } },
     );
     return createEmbeddedNode(node, options, tracker, httpServer);
   } catch (error) {

@@ -133,6 +133,7 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
         ...(tls === undefined ? [] : [certificateExpiryGauge(tls.expiresAtMs)]),
       ],
     };
+    options.watchStatus?.(metricsSource.report);
     const { host } = node.address;
     return createNodeHandle(node, {
       platform,

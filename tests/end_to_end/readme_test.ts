@@ -5,15 +5,19 @@ import { build } from "../../tools/build.ts";
 import { readLines } from "../../src/cli/terminal/lines.ts";
 import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import { withoutWaitNotices } from "../cli/capture.ts";
+import CONFIG from "../../cluster.toml" with { type: "text" };
+import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 
 const ROOT = new URL("../../", import.meta.url);
-const SHUTDOWN_TIMEOUT_MS = 30_000;
+const NODES = [1, 2, 3].map((node) => `./drafty --node ${node}`);
+const PUT = "./drafty client putrnd";
 
-/** Returns the commands in the first shell block under a README heading, without comments. */
+/** Returns the commands in the shell blocks under a README heading, without comments. */
 function readCommands(heading: string): string[] {
   const text = Deno.readTextFileSync(new URL("README.md", ROOT));
   const section = text.split(/^## /m).find((part) => part.startsWith(heading)) ?? "";
-  const block = /```sh\n([\s\S]*?)```/.exec(section)?.[1] ?? "";
+  const block = [...section.matchAll(/```sh\n(.*?)```/gs)].map(([, lines]) => lines).join("");
   return block.split("\n").map((line) => line.replace(/#.*$/, "").trim()).filter((line) => line !== "");
 }
 
@@ -34,9 +38,74 @@ async function run(line: string, folder: string): Promise<{ code: number; out: s
   return { code, out: new TextDecoder().decode(stdout) };
 }
 
-async function readFirstLine(stream: ReadableStream<Uint8Array>): Promise<string> {
-  for await (const line of readLines(stream)) return line;
-  throw new Error("the process exited without output");
+/** Starts a node with the output that it shows on a terminal. */
+function startNode(line: string, folder: string) {
+  const child = new Deno.Command("sh", {
+    args: ["-c", `exec ${line} 2>&1`],
+    cwd: folder,
+    env: { DRAFTY_LOG: "pretty" },
+    stdout: "piped",
+  }).spawn();
+  let output = "";
+  let isRunning = true;
+  const exited = (async () => {
+    for await (const text of readLines(child.stdout)) output += `${text}\n`;
+    isRunning = false;
+    return (await child.status).code;
+  })();
+  const stop = (signal: Deno.Signal) => {
+    if (isRunning) child.kill(signal);
+    return exited;
+  };
+  return {
+    line,
+    stop,
+    isLeader: () => output.lastIndexOf("is the leader") > output.lastIndexOf("follows"),
+    shows: (pattern: RegExp) =>
+      eventually("output", WAIT_TIMEOUT_MS, () => pattern.test(output)).catch(() =>
+        assertMatch(output, pattern)
+      ),
+    [Symbol.asyncDispose]: async () => void await stop("SIGKILL"),
+  };
+}
+
+async function runQuickStart(folder: string): Promise<void> {
+  const ports = freePorts("127.0.0.1", 9);
+  const [peer = "", server = "", http = ""] = ports.map((port) => `127.0.0.1:${port}`);
+  Deno.writeTextFileSync(
+    `${folder}/cluster.toml`,
+    CONFIG.replaceAll(/(?<=_port = )\d+/g, () => `${ports.shift()}`),
+  );
+  await using cleanup = new AsyncDisposableStack();
+  const nodes = NODES.map((line) => cleanup.use(startNode(line, folder)));
+  for (const node of nodes) await node.shows(/Dashboard.*Try: \S+ client putrnd.*is ready/s);
+  assertMatch((await run(PUT, folder)).out, /^put /);
+  for (const node of nodes) await node.shows(/committed .*\(1 key/);
+
+  const leader = await eventually("a leader", WAIT_TIMEOUT_MS, () => nodes.find((node) => node.isLeader()));
+  assertEquals(await leader.stop("SIGINT"), 0);
+  assertMatch((await run(PUT, folder)).out, /^put /);
+  assertMatch((await run("./drafty status", folder)).out, /leader/);
+  await cleanup.use(startNode(leader.line, folder)).shows(/is ready \([12] key/);
+
+  await runClientExample(server);
+  assertEquals(await run("./drafty get release", folder), { code: 0, out: "v2\n" });
+  assertEquals(await runOpenKvExample(folder, `http://${http}`), '{ name: "green" }\n');
+
+  // A newcomer easily confuses the three ports.
+  using http2 = Deno.createHttpClient({ http1: false });
+  for (const address of [server, peer]) {
+    for (const options of [{}, { client: http2 }]) {
+      assertMatch(await (await fetch(`http://${address}/`, options)).text(), /^wrong port.*http_port/);
+    }
+  }
+  await Promise.all([http, peer].map(async (address) => {
+    const { stderr } = await new Deno.Command("./drafty", {
+      args: ["put", "k", "v", "--server", address],
+      cwd: folder,
+    }).output();
+    assertMatch(new TextDecoder().decode(stderr), /this is (an HTTP|the peer) port/);
+  }));
 }
 
 /** Runs the README's Deno KV example against node 1 and returns its output. */
@@ -84,40 +153,15 @@ testOnProcesses(
       const program = await Deno.readTextFile(`${folder}/drafty`);
       assertEquals(program.match(/^import .*"node:.*$/gm), null);
 
-      const [buildLine, devLine = "", putLine, statusLine, ...rest] = readCommands("Quick start");
-      assertEquals([buildLine, rest], ["npx --yes deno@2.9.6 task build", []]);
-
       const demo = await run("./drafty demo", folder);
       assertEquals(demo.code, 0, demo.out);
       const suggested = demo.out.split("\n").map((line) => line.trim()).filter((line) =>
         line.startsWith("./")
       );
-      assertEquals(suggested, [
-        ...[1, 2, 3].map((node) => `./drafty serve --node ${node}`),
-        "./drafty status",
-        "./drafty help",
-      ]);
+      assertEquals(suggested, [...NODES, PUT, "./drafty help"]);
       assertEquals((await run("./drafty help", folder)).code, 0);
 
-      const [command = "", ...args] = `${devLine} --port 0 --json`.split(" ");
-      const dev = new Deno.Command(command, { args, cwd: folder, stdout: "piped" }).spawn();
-      try {
-        const ready = await readFirstLine(dev.stdout);
-        const { servers, kv_url: url } = JSON.parse(ready);
-        assertEquals(await run(`${putLine} --server ${servers}`, folder), { code: 0, out: "OK\n" });
-        const status = await run(`${statusLine} --server ${servers}`, folder);
-        assertEquals(status.code, 0);
-        assertMatch(status.out, /leader/);
-        await runClientExample(servers[0]);
-        assertEquals(await run(`./drafty get release --server ${servers}`, folder), { code: 0, out: "v2\n" });
-        assertEquals(await runOpenKvExample(folder, url), '{ name: "green" }\n');
-      } finally {
-        dev.kill("SIGTERM");
-        const timer = setTimeout(() => dev.kill("SIGKILL"), SHUTDOWN_TIMEOUT_MS);
-        const { code } = await dev.status;
-        clearTimeout(timer);
-        assertEquals(code, 0);
-      }
+      await runQuickStart(folder);
     });
   },
 );
@@ -137,3 +181,23 @@ Deno.test({
     }
   },
 });
+
+testOnProcesses(
+  "the README is short, and begins with three nodes, a failover, and the codec and log tests",
+  async () => {
+    const text = await Deno.readTextFile(new URL("README.md", ROOT));
+    assert(text.trim().split(/\s+/).length < 900);
+    assertEquals(/^## (.*)/m.exec(text)?.[1], "Quick start");
+    // The test runner runs these folders as the README does, without permissions.
+    const folders = ["tests/packraft", "tests/storage/wal"];
+    for (const folder of folders) assert(Deno.statSync(new URL(folder, ROOT)).isDirectory);
+    assertEquals(readCommands("Quick start"), [
+      "npx --yes deno@2.9.6 task build",
+      ...NODES,
+      PUT,
+      PUT,
+      "./drafty status",
+      `npx --yes deno@2.9.6 test ${folders.join(" ")}`,
+    ]);
+  },
+);

@@ -3,6 +3,13 @@ import type { SourceMutant } from "../../tools/source_mutants.ts";
 
 export default [
   {
+    name: "wrong-port-response-ignores-partial-write",
+    file: "src/node/net/wrong_port.ts",
+    find: "if (bytesLeft === 0) ",
+    replace: "",
+    test: "tests/node/net/wrong_port_test.ts",
+  },
+  {
     name: "relay-overwrites-unsent-response",
     file: "src/node/clients/relay.ts",
     find: "if (bytesLeft > 0) return this",

@@ -34,6 +34,7 @@ export type Attempt =
     readonly reason: string;
     readonly isUnresponsive?: boolean;
     readonly atConnectionLimit?: boolean;
+    readonly isWrongPort?: boolean;
   }
   /** Connecting failed permanently, because of a missing permission or invalid options. */
   | { readonly kind: "fatal"; readonly reason: string; readonly error: ClientError }

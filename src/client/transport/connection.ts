@@ -18,6 +18,7 @@ import {
   type ClientResponse,
   type Packet,
   PacketReader,
+  PackraftError,
 } from "../../../packraft/mod.ts";
 import { ClientError, formatCause } from "../errors.ts";
 import type { Attempt } from "../routing/retry_policy.ts";
@@ -61,7 +62,7 @@ const SUBSCRIPTION_TIMEOUT_MS = 12_000;
 const BACKUP_PAGE_TIMEOUT_MS = 60_000;
 /** The same goes for any paged response, as long as the node shows that it is alive. */
 const MAX_PAGE_WAIT_MS = 60_000;
-/** This is how the peer port behaves, and the two ports are easily confused. */
+/** Many other servers react like this to a binary request. */
 const CLOSED_WITHOUT_RESPONSE = "connection closed without a response; is this the client port?";
 
 /** The result of a request. `responses` has one element unless the response is paged. */
@@ -70,7 +71,7 @@ export type Outcome =
   | Exclude<Attempt, { kind: "responded" }>;
 
 /** The failure details that affect retries. A `ClientError` is permanent. */
-type Cause = "unresponsive" | "slow" | "tooManyConnections" | ClientError;
+type Cause = "unresponsive" | "slow" | "tooManyConnections" | "wrongPort" | ClientError;
 
 /** On the platform's monotonic clock. A write's deadline can advance while the write is pending. */
 export interface Deadline {
@@ -118,6 +119,8 @@ export class Connection implements StreamEvents {
   /** The bytes of the socket write in flight. */
   #writing = NO_BYTES;
   #hasReceived = false;
+  /** Whether the server has sent a valid packet. */
+  #isPackraft = false;
   /** Whether a delivered response references the read buffer. */
   #isBufferShared = false;
   /** The latest request issued, and the latest that may have reached the socket. */
@@ -300,6 +303,7 @@ export class Connection implements StreamEvents {
     const { length } = this.#buffer;
     this.#reader.push(this.#buffer.subarray(0, byteCount));
     for (let packet = this.#nextPacket(); packet !== undefined; packet = this.#nextPacket()) {
+      this.#isPackraft = true;
       this.#handle(packet);
     }
     if (this.#isClosed) return;
@@ -325,7 +329,11 @@ export class Connection implements StreamEvents {
     try {
       return this.#reader.next();
     } catch (error) {
-      return void this.#fail(formatCause(error));
+      if (this.#isPackraft || !(error instanceof PackraftError) || error.code !== "badMagic") {
+        this.#fail(formatCause(error));
+      } else if (error.detected === "http") this.#fail("this is an HTTP port", "wrongPort");
+      // Unrecognized bytes could also be a corrupted response, so the outcome remains unknown.
+      else this.#fail(`${error.message}; is this the client port?`);
     }
   }
 
@@ -339,7 +347,9 @@ export class Connection implements StreamEvents {
       if (response.type !== "ErrorResponse") return this.#fail("unsolicited response");
       return this.#fail(
         response.message,
-        response.reason === "tooManyConnections" ? response.reason : undefined,
+        response.reason === "tooManyConnections" || response.reason === "wrongPort"
+          ? response.reason
+          : undefined,
       );
     }
     if (this.#pendingForward !== undefined) return this.#handleForwardResponse(response);
@@ -533,7 +543,11 @@ export class Connection implements StreamEvents {
 
   #failureOutcome(pending: PendingRequest, reason: string, cause?: Cause): Outcome {
     if (cause === "tooManyConnections") return { kind: "unreachable", reason, atConnectionLimit: true };
+    if (cause === "wrongPort") return { kind: "unreachable", reason, isWrongPort: true };
     const isUnresponsive = cause === "unresponsive";
+    if (isUnresponsive && this.#stream !== undefined && !this.#hasReceived) {
+      reason += "; a stalled node, or not a client port?";
+    }
     const isLate = isUnresponsive || cause === "slow";
     if (pending.number <= this.#sentUpTo) return { kind: "noResponse", reason, isUnresponsive, isLate };
     if (cause instanceof ClientError) return { kind: "fatal", reason, error: cause };

@@ -108,7 +108,9 @@ export class ClusterPoller implements Disposable {
       if (result.report !== undefined) return { target, ...result, isForwarded: true };
     }
     const direct = await this.#pollAt(target.address);
-    if (direct.report !== undefined || isRejection(direct.cause)) return { target, ...direct };
+    // From here, an advertised address may lead to some other server.
+    const isRejected = isRejection(direct.cause) && direct.cause !== "wrongPort";
+    if (direct.report !== undefined || isRejected) return { target, ...direct };
     const { report } = await this.#pollAt(route);
     return report === undefined ? { target, ...direct } : { target, report, isForwarded: true };
   }

@@ -24,6 +24,7 @@ export const REJECTION_LABELS = {
   unauthenticated: "token rejected",
   tooManyConnections: "connection limit",
   noTls: "TLS required",
+  wrongPort: "wrong port",
 } as const;
 
 export type Rejection = keyof typeof REJECTION_LABELS;
@@ -48,11 +49,13 @@ export const UNREACHABLE_MESSAGES: Readonly<Record<UnreachableReason, string>> =
   tooManyConnections:
     "it is running, but has too many connections: see limits.client_connections and limits.token_percent",
   noTls: "it is running, but requires TLS",
+  wrongPort: "this is an HTTP or peer port: use the node's client_port",
   slow: "it accepts connections but does not respond: it is paused or overloaded",
 };
 
 /** Advice for when no node returns a report. */
 export function adviseUnreachable(causes: readonly UnreachableReason[]): string {
+  if (causes.includes("wrongPort")) return "wrong port; use the node's client_port (default 9001)";
   if (causes.includes("unauthenticated")) return "use a valid token for this cluster";
   if (causes.includes("tooManyConnections")) return "close some clients, or raise the connection limit";
   return causes.includes("untrusted") || causes.includes("noTls")

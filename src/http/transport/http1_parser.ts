@@ -11,6 +11,7 @@ import type { RequestHead } from "../message.ts";
 import { appendField, decodeLatin1, FIELD_OVERHEAD_BYTES, MAX_HEADER_BYTES, parseHead } from "./fields.ts";
 
 const LINE_FEED = 0x0a;
+const PACKRAFT_MAGIC = new TextEncoder().encode("pkrf");
 const FIELD_LINE = /^([\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*)?$/;
 /** The grammar of a line in those parser states where the library is lenient (RFC 9112, 3, 5 and 7.1). */
 const LINE_GRAMMARS: Readonly<Record<string, RegExp>> = {
@@ -75,6 +76,13 @@ export class RequestParser extends HTTPParser {
 
   override consumeLine(): string | undefined {
     const rest = this.chunk.subarray(this.offset, this.end);
+    // A packraft frame need not contain a line feed, so its sender would wait for a response until it timed out.
+    if (
+      this.state === "REQUEST_LINE" && this.pendingBytes === 0 &&
+      PACKRAFT_MAGIC.every((byte, i) => rest[i] === byte)
+    ) {
+      throw new ParseFailure(400, "packraft on the HTTP port; the client should use client_port");
+    }
     const lineBytes = rest.indexOf(LINE_FEED) + 1;
     this.offset += lineBytes || rest.length;
     this.pendingBytes += lineBytes === 0 ? rest.length : lineBytes + FIELD_OVERHEAD_BYTES;

@@ -55,6 +55,7 @@ import {
   type TrustConfig,
 } from "../net/certificate_policy.ts";
 import { GatedBudget, LoopBudget } from "../loop/loop_budget.ts";
+import { formatProtocolError } from "../net/wrong_port.ts";
 
 /** The pause after each budget leaves a leader time to replicate. */
 const STREAMING_BYTES_PER_ITERATION = 1024 * 1024;
@@ -407,8 +408,9 @@ export class ClientListener {
       // Deferred to avoid reentering the caller that released the capacity.
       whenCanRead: (run) => this.#whenCanRead(client, () => timers.soon(run)),
       reject: (transactionId, rejection) => this.#reject(client, transactionId, rejection),
-      onProtocolError: ({ code, message }) =>
-        warnings.warn(`client ${code}`, `${client.luid}: closed, ${message}`),
+      timers: this.#options.timers,
+      onProtocolError: (error) =>
+        warnings.warn(`client ${error.code}`, `${client.luid}: closed, ${formatProtocolError(error)}`),
       onInput: () => {
         if (client.keepAliveId !== undefined) this.#keepAlives.add(client);
       },

@@ -13,9 +13,11 @@ import {
 import type { ClientConnection } from "./client_connection.ts";
 import { badRequest } from "./client_rejections.ts";
 import { type PacketHandler, PacketReceiver, type ReadResources } from "../net/packet_receiver.ts";
-import type { StreamHandler } from "../platform.ts";
+import type { StreamHandler, Timers } from "../platform.ts";
+import { WrongPortResponder } from "../net/wrong_port.ts";
 
 interface RequestReaderHandler {
+  readonly timers: Pick<Timers, "after">;
   /** Returns false if reading must pause. */
   handle(request: ClientRequest, transactionId: string): boolean;
   whenCanRead(run: () => void): void;
@@ -34,6 +36,7 @@ export class RequestReader implements StreamHandler, PacketHandler {
   readonly #receiver: PacketReceiver;
   readonly #budget: ReadResources["budget"];
   readonly #handler: RequestReaderHandler;
+  #wrongPort: WrongPortResponder | undefined;
 
   constructor(
     client: ClientConnection,
@@ -52,6 +55,7 @@ export class RequestReader implements StreamHandler, PacketHandler {
     this.#client.stream.start(this);
     this.#client.onClose = () => {
       this.#receiver.close();
+      this.#wrongPort?.cancel();
       this.#handler.onClose();
     };
     this.#receiver.readNext();
@@ -64,7 +68,7 @@ export class RequestReader implements StreamHandler, PacketHandler {
   }
 
   onWritten(bytesLeft: number): void {
-    (this.#client.relay ?? this.#client).onWritten(bytesLeft);
+    (this.#wrongPort ?? this.#client.relay ?? this.#client).onWritten(bytesLeft);
   }
 
   onError(): void {
@@ -112,6 +116,13 @@ export class RequestReader implements StreamHandler, PacketHandler {
     // A one-shot client may half-close before its response is ready.
     if (error === undefined) return this.#client.whenIdle(close);
     this.#handler.onProtocolError(error);
+    if (
+      error.code === "badMagic" && this.#client.requestCount === 0 && !this.#client.hasRequestsInFlight &&
+      this.#client.writeCount === 0
+    ) {
+      this.#wrongPort = new WrongPortResponder(error, this.#client, this.#handler.timers);
+      return this.#wrongPort.writeNext();
+    }
     // Send the error only to clients that speak packraft.
     if (error.code !== "badMagic") this.#handler.reject("", badRequest(error));
     this.#client.whenDrained(close);

@@ -33,6 +33,7 @@ import type { ByteStream, Port, StreamHandler, Timers } from "../platform.ts";
 import { checkPeerIdentity, type TrustConfig } from "../net/certificate_policy.ts";
 import { TrackedConnection } from "../net/tracked_connection.ts";
 import { LoopBudget } from "../loop/loop_budget.ts";
+import { formatProtocolError, WrongPortResponder } from "../net/wrong_port.ts";
 
 /** Must exceed the maximum linger. */
 const IDLE_TIMEOUT_MS = 5_000;
@@ -140,6 +141,7 @@ class PeerConnection extends TrackedConnection<ByteStream> implements StreamHand
   #certifiedNode: number | undefined;
   /** Set after a rejection, to drain further input. */
   #discardBuffer: Uint8Array | undefined;
+  #wrongPort: WrongPortResponder | undefined;
 
   constructor(luid: string, stream: ByteStream, options: PeerListenerOptions) {
     super(luid, stream, () => options.timers.now());
@@ -159,6 +161,7 @@ class PeerConnection extends TrackedConnection<ByteStream> implements StreamHand
 
   override close(): void {
     super.close();
+    this.#wrongPort?.cancel();
     this.#receiver?.close();
   }
 
@@ -168,15 +171,19 @@ class PeerConnection extends TrackedConnection<ByteStream> implements StreamHand
     else this.stream.read(this.#discardBuffer);
   }
 
-  onWritten(): void {} // only a rejection is ever written
+  onWritten(bytesLeft: number): void {
+    this.#wrongPort?.onWritten(bytesLeft);
+  }
 
   onError(): void {
     this.close();
   }
 
   onEnd(error: PackraftError | undefined): void {
-    if (error !== undefined) this.#logClose(error.code, error.message);
-    this.close();
+    if (error === undefined) return this.close();
+    this.#logClose(error.code, formatProtocolError(error));
+    this.#wrongPort = new WrongPortResponder(error, this, this.#options.timers);
+    this.#wrongPort.writeNext();
   }
 
   handle(packet: Packet): boolean {

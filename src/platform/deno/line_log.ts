@@ -32,7 +32,7 @@ export interface LineLog extends Log {
   flush(timeoutMs: number): Promise<void>;
 }
 
-/** Creates a log that timestamps each line in UTC and writes it to `writer`. */
+/** Creates a log that timestamps each line and writes it to `writer`. */
 export function createLineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "text"): LineLog {
   const encoder = new TextEncoder();
   let queue: string[] = [];

@@ -1,11 +1,11 @@
 /**
- * The text and JSON log formats.
+ * The log formats.
  *
  * @module
  */
 import type { LogDetails, LogFields } from "../../observability/mod.ts";
 
-export type LogFormat = "text" | "json";
+export type LogFormat = "pretty" | "text" | "json";
 
 /** A line of the JSON log. */
 export interface LogRecord extends LogFields {
@@ -15,8 +15,14 @@ export interface LogRecord extends LogFields {
 /** Lines about a connection, request or message start with its luid. */
 const LUID = /^(?:client|peer)-(?:connection|request|message)-\d+/;
 
+const LEVEL_LABELS = { error: "error: ", warn: "warning: ", info: "", debug: "" };
+
 /** Timestamps and formats a line. In JSON, the `node N` and `iteration-N` prefixes become fields. */
 export function formatLogLine(format: LogFormat, line: string, { level, fields }: LogDetails): string {
+  if (format === "pretty") {
+    const text = escapeControlCharacters(line.replace(/^(node \d+ )iteration-\d+ /, "$1"));
+    return `${new Date().toTimeString().slice(0, 8)} ${LEVEL_LABELS[level]}${text}`;
+  }
   const time = new Date().toISOString();
   if (format === "text") return `${time} ${escapeControlCharacters(line)}`;
   const [prefix = "", node, iteration] = /^(?:node (\d+) )?(?:(iteration-\d+) )?/.exec(line) ?? [];

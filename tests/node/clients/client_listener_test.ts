@@ -185,10 +185,10 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("ClientListener closes a non-packraft connection without responding", async () => {
+testOnLoopback("ClientListener closes a connection of an unknown protocol without responding", async () => {
   await using fixture = new Fixture();
   const client = await fixture.connect();
-  await client.write(new TextEncoder().encode("GET / HTTP/1.1\r\nHost: drafty\r\n\r\n"));
+  await client.write(new TextEncoder().encode("SSH-2.0\r\n"));
   assertEquals(await countToEnd(client), 0);
   assertMatch(fixture.warnings.join(), /client-connection-1\b/);
 });

@@ -71,10 +71,10 @@ class Fixture implements AsyncDisposable {
   /**
    * Sends bytes on a new connection, asserts that it is closed without a response, and returns the warning.
    */
-  async expectRejection(bytes: Uint8Array): Promise<string> {
+  async expectRejection(bytes: Uint8Array, hasResponse = false): Promise<string> {
     const client = await this.connect();
     await client.write(bytes);
-    assertEquals(await countToEnd(client), 0);
+    assertEquals(await countToEnd(client) > 0, hasResponse);
     await until(() => this.warnings.length > 0, "a warning is logged");
     return this.warnings.splice(0).join("\n");
   }
@@ -134,8 +134,11 @@ testOnLoopback("PeerListener rejects anything that is not a valid peer message",
     envelope: { transactionId: "t" },
     message: { type: "PingRequest" },
   });
-  golden("client-frame", await fixture.expectRejection(request));
-  golden("http-request", await fixture.expectRejection(new TextEncoder().encode("GET / HTTP/1.1\r\n\r\n")));
+  golden("client-frame", await fixture.expectRejection(request, true));
+  golden(
+    "http-request",
+    await fixture.expectRejection(new TextEncoder().encode("GET / HTTP/1.1\r\n\r\n"), true),
+  );
   const damaged = peerFrame();
   damaged[damaged.length - 1] = (damaged.at(-1) ?? 0) ^ 1;
   assertMatch(await fixture.expectRejection(damaged), /peer-connection-3\b.*checksum/);

@@ -82,7 +82,7 @@ class Demo {
   #printNextSteps(): void {
     const drafty = displayCommand();
     this.#printHeading("To try it yourself, run each line in a separate terminal");
-    for (const args of ["serve --node 1", "serve --node 2", "serve --node 3", "status"]) {
+    for (const args of ["--node 1", "--node 2", "--node 3", "client putrnd"]) {
       this.#print(`${drafty} ${args}`);
     }
     this.#printHeading("All commands");

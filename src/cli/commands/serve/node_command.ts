@@ -32,11 +32,12 @@ import { startWhenAddressExists } from "./late_address.ts";
 import { findRuntimeWarnings } from "./runtime_warnings.ts";
 import { revokePermissions } from "./node_permissions.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
+import { NodeOutput } from "./node_output.ts";
 
 /** Time allowed for writing a crash report. */
 const CRASH_WRITE_MS = 250;
 
-const FORMATS = ["text", "json"] as const;
+const FORMATS = ["pretty", "text", "json"] as const;
 /** Toggles debug logging. Not available on Windows. */
 const VERBOSE_SIGNAL = "SIGUSR2";
 
@@ -49,10 +50,11 @@ export async function runNode(args: Arguments, signals: StopSignals): Promise<nu
   const { options, join } = parseServeOptions(args);
   const credentials = loadCredentials(args);
   const { node, config, dataDirectory } = options;
-  const lines = createNodeLog(args);
+  const lines = createNodeLog(args, options.serverMsgs || options.clientMsgs || config.logMessages);
   using _errors = exitOnUncaughtErrors(node, lines);
   const consoleLog = new ConsoleAwareLog(lines);
-  const log = consoleLog.write;
+  using output = new NodeOutput(options, args, lines, consoleLog.write);
+  const { log } = output;
   log(
     `node ${node} starting drafty ${VERSION} (pid ${Deno.pid}): cluster "${config.clusterId}" ` +
       `(${config.source}), data ${dataDirectory}`,
@@ -69,6 +71,7 @@ export async function runNode(args: Arguments, signals: StopSignals): Promise<nu
       credentials,
       log: consoleLog,
       lines,
+      output,
       signals,
       hasConsole: args.flags.has("console"),
       tokenFile: args.values.get("token-file"),
@@ -91,22 +94,23 @@ export async function runNode(args: Arguments, signals: StopSignals): Promise<nu
 async function runUntilStopped(
   options: StartNodeOptions,
   join: ServerAddress | undefined,
-  { credentials, log: consoleLog, lines, signals, hasConsole, tokenFile }: {
+  { credentials, log: consoleLog, lines, output, signals, hasConsole, tokenFile }: {
     readonly credentials: Credentials;
     readonly log: ConsoleAwareLog;
     readonly lines: LineLog;
+    readonly output: NodeOutput;
     readonly signals: StopSignals;
     readonly hasConsole: boolean;
     /** Passed on to the attached console. */
     readonly tokenFile: string | undefined;
   },
 ): Promise<NodeExit> {
-  const log = consoleLog.write;
-  const { node, config, dataDirectory } = options;
+  const { log, watchStatus } = output;
+  const { node } = options;
   // Without a terminal, the console is still available through the client port.
   const isOnTerminal = hasConsole && Deno.stdin.isTerminal() && Deno.stdout.isTerminal();
   revokePermissions({ hasConsole: isOnTerminal });
-  const running = await startUnlessStopped({ ...options, log }, join, credentials, signals);
+  const running = await startUnlessStopped({ ...options, log, watchStatus }, join, credentials, signals);
   if (running === undefined) return { reason: `${await signals.received} while waiting to join` };
   using _verbosity = new Verbosity(lines, (enabled) => running.logMessages(enabled));
   let signal: StopSignal | undefined;
@@ -118,24 +122,21 @@ async function runUntilStopped(
     signal = received;
     stop();
   });
-  printReadyLine(
-    `node ${node} of cluster "${config.clusterId}" (${config.source}): ` +
-      `peers ${formatHostPort(running.address.host, running.address.peerPort)}, ` +
-      `clients ${formatHostPort(running.address.host, running.address.clientPort)}, data ${dataDirectory}\n`,
-  );
+  output.printReady(running.address);
   const isAttachable = isOnTerminal && await isInForeground();
   if (isOnTerminal && !isAttachable) {
     log(`node ${node} is running in the background; open its console with drafty console --node ${node}`);
   }
   const attached = isAttachable ? attachConsole(running, options, tokenFile, consoleLog, stop) : undefined;
   const exit = await running.exited;
+  output.stopPolling();
   await attached?.close();
   return exit.error === undefined ? { reason: signal ?? exit.reason } : exit;
 }
 
 /** Resolves to undefined if a stop signal arrives while waiting to join. */
 async function startUnlessStopped(
-  options: StartNodeOptions,
+  options: StartNodeOptions & Pick<NodeOutput, "watchStatus">,
   server: ServerAddress | undefined,
   credentials: Credentials,
   signals: StopSignals,
@@ -238,31 +239,22 @@ function parentDirectory(path: string): string {
   return path.replace(/\/*[^/]+\/*$/, "") || (path.startsWith("/") ? "/" : ".");
 }
 
-/**
- * Signals readiness on standard output. Errors such as a closed pipe or a full disk must not stop the node.
- */
-function printReadyLine(line: string): void {
-  Deno.stdout.write(new TextEncoder().encode(line)).catch(() => {});
-}
-
-function formatHostPort(host: string, port: number): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-}
-
-export function createNodeLog({ values }: Arguments): LineLog {
+export function createNodeLog({ values }: Arguments, logsMessages = false): LineLog {
   const log = createLineLog(
     Deno.stderr,
-    parseChoice("log", values.get("log"), FORMATS) ?? defaultLogFormat(),
+    parseChoice("log", values.get("log"), FORMATS) ??
+      defaultLogFormat(logsMessages || values.get("log-level") === "debug"),
   );
   log.level = parseChoice("log-level", values.get("log-level"), LOG_LEVELS) ?? "info";
   return log;
 }
 
 /**
- * Text if any standard stream is a terminal, which covers `drafty serve --node 1 2>&1 | tee log`. Services,
- * containers and cron jobs get JSON.
+ * A log that is redirected from a terminal, as in `drafty serve --node 1 2>&1 | tee log`, is read later and keeps its
+ * dates and detail. Services, containers and cron jobs get JSON.
  */
-function defaultLogFormat(): LogFormat {
+function defaultLogFormat(isVerbose: boolean): LogFormat {
+  if (Deno.stderr.isTerminal() && !isVerbose) return "pretty";
   return [Deno.stderr, Deno.stdout, Deno.stdin].some((stream) => stream.isTerminal()) ? "text" : "json";
 }
 
@@ -328,7 +320,7 @@ function formatCrashReport(node: number, error: unknown, { format }: LineLog): s
   const message = redactTokens(`node ${node} stopped: ${toErrorReport(error).message}`);
   const fields = { event: "stopped", code: "internal", exit_code: EXIT_CODES.internal, stack };
   const line = formatLogLine(format, message, { level: "error", fields });
-  return format === "text" && stack !== "" ? `${stack}\n${line}\n` : `${line}\n`;
+  return format !== "json" && stack !== "" ? `${stack}\n${line}\n` : `${line}\n`;
 }
 
 /** Must not block on a stalled reader, or the supervisor would never see the node exit. */

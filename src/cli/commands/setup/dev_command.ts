@@ -18,6 +18,8 @@ import { parseInteger } from "../../values.ts";
 import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
 import { interrupts } from "../demo/local_cluster.ts";
 import { createNodeLog } from "../serve/node_command.ts";
+import { formatBanner } from "../serve/banner.ts";
+import { displayCommand } from "../../self.ts";
 
 const HOST = "127.0.0.1";
 /** With these values the ports are those of the built-in configuration, so clients need no options. */
@@ -124,18 +126,11 @@ function formatAddresses(config: ClusterConfig, data: string, { flags, values }:
     const nodes = config.nodes.map(({ id }, index) => ({ id, client: servers[index], kv_url: urls[index] }));
     return jsonLine({ servers, kv_url: urls[0], dashboard_url: `${urls[0]}/`, data, pid: Deno.pid, nodes });
   }
-  return `drafty is ready (${
-    servers.length === 1 ? "1 node" : `${servers.length} nodes`
-  }). Press Ctrl-C to stop.
-
-  Client     ${servers.join()}
-  Deno KV    ${urls[0]}
-  JSON API   ${urls[0]}/v1/
-  etcd API   ${urls.join()}
-  Dashboard  ${urls[0]}/
-  Data       ${data}${values.has("data") ? "" : " (deleted on exit; use --data DIR to keep it)"}
-
-Try: drafty put colour green --server ${servers[0]}
-     curl ${urls[0]}/v1/kv/colour
-`;
+  return formatBanner({
+    title: `drafty is ready (${servers.length === 1 ? "1 node" : `${servers.length} nodes`})`,
+    servers,
+    httpUrls: urls,
+    details: { Data: values.has("data") ? data : `${data} (deleted on exit; use --data DIR to keep it)` },
+    commands: [`${displayCommand()} put colour green --server ${servers[0]}`, `curl ${urls[0]}/v1/kv/colour`],
+  });
 }

@@ -1,0 +1,164 @@
+/**
+ * Summarizes a node's log for a person at its terminal. Routine records are reworded or omitted, and all others
+ * pass through, so a new kind of trouble is never hidden. Commits and outages come from polling the node's status,
+ * which costs nothing per write and has no access to keys or values.
+ *
+ * @module
+ */
+import type { ClientResponseOf } from "../../../../packraft/mod.ts";
+import { formatCount, formatDuration, nodeList } from "../../../diagnostics/explain/phrases.ts";
+import type { Log, LogLevel } from "../../../node/mod.ts";
+import type { LogFields } from "../../../observability/mod.ts";
+import { formatSize } from "../../formats/render.ts";
+import { EXPLAIN_HINT } from "../../hints.ts";
+
+type Status = Omit<ClientResponseOf<"StatusResponse">, "type">;
+
+/** How often to call {@linkcode LogSummary.update}. */
+export const POLL_MS = 200;
+/** The minimum time between two lines about commits, when writes have paused and while they keep arriving. */
+const COMMIT_INTERVAL_MS = { paused: 1_000, busy: 5_000 };
+/** In election timeouts: how long a follower may be silent, and how long a normal failover may take. */
+const PEER_DOWN_TIMEOUTS = 4;
+const NO_LEADER_TIMEOUTS = 10;
+const NO_LEADER_REPEAT_MS = 60_000;
+/** A new cluster has no leader while a peer has not been started, which the node logs every ten seconds. */
+const PEER_START_GRACE_MS = 15_000;
+
+/** Covered by the banner or by other lines, or part of any election. */
+const ROUTINE_EVENTS: ReadonlySet<unknown> = new Set([
+  "starting",
+  "log_loaded",
+  "storage_quota",
+  "capacity",
+  "http_listening",
+  "vote_rejected",
+  "entries_rejected",
+]);
+
+export class LogSummary {
+  readonly #node: number;
+  readonly #log: Log;
+  /** 0 if unknown. */
+  #leader = 0;
+  #failedSendsToLeader = 0;
+  #noLeader: { readonly sinceMs: number; warnAtMs: number } | undefined;
+  readonly #downPeers = new Set<number>();
+  /** Set while a node without data checks its peers. */
+  #awaited: { readonly peers: readonly number[]; polls: number } | undefined;
+  #gracePolls = 0;
+  #isBootstrapping = false;
+  #lastCommitLine: { readonly index: number; readonly atMs: number } | undefined;
+  #polledIndex = 0;
+
+  constructor(node: number, log: Log) {
+    this.#node = node;
+    this.#log = log;
+  }
+
+  readonly write: Log = (line, details) => {
+    if (!this.#summarize(details?.fields ?? {})) this.#log(line, details);
+  };
+
+  update(status: Status): void {
+    // Peers that are already running respond before the second poll.
+    if (this.#awaited !== undefined && ++this.#awaited.polls === 2) {
+      this.#show(`has no data yet and is waiting for ${nodeList(this.#awaited.peers)}`);
+    }
+    this.#checkLeader(status);
+    this.#checkFollowers(status);
+    this.#checkCommits(status);
+  }
+
+  /** Returns false if the record should be shown as it is. */
+  #summarize(fields: LogFields): boolean {
+    switch (fields.event ?? fields.warning) {
+      case "awaiting_peers":
+        this.#awaited = { peers: fields.unreachable as readonly number[], polls: 0 };
+        return true;
+      case "peer_not_started":
+        this.#gracePolls = PEER_START_GRACE_MS / POLL_MS;
+        return true;
+      case "bootstrapping":
+        this.#awaited = undefined;
+        this.#isBootstrapping = true;
+        return false;
+      case "rejoined":
+        if (this.#awaited === undefined) return false;
+        this.#awaited = undefined;
+        this.#show("started without data and has joined an existing cluster");
+        return true;
+      case "configuration":
+        return this.#isBootstrapping; // the first one only assigns the cluster's UID
+      case "leader":
+        this.#leader = Number(fields.peer);
+        this.#failedSendsToLeader = 0;
+        this.#show(
+          `${
+            fields.peer === this.#node ? "is the leader" : `follows node ${fields.peer}`
+          } (term ${fields.term})`,
+        );
+        return true;
+      case "role":
+        return this.#summarizeRole(fields);
+      case "link":
+        // A stopped peer is reported from the status. One that keeps leading has a wrong address instead.
+        return fields.peer_closed === true &&
+          (fields.peer !== this.#leader || ++this.#failedSendsToLeader === 1);
+      default:
+        return ROUTINE_EVENTS.has(fields.event);
+    }
+  }
+
+  #summarizeRole({ to, reason }: LogFields): boolean {
+    if (reason === "quorum_lost") this.#show("stepped down: it cannot reach a quorum", "warn");
+    if (reason === "election_timeout" && this.#leader !== 0) {
+      this.#show(`lost contact with the leader, node ${this.#leader}, and started an election`);
+    }
+    this.#leader = 0;
+    return to !== "rejoining" && reason !== "operator";
+  }
+
+  #checkLeader({ leader, votes, uptimeMs: nowMs, configuredTimeoutMs }: Status): void {
+    const isAwaitingPeers = this.#awaited !== undefined && --this.#gracePolls > 0;
+    if (leader !== 0 || isAwaitingPeers) return this.#noLeader = undefined;
+    this.#noLeader ??= { sinceMs: nowMs, warnAtMs: nowMs + NO_LEADER_TIMEOUTS * configuredTimeoutMs };
+    if (nowMs < this.#noLeader.warnAtMs) return;
+    this.#noLeader.warnAtMs = nowMs + NO_LEADER_REPEAT_MS;
+    const silent = votes.filter(({ result }) => result === "none").map(({ id }) => id);
+    const cause = silent.length === 0 ? "" : ` (no response from ${nodeList(silent)})`;
+    const duration = formatDuration(nowMs - this.#noLeader.sinceMs);
+    this.#show(`has had no leader for ${duration}${cause} and cannot accept writes; ${EXPLAIN_HINT}`, "warn");
+  }
+
+  #checkFollowers({ followers, electionTimeoutMs }: Status): void {
+    if (followers.length === 0) this.#downPeers.clear();
+    for (const { id, sinceContactMs } of followers) {
+      if (sinceContactMs < electionTimeoutMs && this.#downPeers.delete(id)) {
+        this.#show(`is in contact with node ${id} again`);
+      } else if (sinceContactMs > PEER_DOWN_TIMEOUTS * electionTimeoutMs && !this.#downPeers.has(id)) {
+        this.#downPeers.add(id);
+        this.#show(`cannot reach node ${id}, and continues without it`);
+      }
+    }
+  }
+
+  #checkCommits({ lastApplied: index, uptimeMs: nowMs, isAgeKnown, keyCount, dataBytes }: Status): void {
+    const last = this.#lastCommitLine;
+    const intervalMs = COMMIT_INTERVAL_MS[index === this.#polledIndex ? "paused" : "busy"];
+    this.#polledIndex = index;
+    // Entries that are replayed after a restart are not new commits.
+    if (last === undefined ? !isAgeKnown : index <= last.index || nowMs - last.atMs < intervalMs) return;
+    this.#lastCommitLine = { index, atMs: nowMs };
+    this.#isBootstrapping = false;
+    const contents = `${formatCount(keyCount, "key")}, ${formatSize(dataBytes)}`;
+    if (last === undefined) return this.#show(`is ready (${contents})`);
+    const count = index - last.index;
+    const entries = count === 1 ? "log entry" : `${formatCount(count, "log entry", "log entries")}, up to`;
+    this.#show(`committed ${entries} ${index} (${contents})`);
+  }
+
+  #show(text: string, level: LogLevel = "info"): void {
+    this.#log(`node ${this.#node} ${text}`, { level });
+  }
+}

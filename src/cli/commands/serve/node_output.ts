@@ -1,0 +1,96 @@
+/**
+ * Chooses what `drafty serve` prints: a banner and a summary for a person, or a ready line and the full log.
+ *
+ * @module
+ */
+import { formatServerAddress } from "../../../client/mod.ts";
+import type { Log, RunningNode } from "../../../node/mod.ts";
+import type { LineLog } from "../../../platform/deno/mod.ts";
+import type { StartNodeOptions } from "../../../server/mod.ts";
+import { VERSION } from "../../../version.ts";
+import type { Arguments } from "../../arguments.ts";
+import { shellWord } from "../../formats/shell_quoting.ts";
+import { displayCommand } from "../../self.ts";
+import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
+import { formatBanner } from "./banner.ts";
+import { LogSummary, POLL_MS } from "./log_summary.ts";
+
+export class NodeOutput implements Disposable {
+  readonly #options: StartNodeOptions;
+  readonly #lines: LineLog;
+  readonly #output: Log;
+  readonly #summary: LogSummary | undefined;
+  readonly #values: Arguments["values"];
+  /** Read before the node gives up its permissions. */
+  readonly #program: string | undefined;
+  #httpUrls: string[] = [];
+  #timer: ReturnType<typeof setInterval> | undefined;
+
+  /** @param output writes to `lines`, unless a console has the terminal */
+  constructor(options: StartNodeOptions, { values }: Arguments, lines: LineLog, output: Log) {
+    this.#options = options;
+    this.#values = values;
+    this.#lines = lines;
+    this.#output = output;
+    const hasBanner = lines.format === "pretty" || (lines.format === "text" && Deno.stdout.isTerminal());
+    if (hasBanner) this.#program = displayCommand();
+    if (lines.format !== "pretty") return;
+    this.#summary = new LogSummary(options.node, (...record) => {
+      if (this.#isSummarizing) output(...record);
+    });
+    // Recovery can take a while, and the banner follows it.
+    if (isNodeDirectory(options.dataDirectory)) {
+      output(`node ${options.node} is loading ${options.dataDirectory}`);
+    }
+  }
+
+  /** Other levels ask for specific records. SIGUSR2 changes the level at runtime. */
+  get #isSummarizing(): boolean {
+    return this.#summary !== undefined && this.#lines.level === "info";
+  }
+
+  readonly log: Log = (line, details) => {
+    if (details?.fields?.event === "http_listening") this.#httpUrls = [String(details.fields.url)];
+    this.#summary?.write(line, details);
+    if (!this.#isSummarizing) this.#output(line, details);
+  };
+
+  readonly watchStatus = (getStatus: () => Parameters<LogSummary["update"]>[0]): void => {
+    this.stopPolling();
+    const summary = this.#summary;
+    if (summary !== undefined) this.#timer = setInterval(() => summary.update(getStatus()), POLL_MS);
+  };
+
+  /** Signals readiness on standard output. Errors such as a closed pipe or a full disk must not stop the node. */
+  printReady(address: RunningNode["address"]): void {
+    Deno.stdout.write(new TextEncoder().encode(this.#formatReady(address))).catch(() => {});
+  }
+
+  #formatReady({ host, peerPort, clientPort }: RunningNode["address"]): string {
+    const { node, config, dataDirectory } = this.#options;
+    const peers = formatServerAddress({ host, port: peerPort });
+    const clients = formatServerAddress({ host, port: clientPort });
+    const cluster = `"${config.clusterId}" (${config.source})`;
+    if (this.#program === undefined) {
+      return `node ${node} of cluster ${cluster}: peers ${peers}, clients ${clients}, data ${dataDirectory}\n`;
+    }
+    const file = this.#values.get("config");
+    const target = (file === undefined ? "" : ` --config ${shellWord(file)}`) +
+      (this.#values.has("nodes") || this.#values.has("listen") ? ` --server ${clients}` : "");
+    return formatBanner({
+      title: `drafty ${VERSION}, node ${node} (pid ${Deno.pid})`,
+      servers: [clients],
+      httpUrls: this.#httpUrls,
+      details: { Raft: `${peers}, cluster ${cluster}`, Data: dataDirectory },
+      commands: ["client putrnd", "status"].map((command) => `${this.#program} ${command}${target}`),
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.stopPolling();
+  }
+
+  stopPolling(): void {
+    clearInterval(this.#timer);
+  }
+}

@@ -1,0 +1,91 @@
+import { assertEquals, assertMatch } from "@std/assert";
+import { LogSummary, POLL_MS } from "../../../../src/cli/commands/serve/log_summary.ts";
+import { eventLogDetails } from "../../../../src/observability/console/mod.ts";
+import { formatReplicaEvent } from "../../../../src/observability/mod.ts";
+import { formatLogLine } from "../../../../src/platform/deno/mod.ts";
+import { createRoleReason } from "../../../../src/raft/mod.ts";
+import type { ReplicaEvent } from "../../../../src/replica/mod.ts";
+import { goldenFile } from "../../../../tools/golden.ts";
+import { leader, report } from "../../../diagnostics/explain/node_reports.ts";
+import expected from "./testdata/log_summary.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
+
+function createTerminal() {
+  const lines: string[] = [];
+  const summary = new LogSummary(1, (line, details) => lines.push(`${details?.level}: ${line}`));
+  let status = report(1, { uptimeMs: 0, lastApplied: 3, isAgeKnown: true, configuredTimeoutMs: 270 });
+  return {
+    lines,
+    summary,
+    emit: (event: ReplicaEvent) =>
+      summary.write(`node 1 ${formatReplicaEvent(event)}`, eventLogDetails(event)),
+    failSend: (peer: number, isClosed: boolean) =>
+      summary.write(`cannot send to node ${peer}`, {
+        level: "warn",
+        fields: { warning: "link", peer, peer_closed: isClosed },
+      }),
+    run(durationMs: number, change: Partial<typeof status> = {}) {
+      for (let ms = 0; ms < durationMs; ms += POLL_MS) {
+        summary.update(status = { ...status, ...change, uptimeMs: status.uptimeMs + POLL_MS });
+      }
+    },
+  };
+}
+
+Deno.test("a first start and a failover take a few lines and no warning", () => {
+  const { lines, summary, emit, failSend, run } = createTerminal();
+  emit({ kind: "rejoinWaiting", diskState: "empty", unreachable: [2, 3] });
+  for (let i = 0; i < 12; i++) {
+    summary.write("", { level: "info", fields: { event: "peer_not_started" } });
+    run(10_000, { leader: 0, isAgeKnown: false });
+  }
+  emit({ kind: "rejoined", term: 0 });
+  emit({ kind: "leader", leader: 2, term: 1 });
+  run(2_000, { leader: 2, isAgeKnown: true, keyCount: 0, dataBytes: 0 });
+  run(400, { lastApplied: 4, keyCount: 1, dataBytes: 2_500 });
+  emit({
+    kind: "role",
+    from: "follower",
+    to: "preCandidate",
+    term: 1,
+    reason: createRoleReason("electionTimeout"),
+  });
+  failSend(2, true);
+  emit({ kind: "leader", leader: 1, term: 2 });
+  const follower = leader().followers[0]!;
+  run(60_000, { leader: 1, followers: [{ ...follower, sinceContactMs: 5_000 }] });
+  run(1_000, { followers: [follower] });
+  golden("failover", lines);
+});
+
+Deno.test("the summary still reports trouble", () => {
+  const { lines, emit, failSend, run } = createTerminal();
+  emit({
+    kind: "role",
+    from: "leader",
+    to: "follower",
+    term: 1,
+    reason: createRoleReason("quorumLost", 1, 3),
+  });
+  run(70_000, { leader: 0, isAgeKnown: false, votes: [{ id: 2, result: "none", rejection: "none" }] });
+  emit({ kind: "diskSlow", delayMs: 300 });
+  emit({ kind: "rejoinWaiting", diskState: "damaged", unreachable: [2] });
+  failSend(3, false);
+  emit({ kind: "leader", leader: 2, term: 2 });
+  for (const _ of [1, 2]) failSend(2, true);
+  golden("trouble", lines);
+});
+
+Deno.test("a minute of steady load takes one line per five seconds", () => {
+  const { lines, run } = createTerminal();
+  for (let ms = 0; ms < 60_000; ms += POLL_MS) run(POLL_MS, { lastApplied: 50 * ms });
+  assertEquals(lines.length, 12);
+});
+
+Deno.test("the pretty format marks warnings, omits the iteration and escapes control characters", () => {
+  assertMatch(
+    formatLogLine("pretty", "node 1 iteration-2 a\nb", { level: "warn" }),
+    /^\d\d:\d\d:\d\d warning: node 1 a\\u000ab$/,
+  );
+});
