@@ -49,7 +49,7 @@ export const UNREACHABLE_MESSAGES: Readonly<Record<UnreachableReason, string>> =
   tooManyConnections:
     "it is running, but has too many connections: see limits.client_connections and limits.token_percent",
   noTls: "it is running, but requires TLS",
-  wrongPort: "this is an HTTP or peer port: use the node's client_port",
+  wrongPort: "this is an HTTP or peer port, not client_port",
   slow: "it accepts connections but does not respond: it is paused or overloaded",
 };
 
