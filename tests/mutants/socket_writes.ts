@@ -82,8 +82,8 @@ export default [
   {
     name: "peer-rejection-truncated",
     file: "src/node/peers/peer_listener.ts",
-    find: "onWritten(): void {}",
-    replace: "onWritten(): void { this.close(); }",
+    find: "this.#wrongPort?.onWritten(bytesLeft);",
+    replace: "this.close();",
     test: "tests/node/partial_writes_test.ts",
   },
   {

@@ -59,7 +59,7 @@ Deno.test("a first start and a failover take a few lines and no warning", () => 
   golden("failover", lines);
 });
 
-Deno.test("the summary still reports trouble", () => {
+Deno.test("the summary still reports problems", () => {
   const { lines, emit, failSend, run } = createTerminal();
   emit({
     kind: "role",
@@ -74,7 +74,7 @@ Deno.test("the summary still reports trouble", () => {
   failSend(3, false);
   emit({ kind: "leader", leader: 2, term: 2 });
   for (const _ of [1, 2]) failSend(2, true);
-  golden("trouble", lines);
+  golden("problems", lines);
 });
 
 Deno.test("a minute of steady load takes one line per five seconds", () => {
