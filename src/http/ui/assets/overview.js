@@ -50,7 +50,7 @@ function toleranceTile({ voters: { total, available, quorum }, leader }) {
   const title = "Fault tolerance";
   if (total === 0) return tile(title, "", "Unknown", "No node has reported the members");
   const spare = available - quorum;
-  const detail = `${available} of ${pluralize(total, "voter", "voters")} available, ${quorum} needed`;
+  const detail = `${available} of ${pluralize(total, "voter", "voters")}, ${quorum} needed`;
   if (spare < 0) return tile(title, "down", "No quorum", detail);
   // Voters that this node can reach may still be partitioned from each other.
   if (leader === null) return tile(title, "degraded", "Unknown", detail);
