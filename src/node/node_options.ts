@@ -69,8 +69,10 @@ export interface BareNodeOptions extends NodeOptions {
   readonly access?: AccessPolicy;
   /** Called synchronously whenever the known leader may have changed. */
   readonly onLeader?: (leader: number | undefined, term: number) => void;
-  /** Called once the node is listening, with a function that returns its current status. */
-  readonly watchStatus?: (getStatus: MetricsProvider["report"]) => void;
+  /** Called once the node is listening, with a function that returns its status and the writes applied so far. */
+  readonly watchStatus?: (
+    getStatus: () => ReturnType<MetricsProvider["report"]> & { readonly writeCount: number },
+  ) => void;
   /** Test clusters simulate a partition by dropping the messages from these peers. */
   readonly isPeerBlocked?: (peer: number) => boolean;
 }

@@ -133,7 +133,7 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
         ...(tls === undefined ? [] : [certificateExpiryGauge(tls.expiresAtMs)]),
       ],
     };
-    options.watchStatus?.(metricsSource.report);
+    options.watchStatus?.(() => readStatus(internals));
     const { host } = node.address;
     return createNodeHandle(node, {
       platform,
@@ -160,6 +160,10 @@ async function createTlsTransport({ config, node }: NodeOptions, nodeLog: Log) {
   if (tls === undefined) return undefined;
   const { TlsTransport } = await import("../platform/deno/tls/tls_transport.ts");
   return new TlsTransport({ tls, clusterId, node, log: nodeLog });
+}
+
+function readStatus({ replica }: Node["internals"]) {
+  return { ...replica.status(), writeCount: replica.store.appliedWriteCount };
 }
 
 function describeCapacity({ limits, pools }: BareNode["capacity"]): string {

@@ -66,6 +66,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   /** Avoids allocating a closure per write. */
   readonly #execute = (write: LoggedCommand) => this.execute(write);
   #lastApplied = 0;
+  #appliedWriteCount = 0;
   #logDigest = 0;
   #time = NO_TIME;
   #configuration: Configuration | undefined;
@@ -148,6 +149,11 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   skipTimeTo(timeMs: number): void {
     const passedMs = timeMs - this.#time.timeMs;
     if (this.#time.timeMs > 0 && passedMs > 0) this.#time = this.timeAfter({ timeMs, passedMs });
+  }
+
+  /** The number of writes applied since the process started. */
+  get appliedWriteCount(): number {
+    return this.#appliedWriteCount;
   }
 
   /** The number of writes deduplicated since the process started. */
@@ -301,6 +307,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     if (this.slicer.isPaused) return result;
     const logDigest = write.digestAfter(mixNumber(this.#logDigest, write.index));
     this.#logDigest = finalizeHash(mixResult(logDigest, result));
+    this.#appliedWriteCount++;
     return result;
   }
 

@@ -29,7 +29,7 @@ const CHECKS = {
     while (await storage.hasItem("brief"));
     assert.deepEqual(await storage.getKeys(), ["user:1"]);`,
   "rate-limiter-flexible": `
-    const admitted = await Promise.all(["bob", "bob", "bob", "bob"].map(admit));
+    const admitted = await Promise.all(Array(30).fill("bob").map(admit));
     assert.equal(admitted.filter(Boolean).length, 2);
     const pastKey = minute() + ":ada";
     nowMs += 120_000;

@@ -236,7 +236,7 @@ class PeerConnection extends TrackedConnection<ByteStream> implements StreamHand
       outcome: "notDone",
       retryAfterMs: 0,
       reason: "certificate",
-      message: `node ${this.#options.node} rejected the connection: ${problem}`,
+      message: `node ${this.#options.node} rejected the connection to its peer port: ${problem}`,
     } as const;
     this.stream.write(encodePacket({ family: "response", envelope: { transactionId: "" }, message }));
     this.#discardBuffer = new Uint8Array(DISCARD_BUFFER_BYTES);

@@ -12,7 +12,7 @@ import type { LogFields } from "../../../observability/mod.ts";
 import { formatSize } from "../../formats/render.ts";
 import { EXPLAIN_HINT } from "../../hints.ts";
 
-type Status = Omit<ClientResponseOf<"StatusResponse">, "type">;
+type Status = Omit<ClientResponseOf<"StatusResponse">, "type"> & { readonly writeCount: number };
 
 /** How often to call {@linkcode LogSummary.update}. */
 export const POLL_MS = 200;
@@ -48,8 +48,8 @@ export class LogSummary {
   #awaited: { readonly peers: readonly number[]; polls: number } | undefined;
   #gracePolls = 0;
   #isBootstrapping = false;
-  #lastCommitLine: { readonly index: number; readonly atMs: number } | undefined;
-  #polledIndex = 0;
+  #lastCommitLine: { readonly writeCount: number; readonly atMs: number } | undefined;
+  #polledWriteCount = 0;
 
   constructor(node: number, log: Log) {
     this.#node = node;
@@ -143,19 +143,21 @@ export class LogSummary {
     }
   }
 
-  #checkCommits({ lastApplied: index, uptimeMs: nowMs, isAgeKnown, keyCount, dataBytes }: Status): void {
+  /** Counts writes, not entries: an idle leader keeps logging the time while any key has a TTL. */
+  #checkCommits({ writeCount, lastApplied, uptimeMs: nowMs, isAgeKnown, keyCount, dataBytes }: Status): void {
     const last = this.#lastCommitLine;
-    const intervalMs = COMMIT_INTERVAL_MS[index === this.#polledIndex ? "paused" : "busy"];
-    this.#polledIndex = index;
+    const intervalMs = COMMIT_INTERVAL_MS[writeCount === this.#polledWriteCount ? "paused" : "busy"];
+    this.#polledWriteCount = writeCount;
     // Entries that are replayed after a restart are not new commits.
-    if (last === undefined ? !isAgeKnown : index <= last.index || nowMs - last.atMs < intervalMs) return;
-    this.#lastCommitLine = { index, atMs: nowMs };
+    if (last === undefined ? !isAgeKnown : writeCount === last.writeCount || nowMs - last.atMs < intervalMs) {
+      return;
+    }
+    this.#lastCommitLine = { writeCount, atMs: nowMs };
     this.#isBootstrapping = false;
     const contents = `${formatCount(keyCount, "key")}, ${formatSize(dataBytes)}`;
     if (last === undefined) return this.#show(`is ready (${contents})`);
-    const count = index - last.index;
-    const entries = count === 1 ? "log entry" : `${formatCount(count, "log entry", "log entries")}, up to`;
-    this.#show(`committed ${entries} ${index} (${contents})`);
+    const writes = formatCount(writeCount - last.writeCount, "write");
+    this.#show(`committed ${writes}, up to log entry ${lastApplied} (${contents})`);
   }
 
   #show(text: string, level: LogLevel = "info"): void {

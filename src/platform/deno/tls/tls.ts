@@ -29,7 +29,7 @@ const { X509Certificate: Certificate } = await import("node:crypto");
 
 const VERSION = { minVersion: "TLSv1.3" } as const;
 /** Many proxies still default to TLS 1.2 towards their backends. */
-const HTTPS = { minVersion: "TLSv1.2" as const, ALPNProtocols: ["h2", "http/1.1"] };
+const HTTPS = { minVersion: "TLSv1.2" } as const;
 /** DER whose version field, before the serial number, is absent or zero. */
 const X509_V1 = /^3082....30(81..|82....)(a003020100)?02/;
 const NO_IDENTITY =
@@ -134,6 +134,8 @@ export class TlsIdentity {
     const { ca, cert, key } = this.#credentials;
     return createServer({
       ...isHttps ? HTTPS : VERSION,
+      // On the other ports too: without it, a gRPC client hangs up before it is told that the port is wrong.
+      ALPNProtocols: ["h2", "http/1.1"],
       ca,
       cert,
       key,

@@ -14,7 +14,10 @@ const golden = goldenFile(import.meta, expected);
 function createTerminal() {
   const lines: string[] = [];
   const summary = new LogSummary(1, (line, details) => lines.push(`${details?.level}: ${line}`));
-  let status = report(1, { uptimeMs: 0, lastApplied: 3, isAgeKnown: true, configuredTimeoutMs: 270 });
+  let status = {
+    ...report(1, { uptimeMs: 0, lastApplied: 3, isAgeKnown: true, configuredTimeoutMs: 270 }),
+    writeCount: 0,
+  };
   return {
     lines,
     summary,
@@ -43,7 +46,7 @@ Deno.test("a first start and a failover take a few lines and no warning", () => 
   emit({ kind: "rejoined", term: 0 });
   emit({ kind: "leader", leader: 2, term: 1 });
   run(2_000, { leader: 2, isAgeKnown: true, keyCount: 0, dataBytes: 0 });
-  run(400, { lastApplied: 4, keyCount: 1, dataBytes: 2_500 });
+  run(400, { lastApplied: 4, writeCount: 1, keyCount: 1, dataBytes: 2_500 });
   emit({
     kind: "role",
     from: "follower",
@@ -79,8 +82,14 @@ Deno.test("the summary still reports problems", () => {
 
 Deno.test("a minute of steady load takes one line per five seconds", () => {
   const { lines, run } = createTerminal();
-  for (let ms = 0; ms < 60_000; ms += POLL_MS) run(POLL_MS, { lastApplied: 50 * ms });
+  for (let ms = 0; ms < 60_000; ms += POLL_MS) run(POLL_MS, { writeCount: 50 * ms });
   assertEquals(lines.length, 12);
+});
+
+Deno.test("the time entries of an idle cluster are not shown as commits", () => {
+  const { lines, run } = createTerminal();
+  for (const lastApplied of [4, 5, 6]) run(5_000, { lastApplied });
+  assertEquals(lines.filter((line) => line.includes("committed")), []);
 });
 
 Deno.test("the pretty format marks warnings, omits the iteration and escapes control characters", () => {

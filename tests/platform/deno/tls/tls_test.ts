@@ -1,4 +1,6 @@
 import { connect } from "node:net";
+import { once } from "node:events";
+import { connect as connectTls } from "node:tls";
 import { assertEquals, assertLess, assertMatch, assertRejects } from "@std/assert";
 import type { CertificateIdentity } from "../../../../packraft/mod.ts";
 import { readLines } from "../../../../src/cli/terminal/lines.ts";
@@ -72,11 +74,13 @@ class PeerPair implements AsyncDisposable {
     });
   }
 
-  listen(identity: TlsIdentity | undefined): void {
+  /** Returns the port. */
+  listen(identity: TlsIdentity | undefined): number {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     this.#port = listener.addr.port;
     const port = identity === undefined ? new AcceptingPort([listener]) : new TlsPort([listener], identity);
     this.#listener.listen(port);
+    return this.#port;
   }
 
   /** Sends a message as node `from`, waits for its delivery or loss, and returns what both sides logged. */
@@ -125,6 +129,17 @@ testOnLoopback(
     assertEquals(peers.received, [2]);
   },
 );
+
+testOnLoopback("a packraft port negotiates h2, without which a gRPC client reads no response", async () => {
+  await using peers = new PeerPair();
+  const port = peers.listen(await createTlsIdentity(nodeIdentity(1)));
+  const socket = connectTls({ host: HOST, port, ALPNProtocols: ["h2"], rejectUnauthorized: false });
+  const [response] = await once(socket, "data");
+  const protocol = socket.alpnProtocol;
+  socket.destroy();
+  assertEquals(protocol, "h2");
+  assertMatch(String(response), /peer port/);
+});
 
 testOnLoopback("a common name does not identify a peer", async () => {
   await using peers = new PeerPair({ ...TLS, tls: { ...TLS.tls, commonNames: true } });
