@@ -80,9 +80,8 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
     monitor = await startHostMonitor(
       options.dataDirectory,
       () =>
-        [insecureWarning, tls?.warning, ...formatTokenWarnings(tokenHealth())].filter((warning) =>
-          warning !== undefined
-        ),
+        [insecureWarning, tls?.warning, ...formatTokenWarnings(tokenHealth()), ...getPoolWarnings(node)]
+          .filter((warning) => warning !== undefined),
     );
     const now = () => platform.now();
     const tracer = createDenoTracer();
@@ -164,6 +163,11 @@ async function createTlsTransport({ config, node }: NodeOptions, nodeLog: Log) {
 
 function readStatus({ replica }: Node["internals"]) {
   return { ...replica.status(), writeCount: replica.store.appliedWriteCount };
+}
+
+/** The other pools fill up briefly in any burst. */
+function getPoolWarnings(node: Node | undefined): (string | undefined)[] {
+  return [node?.capacity.connections.warning, node?.capacity.watches.warning];
 }
 
 function describeCapacity({ limits, pools }: BareNode["capacity"]): string {

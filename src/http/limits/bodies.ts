@@ -25,6 +25,7 @@ const MAX_WAIT_MS = 9_000;
  */
 const SWEEP_MS = 5_000;
 const MAX_SWEEPS = 4;
+/** Admitted requests poll an overdrawn share: in its queue, they would be behind those that wait for their memory. */
 const RETRY_MS = 50;
 
 /** Charges extra memory to the current request. Throws an {@linkcode HttpError} at twice the size of the pool. */

@@ -12,6 +12,8 @@ import { Semaphore } from "./semaphore.ts";
 
 /** The rest is reserved for admins. */
 const NON_ADMIN_FRACTION = 15 / 16;
+/** Below 15/16, at which one port has all the connections that it may. */
+const WARNING_PERCENT = 90;
 
 export type Holder = Pick<Identity, "name" | "role">;
 
@@ -44,6 +46,15 @@ export class Pool {
 
   get report(): PoolReport {
     return { pool: this.name, bytes: this.used, limitBytes: this.capacity };
+  }
+
+  /** For the status. It names no token, because every token may read that. */
+  get warning(): string | undefined {
+    const isNearLimit = [...this.#shares.values(), ...this.#adminShares.values()]
+      .some(({ used, limit }) => used > limit * WARNING_PERCENT / 100);
+    if (!isNearLimit) return undefined;
+    return `clients hold over ${WARNING_PERCENT}% of the ${this.name} that their token or the node allows; ` +
+      "if any are rejected, the node's log names the token and the setting to raise";
   }
 
   /** An admin's share is the whole pool, and so is that of a client that needs no token. */

@@ -13,6 +13,17 @@ Deno.test("each token gets three quarters of what the others leave, and admins k
   assertEquals(["first", "second", "third", "admin"].map(fill), [120, 30, 0, 10]);
 });
 
+Deno.test("a pool warns while a token is near its limit, without naming it", () => {
+  for (const [name, quietCount] of [["greedy", 108], ["admin", 144]] as const) {
+    const pool = new Pool("things", 160, 75);
+    const share = pool.share(token(name));
+    share.adjust(quietCount + 1);
+    assertEquals([pool.warning?.includes("things"), pool.warning?.includes(name)], [true, false]);
+    share.adjust(-1);
+    assertEquals(pool.warning, undefined);
+  }
+});
+
 Deno.test("one token's overdraft and queue do not affect another", () => {
   const pool = new Pool("things", 160, 75);
   const [greedy, normal] = [pool.share(token("greedy")), pool.share(token("normal"))];
