@@ -18,7 +18,8 @@ import type { ConnectionHandle, HttpRequest } from "./message.ts";
 const PROXY_HEADERS = ["forwarded", "x-forwarded-for"];
 
 export const ETCD_JSON_PATH = /^\/v3(beta)?\//;
-const LOOPBACK_HOSTS = /^(localhost|127\.[0-9.]+|\[::1\])(:\d+)?$/i;
+/** A port alone means localhost to Go (`etcdctl --endpoints :9101`), and no browser can send it. */
+const LOOPBACK_HOSTS = /^(localhost|127\.[0-9.]+|\[::1\])(:\d+)?$|^:\d+$/i;
 
 /** The parts of a request needed for authentication. */
 export interface AuthRequest extends Pick<HttpRequest, "headers" | "authority"> {

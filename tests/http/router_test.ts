@@ -86,6 +86,9 @@ Deno.test("/healthz is public; protected routes need a token, or a local client 
   assertEquals(await dashboardStatus({ headers: { "x-forwarded-for": remoteHost } }), "403");
   // DNS rebinding.
   assertEquals(await dashboardStatus({ headers: { host: "page.example" } }), "403");
+  assertEquals(await dashboardStatus({ headers: { host: "page.example:9101" } }), "403");
+  assertEquals(await dashboardStatus({ headers: { host: ":9101" } }), "200");
+  assertEquals(await dashboardStatus({ headers: { host: ":9101" }, peerHost: remoteHost }), "403");
   assertEquals(await dashboardStatus({ token: "secret" }), "401");
   assertEquals(
     await dashboardStatus({ token: "secret", headers: { authorization: "Bearer secreT" } }),
