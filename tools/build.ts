@@ -45,7 +45,7 @@ export async function build(output: string, log = console.log): Promise<void> {
   let kind = "compiled, standalone executable";
   const problem = await compile(bundle, tempPath) ?? await smokeTest(tempPath);
   if (problem !== undefined) {
-    log(`deno compile failed: ${problem}`);
+    log(`Building a script instead of a standalone executable, because deno compile failed: ${problem}`);
     kind = `single-file script, run by ${Deno.execPath()}`;
     await writeScript(tempPath, bundle, shellQuoted(Deno.execPath()));
     const scriptProblem = await smokeTest(tempPath);

@@ -197,6 +197,8 @@ class Client:
     def exchange(self, request, fields):
         transaction = secrets.token_hex(4)
         self.connection.sendall(encode(request, {"transactionId": transaction}, fields))
+        if self.stream.peek().startswith(b"HTTP"):
+            raise ProtocolError("this is an HTTP port; use the node's client_port (default 9001)")
         name, envelope, response = decode(self.stream)
         if envelope["transactionId"] == "":  # a connection-level error applies to the only request in flight
             self.close()

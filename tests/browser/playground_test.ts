@@ -181,6 +181,9 @@ browserTest(
     const button = (name: string) => page.getByRole("button", { name, exact: true });
     const see = (panel: string, text: string) => page.locator(panel, { hasText: text }).first().waitFor();
 
+    await page.goto(base);
+    await see("h1", "Why Raft?");
+
     await page.goto(`${base}#do=1000+put+1+x+1&t=1100`);
     await page.getByRole("img", { name: "node 2: matchIndex 3, nextIndex 4" }).waitFor();
     await button("Put reply 1 → client").press("Enter");

@@ -64,6 +64,18 @@ testOnProcesses(
   problem,
 );
 
+testOnProcesses("the Python client recognizes an HTTP port", async () => {
+  const script = `import drafty, socket
+client = drafty.Client("127.0.0.1:9101")
+client.connection, server = socket.socketpair()
+client.stream = client.connection.makefile("rb")
+server.sendall(b"HTTP/1.1 400 Bad Request")
+client.exchange("PingRequest", {})`;
+  const cwd = new URL("examples/python", ROOT);
+  const { stderr } = await new Deno.Command("python3", { args: ["-B", "-c", script], cwd }).output();
+  assertStringIncludes(new TextDecoder().decode(stderr), "ProtocolError: this is an HTTP port");
+}, problem);
+
 testOnProcesses("the Python client encodes and decodes the test vectors", async () => {
   const [result] = await runDriver("vectors", VECTORS);
   assertEquals(result?.problems, []);

@@ -124,10 +124,14 @@ async function runOpenKvExample(folder: string, url: string): Promise<string> {
 
 async function runClientExample(server: string): Promise<void> {
   const script = /```js\n(.*?)```/s.exec(Deno.readTextFileSync(new URL("README.md", ROOT)))![1]!
-    .replace("@drafty/drafty/client", new URL("src/client/public.ts", ROOT).href)
     .replace("127.0.0.1:9001", server);
-  const { success, stderr } = await new Deno.Command(Deno.execPath(), { args: ["eval", script] }).output();
+  // In the clone, the package's name resolves without an installation.
+  const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+    args: ["eval", script],
+    cwd: ROOT,
+  }).output();
   assert(success, new TextDecoder().decode(stderr));
+  assertEquals(new TextDecoder().decode(stdout), "v2\n");
 }
 
 /** Launcher failures must not use Deno's exit code 1, which drafty uses for "key not found". */

@@ -112,20 +112,30 @@ for (const { name, packet, frame } of VALID_VECTORS) {
     assertEquals(encodePacket(packet).toHex(), frame.toHex());
     assertEquals(readAll([frame]), [packet]);
   });
+}
 
-  slowTest(`PacketReader reads the vector in any chunking: ${name}`, () => {
+slowTest("PacketReader reads every vector in any chunking", () => {
+  for (const { name, packet, frame } of VALID_VECTORS) {
     for (let chunkBytes = 1; chunkBytes < frame.length; chunkBytes++) {
-      assertEquals(readAll(splitIntoChunks(frame, chunkBytes)), [packet], `chunks of ${chunkBytes} B`);
+      assertEquals(
+        readAll(splitIntoChunks(frame, chunkBytes)),
+        [packet],
+        `${name}: chunks of ${chunkBytes} B`,
+      );
     }
     const twice = new Uint8Array(2 * frame.length);
     twice.set(frame);
     twice.set(frame, frame.length);
-    assertEquals(readAll([twice]), [packet, packet]);
+    assertEquals(readAll([twice]), [packet, packet], name);
     for (let cut = 1; cut < twice.length; cut++) {
-      assertEquals(readAll([twice.subarray(0, cut), twice.subarray(cut)]), [packet, packet], `cut at ${cut}`);
+      assertEquals(
+        readAll([twice.subarray(0, cut), twice.subarray(cut)]),
+        [packet, packet],
+        `${name}: cut at ${cut}`,
+      );
     }
-  });
-}
+  }
+});
 
 for (const { name, bytes, error } of INVALID_VECTORS) {
   Deno.test(`PacketReader rejects the vector as ${error}, whole and byte by byte: ${name}`, () => {

@@ -105,7 +105,7 @@ function draw() {
 
 function open() {
   select({ message: undefined });
-  void player.open(location.hash.slice(1));
+  void player.open(location.hash.slice(1) || "lesson=why-raft");
 }
 
 addEventListener("keydown", (event) => {
