@@ -19,6 +19,8 @@ import type { LocalReplica } from "./local_replica.ts";
 
 const CACHE_BYTES = 4 * 1024 * 1024;
 const CACHE_ENTRY_BYTES = 256;
+/** Watchers that keep up have their events by then. Older ones would only hold memory. */
+const CACHE_LIFETIME_MS = 2_000;
 
 export class WatchCursor {
   readonly #replica: LocalReplica;
@@ -77,16 +79,24 @@ function toError(response: ClientResponse | undefined): Error {
 /** Recently encoded events, for the other watchers that get the same bytes. */
 export class EventCache<Event extends { readonly length: number }> {
   readonly #events = new Map<number | string, Event>();
+  readonly #nowMs: () => number;
   #sizeBytes = 0;
+  #clearedMs = -Infinity;
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
 
   get(id: number | string): Event | undefined {
     return this.#events.get(id);
   }
 
   add(id: number | string, event: Event): Event {
-    if (this.#sizeBytes > CACHE_BYTES) {
+    const nowMs = this.#nowMs();
+    if (this.#sizeBytes > CACHE_BYTES || nowMs - this.#clearedMs > CACHE_LIFETIME_MS) {
       this.#events.clear();
       this.#sizeBytes = 0;
+      this.#clearedMs = nowMs;
     }
     this.#sizeBytes += CACHE_ENTRY_BYTES + `${id}`.length + event.length;
     this.#events.set(id, event);

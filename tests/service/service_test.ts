@@ -60,11 +60,22 @@ Deno.test("a large sorted range waits for a permit and is encoded once, and a sm
   assertEquals([(await pass(0)).sort(), encodedCount], [["cancelled timeout", "large"], 11]);
 });
 
+Deno.test("a trickle of events does not accumulate in the event cache", () => {
+  let nowMs = 0;
+  const cache = new EventCache<string>(() => nowMs);
+  const ids = [1, 2, 3, 4, 5];
+  for (const id of ids) {
+    nowMs += 1_000;
+    cache.add(id, "event");
+  }
+  assertEquals(ids.filter((id) => cache.get(id) !== undefined), [4, 5]);
+});
+
 Deno.test("an event is encoded once for 100 watches, and their progress request takes one barrier", async () => {
   const { node, store, put } = createNode();
   const counts = { encoded: 0, barriers: 0 };
   const session = new WatchSession(store, {
-    cache: new EventCache(),
+    cache: new EventCache(() => 0),
     encode: () => [counts.encoded++],
     measure: () => 1,
     wake() {},

@@ -53,7 +53,7 @@ export class JsonApi implements Gateway {
   readonly #options: JsonApiOptions;
   readonly #watchers: ClusterWatchers;
   readonly #operations: readonly Operation[];
-  readonly #converters = new Converters();
+  readonly #converters = new Converters(() => performance.now());
   #index: Reply | undefined;
   #document: Reply | undefined;
 

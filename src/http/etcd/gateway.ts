@@ -90,7 +90,10 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
   #cancelLeaderCheck: (() => void) | undefined;
   readonly #contexts = new Map([GRPC, JSON_GATEWAY].map((protocol) => [
     protocol,
-    { events: new EventCache<Encoded>(), calls: new WeakMap<Principal, Call>() },
+    {
+      events: new EventCache<Encoded>(() => this.#options.clock.nowMs()),
+      calls: new WeakMap<Principal, Call>(),
+    },
   ]));
 
   constructor(options: EtcdGatewayOptions) {

@@ -54,7 +54,11 @@ export interface Converter {
 export class Converters {
   readonly #large = new Semaphore(1);
   readonly #watchBacklog = new Semaphore(MAX_WATCH_BACKLOG);
-  readonly #events = new EventCache<JsonEvent>();
+  readonly #events: EventCache<JsonEvent>;
+
+  constructor(nowMs: () => number) {
+    this.#events = new EventCache(nowMs);
+  }
 
   forRequest(request: Pick<HttpRequest, "connection" | "isClosed">): Converter {
     const unlessClosed = <Result>(step: () => Result) => () => {

@@ -13,7 +13,7 @@ import { VirtualClientPlatform } from "../workload/library_platform.ts";
 export class HostService {
   readonly platform: VirtualClientPlatform;
   readonly replica: LocalReplica;
-  readonly events = new EventCache<RevisionEvent & { length: number }>();
+  readonly events = new EventCache<RevisionEvent & { length: number }>(() => this.platform.now());
   readonly hooks: MutantHooks;
   /** The log index of the last write that it acknowledged. */
   acknowledgedIndex = 0;

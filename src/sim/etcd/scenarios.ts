@@ -27,7 +27,7 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
     const servers = [{ host: "unused", port: 1 }];
     let chargeCount = 0;
     const session = new WatchSession(new StoreService(replica, ANONYMOUS, { servers, platform }), {
-      cache: new EventCache<string>(),
+      cache: new EventCache<string>(platform.now),
       encode: ({ kv }) => new TextDecoder().decode(kv.key),
       measure: ({ kv }) => kv.key.length,
       wake() {},

@@ -24,7 +24,7 @@ Deno.test("a watch delivers each change once although reads are discarded", asyn
   for (const _ of [1, ...versions]) node.apply(atomic(changes));
   const stream = new ChangeStream(
     node.createService(),
-    new Converters().forRequest(new TestRequest()),
+    new Converters(() => 0).forRequest(new TestRequest()),
     { database: "", keys: [], ranges: [] },
     { version: 1, count: Infinity },
   );
@@ -49,7 +49,7 @@ Deno.test("watches tell apart two values of a key that have the same version and
     node.store.lastApplied = 1; // the puts of a PutManyRequest share a log entry
     node.apply(atomic([mutation("set", "k", value)]));
   }
-  const converter = new Converters().forRequest(new TestRequest());
+  const converter = new Converters(() => 0).forRequest(new TestRequest());
   const watch = { database: "", keys: [], ranges: [] };
   for (const _ of [1, 2]) {
     const stream = new ChangeStream(node.createService(), converter, watch, { version: 1, count: Infinity });
@@ -95,7 +95,7 @@ Deno.test("a token runs two lists at a time, and a failed list lets the next one
   };
   const request = new ApiRequest({
     principal: { store } as Principal,
-    converter: new Converters().forRequest(new TestRequest()),
+    converter: new Converters(() => 0).forRequest(new TestRequest()),
     pathParameter: "",
     query: "",
     header: () => undefined,
@@ -127,7 +127,7 @@ for (const cause of ["the backlog", "the response pool"]) {
     node.store.machine = new KeyValueMachine(1, 4 * 1024 * 1024);
     const put = (key: string) => node.apply(atomic([mutation("set", key, "x".repeat(50_000))]));
     put("other");
-    const converter = new Converters().forRequest(new TestRequest());
+    const converter = new Converters(() => 0).forRequest(new TestRequest());
     const watch = { database: "", keys: [bytes("k")], ranges: [] };
     const stream = new ChangeStream(node.createService(), converter, watch, { version: 1, count: Infinity });
     for (let i = 0; i < 2; i++) await stream.read(false);

@@ -41,7 +41,7 @@ function createCountingConverter() {
     work();
   };
   const connection = { ...createConnection(), runInBudget };
-  return { slices, converter: new Converters().forRequest({ connection, isClosed: false }) };
+  return { slices, converter: new Converters(() => 0).forRequest({ connection, isClosed: false }) };
 }
 
 const BODIES = {
@@ -105,7 +105,7 @@ Deno.test("watches wait for the backlog, and convert a change once, in slices", 
 });
 
 Deno.test("large conversions take turns, small ones overtake them, and cancelled ones stop", async () => {
-  const converters = new Converters();
+  const converters = new Converters(() => 0);
   let steps = "";
   const convert = (name: string, inputBytes: number, request = new TestRequest()) =>
     converters.forRequest(request).run(
