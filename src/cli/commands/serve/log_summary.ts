@@ -101,6 +101,8 @@ export class LogSummary {
         return true;
       case "role":
         return this.#summarizeRole(fields);
+      case "admin_action":
+        return fields.action === "leases"; // only a read, which an open dashboard repeats every two seconds
       case "link":
         // A stopped peer is reported from the status. One that keeps leading has a wrong address instead.
         return fields.peer_closed === true &&

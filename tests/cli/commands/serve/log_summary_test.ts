@@ -98,3 +98,11 @@ Deno.test("the pretty format marks warnings, omits the iteration and escapes con
     /^\d\d:\d\d:\d\d warning: node 1 a\\u000ab$/,
   );
 });
+
+Deno.test("administrative actions are shown, except for the dashboard's polling of leases", () => {
+  const { lines, summary } = createTerminal();
+  for (const action of ["leases", "dropDatabase"]) {
+    summary.write(action, { level: "info", fields: { audit: true, event: "admin_action", action } });
+  }
+  assertEquals(lines, ["info: dropDatabase"]);
+});
