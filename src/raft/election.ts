@@ -32,6 +32,8 @@ export function maybeStartElection(state: ServerState): void {
   // The current election has not failed while this server's part in it is still being written.
   const isSoleFollower = state.voters.length === 1 && state.role.name === "follower";
   if (!state.outbox.isHardStateDurable && !isSoleFollower) {
+    // Its peers may need as long for their votes. Otherwise each server would have to lose elections to find out.
+    state.electionTimeout.lengthen(state.monotonicMs);
     return deferElection(state);
   }
   if (state.role.name === "candidate") state.electionTimeout.lengthen(state.monotonicMs);

@@ -1,9 +1,9 @@
 /**
  * The election timeout, which adapts to slow disks, links and hosts. The configured range is its minimum.
  *
- * It doubles when there is evidence that it is too short: an election failed, or a peer that seemed dead was only
- * late. Unanswered pre-votes are no such evidence, so a cluster recovers from an outage at full speed. After each calm
- * period, it shrinks to what the delays in that period needed.
+ * It doubles when there is evidence that it is too short: an election failed, a vote took longer to write, or a peer
+ * that seemed dead was only late. Unanswered pre-votes are no such evidence, so a cluster recovers from an outage at
+ * full speed. After each calm period, it shrinks to what the delays in that period needed.
  *
  * Each server adapts on its own. Safety never depends on a timeout, so they need not agree.
  *

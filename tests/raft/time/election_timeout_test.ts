@@ -43,7 +43,15 @@ Deno.test("unanswered pre-votes do not lengthen the timeout", () => {
 Deno.test("an election does not time out before the candidate's own vote is durable", () => {
   const server = candidate();
   for (let count = 0; count < 5; count++) server.waitForWake();
-  assertEquals([server.view.role, server.view.currentTerm, scale(server)], ["candidate", 1, 1]);
+  assertEquals([server.view.role, server.view.currentTerm], ["candidate", 1]);
+});
+
+Deno.test("the timeout doubles each time it elapses while a vote is being written", () => {
+  const server = candidate();
+  for (const expected of [2, 4, 8]) {
+    server.wait(scale(server) * ELECTION_MAX_MS);
+    assertEquals([server.view.role, scale(server)], ["candidate", expected]);
+  }
 });
 
 Deno.test("an election that times out lengthens the timeout, and a late vote still wins it", () => {
