@@ -86,6 +86,17 @@ slowTest(
   },
 );
 
+testOnLoopback("snapshot() waits for a node that has not applied an entry yet", async () => {
+  await using cluster = new TwoNodeCluster();
+  await cluster.start(1);
+  using client = cluster.connect();
+  const [{ node, index }] = await Promise.all([
+    client.snapshot(),
+    client.ping().then(() => cluster.start(2)),
+  ]);
+  assertEquals([node, index > 0], [1, true]);
+});
+
 testOnLoopback("recovery leaks no file handle if snapshot() throws", async () => {
   await using cluster = new TwoNodeCluster();
   const nodes = [await cluster.start(1), await cluster.start(2)];

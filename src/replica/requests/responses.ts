@@ -272,14 +272,10 @@ export function checkWriteBlock(writeBlock: WriteBlock): ClientResponse | undefi
   return error("noSpace", "notDone", RETRY_AFTER_MS * 10, WRITE_BLOCK_MESSAGES[writeBlock], reason);
 }
 
+/** Retryable: every leader commits an entry, but a follower may learn that later than the client does. */
 export function nothingToSnapshot(): ClientResponse {
-  return error(
-    "failedPrecondition",
-    "notDone",
-    0,
-    "cannot take a snapshot: nothing has been written yet",
-    "nothingWritten",
-  );
+  const message = "this node has no state to snapshot until a leader tells it what is committed";
+  return error("noLeader", "notDone", RETRY_AFTER_MS, message);
 }
 
 export function snapshotFailed(reason: string): ClientResponse {

@@ -130,7 +130,7 @@ const CASES: readonly (readonly [rejection: string, condition: string, trigger: 
     fixture.sendRequest("target", { type: "ChangeMembersRequest", change: "deregister", id: 2, ...nowhere });
     return fixture;
   }],
-  ["failedPrecondition notDone", "there is nothing to snapshot", () => {
+  ["noLeader notDone", "there is nothing to snapshot yet", () => {
     const fixture = new Fixture([1, 2, 3]);
     fixture.sendRequest("target", { type: "SnapshotRequest" });
     return fixture;

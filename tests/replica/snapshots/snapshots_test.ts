@@ -155,11 +155,11 @@ Deno.test("a requested snapshot is acknowledged once durable and used on restart
   assertEquals([node.get("k0"), node.get("k19")], ["after", "v"]);
 });
 
-Deno.test("a snapshot request fails on an empty log", () => {
+Deno.test("a snapshot request gets a retryable error until the node has applied an entry", () => {
   const node = new Node([1, 2, 3]);
   const response = node.sendRequest("snapshot", { type: "SnapshotRequest" });
   assert(response?.type === "ErrorResponse");
-  assertEquals([response.code, response.outcome], ["failedPrecondition", "notDone"]);
+  assertEquals([response.code, response.outcome], ["noLeader", "notDone"]);
 });
 
 slowTest("automatic snapshots keep disk usage bounded", () => {
