@@ -40,7 +40,8 @@ export const PROTOCOL_VERSION = 1;
 /** The size of the frame header. */
 export const FRAME_HEADER_BYTES = 16;
 
-const MAGIC = [0x70, 0x6b, 0x72, 0x66] as const;
+/** The first bytes of every frame: "pkrf". */
+export const MAGIC = [0x70, 0x6b, 0x72, 0x66] as const;
 const MAGIC_NUMBER = 0x706b7266;
 const VERSION_OFFSET = 4;
 const TYPE_OFFSET = 5;

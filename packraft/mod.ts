@@ -26,7 +26,7 @@ export { type Crc32, crc32, registerNativeCrc32 } from "./bytes/crc32.ts";
 export { DraftyError, type Fault } from "./drafty_error.ts";
 export * from "./errors.ts";
 export { Fifo } from "./bytes/fifo.ts";
-export { appendPacket, encodePacket, FRAME_HEADER_BYTES, PROTOCOL_VERSION } from "./frame.ts";
+export { appendPacket, encodePacket, FRAME_HEADER_BYTES, MAGIC, PROTOCOL_VERSION } from "./frame.ts";
 export { FEATURE_LEVELS, KEEP_ALIVE_FEATURE } from "./messages/feature_levels.ts";
 export {
   concatHeaders,
@@ -54,6 +54,7 @@ export { decodeMembership, encodeMembership } from "./messages/member_list.ts";
 export * from "./messages/messages.ts";
 export * from "./packet_reader.ts";
 export * from "./schema.ts";
+export { snakeCase } from "./snake_case.ts";
 export * from "./messages/history_messages.ts";
 export * from "./messages/store_fields.ts";
 export * from "./messages/store_messages.ts";

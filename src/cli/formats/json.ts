@@ -6,7 +6,8 @@
  */
 import { jsonText } from "./render.ts";
 
-export { bytesToJson, snakeCase, toJsonValue } from "../../diagnostics/explain/json.ts";
+export { snakeCase } from "../../../packraft/mod.ts";
+export { bytesToJson, toJsonValue } from "../../diagnostics/explain/json.ts";
 
 export function jsonLine(value: unknown): string {
   return jsonText(value) + "\n";

@@ -4,6 +4,8 @@
  *
  * @module
  */
+import { snakeCase } from "../../../packraft/mod.ts";
+
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Returns undefined for invalid UTF-8. */
@@ -18,11 +20,6 @@ export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
 /** Returns a string for valid UTF-8, otherwise `{ hex }`. */
 export function bytesToJson(bytes: Uint8Array): string | { readonly hex: string } {
   return tryDecodeUtf8(bytes) ?? { hex: bytes.toHex() };
-}
-
-/** "lastApplied" → "last_applied". */
-export function snakeCase(name: string): string {
-  return name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
 
 /** Fields that hold enum values rather than user data. */

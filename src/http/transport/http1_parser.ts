@@ -6,12 +6,11 @@
  */
 // @ts-types="../../../types/http_parser.d.ts"
 import { HTTPParser } from "http-parser-js";
-import { ByteWriter } from "../../../packraft/mod.ts";
+import { ByteWriter, MAGIC as PACKRAFT_MAGIC } from "../../../packraft/mod.ts";
 import type { RequestHead } from "../message.ts";
 import { appendField, decodeLatin1, FIELD_OVERHEAD_BYTES, MAX_HEADER_BYTES, parseHead } from "./fields.ts";
 
 const LINE_FEED = 0x0a;
-const PACKRAFT_MAGIC = new TextEncoder().encode("pkrf");
 const FIELD_LINE = /^([\w!#$%&'*+.^`|~-]+:[\t -~\x80-\xff]*)?$/;
 /** The grammar of a line in those parser states where the library is lenient (RFC 9112, 3, 5 and 7.1). */
 const LINE_GRAMMARS: Readonly<Record<string, RegExp>> = {

@@ -13,7 +13,6 @@ export {
   type LogDetails,
   type LogFields,
   type LogLevel,
-  snakeCase,
 } from "../log/log.ts";
 export { type MessageCounts, MessageLogger } from "../log/message_logger.ts";
 export { ActivityTracker } from "../log/activity.ts";

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { snakeCase } from "../../../packraft/mod.ts";
 import type { ReplicaEvent } from "../../replica/mod.ts";
 
 /** Severity. An error requires an operator's attention; a warning might. */
@@ -98,8 +99,3 @@ const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
   superseded: "warn",
   transferFailed: "warn",
 };
-
-/** "clockJump" and "ClockJump" → "clock_jump". */
-export function snakeCase(name: string): string {
-  return name.replaceAll(/(?<=[a-z0-9])[A-Z]/g, (letter) => `_${letter}`).toLowerCase();
-}

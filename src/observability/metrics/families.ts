@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { ClientResponseOf, RoleName } from "../../../packraft/mod.ts";
+import { type ClientResponseOf, type RoleName, snakeCase } from "../../../packraft/mod.ts";
 import { KeyValueMachine, type QueueReport } from "../../kv/mod.ts";
-import { type ConsoleNode, type MessageCounts, snakeCase } from "../console/mod.ts";
+import type { ConsoleNode, MessageCounts } from "../console/mod.ts";
 import type { Histogram } from "./histogram.ts";
 import type { RecentMetrics } from "./recent.ts";
 import type { NodeMetrics } from "./node_metrics.ts";
