@@ -65,7 +65,7 @@ export async function startHttpServer(
   const auditLog = new AuditLog(node.log, platform);
   const audit = new HttpAudit(auditLog, authenticator);
   const metrics = new DatabaseMetrics();
-  const warnings = new ThrottledLog(node.log, () => performance.now());
+  const warnings = new ThrottledLog(node.log, systemClock.nowMs);
   const replica = new LocalReplica(node.local, node.platform);
   const { limits, pools, connections } = node.capacity;
   const shared = {
@@ -91,14 +91,7 @@ export async function startHttpServer(
       failover: createFailover(options, node, platform),
     }, resources)
     : undefined;
-  const api = new JsonApi({
-    ...options,
-    ...shared,
-    resources,
-    self: own,
-    wallMs: systemClock.wallMs,
-    advise,
-  });
+  const api = new JsonApi({ ...options, ...shared, resources, self: own, advise });
   const etcd = options.hasDatabases
     ? new EtcdGateway({
       ...shared,

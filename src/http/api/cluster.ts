@@ -10,6 +10,7 @@ import type { ClusterConfig } from "../../config/mod.ts";
 import { type ClusterAdviser, type Target, toJsonValue } from "../../diagnostics/mod.ts";
 import { ActivityBuffer, ClusterWatcher, type Overview } from "../../diagnostics/overview/mod.ts";
 import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
+import type { Clock } from "../gateway/clock.ts";
 import type { Principal } from "../gateway/principals.ts";
 import { HttpError } from "../http_error.ts";
 import { withHttpUrls } from "../members.ts";
@@ -26,7 +27,7 @@ const MAX_WATCHERS = 16;
 export interface ClusterOptions {
   readonly self: Target & { readonly node: number };
   readonly config: ClusterConfig;
-  readonly wallMs: () => number;
+  readonly clock: Clock;
   readonly advise: ClusterAdviser | undefined;
 }
 
@@ -225,14 +226,14 @@ export class ClusterWatchers {
   }
 
   get(principal: Principal): ClusterWatcher {
-    const { self, wallMs, advise } = this.#options;
+    const { self, clock, advise } = this.#options;
     const { clientOptions } = principal.store;
     const known = this.#entries.get(principal);
     const watcher = known?.watcher ??
       new ClusterWatcher({
         ...clientOptions,
         targets: [self],
-        wallNow: wallMs,
+        wallNow: () => clock.wallMs(),
         advise,
         activity: this.#activity,
       });

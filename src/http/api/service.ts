@@ -53,7 +53,7 @@ export class JsonApi implements Gateway {
   readonly #options: JsonApiOptions;
   readonly #watchers: ClusterWatchers;
   readonly #operations: readonly Operation[];
-  readonly #converters = new Converters(() => performance.now());
+  readonly #converters = new Converters(() => this.#options.clock.nowMs());
   #index: Reply | undefined;
   #document: Reply | undefined;
 
@@ -65,7 +65,7 @@ export class JsonApi implements Gateway {
       LIST_OPERATION,
       ...WATCH_OPERATIONS,
       ...INVENTORY_OPERATIONS,
-      ...createQueueOperations(options.wallMs),
+      ...createQueueOperations(() => options.clock.wallMs()),
     ];
     this.#operations = [
       ...options.hasDatabases ? store : [],
@@ -79,7 +79,7 @@ export class JsonApi implements Gateway {
   }
 
   async handle(request: HttpRequest): Promise<HttpResponse> {
-    const { audit, metrics, onOverload, resources } = this.#options;
+    const { audit, clock, metrics, onOverload, resources } = this.#options;
     const { path } = request;
     const method = request.method === "HEAD" ? "GET" : request.method;
     if (method === "GET" && INDEX_PATHS.includes(path)) {
@@ -88,7 +88,7 @@ export class JsonApi implements Gateway {
     if (method === "GET" && path === OPENAPI_PATH) {
       return toResponse(this.#document ??= jsonReply(createOpenApiDocument(this.#operations)));
     }
-    const startMs = performance.now();
+    const startMs = clock.nowMs();
     const header = (name: string) => request.headers.get(name);
     let action = "";
     let response: HttpResponse;
@@ -119,7 +119,7 @@ export class JsonApi implements Gateway {
       response = toResponse(errorReply(error));
       audit.onResponse(request, action, response.status);
     }
-    metrics.record(performance.now() - startMs, response.status);
+    metrics.record(clock.nowMs() - startMs, response.status);
     return response;
   }
 

@@ -68,7 +68,7 @@ export class KvConnectGateway implements Gateway {
   }
 
   async handle(request: HttpRequest): Promise<HttpResponse> {
-    const startMs = performance.now();
+    const startMs = this.#options.clock.nowMs();
     let response: HttpResponse;
     try {
       response = await this.#handle(request);
@@ -78,7 +78,7 @@ export class KvConnectGateway implements Gateway {
       this.#options.audit?.onResponse(request, "KV Connect", status);
       response = { ...textResponse(status, message, headers), body: message };
     }
-    this.#options.metrics?.record(performance.now() - startMs, response.status);
+    this.#options.metrics?.record(this.#options.clock.nowMs() - startMs, response.status);
     return response;
   }
 
