@@ -27,6 +27,8 @@ export interface Leadership {
 
 /** A node that runs in this process. `await using` stops it. See `startNode()` for an example. */
 export interface EmbeddedNode extends RunningNode, AsyncDisposable {
+  /** Such as `http://127.0.0.1:9101`. Undefined if the node has no HTTP port. */
+  readonly httpUrl: string | undefined;
   /** The latest leadership change. */
   readonly leadership: Leadership;
   /**
@@ -79,7 +81,7 @@ export function createEmbeddedNode(
   node: BareNode,
   options: NodeOptions,
   tracker: LeadershipTracker,
-  httpServer?: HttpServer,
+  httpServer?: HttpServer & { readonly url: string },
 ): EmbeddedNode {
   const clients: Client[] = [];
   const closeClients = () =>
@@ -99,6 +101,7 @@ export function createEmbeddedNode(
     stop,
     [Symbol.asyncDispose]: stop,
     address: node.address,
+    httpUrl: httpServer?.url,
     connect: () => node.connect(),
     logMessages: (enabled) => node.logMessages(enabled),
     get isConsoleAttached() {

@@ -182,7 +182,7 @@ async function startWithHttp(
       `is serving ${hasDatabases ? `Deno.openKv("${url}")` : url} (${accessNote})`,
       { level: "info", fields: { event: "http_listening", url } },
     );
-    return createEmbeddedNode(node, options, tracker, httpServer);
+    return createEmbeddedNode(node, options, tracker, { ...httpServer, url });
   } catch (error) {
     await node.stop();
     throw error;

@@ -3,9 +3,8 @@
  *
  * @module
  */
-import type { RunningNode } from "../../../node/mod.ts";
 import { ListenError } from "../../../platform/deno/mod.ts";
-import { startConfiguredNode, type StartNodeOptions } from "../../../server/mod.ts";
+import { type EmbeddedNode, startConfiguredNode, type StartNodeOptions } from "../../../server/mod.ts";
 import { toErrorReport } from "../../errors.ts";
 import type { StopSignals } from "./stop_signals.ts";
 
@@ -16,7 +15,7 @@ const RETRY_MS = 1_000;
 export async function startWhenAddressExists(
   options: StartNodeOptions,
   signals: StopSignals,
-): Promise<RunningNode | undefined> {
+): Promise<EmbeddedNode | undefined> {
   const deadlineMs = performance.now() + TIMEOUT_MS;
   for (let attempt = 0;; attempt++) {
     try {

@@ -5,7 +5,7 @@
  */
 import { ClientClosedError, RpcClient, type ServerAddress } from "../../../client/mod.ts";
 import { redactTokens } from "../../../config/secrets.ts";
-import { LOG_LEVELS, type LogLevel, type NodeExit, type RunningNode } from "../../../node/mod.ts";
+import { LOG_LEVELS, type LogLevel, type NodeExit } from "../../../node/mod.ts";
 import {
   createLineLog,
   formatLogLine,
@@ -13,7 +13,7 @@ import {
   type LineLog,
   type LogFormat,
 } from "../../../platform/deno/mod.ts";
-import type { StartNodeOptions } from "../../../server/mod.ts";
+import type { EmbeddedNode, StartNodeOptions } from "../../../server/mod.ts";
 import { VERSION } from "../../../version.ts";
 import type { Arguments } from "../../arguments.ts";
 import { loadConfig } from "../../settings.ts";
@@ -122,7 +122,7 @@ async function runUntilStopped(
     signal = received;
     stop();
   });
-  output.printReady(running.address);
+  output.printReady(running);
   const isAttachable = isOnTerminal && await isInForeground();
   if (isOnTerminal && !isAttachable) {
     log(`node ${node} is running in the background; open its console with drafty console --node ${node}`);
@@ -140,7 +140,7 @@ async function startUnlessStopped(
   server: ServerAddress | undefined,
   credentials: Credentials,
   signals: StopSignals,
-): Promise<RunningNode | undefined> {
+): Promise<EmbeddedNode | undefined> {
   if (server === undefined) return await startWhenAddressExists(options, signals);
   const { node, config } = options;
   const platform = nodePlatform(config.tls, config.clusterId, node);
@@ -162,7 +162,7 @@ async function startUnlessStopped(
 
 /** The node keeps running after the console exits, unless the user asked to stop it. */
 function attachConsole(
-  running: RunningNode,
+  running: EmbeddedNode,
   { node, config: { logMessages: logsMessages, tls }, serverMsgs = logsMessages, clientMsgs = logsMessages }:
     StartNodeOptions,
   tokenFile: string | undefined,

@@ -4,9 +4,9 @@
  * @module
  */
 import { formatServerAddress } from "../../../client/mod.ts";
-import type { Log, RunningNode } from "../../../node/mod.ts";
+import type { Log } from "../../../node/mod.ts";
 import type { LineLog } from "../../../platform/deno/mod.ts";
-import type { StartNodeOptions } from "../../../server/mod.ts";
+import type { EmbeddedNode, StartNodeOptions } from "../../../server/mod.ts";
 import { VERSION } from "../../../version.ts";
 import type { Arguments } from "../../arguments.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
@@ -23,7 +23,6 @@ export class NodeOutput implements Disposable {
   readonly #values: Arguments["values"];
   /** Read before the node gives up its permissions. */
   readonly #program: string | undefined;
-  #httpUrls: string[] = [];
   #timer: ReturnType<typeof setInterval> | undefined;
 
   /** @param output writes to `lines`, unless a console has the terminal */
@@ -50,7 +49,6 @@ export class NodeOutput implements Disposable {
   }
 
   readonly log: Log = (line, details) => {
-    if (details?.fields?.event === "http_listening") this.#httpUrls = [String(details.fields.url)];
     this.#summary?.write(line, details);
     if (!this.#isSummarizing) this.#output(line, details);
   };
@@ -62,11 +60,11 @@ export class NodeOutput implements Disposable {
   };
 
   /** Signals readiness on standard output. Errors such as a closed pipe or a full disk must not stop the node. */
-  printReady(address: RunningNode["address"]): void {
-    Deno.stdout.write(new TextEncoder().encode(this.#formatReady(address))).catch(() => {});
+  printReady(node: EmbeddedNode): void {
+    Deno.stdout.write(new TextEncoder().encode(this.#formatReady(node))).catch(() => {});
   }
 
-  #formatReady({ host, peerPort, clientPort }: RunningNode["address"]): string {
+  #formatReady({ address: { host, peerPort, clientPort }, httpUrl }: EmbeddedNode): string {
     const { node, config, dataDirectory } = this.#options;
     const peers = formatServerAddress({ host, port: peerPort });
     const clients = formatServerAddress({ host, port: clientPort });
@@ -80,7 +78,7 @@ export class NodeOutput implements Disposable {
     return formatBanner({
       title: `drafty ${VERSION}, node ${node} (pid ${Deno.pid})`,
       servers: [clients],
-      httpUrls: this.#httpUrls,
+      httpUrls: httpUrl === undefined ? [] : [httpUrl],
       details: { Raft: `${peers}, cluster ${cluster}`, Data: dataDirectory },
       commands: ["client putrnd", "status"].map((command) => `${this.#program} ${command}${target}`),
     });
