@@ -130,7 +130,7 @@ const STALL_MS = 1_000;
 const SLOW_RECOVERY_MS = 1_000;
 
 /** The socket errors that a stopped process causes. */
-const PEER_CLOSED = /refused|reset|broken pipe|EPIPE|closed by peer/i;
+const PEER_CLOSED: ReadonlySet<unknown> = new Set(["ECONNREFUSED", "ECONNRESET", "EPIPE"]);
 
 const newReplica: ReplicaFactory = (...deps) => new Replica(...deps);
 
@@ -610,15 +610,15 @@ export class Node {
       verifyPeer: (stream, node) => checkPeerIdentity(stream, config, node),
       committed: () => this.#replica.committedConfiguration,
       view: () => this.#replica.view(),
-      onLoss: (node, address, reason, messageCount) => {
+      onLoss: (node, address, reason, messageCount, code) => {
         // The nodes of a new cluster start one after another.
-        const isExpected = this.#replica.view().currentTerm === 0 && /refused/i.test(reason);
+        const isExpected = this.#replica.view().currentTerm === 0 && code === "ECONNREFUSED";
         warnings.warn(
           `${isExpected ? "awaiting" : "link"} ${node}`,
           formatMessageLoss(node, address, reason, messageCount),
           isExpected ? { level: "info", fields: { event: "peer_not_started", peer: node } } : {
             level: "warn",
-            fields: { warning: "link", peer: node, peer_closed: PEER_CLOSED.test(reason) },
+            fields: { warning: "link", peer: node, peer_closed: PEER_CLOSED.has(code) },
           },
         );
       },

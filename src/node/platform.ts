@@ -19,6 +19,9 @@ export interface Timers {
   soon(run: () => void): void;
 }
 
+/** A failed connection or connection attempt. `code` is the POSIX name, such as "ECONNREFUSED", if there is one. */
+export type SocketError = Error & { readonly code?: string };
+
 /** Receives a stream's events. None are delivered after `onError` or `close`. */
 export interface StreamHandler {
   /** The pending read completed with `byteCount` bytes, or null at EOF. */
@@ -29,7 +32,7 @@ export interface StreamHandler {
    */
   onWritten(bytesLeft: number): void;
   /** The connection failed and has been closed. */
-  onError(reason: Error): void;
+  onError(reason: SocketError): void;
 }
 
 /** The result of verifying the remote side's TLS certificate. */
@@ -88,7 +91,7 @@ export interface Ports {
 
 export interface ConnectCallbacks {
   readonly onConnect: (stream: ByteStream) => void;
-  readonly onError: (reason: Error) => void;
+  readonly onError: (reason: SocketError) => void;
 }
 
 export interface Platform extends Timers {

@@ -330,11 +330,11 @@ contract("connecting to a closed port is refused", async (env) => {
   await env.until("the port is free", () => isFree);
   let reason = "";
   env.run(env.client, () => {
-    const onError = ({ message }: Error) => reason = message;
+    const onError = ({ code, message }: Error & { code?: string }) => reason = code ?? message;
     env.client.connect(HOST, number, { onConnect: () => reason = "opened", onError });
   });
   await env.until("the connect fails", () => reason !== "");
-  assert(/refused/.test(reason), reason);
+  assertEquals(reason, "ECONNREFUSED");
 });
 
 contract("a stalled reader applies backpressure to the writer", async (env) => {

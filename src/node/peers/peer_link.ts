@@ -15,7 +15,7 @@
  * @module
  */
 import { ByteWriter, PacketReader } from "../../../packraft/mod.ts";
-import type { ByteStream, Platform, StreamHandler } from "../platform.ts";
+import type { ByteStream, Platform, SocketError, StreamHandler } from "../platform.ts";
 
 /**
  * Maximum connection age, in multiples of `stallMs`; an older one is replaced at the next lull. Only
@@ -54,7 +54,7 @@ export interface PeerLinkOptions {
    * Called when messages are dropped. `messageCount` is an upper bound: part of a failed write may have
    * arrived.
    */
-  readonly onLoss: (reason: string, messageCount: number) => void;
+  readonly onLoss: (reason: string, messageCount: number, code?: string) => void;
 }
 
 export class PeerLink implements StreamHandler {
@@ -156,7 +156,7 @@ export class PeerLink implements StreamHandler {
       },
       onError: (reason) => {
         cleanUp();
-        this.#fail(reason.message);
+        this.#fail(reason.message, reason.code);
       },
     });
     this.#cancelConnect = () => {
@@ -210,20 +210,20 @@ export class PeerLink implements StreamHandler {
   onRead(byteCount: number | null): void {
     if (byteCount !== null) this.#fail(parseRejection(this.#rejection.subarray(0, byteCount)));
     else if (this.#inFlightCount === 0) this.#disconnect();
-    else this.#fail("connection closed by peer");
+    else this.#fail("connection closed by peer", "EPIPE");
   }
 
-  onError(reason: Error): void {
+  onError(reason: SocketError): void {
     if (this.#inFlightCount === 0) this.#disconnect();
-    else this.#fail(reason.message);
+    else this.#fail(reason.message, reason.code);
   }
 
-  #fail(reason: string): void {
+  #fail(reason: string, code?: string): void {
     // At least one: a rejection can arrive after the write has completed.
     const lostCount = Math.max(1, this.#queuedCount + this.#inFlightCount);
     this.#dropQueue();
     this.#disconnect();
-    if (!this.#isClosed) this.#options.onLoss(reason, lostCount);
+    if (!this.#isClosed) this.#options.onLoss(reason, lostCount, code);
   }
 
   #disconnect(): void {

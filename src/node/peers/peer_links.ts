@@ -46,8 +46,8 @@ export interface PeerLinksOptions
    * cluster.
    */
   readonly verifyPeer: (stream: ByteStream, node?: number) => string | undefined;
-  /** Called when messages are dropped. `messageCount` is an upper bound. */
-  readonly onLoss: (node: number, address: PeerAddress, reason: string, messageCount: number) => void;
+  /** Called when messages are dropped. `count` is an upper bound, and `code` is the socket error's. */
+  readonly onLoss: (node: number, address: PeerAddress, reason: string, count: number, code?: string) => void;
 }
 
 /** Bounds the address cache, since senders can claim any node id. */
@@ -184,9 +184,9 @@ export class PeerLinks {
       stallMs,
       maxQueuedBytes,
       verifyPeer: (stream) => verifyPeer(stream, node),
-      onLoss: (reason, messageCount) => {
+      onLoss: (reason, messageCount, code) => {
         this.lostMessageCount += messageCount;
-        onLoss(node, address, reason, messageCount);
+        onLoss(node, address, reason, messageCount, code);
       },
     });
     this.#links.set(node, { address, link });

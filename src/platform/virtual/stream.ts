@@ -16,7 +16,7 @@ import type { Process } from "./process.ts";
 const IN_FLIGHT_BYTES = new ByteArena();
 
 /** Preallocated: capturing a stack trace costs as much as ten simulated events. */
-export const RESET = new Error("Connection reset by peer");
+export const RESET = Object.assign(new Error("Connection reset by peer"), { code: "ECONNRESET" });
 
 /** Carries a stream's writes and its close to the remote end. */
 export interface StreamTransport {

@@ -18,7 +18,7 @@ const RESEND_AFTER_MS = 200;
 const MAX_RESENDS = 8;
 
 /** Preallocated: capturing a stack trace costs as much as ten simulated events. */
-const REFUSED = new Error("Connection refused");
+const REFUSED = Object.assign(new Error("Connection refused"), { code: "ECONNREFUSED" });
 
 export class VirtualPort implements Port {
   readonly process: Process;

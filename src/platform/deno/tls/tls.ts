@@ -78,7 +78,7 @@ export class TlsIdentity {
     return new Promise<ByteStream>((resolve, reject) => {
       socket.once("secureConnect", () => resolve(new NetStream(socket, this.verifyPeer(socket), traffic)));
       socket.on("error", (error) => reject(toHandshakeError(error)));
-      socket.once("close", () => reject(new Error(REASONS.ECONNRESET)));
+      socket.once("close", () => reject(new Error(HANDSHAKE_CLOSED)));
     }).finally(() => signal.removeEventListener("abort", abort));
   }
 
@@ -149,15 +149,12 @@ export class TlsIdentity {
   }
 }
 
-/** Messages for failures before the handshake completes, worded like their plaintext counterparts. */
-const REASONS = {
-  ECONNREFUSED: "Connection refused",
-  ECONNRESET: "connection closed during the TLS handshake; check that the peer has TLS enabled",
-};
+const HANDSHAKE_CLOSED = "connection closed during the TLS handshake; check that the peer has TLS enabled";
 
-function toHandshakeError(error: Error): Error {
-  const [, reason] = Object.entries(REASONS).find(([code]) => "code" in error && error.code === code) ?? [];
-  return reason === undefined ? error : new Error(reason, { cause: error });
+/** Words errors as without TLS. A reset loses its code, so that it is not taken for a stopped peer. */
+function toHandshakeError(error: Error & { code?: string }): Error {
+  if (error.code === "ECONNREFUSED") error.message = "Connection refused";
+  return error.code === "ECONNRESET" ? new Error(HANDSHAKE_CLOSED, { cause: error }) : error;
 }
 
 function createContext({ ca, cert, key }: Credentials): SecureContext {
