@@ -108,12 +108,6 @@ export class AttemptErrors {
       );
     }
     if (kinds.size === 1 && kinds.has("unreachable")) {
-      if (attemptErrors.every(([, { reason }]) => reason === "wrongPort")) {
-        return new UnreachableError(
-          `wrong port${formatAttemptErrors(attemptErrors)}: use the node's client_port (default 9001)`,
-          "wrongPort",
-        );
-      }
       return new UnreachableError(
         `cannot reach the cluster ${after}: start the nodes, or check the addresses`,
       );
@@ -133,9 +127,6 @@ function formatAttemptErrors(
 function toAttemptError(attempt: Attempt, atMs: number): AttemptError | undefined {
   if (attempt.kind === "unreachable" && attempt.atConnectionLimit) {
     return { kind: "tooManyConnections", text: `: ${attempt.reason}`, atMs };
-  }
-  if (attempt.kind === "unreachable" && attempt.isWrongPort) {
-    return { kind: "unreachable", text: `: ${attempt.reason}`, reason: "wrongPort", atMs };
   }
   if (attempt.kind !== "responded") {
     return { kind: isSlow(attempt) ? "slow" : attempt.kind, text: `: ${attempt.reason}`, atMs };

@@ -21,8 +21,9 @@ import {
   RequestError,
   SessionLostError,
   UnauthenticatedError,
+  UnreachableError,
 } from "../errors.ts";
-import { isSameServer, type ServerAddress } from "../transport/platform.ts";
+import { formatServerAddress, isSameServer, type ServerAddress } from "../transport/platform.ts";
 
 /** The result of one attempt. */
 export type Attempt =
@@ -100,6 +101,8 @@ export class RetryPolicy {
   #triedSincePause: ServerAddress[] = [];
   /** Servers that belong to another cluster. */
   readonly #foreignServers: ServerAddress[] = [];
+  /** What was found at each address that is not a client port. */
+  readonly #wrongPorts = new Map<string, string>();
   #redirectsInARow = 0;
   #busyCount = 0;
   #pauseCount = 0;
@@ -123,7 +126,7 @@ export class RetryPolicy {
     this.#triedSincePause.push(server);
     switch (attempt.kind) {
       case "unreachable":
-        return this.#next(server);
+        return attempt.isWrongPort ? this.#afterWrongPort(server, attempt.reason) : this.#next(server);
       case "fatal":
         return {
           kind: "fail",
@@ -217,6 +220,14 @@ export class RetryPolicy {
     if (!isAmong(server, this.#foreignServers)) this.#foreignServers.push(server);
     if (this.#servers.some((known) => !isAmong(known, this.#foreignServers))) return this.#next(server);
     return { kind: "fail", error: this.#failure(ClusterMismatchError, message) };
+  }
+
+  #afterWrongPort(server: ServerAddress, reason: string): Decision {
+    const found = this.#wrongPorts.set(formatServerAddress(server), reason);
+    if (this.#servers.some((known) => !found.has(formatServerAddress(known)))) return this.#next(server);
+    const ports = [...found].map((entry) => entry.join(": ")).join(", ");
+    const message = `wrong port (${ports}): use the node's client_port (default 9001)`;
+    return { kind: "fail", error: this.#failure(UnreachableError, message, "wrongPort") };
   }
 
   #failure(

@@ -213,3 +213,14 @@ Deno.test("RetryPolicy fails with SessionLostError on an evicted session", () =>
   assert(decision.kind === "fail");
   assertInstanceOf(decision.error, SessionLostError);
 });
+
+Deno.test("a request fails without waiting once every server has proved to be the wrong kind of port", () => {
+  const wrong: Attempt = { kind: "unreachable", reason: "this is an HTTP port", isWrongPort: true };
+  for (const [first, name] of [[REFUSED, "UnreachableError"], [SILENT, "OutcomeUnknownError"]] as const) {
+    const policy = write([A, B]);
+    assertEquals([policy.after(A, first).kind, policy.after(B, wrong).kind], ["try", "pause"]);
+    const decision = policy.after(A, wrong);
+    assert(decision.kind === "fail");
+    assertEquals([decision.error.name, decision.error.reason], [name, "wrongPort"]);
+  }
+});
