@@ -93,9 +93,8 @@ export function mutantTable(results: readonly MutantResult[], screen: Screen): s
     mutant.name,
     killed?.failure.invariant ?? { text: "SURVIVES", style: "bad" },
     seeds,
-    mutant.origin,
   ]);
-  return table(["mutant", "killed by", "seeds", "found in"], rows, screen);
+  return table(["mutant", "killed by", "seeds"], rows, screen);
 }
 
 function faultTable(tally: CampaignTotals, screen: Screen): string {
