@@ -128,18 +128,23 @@ function maxCommitIndex(statuses: readonly NodeStatus[]): number {
   return Math.max(0, ...statuses.map(({ commitIndex }) => commitIndex ?? 0));
 }
 
+const BOOTSTRAPPING = "no leader is known (a new cluster waits for all its members to start)";
+
+/** New nodes have the `rejoining` role until they know that their peers are new too. */
+function isBootstrapping(statuses: readonly NodeStatus[]): boolean {
+  const running = statuses.filter(({ reachable }) => reachable);
+  return running.length > 0 &&
+    running.every(({ role, term, clusterUid }) => role === "rejoining" && term === 0 && clusterUid === null);
+}
+
 function findLeaderProblem(statuses: readonly NodeStatus[]): string | undefined {
   if (statuses.some(({ leader }) => leader !== null)) return undefined;
-  const running = statuses.filter(({ reachable }) => reachable);
-  const isBootstrapping = running.length > 0 &&
-    running.every(({ role, term }) => role === "rejoining" && term === 0);
-  return isBootstrapping
-    ? "no leader is known (a new cluster waits for all its members to start)"
-    : "no leader is known";
+  return isBootstrapping(statuses) ? BOOTSTRAPPING : "no leader is known";
 }
 
 /** Returns undefined if there is a leader and all other members follow it and have applied `committed`. */
 function findHealthProblem(statuses: readonly NodeStatus[], committed: number): string | undefined {
+  if (isBootstrapping(statuses)) return BOOTSTRAPPING;
   const [item, ...others] = statuses.filter(({ clusterUid }) => clusterUid !== null);
   const foreign = others.find(({ clusterUid }) => clusterUid !== item?.clusterUid);
   if (foreign !== undefined) return `nodes ${item?.node} and ${foreign.node} belong to different clusters`;
@@ -192,7 +197,7 @@ export function statusTable(
       const { node, term, commitIndex, lastApplied, keys, bytes, freeBytes, uptimeMs, version } = status;
       return [
         node ?? "?",
-        roleCell(status),
+        roleCell(status, isBootstrapping(statuses)),
         term,
         commitIndex,
         lastApplied,
@@ -254,9 +259,10 @@ function machineCell({ machine, machineVersion }: NodeStatus): Cell {
   return machineVersion === null ? machine : `${machine} ${machineVersion}`;
 }
 
-function roleCell({ reachable, rejection, role, member }: NodeStatus): Cell {
+function roleCell({ reachable, rejection, role, member }: NodeStatus, isNewCluster: boolean): Cell {
   if (rejection !== null) return { text: REJECTION_LABELS[rejection], style: "warning" };
   if (!reachable || role === null) return { text: "down", style: "bad" };
+  if (isNewCluster) return { text: "waiting for peers", style: "warning" };
   if (role === "leader") return { text: role, style: "good" };
   if (member === null) return { text: `${role}, not a member`, style: "warning" };
   if (role !== "follower") return { text: role, style: "warning" };

@@ -192,9 +192,15 @@ statusTest("client status exits with 8 when no node responds", async () => {
 });
 
 statusTest("client status reports that a new cluster waits for all its members", async ({ first }) => {
-  first.handler = () => report(1, { leader: 0, term: 0, role: "rejoining" });
-  const { exitCode, err } = await run("client", "--server", formatServerAddress(first.address), "status");
+  first.handler = () => report(1, { leader: 0, term: 0, role: "rejoining", clusterUid: "" });
+  const { exitCode, out, err } = await run(
+    "client",
+    "--server",
+    formatServerAddress(first.address),
+    "status",
+  );
   assertEquals(exitCode, 8);
+  assertEquals(parseTable(out)[1]?.[1], "waiting for peers");
   golden("bootstrap", err);
 });
 
