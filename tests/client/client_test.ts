@@ -423,8 +423,8 @@ netTest(
       { type: "GetResponse", ...NO_METADATA, found: true, value: VALUE, ...AGE } as const,
       PUT_DONE,
     ];
-    const server = serve(() => replies.shift() ?? "silence");
-    using client = createClient([server]);
+    const reply = () => replies.shift() ?? "silence";
+    using client = createClient([serve(reply), serve(reply)]); // a sole HTTP port is not retried
     assertEquals(await client.put("k", "v"), { index: 5 });
   },
 );
