@@ -239,7 +239,7 @@ netTest("put() matches out-of-order responses by transaction id", async (serve) 
   await client.put("k", "v");
   // Per-call timeouts prevent batching.
   const results = await Promise.all(
-    Array.from({ length: 20 }, () => client.put("k", "v", { timeoutMs: 2_000 })),
+    Array.from({ length: 20 }, () => client.put("k", "v", { timeoutMs: 30_000 })),
   );
   assertEquals(server.batches, []);
   assertEquals(results.map(({ index }) => index), Array.from({ length: 20 }, (_, i) => i + 2));

@@ -6,6 +6,7 @@
 import type { StartNodeOptions } from "../../src/server/mod.ts";
 import type { RecordedLog } from "../node/recorded_log.ts";
 import { InProcessCluster } from "../node/in_process_cluster.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 
 export interface TextResponse {
   readonly status: number;
@@ -19,6 +20,14 @@ export class HttpCluster extends InProcessCluster {
 
   override start(node: number, options: Partial<StartNodeOptions> = {}) {
     return super.start(node, { newCluster: true, ...options });
+  }
+
+  /** Call it before stopping a node: one that missed the bootstrap cannot vote until a leader has admitted it. */
+  async untilReady(): Promise<void> {
+    for (const { id } of this.config.nodes) {
+      const isReady = async () => (await this.get(id, "/readyz")).status === 200;
+      await eventually(`node ${id} to be ready`, WAIT_TIMEOUT_MS, isReady);
+    }
   }
 
   async get(node: number, path: string): Promise<TextResponse> {

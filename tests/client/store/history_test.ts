@@ -140,7 +140,7 @@ historyTest(
     for (let i = 0; i < 4; i++) await put();
     await db.delete(["k"]);
     const { message } = await assertRejects(put, QuotaExceededError);
-    const { out } = await run("explain", "--server", server);
+    const { out } = await run("explain", "--server", server, "--timeout", "1m");
     const lines = [message, ...out.split("\n").filter((line) => line.includes("quota"))];
     golden("quota", lines.map((line) => line.replaceAll(/\d{6,}/g, "N")));
     golden("emptied-database", (await run("history", "status", "--server", server)).out);

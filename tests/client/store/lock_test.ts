@@ -16,7 +16,7 @@ import {
 } from "../../../src/client/mod.ts";
 import { parseAddresses } from "../../../src/client/store/connect.ts";
 import { errorResponse } from "../fake_server.ts";
-import { SocketTime } from "../fake_time.ts";
+import { SocketTime, TickingTime } from "../fake_time.ts";
 import { StoreCluster } from "../store_cluster.ts";
 import { goldenFile } from "../../../tools/golden.ts";
 import expected from "./testdata/lock.golden" with { type: "text" };
@@ -125,8 +125,9 @@ lockTest(
 
 lockTest(
   "a timed-out or aborted waiter leaves the queue, and other locks are unaffected",
-  async (_cluster, newClient) => {
-    const [client, other] = [await newClient(), await newClient()];
+  async (cluster, newClient) => {
+    const client = await newClient();
+    await using other = await connect(cluster.addresses, { platform: new TickingTime() });
     const lock = await client.lock("deploy");
     await assertRejects(
       () => other.lock("deploy", { timeoutMs: 50 }),

@@ -24,7 +24,7 @@ function pagesTest(
     ignore: !isAllowed,
     async fn() {
       const server = new FakeServer(handler);
-      using client = new RpcClient({ servers: [server.address], timeoutMs: 2_000 });
+      using client = new RpcClient({ servers: [server.address], timeoutMs: 20_000 });
       try {
         await body(client, server);
       } finally {

@@ -5,6 +5,7 @@ import { Counter } from "../../../examples/counter/counter.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { testOnLoopback, untilLeader } from "../../node/loopback.ts";
 import { HttpCluster, HttpNode } from "../http_node.ts";
+import { WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
 
 interface MetricFamily {
   readonly name: string;
@@ -19,7 +20,9 @@ interface MetricFamily {
 
 testOnLoopback("/metrics is accepted by a third-party parser and reflects the workload", async () => {
   await using node = await HttpNode.start();
-  using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }] });
+  // A retried put would be counted twice.
+  const timeouts = { timeoutMs: WAIT_TIMEOUT_MS, attemptTimeoutMs: WAIT_TIMEOUT_MS };
+  using client = new RpcClient({ servers: [{ host: "127.0.0.1", port: node.clientPort }], ...timeouts });
   await untilLeader(node.log);
   for (let i = 0; i < 20; i++) await client.put(`key ${i}`, "value");
   const { text } = await node.get("/metrics");

@@ -4,7 +4,6 @@
  * @module
  */
 import { assert } from "@std/assert";
-import { eventually, WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
 import { HttpCluster } from "../http_node.ts";
 import { type Token, writeTokens } from "../token_files.ts";
 
@@ -29,11 +28,7 @@ export class ApiCluster extends HttpCluster {
     const cluster = new ApiCluster(nodeCount, settings);
     await writeTokens(cluster.tokensFile, TOKENS);
     await Promise.all(cluster.config.nodes.map(({ id }) => cluster.startWithTokens(id, true)));
-    // A node that missed the bootstrap cannot vote until a leader has admitted it.
-    for (const { id } of cluster.config.nodes) {
-      const isReady = async () => (await cluster.get(id, "/readyz")).status === 200;
-      await eventually(`node ${id} to be ready`, WAIT_TIMEOUT_MS, isReady);
-    }
+    await cluster.untilReady();
     return cluster;
   }
 

@@ -4,6 +4,7 @@ import { Ajv2020 } from "ajv/2020";
 import { connect, HistoryClient, RpcClient, runtimePlatform, StoreCalls } from "../../../src/client/mod.ts";
 import { ApiCluster, type Call, readChanges } from "./api_cluster.ts";
 import { slowTest } from "../../../tools/slow.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../../chaos/waiting.ts";
 
 interface Body {
   readonly content?: Record<string, { schema: object }>;
@@ -254,6 +255,9 @@ slowTest("the server and its OpenAPI document agree", async () => {
   );
   for (const view of ["status", "explain", "events", "overview"]) await call(200, `GET /v1/${view}`);
   assertEquals((await call(200, "DELETE /v1/members/3")).members.length, 2);
+  // The leader aborts a transfer after one election timeout, which a slow fsync on the target can exceed.
+  const transfer = async () => (await cluster.json("POST /v1/transfer", { json: { node } })).leader === node;
+  await eventually(`node ${node} to lead`, WAIT_TIMEOUT_MS, transfer);
   assertEquals(await call(200, "POST /v1/transfer", { json: { node } }), { leader: node });
 
   assertEquals([...documented.difference(observed)], [], "documented, but not observed");

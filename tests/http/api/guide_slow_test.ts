@@ -26,6 +26,7 @@ Deno.test(
     await Promise.all([1, 2].map((node) => cluster.start(node)));
     const steps = [...GUIDE.matchAll(/^\$ (.*(?:\n {4}.*)*)\n([^]*?)(?=^\$ |^```)/gm)];
     const script = steps.map(([, command]) => command).join("\necho @@\n")
+      .replace("--max-time 2 ", "--max-time 6 ") // a pause of the nodes must not end the watch before its event
       .replaceAll(/:910(\d)/g, (_, node) => `:${cluster.config.nodes[node - 1]?.httpPort}`);
     const { stdout } = await new Deno.Command("sh", { args: ["-c", script], env: { no_proxy: "*" } })
       .output();

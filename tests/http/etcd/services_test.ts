@@ -22,6 +22,7 @@ async function start(stack: AsyncDisposableStack, nodeCount: number, settings = 
 slowTest("lock waiters survive leader changes, and leave the queue when they give up", async () => {
   await using stack = new AsyncDisposableStack();
   const { cluster, client } = await start(stack, 3);
+  await cluster.untilReady();
   for (const ID of [1, 2, 3]) await client.grpc("lease/grant", { ID, TTL: 999 });
   const { key } = await client.grpc("lock/lock", { name, lease: 1 });
   assertEquals((await client.grpc("lock/lock", { name, lease: 2 }, { "grpc-timeout": "200m" })).code, 4);

@@ -17,7 +17,7 @@ class Peer implements AsyncDisposable {
   readonly #links: PeerLink[] = [];
   /** The peer does not read until this resolves. */
   reads: Promise<void> = Promise.resolve();
-  pauseMs = 0;
+  beforeRead: (() => Promise<void>) | undefined;
 
   constructor() {
     void this.#acceptAll();
@@ -62,7 +62,7 @@ class Peer implements AsyncDisposable {
     try {
       for (;;) {
         await this.reads;
-        if (this.pauseMs > 0) await pause(this.pauseMs);
+        await this.beforeRead?.();
         const count = await connection.read(buffer);
         if (count === null) break;
         seen.count += count;
@@ -185,13 +185,15 @@ testOnLoopback(
   "PeerLink does not time out a slow peer that makes progress",
   async () => {
     await using peer = new Peer();
-    peer.pauseMs = 25;
-    const link = peer.link({ stallMs: 1_500 });
+    // Only reads advance the clock, so a pause of this process does not look like a stalled peer.
+    const time = new FakeTime();
+    peer.beforeRead = () => time.pass(25);
+    const link = peer.link({ stallMs: 1_500, platform: withClock(time) });
     const bytes = 24 * 1024 * 1024;
-    const startMs = performance.now();
+    const startMs = time.now();
     link.send(new Uint8Array(bytes));
     await until(() => peer.received === bytes || peer.losses.length > 0, "all bytes arrive", 60_000);
-    const elapsedMs = performance.now() - startMs;
+    const elapsedMs = time.now() - startMs;
     assertEquals(peer.losses, []);
     assertEquals(elapsedMs > 1_500, true, `took ${elapsedMs} ms: too fast to exercise the timeout`);
   },
