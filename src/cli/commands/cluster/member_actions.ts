@@ -3,7 +3,14 @@
  *
  * @module
  */
-import { formatServerAddress, type MemberAddress, type MembersResponse } from "../../../client/mod.ts";
+import {
+  FailedPreconditionError,
+  formatServerAddress,
+  type MemberAddress,
+  type MembersResponse,
+  pause,
+  runtimePlatform,
+} from "../../../client/mod.ts";
 import { probeOptions } from "../client/client_targets.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { EXIT_CODES } from "../../errors.ts";
@@ -12,6 +19,12 @@ import { jsonLine, snakeCase } from "../../formats/json.ts";
 import { formatSize } from "../../formats/render.ts";
 import { table } from "../../terminal/table.ts";
 import { parseMemberAddress, parseMemberId } from "../../values.ts";
+import { createWaitNotice } from "../../wait_notice.ts";
+
+/** Few and far apart, because each attempt holds up writes. */
+const TRANSFER_ATTEMPTS = 4;
+const TRANSFER_PAUSE_MS = 750;
+const TRANSIENT_TRANSFER_REASONS = ["transferTimeout", "transferInProgress", "unreachableNode"];
 
 export async function ping({ client, io, isJson }: ActionContext): Promise<number> {
   const { node, role, leader } = await client.ping();
@@ -68,15 +81,41 @@ export async function move(context: ActionContext, words: readonly string[]): Pr
   return printMembers(context, await context.client.move(id, address));
 }
 
-export async function transfer(
-  { client, io, isJson }: ActionContext,
-  words: readonly string[],
-): Promise<number> {
+export async function transfer(context: ActionContext, words: readonly string[]): Promise<number> {
+  const { client, io, isJson } = context;
   const [word] = words;
   const to = word === undefined ? 0 : parseMemberId(word);
-  const { leader } = await client.transfer(to);
+  // Without a target, a retry could move leadership twice, and back to where it was.
+  const leader = to === 0 ? (await client.transfer()).leader : await transferWithRetries(context, to);
   io.out(isJson ? jsonLine({ leader }) : `leader is node ${leader}\n`);
   return to === 0 || leader === to ? EXIT_CODES.success : EXIT_CODES.failure;
+}
+
+/** A leader abandons a transfer after about one election timeout, which a single slow fsync can exceed. */
+async function transferWithRetries(
+  { client, io, args, timeoutMs }: ActionContext,
+  to: number,
+): Promise<number> {
+  const platform = io.platform ?? runtimePlatform();
+  const deadlineMs = platform.now() + timeoutMs;
+  const remainingMs = () => Math.max(1, Math.ceil(deadlineMs - platform.now()));
+  const notify = createWaitNotice(io, args);
+  let unknownOutcome: FailedPreconditionError | undefined;
+  for (let attempt = 1;; attempt++) {
+    const isLast = () => attempt === TRANSFER_ATTEMPTS || remainingMs() < 2 * TRANSFER_PAUSE_MS;
+    try {
+      const { leader } = await client.transfer(to, { timeoutMs: attempt === 1 ? timeoutMs : remainingMs() });
+      if (leader === to || isLast()) return leader;
+      notify(`node ${leader} was elected instead of node ${to}`);
+    } catch (error) {
+      const isTransient = error instanceof FailedPreconditionError &&
+        TRANSIENT_TRANSFER_REASONS.includes(error.reason);
+      if (!isTransient || isLast()) throw unknownOutcome ?? error;
+      if (error.mayHaveTakenEffect) unknownOutcome = error;
+      notify(error.message);
+    }
+    await pause(platform, TRANSFER_PAUSE_MS);
+  }
 }
 
 function parseMember([id = "", address = ""]: readonly string[]): [number, MemberAddress] {

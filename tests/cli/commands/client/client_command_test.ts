@@ -21,7 +21,7 @@ import {
 } from "../../capture.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/client_command.golden" with { type: "text" };
-import { TickingTime } from "../../../client/fake_time.ts";
+import { IdleAdvancingTime, TickingTime } from "../../../client/fake_time.ts";
 import { encodeRecord } from "../../../../src/kv/results.ts";
 
 const golden = goldenFile(import.meta, expected);
@@ -371,5 +371,26 @@ netTest("a node id can refer to a member added after the configuration was writt
   } finally {
     Deno.removeSync(config);
     await later.stop();
+  }
+});
+
+netTest("leader transfer retries transient failures a few times, and only with a target", async (server) => {
+  const elected = (leader: number): ClientResponse => ({ type: "TransferResponse", leader });
+  const late = errorResponse("failedPrecondition", { reason: "transferTimeout", outcome: "unknown" });
+  const silent = errorResponse("failedPrecondition", { reason: "unreachableNode" });
+  const cases: [args: string[], responses: ClientResponse[], exitCode: number, output: RegExp][] = [
+    [["3"], [silent, late, elected(1), elected(3)], 0, /"leader":3/],
+    [["3"], [late, silent, silent, silent], 1, /"outcome":"unknown"/],
+    [["3", "--timeout", "1s"], [silent], 1, /failedPrecondition/],
+    [["3"], [errorResponse("failedPrecondition", { reason: "learner" })], 1, /failedPrecondition/],
+    [[], [late], 1, /"outcome":"unknown"/],
+  ];
+  const command = ["leader", "transfer", "--json", "--server", formatServerAddress(server.address)];
+  for (const [args, responses, expectedCode, output] of cases) {
+    server.handler = () => responses.shift() ?? elected(3);
+    const platform = new IdleAdvancingTime();
+    const { exitCode, out, err } = await platform.during(runWith({ platform }, ...command, ...args));
+    assertEquals([exitCode, responses], [expectedCode, []], err);
+    assertMatch(out + err, output);
   }
 });
