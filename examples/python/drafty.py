@@ -117,6 +117,7 @@ class Client:
         deadline = time.monotonic() + self.timeout
         tried = set()  # since the last backoff
         followed = set()  # redirect targets
+        foreign = set()  # servers of another cluster
         failure, reason = NotDone, "timed out before the first attempt"
         while deadline - time.monotonic() > 0.05:
             tried.add(self.server)
@@ -147,6 +148,10 @@ class Client:
                 failure = Unknown
             if code in ("badRequest", "failedPrecondition", "unauthenticated", "forbidden"):
                 break
+            if code == "clusterMismatch":
+                foreign.add(self.server)
+                if foreign.issuperset(self.servers):
+                    break
             if code in ("busy", "noSpace"):
                 time.sleep(min(response["retryAfterMs"] / 1000, max(0, deadline - time.monotonic())))
                 tried.clear()

@@ -104,7 +104,7 @@ def writes(*servers):
         client.sequence, client.has_session = 7, True
         client.put(b"number", b"the last")
         emit(role=client.ping()["role"], leader=client.status()["leader"], sequence=client.sequence, cluster=client.cluster)
-    with drafty.Client(*servers, timeout=0.5, cluster="0" * 32) as foreign_client:
+    with drafty.Client(*servers, timeout=30, cluster="0" * 32) as foreign_client:
         try:
             foreign_client.put(b"number", b"of another cluster")
         except drafty.NotDone as error:
