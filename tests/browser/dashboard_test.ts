@@ -5,6 +5,7 @@ import { connect } from "../../src/client/mod.ts";
 import { ApiCluster, TOKENS } from "../http/api/api_cluster.ts";
 import { writeTokens } from "../http/token_files.ts";
 import { browserTest, checkScreens, openPage } from "./browser.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 
 /** Fails the test if the page contacts another origin or violates its content security policy. */
 async function openDashboard(browser: Browser, cluster: ApiCluster): Promise<Page> {
@@ -50,7 +51,11 @@ browserTest("the dashboard follows a cluster through failures and runs admin act
   await page.getByRole("alert").waitFor();
   await checkScreens(page, "wrong-token");
   await signIn(page, "admin-token\u200b"); // as pasted from a chat
-  await page.locator(".health.healthy").waitFor();
+  // Slow fsyncs during startup make a node unhealthy until it has measured a fast one.
+  await eventually("a healthy cluster", WAIT_TIMEOUT_MS, async () => {
+    await cluster.json("DELETE /v1/kv/missing");
+    return await page.locator(".health.healthy").waitFor({ timeout: 3_000 }).then(() => true, () => false);
+  });
   await waitForText(page, "Fault tolerance", "1 more failure");
   await waitForText(page, "Last backup", "Never");
   assertMatch(await page.locator(".session").innerText(), /admin[^]*node 1/);

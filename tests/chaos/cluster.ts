@@ -40,6 +40,8 @@ export class TestCluster implements AsyncDisposable {
   readonly unexpectedExits: string[] = [];
   /** Number of `new-state` console commands delivered. */
   roleRequests = 0;
+  /** For status requests, if the nodes require a token. */
+  statusToken: string | undefined;
 
   readonly #storage: TestClusterOptions["storage"];
   #nodes: readonly NodeProcess[];
@@ -180,12 +182,18 @@ export class TestCluster implements AsyncDisposable {
       servers: [{ host, port: clientPort }],
       timeoutMs: STATUS_TIMEOUT_MS,
       oneShot: true,
+      token: this.statusToken,
     });
     try {
       return await client.status();
     } catch {
       return undefined;
     }
+  }
+
+  /** Unlike {@linkcode status}, outlasts a stall. */
+  waitForStatus(id: number): Promise<NodeStatus> {
+    return eventually(`the status of node ${id}`, SETTLE_TIMEOUT_MS, () => this.status(id));
   }
 
   /** Returns the status of every node that responds. */

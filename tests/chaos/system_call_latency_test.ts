@@ -114,6 +114,11 @@ await testWithStrace("a silently lost disk write is detected on restart", async 
     await cluster.waitForEqualApplied();
     assertEquals(Deno.readFileSync(path), damaged, "a damaged log must not be modified");
     assertEquals(follower.countLogged({ event: "disk_damaged", text: /byte \d+/ }), 1);
+    await eventually(
+      "the admission to be logged",
+      WRITABLE_LIMIT_MS,
+      () => follower.countLogged(admitted) > admittedBefore,
+    );
     assertEquals(follower.countLogged(admitted), admittedBefore + 1);
     assertEquals(new TextDecoder().decode(await client.get("key")), "after");
   });
@@ -128,10 +133,12 @@ testOnProcesses(
     await cluster.waitForLeader();
     using client = cluster.client({ timeoutMs: 1_000 });
     const acknowledged: Acknowledged[] = [];
-    let rejection: Error | undefined;
-    for (let count = 0; rejection === undefined; count++) {
+    for (let count = 0, isFull = false; !isFull; count++) {
       const value = `${count} ${"x".repeat(1_500)}`;
-      await put(client, value).then((write) => acknowledged.push(write), (error: Error) => rejection = error);
+      await put(client, value).then(
+        (write) => acknowledged.push(write), // A stall can also exceed the short timeout.
+        async () => isFull = (await cluster.waitForStatus(1)).writeBlock !== "none",
+      );
       assertLess(count, 1_000);
     }
     await assertRejects(() => client.put("key", "no space"), NoSpaceError);

@@ -55,7 +55,8 @@ export async function transferLeadership(client: RpcClient, to = 0): Promise<{ l
     WAIT_TIMEOUT_MS,
     async () => {
       try {
-        return await client.transfer(to);
+        const result = await client.transfer(to);
+        return (to === 0 || result.leader === to) && result; // another node can win the election
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
       }

@@ -48,9 +48,13 @@ export async function runWith(
   return { exitCode, out, err: withoutWaitNotices(err) };
 }
 
-/** Any command prints these on a busy host. `wait_notice_test.ts` checks them. */
+/** Removes the notices and progress lines that appear on a busy host. `wait_notice_test.ts` checks the notices. */
 export function withoutWaitNotices(stderr: string): string {
-  return stderr.replaceAll(/^waiting for the cluster: .*\n/gm, "");
+  return stderr.replaceAll(/^waiting for the cluster: .*\n/gm, "")
+    .replaceAll(
+      /^[\d/]+ (keys (compared|exported|imported|reverted|read from history)|MB backed up)\n/gm,
+      "",
+    );
 }
 
 /** Asserts that the command exited with `expectedCode` and left stdout empty. Returns stderr. */

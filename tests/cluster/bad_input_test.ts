@@ -50,7 +50,7 @@ testOnProcesses("a node closes malformed and idle connections and keeps serving"
     // 2,000 closed connections produce one line per reason and port, plus periodic summaries.
     await assertLogged(node, { warning: / (idle|capacity)$/ }, { upTo: 16 });
     assertGreater(writing.count, acknowledgedBefore);
-    assertEquals((await cluster.status(node.id))?.node, node.id);
+    assertEquals((await cluster.waitForStatus(node.id)).node, node.id);
     await writing.stop();
     await assertAllAgree(cluster, []);
   });

@@ -56,7 +56,7 @@ testOnProcesses("without a quorum, every request fails with noLeader", async () 
     await eventually(
       "the leader to step down",
       10_000,
-      async () => (await cluster.status(leader))?.role !== "leader",
+      async () => (await cluster.waitForStatus(leader)).role !== "leader",
     );
     using minorityClient = cluster.client({ timeoutMs: 1_000 });
     const rejections = await Promise.all([
@@ -69,7 +69,7 @@ testOnProcesses("without a quorum, every request fails with noLeader", async () 
       assertEquals(code, "noLeader");
       assert(!message.includes("\n"), message);
     }
-    assertEquals((await cluster.status(leader))?.role === "leader", false);
+    assertEquals((await cluster.waitForStatus(leader)).role === "leader", false);
     await Promise.all(followers.map((node) => node.start()));
     assertEquals(decoder.decode(await client.get("key")), "value");
     await assertAllAgree(cluster, acknowledged);

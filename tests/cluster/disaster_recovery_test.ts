@@ -94,7 +94,7 @@ testOnProcesses("drafty recover forces a new cluster from one node, which other 
     // The commit index is persisted only with the next write, and a slow follower batches several writes.
     await fill(cluster, 1);
     await cluster.waitForEqualApplied();
-    const before = await cluster.status(1);
+    const before = await cluster.waitForStatus(1);
     await cluster.killAll();
     const [first, second] = [cluster.node(1), cluster.node(2)];
     const directory = `${cluster.dataDirectory}/1`;
@@ -124,8 +124,8 @@ testOnProcesses("drafty recover forces a new cluster from one node, which other 
     assert(index > 2 ** 32, `${index}`);
 
     // Nodes of the old cluster are rejected.
-    const after = await cluster.status(1);
-    assert(before !== undefined && after !== undefined && before.clusterUid !== after.clusterUid);
+    const after = await cluster.waitForStatus(1);
+    assert(before.clusterUid !== after.clusterUid);
     await second.start();
     await eventually(
       "node 1 to reject node 2",

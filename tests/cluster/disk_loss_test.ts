@@ -78,8 +78,10 @@ testOnProcesses("a node with a wiped disk does not vote until both peers are rea
     await cluster.node(other).kill();
     Deno.removeSync(`${cluster.dataDirectory}/${id}`, { recursive: true });
     await cluster.node(id).start();
+    // This takes longer if earlier stalls have lengthened the election timeout.
+    await eventually("the leader to step down", TIMEOUT_MS, async () => await cluster.leader() === undefined);
     await new Promise((resolve) => setTimeout(resolve, 1_500));
-    assertEquals((await cluster.status(id))?.role, "rejoining");
+    assertEquals((await cluster.waitForStatus(id)).role, "rejoining");
     assertEquals(await cluster.leader(), undefined);
     await cluster.node(other).start();
     await cluster.waitForEqualApplied();

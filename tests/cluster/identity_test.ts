@@ -182,9 +182,9 @@ function assertStartupError({ code, output }: ProcessResult, exitCode: number, r
 testOnProcesses("a client never writes to the wrong cluster", async () => {
   await withCluster({ nodeCount: 1, clusterId: "shop" }, async (shop) => {
     await withCluster({ nodeCount: 1, clusterId: "shop" }, async (other) => {
-      using client = shop.client({ timeoutMs: 3_000 });
+      using client = shop.client();
       await client.put("key", "right cluster");
-      const { clusterUid = "" } = await shop.status(1) ?? {};
+      const { clusterUid } = await shop.waitForStatus(1);
       assertMatch(clusterUid, /^[0-9a-f]{32}$/);
 
       // Another cluster with the same name takes over the address.
@@ -218,7 +218,7 @@ testOnProcesses("a client never writes to the wrong cluster", async () => {
           "--config",
           config,
           "--timeout",
-          "2s",
+          "20s",
         ]);
         assertEquals(code, 7, output);
       }

@@ -215,6 +215,7 @@ testOnProcesses(
         TIMEOUT_MS,
         () => cluster.node(5).countLogged(promoted) > 0,
       );
+      await cluster.waitForEqualApplied(); // the promotion is logged before it is on disk
       // Remove one node while it is down and the other while it is running.
       await cluster.node(5).kill();
       assertEquals((await drafty(cluster, leader, "deregister", "5")).code, 0);
@@ -253,7 +254,8 @@ async function assertNoElection(
 }
 
 async function leaderViews(cluster: TestCluster): Promise<{ node: number; term: number; leader: number }[]> {
-  return (await cluster.statuses()).map(({ node, term, leader }) => ({ node, term, leader }));
+  const statuses = await Promise.all(cluster.nodes.map(({ id }) => cluster.waitForStatus(id)));
+  return statuses.map(({ node, term, leader }) => ({ node, term, leader }));
 }
 
 /** Waits for a leader first, so that the initial election does not count as write latency. */

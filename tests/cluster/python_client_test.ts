@@ -13,6 +13,7 @@ import { processProblem, testOnProcesses } from "../chaos/registration.ts";
 import type { Acknowledged } from "../chaos/stored_logs.ts";
 import { errorResponse, FakeServer } from "../client/fake_server.ts";
 import { assertAllAgree } from "../end_to_end/agreement.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const SCRIPT = fileURLToPath(new URL("python_client.py", import.meta.url));
@@ -110,11 +111,15 @@ testOnProcesses(
     const unresponsive = new FakeServer(() => "silence");
     unresponsive.handleHello = () => ({ type: "HelloResponse", node: 1, clusterId: "t", clusterUid: "" });
     const [closedPort = 0] = freePorts("127.0.0.1", 1);
-    const results = await runDriver(
-      "failures",
-      `127.0.0.1:${closedPort}`,
-      formatServerAddress(unresponsive.address),
-    );
+    // If the handshake uses up the short timeout, the write is never sent.
+    const results = await eventually("the write to be sent", WAIT_TIMEOUT_MS, async () => {
+      const results = await runDriver(
+        "failures",
+        `127.0.0.1:${closedPort}`,
+        formatServerAddress(unresponsive.address),
+      );
+      return unresponsive.requests.length > 0 && results;
+    });
     assertEquals(results.map(({ failure }) => failure), ["NotDone", "Unknown"]);
     assertStringIncludes(`${results[0]?.message}`, `127.0.0.1:${closedPort}`);
     await unresponsive.stop();

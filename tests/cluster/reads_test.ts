@@ -7,7 +7,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { RpcClient } from "../../src/client/mod.ts";
 import { withCluster } from "../chaos/cluster.ts";
 import { testOnProcesses } from "../chaos/registration.ts";
-import { WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { getStale } from "../client/raw_reads.ts";
 
 const decoder = new TextDecoder();
@@ -45,7 +45,11 @@ testOnProcesses("an isolated follower serves only stale reads and reports their 
       readFrom: "any",
       timeoutMs: WAIT_TIMEOUT_MS,
     });
-    const fresh = await getStale(reader, "key");
+    // The bound needs a round trip to the leader, and grows during a stall.
+    const fresh = await eventually("a low staleness bound", WAIT_TIMEOUT_MS, async () => {
+      const read = await getStale(reader, "key");
+      return (read.ageMs ?? Infinity) < 900 && read;
+    });
     assertEquals(decoder.decode(fresh.value), "old");
     assert(fresh.ageMs !== undefined);
     const alive = cluster.nodes.find(({ id }) => id === leader);

@@ -93,6 +93,7 @@ testOnProcesses("history works with tokens, restarts, snapshots, recover, restor
   const addToken = (role: string, ...scope: string[]) =>
     drafty("token", "add", role, "--role", role, ...scope, ...config);
   const admin = await addToken("admin");
+  cluster.statusToken = admin;
   const reader = await addToken("read");
   const scoped = await addToken("write", "--db", "etcd", "--prefix", "app/");
   Deno.writeTextFileSync(`${directory}/admin.token`, admin, { mode: 0o600 });
@@ -141,7 +142,10 @@ testOnProcesses("history works with tokens, restarts, snapshots, recover, restor
   const large = client.database("large");
   await large.history.enable();
   for (const byte of [1, 2, 3]) await large.put(["k"], new Uint8Array(MAX_VALUE_BYTES).fill(byte));
-  for (const node of ["1", "2"]) await cli("snapshot", "--node", node);
+  for (const node of [1, 2]) {
+    await cluster.waitUntilFollows(node);
+    await cli("snapshot", "--node", `${node}`);
+  }
   await cluster.killAll();
   await cluster.startAll();
   await forEachDatabase(client, assertRetained);
@@ -166,7 +170,7 @@ testOnProcesses("history works with tokens, restarts, snapshots, recover, restor
   await forEachDatabase(client, (db, key) => db.put(key, "d"));
   assertEquals(await take(liveWatch, 1), [[5, "c", "d"]]);
   await cli("export", "--everything", `${directory}/export`);
-  await cli("status", "--wait", "healthy");
+  await cluster.waitForEqualApplied(); // a healthy node 3 may have applied writes that are not on its disk yet
   await cluster.killAll();
 
   await drafty("recover", `${dataDirectory}/3`, "--yes");

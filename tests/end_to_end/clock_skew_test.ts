@@ -16,7 +16,8 @@ const SKEWED_CLOCK_MODULE = fileURLToPath(new URL("skewed_clock_node.ts", import
 const YEAR_2100_MODULE = fileURLToPath(new URL("year_2100_node.ts", import.meta.url));
 const SECONDS_IN_2100 = await countFromEnvironment("DRAFTY_SECONDS", 1);
 const ROUNDS = 6;
-const TTL_MS = 1_500;
+/** A lease must survive a stall between its grant and the put that uses it. */
+const TTL_MS = 4_000;
 const TIMEOUT_MS = 30_000;
 const WATCH_TIMEOUT_MS = 90_000;
 

@@ -148,7 +148,7 @@ testOnProcesses(
       golden("get", (await assertRejects(() => store.get("k"), RequestError)).message);
     }
 
-    const { leader } = await client.ping();
+    const { leader } = await client.members(); // unlike a ping, this waits out an election
     const commands = [
       { args: ["submit", "4"], output: "7\n" },
       { args: ["query", "", "--json"], output: '[\n"7"\n]\n' },

@@ -33,7 +33,7 @@ export class DraftyFolder implements AsyncDisposable {
 
   async run(line: string): Promise<{ code: number; text: string }> {
     const { code, stdout } = await this.#command(["-c", `{ ${line}\n} 2>&1`], "null", "piped").output();
-    return { code, text: new TextDecoder().decode(stdout) };
+    return { code, text: withoutWaitNotices(new TextDecoder().decode(stdout)) };
   }
 
   /** Starts a persistent shell, which keeps variables and background jobs between commands. */

@@ -61,7 +61,7 @@ function consoleTest(
         const type = async (...words: string[]) => {
           const { exitCode, out, err } = await run("console", "--server", server, ...words);
           assertEquals([exitCode, err], [0, ""]);
-          return out;
+          return withoutStallWarnings(out);
         };
         await body({ node, server, client, type });
       } finally {
@@ -70,6 +70,11 @@ function consoleTest(
       }
     },
   });
+}
+
+/** A console also shows what the node logs while a command runs. */
+function withoutStallWarnings(text: string): string {
+  return text.replaceAll(/^.*blocked the event loop .*\n/gm, "");
 }
 
 /** Replaces durations, digests and the number of handshakes, which vary between runs. */
@@ -145,7 +150,7 @@ consoleTest("commands from stdin run in order until quit", async ({ server, type
   const stream = () =>
     ReadableStream.from([new TextEncoder().encode("term\n\nlogg\nlog_length\nquit\nterm\n")]);
   const { exitCode, out } = await runWith({ stream }, "console", "--server", server);
-  assertEquals(out, await type("term") + await type("log_length"));
+  assertEquals(withoutStallWarnings(out), await type("term") + await type("log_length"));
   assertEquals(exitCode, 2, "one command was invalid");
 });
 

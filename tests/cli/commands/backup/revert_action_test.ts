@@ -43,7 +43,7 @@ class Cluster extends HttpCluster {
   async transcript(line: string, io?: Parameters<typeof runWith>[0]): Promise<string> {
     const { exitCode, out, err } = await this.run(line, io);
     return `> ${line} (exit code ${exitCode})\n` + (out + err).replaceAll(`${this.folder}/`, "")
-      .replaceAll(/[\d-]+T[\d:.]+Z/g, "TIME").replaceAll(/^[\d/]+ keys .*\n/gm, "");
+      .replaceAll(/[\d-]+T[\d:.]+Z/g, "TIME");
   }
 
   override async [Symbol.asyncDispose](): Promise<void> {

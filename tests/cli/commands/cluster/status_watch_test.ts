@@ -9,6 +9,9 @@ import { runWith } from "../../capture.ts";
 import { FakeTerminal } from "../../fake_terminal.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import expected from "./testdata/status_watch.golden" with { type: "text" };
+import { eventually, WAIT_TIMEOUT_MS } from "../../../chaos/waiting.ts";
+import { RpcClient } from "../../../../src/client/mod.ts";
+import { findSlowDisk } from "../../../../src/diagnostics/explain/slowness.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -17,6 +20,18 @@ const BROKEN = fakeOverview([
   report(2, { commitIndex: 40, lastApplied: 30 }),
 ]);
 const HEALTHY = fakeOverview([leader(), report(2), report(3)]).health;
+
+/** Slow fsyncs during startup make a node unhealthy until it has measured a fast one. */
+async function waitForFastDisk({ clientPort }: HttpNode): Promise<void> {
+  using client = new RpcClient({
+    servers: [{ host: "127.0.0.1", port: clientPort }],
+    timeoutMs: WAIT_TIMEOUT_MS,
+  });
+  await eventually("a fast write", WAIT_TIMEOUT_MS, async () => {
+    await client.delete("missing");
+    return findSlowDisk(await client.status()) === undefined;
+  });
+}
 
 Deno.test("the leader is drawn first, and a node that is not following it has a broken link", () => {
   const lines = renderDiagram(BROKEN, "number", { columns: 80, useColour: false });
@@ -37,6 +52,7 @@ Deno.test("the diagram fits the terminal's width and height", () => {
 
 testOnLoopback("the diagram is redrawn in place, and q restores the terminal", async () => {
   await using node = await HttpNode.start();
+  await waitForFastDisk(node);
   const terminal = new FakeTerminal(80);
   const server = `127.0.0.1:${node.clientPort}`;
   const exited = runWith({ terminal }, "status", "--watch", "--server", server);
@@ -54,6 +70,7 @@ testOnLoopback(
   "a cluster mismatch exits with 7 and restores the terminal",
   async () => {
     await using node = await HttpNode.start();
+    await waitForFastDisk(node);
     const config = Deno.makeTempFileSync({ suffix: ".toml" });
     const watch = async (id: string, { quit = false } = {}) => {
       Deno.writeTextFileSync(

@@ -8,6 +8,7 @@ import { RpcClient } from "../../../../src/client/mod.ts";
 import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
 import { programCommand, shellLine } from "../../../chaos/program.ts";
 import { permitted } from "../../capture.ts";
+import { eventually } from "../../../chaos/waiting.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 /** The log length of a new node. Raising the feature level adds an entry. */
@@ -70,6 +71,15 @@ class NodeTerminal implements AsyncDisposable {
     throw new Error(`timed out waiting for ${pattern}\n${this.shown}`);
   }
 
+  /** Repeats `log_length`, because a node leads before its first entries are on disk. */
+  async untilFirstEntries(): Promise<void> {
+    await eventually(`${FIRST_ENTRIES}`, TIMEOUT_MS, async () => {
+      await this.type("log_length\r");
+      const [line] = await this.until(/\d+ entr.* applied/);
+      return FIRST_ENTRIES.test(line);
+    });
+  }
+
   /** Resolves to the exit code of the node. */
   async exited(): Promise<number> {
     return (await this.#terminal.status).code;
@@ -101,8 +111,7 @@ Deno.test({
   async fn() {
     await using terminal = new NodeTerminal();
     await terminal.until(/\[node 1:leader:1\] cmd: /);
-    await terminal.type("log_length\r");
-    await terminal.until(FIRST_ENTRIES);
+    await terminal.untilFirstEntries();
     await terminal.type("quit\r");
     assertEquals(await terminal.exited(), 0);
     await terminal.until(/node 1 .*stopped/);
@@ -117,8 +126,7 @@ Deno.test({
     await terminal.until(/\[node 1:leader:1\] cmd: /);
     await terminal.type("\x1a");
     await terminal.until(/Ctrl-D/);
-    await terminal.type("log_length\r");
-    await terminal.until(FIRST_ENTRIES);
+    await terminal.untilFirstEntries();
     await terminal.type("quit\r");
     assertEquals(await terminal.exited(), 0);
   },
