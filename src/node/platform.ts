@@ -107,4 +107,9 @@ export interface Platform extends Timers {
   randomBytes(count: number): Uint8Array<ArrayBuffer>;
   /** Connects to a host name or address and invokes one of the callbacks. Returns a cancel function. */
   connect(host: string, port: number, callbacks: ConnectCallbacks): () => void;
+  /**
+   * Calls `listener` every few milliseconds while so many sockets are ready that input and timers are late, with how
+   * long that has lasted. Returns a cancel function. A platform without such backlogs omits this.
+   */
+  onBacklog?(listener: (durationMs: number) => void): () => void;
 }

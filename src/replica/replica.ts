@@ -26,6 +26,7 @@ import {
 } from "../../packraft/mod.ts";
 import {
   type Configuration,
+  type Input,
   type LogPosition,
   type MemberAddress,
   type NodeId,
@@ -63,6 +64,8 @@ import type { ReplicaEvent } from "./events.ts";
 
 /** A long command pauses after this much work. */
 const APPLY_SLICE_MS = 10;
+/** With the default timeouts, a leader that is both overloaded and partitioned still steps down after about a second. */
+const MAX_INPUT_DELAY_MS = 800;
 
 /** An entry whose first slice has been applied. */
 interface Applying {
@@ -107,6 +110,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   #clockMs: number;
   /** The wake-up time set by the last flush; `Infinity` between `advance` and the next flush. */
   #dueMs = Infinity;
+  /** The input of the last `advance`. */
+  #time: Extract<Input, { kind: "time" }> | undefined;
+  #lastReceiveMs = -Infinity;
   readonly #isIterationLong = (): boolean => this.#output.isIterationLong?.() === true;
 
   constructor(
@@ -253,6 +259,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     return Math.min(this.#raft.nextWakeMs(), this.#clockMs + (dueMs - this.#nowMs));
   }
 
+  get isLeader(): boolean {
+    return this.#raft.isLeader;
+  }
+
   /** Whether disk writes are blocked, for example by a full disk. */
   get isBlocked(): boolean {
     return this.#batches.isBlocked;
@@ -304,7 +314,17 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     }
     const applyWaitMs = this.#delayed === undefined ? 0 : this.#nowMs - this.#delayed.sinceMs;
     const applyingMs = this.#applying === undefined ? 0 : this.#nowMs - this.#applying.sinceMs;
-    this.#raft.step({ kind: "time", nowMs, monotonicMs, stalledMs, wallMs, applyWaitMs, applyingMs });
+    this.#time = { kind: "time", nowMs, monotonicMs, stalledMs, wallMs, applyWaitMs, applyingMs };
+    this.#raft.step(this.#time);
+  }
+
+  /**
+   * Tells a leader that its followers' responses may have been waiting in its own sockets for `delayMs`. As after a
+   * stall, it lengthens its election timeout instead of stepping down. No clock moves, so heartbeats stay on time.
+   */
+  recordInputDelay(delayMs: number): void {
+    const stalledMs = Math.min(delayMs, this.#nowMs - this.#lastReceiveMs, MAX_INPUT_DELAY_MS);
+    if (this.#time !== undefined) this.#raft.step({ ...this.#time, stalledMs });
   }
 
   /** Handles a peer message. The caller has verified its cluster and sender. */
@@ -315,6 +335,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
       readonly headers?: Uint8Array | undefined;
     } = {},
   ): void {
+    this.#lastReceiveMs = this.#nowMs;
     this.#raft.step({ kind: "message", from, incarnation, wallMs, level, clusterUid, message });
     if (this.#raft.isLeader) this.#quotas.observe(from, headers);
     this.#backlog?.onMessage(from, message, this.#raft.view());

@@ -29,6 +29,28 @@ Deno.test("a leader steps down if no response arrives within an election timeout
   assertEquals(roleOf(fixture) === "leader", false);
 });
 
+Deno.test("a leader keeps sending heartbeats through a socket backlog, but not indefinitely", () => {
+  const fixture = new Fixture(VOTERS);
+  fixture.leadSettled();
+  for (let delayMs = 10; delayMs <= 4_000 && fixture.replica.isLeader; delayMs += 10) {
+    fixture.sent.length = 0;
+    fixture.replica.recordInputDelay(delayMs);
+    fixture.wait(10);
+    if (delayMs > 800) continue;
+    assertEquals([roleOf(fixture), fixture.sent.length], ["leader", 2], `after ${delayMs} ms`);
+  }
+  assertEquals(roleOf(fixture), "follower");
+});
+
+Deno.test("a socket backlog does not lengthen the election timeout while responses arrive", () => {
+  const fixture = new Fixture(VOTERS);
+  fixture.leadSettled();
+  const { electionTimeoutMs } = fixture.replica.view();
+  fixture.wait(10);
+  fixture.replica.recordInputDelay(STALL_MS);
+  assertEquals(fixture.replica.view().electionTimeoutMs, electionTimeoutMs);
+});
+
 Deno.test("a follower does not campaign after a stall, since heartbeats may be queued", () => {
   const fixture = new Fixture(VOTERS);
   fixture.receive(2, appendRequest({ term: 1 }));

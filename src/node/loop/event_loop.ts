@@ -15,11 +15,19 @@ import type { StallDetector } from "./stall_detector.ts";
 
 export type LoopReplica = Pick<
   Replica<unknown>,
-  "advance" | "flush" | "shouldYield" | "isApplyPaused" | "nextWakeMs" | "hasWork" | "work"
+  | "advance"
+  | "flush"
+  | "shouldYield"
+  | "isApplyPaused"
+  | "nextWakeMs"
+  | "hasWork"
+  | "work"
+  | "isLeader"
+  | "recordInputDelay"
 >;
 
 export interface EventLoopOptions {
-  readonly platform: Pick<Platform, "now" | "monotonicNow" | "wallNow" | "after" | "soon">;
+  readonly platform: Pick<Platform, "now" | "monotonicNow" | "wallNow" | "after" | "soon" | "onBacklog">;
   readonly clock: Pick<LoopClock, "exactNow">;
   readonly luids: LuidSource;
   readonly stallDetector: StallDetector;
@@ -38,6 +46,7 @@ export class EventLoop {
   #isFlushDue = false;
   /** Cancels the next slice of background work, if one is scheduled. */
   #cancelWork: (() => void) | undefined;
+  #cancelBacklogListener: (() => void) | undefined;
   #lastWorkDurationMs = 0;
   isStopped = false;
 
@@ -57,6 +66,10 @@ export class EventLoop {
 
   start(replica: LoopReplica): void {
     this.#replica = replica;
+    this.#cancelBacklogListener = this.#options.platform.onBacklog?.((durationMs) => {
+      // The iteration sends any heartbeat that is due. A follower would only time out sooner.
+      if (replica.isLeader) this.handle("a socket backlog", () => replica.recordInputDelay(durationMs));
+    });
     this.wake();
   }
 
@@ -65,6 +78,7 @@ export class EventLoop {
     this.isStopped = true;
     this.#timer.cancel();
     this.#cancelWork?.();
+    this.#cancelBacklogListener?.();
   }
 
   wake(label = "a timer"): void {

@@ -10,8 +10,8 @@
  * lasts 61 ticks. The queue is per thread because all nodes in a thread share its loop.
  *
  * One poll completes at most 128 reads, in order of arrival. When 10,000 clients sent or disconnected together, a peer's
- * message waited 1.3 s behind them. A pause therefore continues while there is such a backlog. That is quick, because
- * the listeners only queue their input once their budgets are spent.
+ * message waited 1.3 s behind them. A pause therefore continues while there is such a backlog. Deno alone needs 250 ms
+ * of CPU time for it, so the nodes are told after each poll (`onBacklog`).
  *
  * @module
  */
@@ -44,6 +44,8 @@ let isRunning = false;
 let workedMs = 0;
 /** A backlog is assumed for this many more polls. */
 let backlogPolls = 0;
+let backlogSinceMs: number | undefined;
+const backlogListeners = new Set<(durationMs: number) => void>();
 let emptySinceMs = 0;
 /** Not the globals: a test may fake those and discard pending timers, which would block the queue forever. */
 let realTimers: RealTimers | undefined;
@@ -61,6 +63,12 @@ export function after(delayMs: number, run: () => void): () => void {
   };
 }
 
+/** See `Platform.onBacklog`. */
+export function onBacklog(listener: (durationMs: number) => void): () => void {
+  backlogListeners.add(listener);
+  return () => void backlogListeners.delete(listener);
+}
+
 async function runDueTimers(): Promise<void> {
   isRunning = true;
   // Imported lazily to keep CLI startup fast.
@@ -76,6 +84,7 @@ async function runDueTimers(): Promise<void> {
     await yieldToIo(real);
   }
   emptySinceMs = performance.now();
+  backlogSinceMs = undefined;
   isRunning = false;
 }
 
@@ -91,7 +100,10 @@ async function yieldToIo(real: RealTimers): Promise<void> {
     socketActivity.readCount = 0;
     const isBacklog = openCount >= MIN_BACKLOG_SOCKETS && readCount >= MIN_BACKLOG_READS;
     backlogPolls = isBacklog ? QUIET_POLLS : Math.max(0, backlogPolls - 1);
-  } while (backlogPolls > 0 && hasTime());
+    backlogSinceMs = backlogPolls > 0 ? backlogSinceMs ?? startMs : undefined;
+    if (backlogSinceMs === undefined) return;
+    for (const listener of backlogListeners) listener(performance.now() - backlogSinceMs);
+  } while (hasTime());
 }
 
 function nextTick(real: RealTimers): Promise<void> {

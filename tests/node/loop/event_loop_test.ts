@@ -12,11 +12,12 @@ class Fixture {
   readonly loop: EventLoop;
   /** Whether the replica has slow entries to apply. */
   isBehind = false;
+  reportBacklog: ((durationMs: number) => void) | undefined;
   readonly #soon: (() => void)[] = [];
   #nowMs = 0;
 
   /** @param slicesMs how long each slice of the replica's work takes */
-  constructor(slicesMs: number[] = []) {
+  constructor(slicesMs: number[] = [], isLeader = true) {
     const now = () => this.#nowMs;
     this.loop = new EventLoop({
       platform: {
@@ -29,6 +30,10 @@ class Fixture {
           return () => this.timers = this.timers.filter((other) => other !== timer);
         },
         soon: (run) => this.#soon.push(run),
+        onBacklog: (listener) => {
+          this.reportBacklog = listener;
+          return () => this.reportBacklog = undefined;
+        },
       },
       clock: { exactNow: now },
       luids: new LuidSource(),
@@ -41,6 +46,8 @@ class Fixture {
         this.calls.push(replica.isApplyPaused ? "paused" : "flush");
         replica.shouldYield = this.isBehind && !replica.isApplyPaused;
       },
+      isLeader,
+      recordInputDelay: (delayMs: number) => this.calls.push(`delay ${delayMs}`),
       shouldYield: false,
       isApplyPaused: false,
       nextWakeMs: () => Infinity,
@@ -64,6 +71,17 @@ Deno.test("EventLoop advances the clock once, handles all inputs and flushes onc
   for (const input of ["a", "b"]) fixture.loop.handle(input, () => fixture.calls.push(input));
   fixture.endIteration();
   assertEquals(fixture.calls, ["advance", "a", "b", "flush"]);
+});
+
+Deno.test("EventLoop runs only a leader during a socket backlog, until it is stopped", () => {
+  for (const isLeader of [true, false]) {
+    const fixture = new Fixture([], isLeader);
+    fixture.reportBacklog?.(30);
+    fixture.endIteration();
+    assertEquals(fixture.calls, isLeader ? ["advance", "delay 30", "flush"] : []);
+    fixture.loop.stop();
+    assertEquals(fixture.reportBacklog, undefined);
+  }
 });
 
 Deno.test("EventLoop waits after each slice of a snapshot for as long as the slice took", () => {

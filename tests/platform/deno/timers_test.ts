@@ -1,6 +1,7 @@
 import { setImmediate } from "node:timers";
 import { assertEquals, assertGreater, assertLess } from "@std/assert";
 import { DenoPlatform } from "../../../src/platform/deno/deno_platform.ts";
+import { socketActivity } from "../../../src/platform/deno/timers.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";
 import { slowTest } from "../../../tools/slow.ts";
 
@@ -87,6 +88,29 @@ Deno.test("timers delayed by long work keep their order and can still be cancell
   platform.after(0, () => fired.push("fourth"));
   await nextTimer();
   assertEquals(fired, ["second", "its flush", "fourth"]);
+});
+
+Deno.test("a socket backlog is reported after each poll, while timers wait for it", async () => {
+  await nextTimer();
+  using _clock = fakeClock();
+  using stack = new DisposableStack();
+  const durationsMs: number[] = [];
+  stack.defer(platform.onBacklog((durationMs) => {
+    if (durationsMs.push(Math.round(durationMs)) < 3) socketActivity.readCount += 128;
+    work(1);
+  }));
+  const pause = async () => {
+    await nextTimer();
+    socketActivity.readCount += 128;
+    work(4);
+    await nextTimer();
+    return durationsMs.splice(0);
+  };
+  assertEquals(await pause(), [], "few sockets are no backlog");
+  socketActivity.openCount += 10_000;
+  stack.defer(() => socketActivity.openCount -= 10_000);
+  // Three full polls and two quiet ones. The second backlog starts from zero.
+  for (let round = 0; round < 2; round++) assertEquals(await pause(), [0, 1, 2, 3, 4]);
 });
 
 Deno.test("a timer that throws is reported, and the next one still fires", async () => {
