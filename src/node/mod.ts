@@ -50,6 +50,7 @@ export type {
   Platform,
   Port,
   Ports,
+  SocketError,
   StreamHandler,
   Timers,
 } from "./platform.ts";

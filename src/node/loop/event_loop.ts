@@ -67,7 +67,7 @@ export class EventLoop {
   start(replica: LoopReplica): void {
     this.#replica = replica;
     this.#cancelBacklogListener = this.#options.platform.onBacklog?.((durationMs) => {
-      // The iteration sends any heartbeat that is due. A follower would only time out sooner.
+      // The iteration sends any heartbeat that is due. On a follower, it could start an election instead.
       if (replica.isLeader) this.handle("a socket backlog", () => replica.recordInputDelay(durationMs));
     });
     this.wake();

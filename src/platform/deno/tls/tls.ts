@@ -17,7 +17,12 @@ import type { X509Certificate } from "node:crypto";
 import type { Server } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
 import { isIssuedBy, parseCertificateIdentity, verifyCertificate } from "../../../../packraft/mod.ts";
-import { type ByteStream, type CertificateVerification, NO_CERTIFICATE } from "../../../node/mod.ts";
+import {
+  type ByteStream,
+  type CertificateVerification,
+  NO_CERTIFICATE,
+  type SocketError,
+} from "../../../node/mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import { hideTlsChain, limitTlsIntake } from "../workarounds/node_sockets.ts";
 import { type Credentials, latestExpiryMs, parseCertificates } from "./credentials.ts";
@@ -151,8 +156,8 @@ export class TlsIdentity {
 
 const HANDSHAKE_CLOSED = "connection closed during the TLS handshake; check that the peer has TLS enabled";
 
-/** Words errors as without TLS. A reset loses its code, so that it is not taken for a stopped peer. */
-function toHandshakeError(error: Error & { code?: string }): Error {
+/** Uses the same messages as plain TCP. A reset loses its code, so that it is not taken for a stopped peer. */
+function toHandshakeError(error: SocketError): SocketError {
   if (error.code === "ECONNREFUSED") error.message = "Connection refused";
   return error.code === "ECONNRESET" ? new Error(HANDSHAKE_CLOSED, { cause: error }) : error;
 }
