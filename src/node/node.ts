@@ -864,7 +864,7 @@ export function getThrottleKey(event: ReplicaEvent): string | undefined {
       return `snapshot of ${event.from}`;
     case "clockJump":
       return `clock jump ${event.direction}`;
-    case "diskStepDown":
+    case "stepDown":
     case "logUnreadable":
     case "snapshotUnreadable":
     case "snapshotFailed":

@@ -228,9 +228,8 @@ export class RaftServer {
     return this.#clockMs + (Math.min(applyMs, nextDeadlineMs(role, timerMs)) - nowMs);
   }
 
-  /** Whether committed entries that recovery left on disk have yet to be applied. */
   get isReplaying(): boolean {
-    return this.#state.applyingIndex < this.#state.log.loadedAfter;
+    return this.#state.isReplaying;
   }
 
   /** The index of the next entry to apply, if it is due and must be read from disk. */

@@ -131,10 +131,17 @@ export class ServerState {
     this.nowMs = nowMs;
     this.electionTimeout = new ElectionTimeout(options.electionTimeoutMs, this.rules.adaptsElectionTimeout());
     this.duplicateIds = new DuplicateIdDetector(options.electionTimeoutMs.max);
+    // Votes and acknowledgements wait for the hard state.
+    if (recovered.needsPersist) this.#persistHardState();
   }
 
   get id(): NodeId {
     return this.options.id;
+  }
+
+  /** Whether committed entries that recovery left on disk have yet to be applied. */
+  get isReplaying(): boolean {
+    return this.applyingIndex < this.log.loadedAfter;
   }
 
   /** The configuration in effect. */

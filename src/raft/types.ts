@@ -106,6 +106,8 @@ export interface Recovered {
   /** The persisted commit index. It may exceed the last recovered entry. */
   readonly commitIndex: number;
   readonly diskState: DiskState;
+  /** Set if this state is durable only after the next persist, because the disk was full at startup. */
+  readonly needsPersist?: boolean;
 }
 
 /** The state of a newly bootstrapped server. */

@@ -141,7 +141,7 @@ export class DurableBatches {
   }
 
   readonly #onWritten = ([{ sequence, blocked }, durationMs]: [WriteResult, number]): void => {
-    const { now, emit, onDurable } = this.#options;
+    const { storage, run, now, emit, onDurable } = this.#options;
     this.#pendingWrites--;
     this.#progressMs = now();
     this.#retryMs = this.#pendingWrites === 0 ? this.#progressMs + RETRY_MS : Infinity;
@@ -154,6 +154,8 @@ export class DurableBatches {
     if (this.#durationsMs.push(durationMs) > LATENCY_SAMPLES) this.#durationsMs.shift();
     this.#latencyMs = Math.min(...this.#durationsMs);
     onDurable(sequence);
+    // A task of its own, so that it overlaps with the acknowledgement's round trip.
+    if (storage.needsPreallocation) run(storage.preallocate());
   };
 }
 

@@ -15,7 +15,7 @@ export type ReplicaEvent =
   | TimeoutChange
   | DiskHealthChange
   /** The leader is about to transfer leadership because of its disk. */
-  | { readonly kind: "diskStepDown"; readonly reason: string }
+  | { readonly kind: "stepDown"; readonly reason: string }
   | { readonly kind: "snapshotTaken"; readonly index: number; readonly totalBytes: number }
   | { readonly kind: "snapshotFailed"; readonly reason: string }
   /** A received snapshot failed validation or could not be stored. */

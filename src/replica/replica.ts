@@ -59,7 +59,7 @@ import { AppendLoader } from "./append_loader.ts";
 import { DiskHealth } from "./disk_health.ts";
 import { DiskTasks } from "./disk_tasks.ts";
 import { TimeoutChanges } from "./timeout_changes.ts";
-import { describeSlowDisk, isLeaderDiskSlow, StepDownPolicy } from "./step_down.ts";
+import { describeSlowDisk, isLeaderDiskSlow, isLeaderReplayingAlone, StepDownPolicy } from "./step_down.ts";
 import type { ReplicaEvent } from "./events.ts";
 
 /** A long command pauses after this much work. */
@@ -114,6 +114,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   #time: Extract<Input, { kind: "time" }> | undefined;
   #lastReceiveMs = -Infinity;
   readonly #isIterationLong = (): boolean => this.#output.isIterationLong?.() === true;
+  /** No client is served during a replay, so it pauses only often enough for heartbeats. */
+  readonly #isReplaySliceOver = (): boolean =>
+    this.#isIterationLong() &&
+    (this.#output.now?.() ?? Infinity) - this.#clockMs >= this.#options.raft.heartbeatMs / 2;
 
   constructor(
     options: ReplicaOptions<State>,
@@ -274,10 +278,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   }
 
   /**
-   * Whether the last flush applied a batch so slow that sockets and timers should run before the next one.
+   * Whether the last flush applied entries for so long that sockets and timers should run before it applies more.
    */
   get shouldYield(): boolean {
-    return this.#throttle.shouldYield;
+    return this.#throttle.shouldYield || this.#raft.replayIndex !== undefined;
   }
 
   /** Whether there is something for {@linkcode Replica.work} to do. */
@@ -467,8 +471,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   #mayContinue(): boolean {
     if (this.#applying !== undefined) return false;
     const { lastApplied } = this.#store;
-    return lastApplied >= this.#raft.commitIndex ||
-      this.#throttle.mayContinue(lastApplied, this.#isIterationLong);
+    const isOver = this.#raft.isReplaying ? this.#isReplaySliceOver : this.#isIterationLong;
+    return lastApplied >= this.#raft.commitIndex || this.#throttle.mayContinue(lastApplied, isOver);
   }
 
   #reportDiskHealth(): void {
@@ -477,16 +481,18 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     if (change !== undefined) this.#output.emit(change);
   }
 
+  #findStepDownReason(): string | undefined {
+    if (this.isBlocked) return "it cannot write its log";
+    if (this.#snapshots.isStuck) return "it cannot write a snapshot";
+    if (isLeaderDiskSlow(this.#raft, this.#batches)) return describeSlowDisk(this.#batches);
+    if (isLeaderReplayingAlone(this.#raft)) return "it is still replaying its log, and a follower is not";
+  }
+
   #maybeStepDown(): void {
-    const hasDiskProblem = this.isBlocked || this.#snapshots.isStuck ||
-      isLeaderDiskSlow(this.#raft, this.#batches);
-    const successor = this.#stepDown.next(hasDiskProblem, this.#raft, this.#nowMs);
-    if (successor === undefined) return;
-    const isUnwritable = this.isBlocked || this.#snapshots.isStuck;
-    const reason = isUnwritable
-      ? `it cannot write ${this.isBlocked ? "its log" : "a snapshot"}`
-      : describeSlowDisk(this.#batches);
-    this.#output.emit({ kind: "diskStepDown", reason });
+    const reason = this.#findStepDownReason();
+    const successor = this.#stepDown.next(reason !== undefined, this.#raft, this.#nowMs);
+    if (reason === undefined || successor === undefined) return;
+    this.#output.emit({ kind: "stepDown", reason });
     this.#requests.cluster.transferLeadership(() => {}, successor);
   }
 

@@ -1,5 +1,6 @@
 /**
- * Moves leadership away from a node whose disk is full, hung or much slower than a quorum's.
+ * Moves leadership away from a node whose disk is full, hung or much slower than a quorum's, or that is still
+ * replaying its log when a peer could serve clients.
  *
  * @module
  */
@@ -51,19 +52,26 @@ export function describeSlowDisk(
   return `${own}, and a quorum of followers is much faster`;
 }
 
+/** Whether this node is the leader and is replaying its log, but a voter is not. That voter will never hand it back. */
+export function isLeaderReplayingAlone(raft: RaftServer): boolean {
+  if (!raft.isLeader || !raft.isReplaying) return false;
+  const view = raft.view();
+  return responsiveVoters(view).some(([, { keptUpMs }]) => keptUpMs >= view.nowMs - view.electionTimeoutMs);
+}
+
 /** Schedules the transfers. A target whose disk is full or hung cannot win, because it cannot persist its vote. */
 export class StepDownPolicy {
   #dueMs: number | undefined;
   #backoffMs = INITIAL_DELAY_MS;
   #attempts = 0;
 
-  /** Returns the transfer target if an attempt is due. Call it regularly. The backoff resets once the disk recovers. */
-  next(hasDiskProblem: boolean, raft: RaftServer, nowMs: number): NodeId | undefined {
-    if (!hasDiskProblem) {
+  /** Returns the transfer target if an attempt is due. Call it regularly. The backoff resets once the problem ends. */
+  next(hasProblem: boolean, raft: RaftServer, nowMs: number): NodeId | undefined {
+    if (!hasProblem) {
       this.#backoffMs = INITIAL_DELAY_MS;
       this.#attempts = 0;
     }
-    if (!hasDiskProblem || !raft.isLeader) this.#dueMs = undefined;
+    if (!hasProblem || !raft.isLeader) this.#dueMs = undefined;
     else this.#dueMs ??= nowMs + this.#backoffMs;
     if (this.#dueMs === undefined || nowMs < this.#dueMs) return undefined;
     this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_DELAY_MS);

@@ -19,6 +19,8 @@ export interface FaultRates {
   readonly clockDrift: number;
   readonly diskStall: number;
   readonly diskError: number;
+  /** Some fsyncs fail for a while. */
+  readonly syncErrors: number;
   readonly diskFull: number;
   readonly bitFlip: number;
   readonly wipe: number;
@@ -120,6 +122,7 @@ export const NO_FAULTS: FaultRates = {
   clockDrift: 0,
   diskStall: 0,
   diskError: 0,
+  syncErrors: 0,
   diskFull: 0,
   bitFlip: 0,
   wipe: 0,
@@ -179,6 +182,7 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
       bitFlip: randomRate(3),
       wipe: randomRate(2),
       slowApply: new Random(seed, "slow").pick([0, 0, 0, 10, 60]),
+      syncErrors: new Random(seed, "fsync errors").pick([0, 0, 3, 10]),
     },
     fileLossRatio: 0.5,
     // Separate random streams, so the seed's other settings are unaffected.

@@ -299,6 +299,8 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
       case "diskError":
         this.host(fault.node).diskFaults.failNext = fault.operation;
         return;
+      case "syncErrors":
+        return void (this.host(fault.node).disk.faults.syncError = fault.ratio);
       case "diskFull":
         return this.host(fault.node).diskFaults.fill(fault.isFull);
       case "bitFlip":
@@ -506,6 +508,6 @@ function flipBit(disk: SimDisk, random: Random, target?: FlipTarget): boolean {
   if (target === undefined) return paths.length > 0 && disk.flipRandomBit(random.pick(paths)) !== undefined;
   const path = paths.findLast((name) => name.startsWith(`${DATA_PATH}/${target.kind}-`));
   if (path === undefined) throw new RangeError(`there is no ${target.kind} to damage`);
-  disk.flipBit(path, target.offsetOf(disk.durableBytes(path)?.length ?? 0));
+  disk.flipBit(path, target.offsetOf(disk.durableDataBytes(path)));
   return true;
 }

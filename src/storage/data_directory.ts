@@ -77,7 +77,7 @@ export class DataDirectory implements DurableStorage {
 
   /**
    * Opens or creates the directory, and restores `state` from the latest snapshot. Everything in `recovered`
-   * is durable. If `report.damage` is set, the files are unchanged, and the first appended batch must contain
+   * is durable, unless it has `needsPersist`. If `report.damage` is set, the files are unchanged, and the first appended batch must contain
    * the hard state with which the node rejoins.
    *
    * @throws DataDirectoryError, IdentityError, StorageIoError
@@ -118,6 +118,14 @@ export class DataDirectory implements DurableStorage {
 
   sync(): DiskTask {
     return this.#log.sync();
+  }
+
+  get needsPreallocation(): boolean {
+    return this.#log.needsPreallocation;
+  }
+
+  preallocate(): DiskTask {
+    return this.#log.preallocate();
   }
 
   readEntries(after: number, upTo: number): DiskTask<EntriesRead> {

@@ -1,9 +1,9 @@
 /**
  * Recovers a locked data directory: verifies its owner, loads its contents and finds where the log resumes.
  *
- * An intact directory is cleaned up: obsolete files are removed and a torn tail is truncated. A damaged,
- * copied or superseded one is left untouched until the first batch starts a new segment, which is a single
- * atomic rename.
+ * Appending resumes in the last segment only if its end is known to be durable. After a crash, a new segment takes
+ * over the last batch and leaves any torn tail behind, in a single atomic rename. A damaged or copied directory is
+ * left untouched until the first batch does so.
  *
  * Copied or restored files are detected by two attributes that no tool can set: the lock file's inode and the
  * log's ctime. Only the peers know whether such files lack state that this node has acknowledged
@@ -111,14 +111,22 @@ export function openDirectory(
   const missingSegment = findMissingSegment(scan.segments, lock.lastSegment);
   const diskState = classifyDiskState({ log, damage, missingSegment, copied, hasSnapshot }, options);
   // Includes a copy of an empty directory, whose only segment would otherwise mark it as a copy forever.
-  const mustRotate = diskState === "damaged" || diskState === "restored" || copied !== undefined ||
-    log.end === undefined;
+  const isTrusted = diskState !== "damaged" && diskState !== "restored" && copied === undefined;
+  // Another fsync would prove nothing. The lock file records those that succeeded.
+  const isSynced = log.tail === undefined
+    ? log.lastBatch?.hasState !== true
+    : log.tail === lock.tails?.synced;
+  const hasUnsyncedState = !isSynced && log.lastBatch?.hasState === true;
+  const mustRotate = !isTrusted || !isSynced || log.end === undefined ||
+    log.end.endBytes < log.end.segment.sizeBytes;
+  const isInUse = isTrusted && log.end !== undefined;
   const garbage = findObsoleteFiles(scan, log, restored.info);
   const tail = copied === undefined && damage === undefined ? log.tail : undefined;
-  const recordTails = (pending?: number) => lock.recordTails({ synced: tail, written: tail, pending }, true);
-  const exposed = mustRotate ? [] : findExposedFiles(fileSystem, scan);
-  // Both chmod and truncating a torn tail change the ctime without writing a mark.
-  if (exposed.length > 0 || (!mustRotate && log.tornTail !== undefined)) runSync(recordTails(tail));
+  const recordTails = (pending?: number) =>
+    lock.recordTails({ synced: isSynced ? tail : undefined, written: tail, pending }, true);
+  const exposed = isInUse ? findExposedFiles(fileSystem, scan) : [];
+  // A chmod changes the ctime without writing a mark.
+  if (exposed.length > 0) runSync(recordTails(tail));
   for (const file of exposed) fileSystem.makePrivate(file);
   const lastIndex = log.end?.position.index ?? log.base.index;
   const commitIndex = Math.min(log.mark.commitIndex, lastIndex);
@@ -128,23 +136,27 @@ export function openDirectory(
     last: { index: lastIndex, term: log.end?.position.term ?? log.base.term },
     closed: listClosedSegments(log),
     offsets: log.offsets,
-    current: openCurrent(fileSystem, log, mustRotate),
+    current: openCurrent(fileSystem, log),
+    lastBatch: isSynced || log.end === undefined ? undefined : log.lastBatch,
     // Never reuse a lost segment's name. If no segment exists, assume that the first was lost.
     highestSequence: Math.max(scan.segments.at(-1)?.sequence ?? 1, lock.lastSegment ?? 1),
     tail,
     mustRotate,
     mustRejoin: diskState === "damaged",
-    obsolete: mustRotate ? garbage : [],
+    obsolete: isInUse ? [] : garbage,
   });
+  let needsPersist = false;
   try {
     if (lock.tails?.pending !== undefined) runSync(guard.attempt(recordTails()));
-    if (!mustRotate) {
+    if (isInUse) {
       for (const file of garbage) runSync(guard.removeIfPossible(fileSystem, file));
       // The log records only the segments that it creates, and may have crashed before doing so.
       const last = log.end?.segment.sequence;
       if (last !== undefined && last !== lock.lastSegment) runSync(guard.attempt(lock.recordSegment(last)));
-      // The mark's timestamp accounts for the ctime change caused by the truncation.
-      if (log.tornTail !== undefined) runSync(writeAheadLog.tryWriteMark());
+    }
+    // Otherwise it can wait for the first batch, so that repeated failures to start leave no files behind.
+    if (isTrusted && (hasUnsyncedState || log.tornTail !== undefined)) {
+      needsPersist = !runSync(writeAheadLog.tryStartSegment()) && hasUnsyncedState;
     }
   } catch (error) {
     writeAheadLog.close(); // the disk has failed, so this writes nothing
@@ -159,6 +171,7 @@ export function openDirectory(
       ...(log.partlyLoaded && { partlyLoaded: log.partlyLoaded }),
       commitIndex,
       diskState,
+      ...(needsPersist && { needsPersist }),
     },
     report: {
       path,
@@ -281,11 +294,10 @@ export function detectCopy(
     ((isChmodOnly ? fileSystem.modifiedMsOf(file) : fileSystem.changedMsOf(file)) ?? 0) - expectedMs;
   const laterMs = delayMs(path);
   if (laterMs <= CTIME_TOLERANCE_MS) return undefined;
-  // The node announced this state and was killed; the change may have taken arbitrarily long. A backup can hold the
-  // same announcement, but restoring it changes the lock file's ctime too.
-  if (tail === tails.pending && delayMs(`${directory}/${LOCK_FILE_NAME}`) <= CTIME_TOLERANCE_MS) {
-    return undefined;
-  }
+  // The node announced a change and was killed before, during or after it; it may have taken arbitrarily long. A
+  // backup can hold the same announcement, but restoring it changes the lock file's ctime too.
+  const isAnnounced = tails.pending !== undefined && (tail === tails.written || tail === tails.pending);
+  if (isAnnounced && delayMs(`${directory}/${LOCK_FILE_NAME}`) <= CTIME_TOLERANCE_MS) return undefined;
   return `${path} was modified ${formatSeconds(laterMs)} after the node last wrote to it`;
 }
 
@@ -372,17 +384,12 @@ function findObsoleteFiles(
   ].map(({ path }) => path);
 }
 
-/** Opens the last segment, truncates a torn tail, and fsyncs it, which a killed process may not have done. */
-function openCurrent(
-  fileSystem: FileSystem,
-  { end, tornTail, isSealed }: RecoveredLog,
-  isDamaged: boolean,
-): OpenSegment | undefined {
+/** Opens the last segment and fsyncs it, which a tool that copied it may not have done. */
+function openCurrent(fileSystem: FileSystem, { end, isSealed }: RecoveredLog): OpenSegment | undefined {
   if (end === undefined) return undefined;
   const { segment: { path, sequence, header: { firstIndex } }, endBytes, crc } = end;
   const file: AppendFile = fileSystem.openAppend(path, { create: false });
   try {
-    if (tornTail !== undefined && !isDamaged) file.truncate(tornTail.offset);
     file.sync();
   } catch (error) {
     file.close();

@@ -65,11 +65,11 @@ export class DiskGuard {
   }
 }
 
-/** Appends all of `bytes`, continuing after short writes. */
-export function* appendAll(file: AppendFile, bytes: Uint8Array): DiskTask {
+/** Appends all of `bytes` at `offset`, continuing after short writes. */
+export function* appendAll(file: AppendFile, bytes: Uint8Array, offset = file.sizeBytes): DiskTask {
   let done = 0;
   while (done < bytes.length) {
-    const count = yield* io(file, "append", done === 0 ? bytes : bytes.subarray(done));
+    const count = yield* io(file, "append", done === 0 ? bytes : bytes.subarray(done), offset + done);
     // Avoid looping forever on a write that makes no progress.
     if (count < 1) throw new FileSystemError("io", "append", file.path, "write returned 0 bytes");
     done += count;

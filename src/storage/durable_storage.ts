@@ -107,6 +107,10 @@ export interface DurableStorage {
   append(persist: Persist): DiskTask;
   /** Makes all appended batches durable. Exclusive. @throws StorageIoError */
   sync(): DiskTask;
+  /** Whether the log is running out of preallocated space. */
+  readonly needsPreallocation: boolean;
+  /** Prepares space in which later batches are cheaper to fsync. Exclusive. @throws StorageIoError */
+  preallocate(): DiskTask;
   /** Reads the durable entries in (`after`, `upTo`]. */
   readEntries(after: number, upTo: number): DiskTask<EntriesRead>;
   /** Starts a new segment if possible. Exclusive. Returns the index that a snapshot must cover to replace all earlier segments. */

@@ -55,10 +55,16 @@ export class FileSystemError extends DraftyError {
 /** An open append-only file. */
 export interface AppendFile {
   readonly path: string;
-  /** Includes bytes that are not yet durable. */
+  /** Includes preallocated space, and bytes that are not yet durable. */
   readonly sizeBytes: number;
-  /** Returns the number of bytes written, which may be short. */
-  append(bytes: Uint8Array): number;
+  /**
+   * Returns the number of bytes written, which may be short.
+   *
+   * @param offset where the data ends, if preallocated space follows it; by default, the end of the file
+   */
+  append(bytes: Uint8Array, offset?: number): number;
+  /** See `ReadFile.read`. */
+  read(offset: number, into: Uint8Array): number;
   /** Makes appends and truncations durable (`fdatasync`). */
   sync(): void;
   /** Durable only after `sync`. */
@@ -79,11 +85,11 @@ export interface ReadFile {
 
 /** A tail identifies a state of the log: it is the CRC of the record that precedes the last mark. */
 export interface LogTails {
-  /** As of the last fsync: a power failure can roll the log back to this. */
+  /** As of the last fsync that is known to have succeeded: a power failure can roll the log back to this. */
   readonly synced?: number | undefined;
   /** As of the last completed write. */
   readonly written?: number | undefined;
-  /** After the change that the node is about to make. */
+  /** After the node's next change. Absent if it will record another state before it changes the log. */
   readonly pending?: number | undefined;
 }
 

@@ -7,8 +7,9 @@
 import type { DiskGuard } from "./disk_guard.ts";
 import { displacedError } from "./errors.ts";
 import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
+import { FILE_HEADER_BYTES } from "./file_header.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
-import { type DiskTask, io } from "./disk_task.ts";
+import { concurrently, type DiskTask, io } from "./disk_task.ts";
 
 /** Checking before every batch made a single put 10% more expensive, and no check can save earlier writes. */
 export const CHECK_INTERVAL_MS = 20;
@@ -20,6 +21,11 @@ interface WatchedDirectory {
   readonly lock: Pick<DirectoryLock, "isReplaced">;
 }
 
+interface SegmentEnd {
+  readonly endBytes: number;
+  readonly crc: number;
+}
+
 export class FileWatch {
   readonly #watched: WatchedDirectory;
   /** The time of the last successful check. */
@@ -29,20 +35,36 @@ export class FileWatch {
     this.#watched = watched;
   }
 
-  /** @throws StorageBlockedError if the segment was moved or the lock file was replaced */
-  *requireInPlace(segment: AppendFile): DiskTask {
+  /**
+   * @param end where the segment's records end, and the CRC of the last one
+   * @throws StorageBlockedError if the segment was moved or overwritten, or the lock file was replaced
+   */
+  *requireInPlace(segment: AppendFile, end: SegmentEnd): DiskTask {
     const { fileSystem, guard } = this.#watched;
     const nowMs = fileSystem.nowMs();
     // This clock can step backward.
     if (Math.abs(nowMs - this.#checkedMs) < CHECK_INTERVAL_MS) return;
     this.#checkedMs = -Infinity;
-    if ((yield* checkUnlessDenied(guard, io(segment, "isInPlace"))) === false) {
+    function* require(check: DiskTask<boolean>): DiskTask {
+      if ((yield* checkUnlessDenied(guard, check)) !== false) return;
       throw displacedError(segment.path, "removed, moved or changed");
     }
-    // Another process may have started a segment, which would invalidate further appends to this one.
-    yield* requireOwnLock(this.#watched);
+    yield* concurrently(
+      require(io(segment, "isInPlace")),
+      require(endsWithRecord(segment, end)),
+      // Another process may have started a segment, which would invalidate further appends to this one.
+      requireOwnLock(this.#watched),
+    );
     this.#checkedMs = nowMs;
   }
+}
+
+/** With preallocation, an older copy that was written over the segment can have the same size. */
+function* endsWithRecord(segment: AppendFile, { endBytes, crc }: SegmentEnd): DiskTask<boolean> {
+  if (endBytes === FILE_HEADER_BYTES) return true;
+  const stored = new Uint8Array(4);
+  yield* io(segment, "read", endBytes - stored.length, stored);
+  return new DataView(stored.buffer).getUint32(0) === crc;
 }
 
 /** @throws StorageBlockedError if the lock file was replaced */

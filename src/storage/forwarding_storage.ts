@@ -28,6 +28,10 @@ export class ForwardingStorage implements DurableStorage {
     return this.#storage.logBytes;
   }
 
+  get needsPreallocation(): boolean {
+    return this.#storage.needsPreallocation;
+  }
+
   get snapshot(): SnapshotInfo | undefined {
     return this.#storage.snapshot;
   }
@@ -50,6 +54,10 @@ export class ForwardingStorage implements DurableStorage {
 
   sync(): DiskTask {
     return this.#storage.sync();
+  }
+
+  preallocate(): DiskTask {
+    return this.#storage.preallocate();
   }
 
   readEntries(after: number, upTo: number): DiskTask<EntriesRead> {

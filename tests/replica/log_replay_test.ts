@@ -1,4 +1,5 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { defaultClusterConfig } from "../../src/config/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import { SimDisk } from "../../src/platform/virtual/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
@@ -6,6 +7,8 @@ import { initializeDirectory } from "../../src/sim/bootstrap.ts";
 import { DataDirectory, FileSystemError, StorageIoError } from "../../src/storage/mod.ts";
 import { advanceTime, createRaftOptions } from "./options.ts";
 import { INSTANT_DISK } from "../storage/blocking.ts";
+
+const DEFAULT_AFTER_BYTES = defaultClusterConfig().snapshotAfterBytes;
 
 function open(disk: SimDisk, store: Store): DataDirectory {
   const options = { generateId: () => new Uint8Array(16).fill(7), loadedLogBytes: 0 };
@@ -41,10 +44,10 @@ function start(disk: SimDisk, snapshotAfterBytes = Infinity) {
   return { disk, store, storage, replica, wait, keyed };
 }
 
-function startFilled(keyCount: number, valueBytes: number) {
+function startFilled(keyCount: number, valueBytes: number, snapshotAfterBytes?: number) {
   const disk = new SimDisk({ random: () => 0.5 });
   initializeDirectory(open(disk, new Store()));
-  const node = start(disk);
+  const node = start(disk, snapshotAfterBytes);
   node.wait(200);
   for (let key = 0; key < keyCount; key++) {
     node.replica.request("put", {
@@ -86,6 +89,34 @@ Deno.test("replay waits out a resource shortage, but stops the node on an I/O er
   assert(store.lastApplied > 0);
   disk.openRead = failWith("io");
   assertThrows(() => wait(200), StorageIoError);
+});
+
+/** Overwrites one key `count` times, `gapMs` apart. Returns the index of the last snapshot. */
+function overwrite(node: ReturnType<typeof start>, count: number, gapMs: number): number {
+  for (let i = 0; i < count; i++) {
+    node.replica.request("put", { type: "PutRequest", ...node.keyed(0), value: new Uint8Array(1) });
+    node.wait(gapMs);
+    if (node.replica.hasWork) node.replica.work();
+  }
+  return node.storage.snapshot?.index ?? 0;
+}
+
+Deno.test("a long log is replaced by a snapshot once writes slow to a trickle, but not while they last", () => {
+  const node = startFilled(1, 1, DEFAULT_AFTER_BYTES);
+  assertEquals(overwrite(node, 100, 30), 0, "a short replay is not worth a snapshot");
+  assertEquals(overwrite(node, 3_000, 1), 0);
+  const index = overwrite(node, 30, 100);
+  assert(index > 3_100);
+  assert(node.storage.logBytes < 10_000, "the covered log is removed, so a restart need not verify it");
+  assertEquals(overwrite(node, 30, 100), index);
+});
+
+Deno.test("a pause causes no snapshot that would cost more than replaying the log", () => {
+  const node = startFilled(9, 1_000_000, DEFAULT_AFTER_BYTES);
+  const index = overwrite(node, 60, 100);
+  assert(index > 0);
+  overwrite(node, 2_500, 1);
+  assertEquals(overwrite(node, 30, 100), index);
 });
 
 Deno.test("deleting most of the data shrinks the disk, even if writes continue during the snapshot", () => {

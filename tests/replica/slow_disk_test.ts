@@ -101,6 +101,31 @@ Deno.test("an fsync covers only the batches before it, and the later ones share 
   assertEquals([acknowledged(), fixture.effects.slice(0, 2)], [[4], ["append 3,4", "sync"]]);
 });
 
+Deno.test("batches that share an fsync persist the latest term and vote, whichever of them has it", () => {
+  const [term, vote] = [{ currentTerm: 2, votedFor: 0 }, { currentTerm: 2, votedFor: 3 }];
+  for (
+    const hardStates of [[vote, undefined], [undefined, vote], [term, vote, undefined], [
+      term,
+      undefined,
+      vote,
+    ]]
+  ) {
+    const written: unknown[] = [];
+    const batches = new DurableBatches({
+      storage: createStubStorage({ append: ({ hardState }) => written.push(hardState) }),
+      run: (task, onDone) => onDone?.(runSync(task)),
+      now: () => 0,
+      emit() {},
+      onDurable: (sequence) => written.push(sequence),
+    });
+    hardStates.forEach((hardState, at) =>
+      batches.push({ sequence: at + 1, hardState, entries: [command(at + 1, 2)] })
+    );
+    batches.write();
+    assertEquals(written, [vote, hardStates.length]);
+  }
+});
+
 Deno.test("a leader holds back writes while its unwritten entries are at the limit", () => {
   const fixture = leaderWithPausedDisk();
   const value = "v".repeat(1_000_000);
@@ -129,7 +154,7 @@ function transfers(durationsMs: readonly number[], followerMs: number): boolean 
   }
   assertEquals(fixture.replica.view().role, "leader");
   const kinds = fixture.events.map(({ kind }) => kind);
-  assertEquals(kinds.includes("diskStepDown"), kinds.includes("transferStarted"), "the reason is logged");
+  assertEquals(kinds.includes("stepDown"), kinds.includes("transferStarted"), "the reason is logged");
   return kinds.includes("transferStarted");
 }
 

@@ -22,6 +22,8 @@ export function createStubStorage(hooks: StorageHooks = {}): DurableStorage {
     takeRecovered: () => NOTHING_RECOVERED,
     append: (persist) => task(() => hooks.append?.(persist)),
     sync: () => task(() => hooks.sync?.()),
+    needsPreallocation: false,
+    preallocate: () => task(() => {}),
     readEntries: () => task(() => ({ problem: "stub storage has no entries" })),
     rotateLog: () => task(() => 0),
     setClusterUid: () => {},

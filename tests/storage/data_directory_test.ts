@@ -353,27 +353,33 @@ Deno.test("a crash while rolling back a write on a full disk does not look like 
   assertEquals(open(disk).storage.report.copied, undefined);
 });
 
-Deno.test("a crash right after truncating a torn tail does not look like a restore", () => {
-  let nowMs = 1_000;
-  const disk = createDisk(0, {}, () => nowMs);
-  const { storage } = open(disk);
-  appendAndSync(storage, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 10)));
-  const log = disk.openAppend(`d/${FIRST_SEGMENT}`, { create: false });
-  log.append(new Uint8Array(9).fill(7));
-  log.sync();
-  disk.killProcess();
-  nowMs += 60_000;
-  let isCut = false;
-  disk.beforeOperation = (operation, path) => {
-    if (isCut) throw new FileSystemError("io", operation, path, "simulated crash");
-    isCut = operation === "truncate";
-  };
-  assertThrows(() => open(disk));
-  assert(isCut);
-  disk.beforeOperation = undefined;
-  disk.killProcess();
-  const { recovered, report } = open(disk).storage;
-  assertEquals([recovered.diskState, recovered.entries.length, report.copied], ["intact", 1, undefined]);
+Deno.test("a crash at any step of dropping a torn tail does not look like a restore", () => {
+  for (let step = 0, isDone = false; !isDone; step++) {
+    let nowMs = 1_000;
+    const disk = createDisk(0, {}, () => nowMs);
+    const { storage } = open(disk);
+    appendAndSync(storage, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 10)));
+    const log = disk.openAppend(`d/${FIRST_SEGMENT}`, { create: false });
+    log.append(new Uint8Array(9).fill(7));
+    log.sync();
+    disk.killProcess();
+    nowMs += 60_000;
+    let countdown = step;
+    disk.beforeOperation = (operation, path) => {
+      if (countdown-- <= 0) throw new FileSystemError("io", operation, path, "simulated crash");
+    };
+    try {
+      assertEquals(open(disk).storage.report.truncatedBytes, 9);
+      isDone = true;
+    } catch (error) {
+      if (!(error instanceof StorageIoError)) throw error;
+    }
+    disk.beforeOperation = undefined;
+    disk.killProcess();
+    nowMs += 60_000;
+    const { recovered, report } = open(disk).storage;
+    assertEquals([recovered.diskState, recovered.entries.length, report.copied], ["intact", 1, undefined]);
+  }
 });
 
 Deno.test("the commit index is recovered from the last batch or clean shutdown", () => {
@@ -538,8 +544,8 @@ Deno.test("logBytes matches the segments on disk, also after compaction and a re
   assertEquals([storage.logBytes, files().length > 3], [onDisk(), true]);
   takeSnapshot(storage, persisted, 20);
   assertEquals(storage.logBytes, onDisk());
-  const { logBytes } = storage;
-  disk.crash();
+  storage.close();
+  const logBytes = onDisk();
   const { storage: again } = open(disk);
   assertEquals([again.logBytes, again.report.logBytes, again.report.segments], [
     logBytes,

@@ -17,7 +17,8 @@ function checkFiles(code: FileSystemErrorCode): void {
     directory: "d",
     lock: { isReplaced: fail },
   });
-  runSync(watch.requireInPlace({ path: "d/file", isInPlace: fail } as unknown as AppendFile));
+  const file = { path: "d/file", isInPlace: fail, read: fail } as unknown as AppendFile;
+  runSync(watch.requireInPlace(file, { endBytes: 1_000, crc: 1 }));
   guard.requireUsable();
 }
 

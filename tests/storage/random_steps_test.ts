@@ -3,6 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import fc from "../../tools/fast_check.ts";
 import type { Entry } from "../../src/raft/types.ts";
 import { CRASH_FAULTS } from "../../src/platform/virtual/disk.ts";
+import { StorageIoError } from "../../src/storage/errors.ts";
 import { SECTOR_BYTES } from "../../src/storage/file_header.ts";
 import {
   buildSnapshotBody,
@@ -36,7 +37,7 @@ type Step =
     readonly fraction: number;
     readonly crashAfter: number;
   }
-  | { readonly kind: "sync" | "crash" | "kill" | "close" };
+  | { readonly kind: "sync" | "failedSync" | "preallocate" | "crash" | "kill" | "close" };
 
 const CRASH_AFTER = fc.oneof(fc.constant(Infinity), fc.nat({ max: 12 }));
 const STEP: fc.Arbitrary<Step> = fc.oneof(
@@ -68,6 +69,8 @@ const STEP: fc.Arbitrary<Step> = fc.oneof(
     }),
   },
   { weight: 3, arbitrary: fc.record({ kind: fc.constantFrom("crash" as const, "kill" as const) }) },
+  { weight: 3, arbitrary: fc.record({ kind: fc.constant("preallocate" as const) }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant("failedSync" as const) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("close" as const) }) },
 );
 
@@ -146,6 +149,20 @@ function runSteps(seed: number, steps: readonly Step[]): void {
         opened.storage.sync();
         possible = [newest()];
         break;
+      case "preallocate":
+        opened.storage.preallocate();
+        break;
+      case "failedSync":
+        disk.faults.syncError = 1;
+        try {
+          opened.storage.sync();
+        } catch (error) {
+          if (!(error instanceof StorageIoError)) throw error;
+        }
+        disk.faults.syncError = 0;
+        disk.killProcess();
+        reopen();
+        break;
       case "snapshot": {
         const index = Math.floor(step.fraction * log.length);
         if (index <= (opened.storage.snapshot?.index ?? 0)) break;
@@ -212,7 +229,7 @@ function runSteps(seed: number, steps: readonly Step[]): void {
 }
 
 slowTest(
-  "no sequence of appends, rotations, snapshots and crashes loses synced data",
+  "no sequence of appends, rotations, snapshots, failed fsyncs and crashes loses synced data",
   () => {
     fc.assert(
       fc.property(fc.nat(), fc.array(STEP, { maxLength: 60, size: "max" }), runSteps),

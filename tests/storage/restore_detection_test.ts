@@ -9,22 +9,27 @@ import { slowTest } from "../../tools/slow.ts";
 const VOTE = { currentTerm: 3, votedFor: 1 };
 const STALL_MS = 2_000;
 
-/** Changes the log in every way: append, rotate, undo a write on a full disk, truncate a torn tail, seal. */
+/** Changes the log in every way: append, rotate, preallocate, undo a write on a full disk, recover, seal. */
 function exerciseLog(disk: SimDisk): void {
   const { storage } = open(disk);
   appendAndSync(storage, persist(VOTE, entry(1, 3, 5_000)));
   storage.append(persist(undefined, entry(2, 3, 10)));
   appendAndSync(storage, persist(undefined, entry(3, 3, 10)));
+  storage.preallocate();
   for (const freeBytes of [0, 8, 40, 100]) {
     disk.capacityBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, freeBytes);
     try {
-      storage.append(persist(undefined, entry(4, 3, 500)));
+      storage.append(persist(undefined, entry(4, 3, 1_500)));
     } catch (error) {
       if (!(error instanceof StorageBlockedError)) throw error;
     }
   }
   disk.capacityBytes = Infinity;
   disk.openAppend(`d/${segmentName(2)}`, { create: false }).append(new Uint8Array(9).fill(7));
+  disk.killProcess();
+  const { storage: recovered } = open(disk);
+  appendAndSync(recovered, persist(undefined, entry(4, 3, 10)));
+  recovered.preallocate();
   disk.killProcess();
   open(disk).storage.close();
 }
@@ -128,6 +133,7 @@ for (const restored of ["all files", "only the log"]) {
       const path = `d/${segmentName(1)}`;
       const { storage } = open(disk);
       appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
+      storage.preallocate();
       const [backup, oldLog] = [saveDirectory(disk, "d"), disk.read(path)];
       appendAndSync(storage, persist(undefined, entry(2, 3, 10)));
       if (when === "after a clean stop") storage.close();

@@ -170,7 +170,7 @@ const TRACKED_EVENTS: ReadonlySet<ReplicaEvent["kind"]> = new Set([
   "configuration",
   "removed",
   "leadershipRequested",
-  "diskStepDown",
+  "stepDown",
   "transferStarted",
   "diverged",
   "superseded",

@@ -94,7 +94,7 @@ const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
   clockJump: "warn",
   diskSlow: "warn",
   diskHung: "warn",
-  diskStepDown: "warn",
+  stepDown: "warn",
   snapshotUnreadable: "warn",
   superseded: "warn",
   transferFailed: "warn",

@@ -244,8 +244,8 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       return `has waited ${event.delayMs} ms for its disk, and cannot persist entries or vote until it responds`;
     case "diskRecovered":
       return "has a responsive disk again";
-    case "diskStepDown":
-      return `is handing over leadership because of its disk: ${event.reason}`;
+    case "stepDown":
+      return `is handing over leadership: ${event.reason}`;
     case "clockJump":
       return `detected that ${formatClockJump(event)}`;
     case "logUnreadable":

@@ -2,7 +2,7 @@
  * An in-memory disk with fault injection: failed or silently ineffective fsyncs, short writes, a
  * full disk, bit flips and crashes.
  *
- * A crash preserves the first `durableBytes` of each file. Each unsynced sector survives at random, the file
+ * A crash preserves what was fsynced successfully (`disk_file.ts`). Each unsynced sector survives at random, the file
  * size can end up anywhere in the unsynced range, and an unsynced truncation can be undone. Creates, renames
  * and deletes survive at random until their directory is fsynced; renames are atomic. Directories are durable
  * on creation, because `makeDirectory` must fsync the parent.
@@ -38,7 +38,10 @@ export interface SimDiskOptions {
   readonly faults?: Partial<DiskFaults>;
   /** The clock for file timestamps. */
   readonly nowMs?: () => number;
-  /** Writes beyond this fail with `noSpace`. Defaults to unlimited. */
+  /**
+   * Writes beyond this fail with `noSpace`. Once it is exceeded, so do overwrites, as on a copy-on-write file system.
+   * Defaults to unlimited.
+   */
   readonly capacityBytes?: number;
   /** Called before each operation. If it throws, the operation does not happen and the caller gets the error. */
   readonly beforeOperation?: (operation: DiskOperation, path: string) => void;
@@ -120,9 +123,7 @@ export class SimDisk implements FileSystem {
       },
       read: (offset, into) => {
         use.check("read");
-        const part = file.bytes().subarray(offset, offset + into.length);
-        into.set(part);
-        return part.length;
+        return file.read(offset, into);
       },
       close: use.close,
     };
@@ -194,7 +195,7 @@ export class SimDisk implements FileSystem {
         // Overwriting one sector cannot tear it. Model that as an immediate writeback.
         if (!resize) file.sync();
       },
-      sync: () => file.sync(),
+      sync: () => this.#sync(lockPath, file),
     });
     const lock: DirectoryLock = Object.assign(notes, {
       isReplaced: () => (this.#find(lockPath) ?? file) !== file,
@@ -267,11 +268,11 @@ export class SimDisk implements FileSystem {
   }
 
   /**
-   * Flips a random bit in a file's durable bytes. Returns the byte offset, or undefined if nothing is
+   * Flips a random bit in a file's durable data. Returns the byte offset, or undefined if nothing is
    * durable.
    */
   flipRandomBit(path: string): number | undefined {
-    const durableBytes = this.#file("flipBit", path).durableBytes;
+    const durableBytes = this.durableDataBytes(path);
     if (durableBytes === 0) return undefined;
     const offset = Math.floor(this.#random() * durableBytes);
     this.flipBit(path, offset, Math.floor(this.#random() * 8));
@@ -302,7 +303,12 @@ export class SimDisk implements FileSystem {
   durableBytes(path: string): Uint8Array | undefined {
     const { directory, name } = splitPath(path);
     const file = this.#directories.get(directory)?.durableNames.get(name);
-    return file?.bytes().slice(0, file.durableBytes);
+    return file?.durableBytes().slice();
+  }
+
+  /** The length of a file's durable contents, without the preallocated space. */
+  durableDataBytes(path: string): number {
+    return this.#file("stat", path).durableBytes().findLastIndex((byte) => byte !== 0) + 1;
   }
 
   /** The paths of all files, sorted. */
@@ -332,7 +338,7 @@ export class SimDisk implements FileSystem {
   #replace(file: SimFile, bytes: Uint8Array): void {
     this.#usedBytes += bytes.length - file.sizeBytes;
     file.truncate(0);
-    file.append(bytes);
+    file.write(bytes);
     file.changedMs = this.nowMs();
   }
 
@@ -362,13 +368,17 @@ export class SimDisk implements FileSystem {
       get sizeBytes() {
         return file.sizeBytes;
       },
-      append: (bytes) => {
+      append: (bytes, offset = file.sizeBytes) => {
         use("append");
-        return this.#append(path, file, bytes);
+        return this.#append(path, file, bytes, offset);
+      },
+      read: (offset, into) => {
+        handle.check("read");
+        return file.read(offset, into);
       },
       sync: () => {
-        use("sync");
-        this.#sync(path, file);
+        handle.check("sync");
+        this.#sync(path, file, () => this.#before("sync", path));
       },
       truncate: (sizeBytes) => {
         use("truncate");
@@ -381,9 +391,11 @@ export class SimDisk implements FileSystem {
     };
   }
 
-  #append(path: string, file: SimFile, bytes: Uint8Array): number {
+  #append(path: string, file: SimFile, bytes: Uint8Array, offset: number): number {
     if (this.#shouldInject("appendError")) throw ioError("append", path);
-    const freeBytes = Math.max(0, this.capacityBytes - this.#usedBytes);
+    const { sizeBytes } = file;
+    const spareBytes = this.capacityBytes - this.#usedBytes;
+    const freeBytes = spareBytes < 0 ? 0 : spareBytes + sizeBytes - offset;
     let count = bytes.length;
     if (count > freeBytes) {
       this.counts.noSpace++;
@@ -391,14 +403,20 @@ export class SimDisk implements FileSystem {
       count = freeBytes;
     }
     if (count > 1 && this.#shouldInject("shortWrite")) count = 1 + Math.floor(this.#random() * (count - 1));
-    file.append(count < bytes.length ? bytes.subarray(0, count) : bytes);
+    file.write(count < bytes.length ? bytes.subarray(0, count) : bytes, offset);
     file.changedMs = this.nowMs();
-    this.#usedBytes += count;
+    this.#usedBytes += file.sizeBytes - sizeBytes;
     return count;
   }
 
-  #sync(path: string, file: SimFile): void {
-    if (this.#shouldInject("syncError")) throw ioError("sync", path);
+  #sync(path: string, file: SimFile, before?: () => void): void {
+    try {
+      before?.();
+      if (this.#shouldInject("syncError")) throw ioError("sync", path);
+    } catch (error) {
+      if (error instanceof FileSystemError) file.failSync();
+      throw error;
+    }
     if (!this.#shouldInject("lyingSync")) file.sync();
   }
 

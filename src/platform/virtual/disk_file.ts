@@ -1,7 +1,7 @@
 /**
- * A file on the simulated disk. One buffer holds both the visible and the durable contents: bytes before
- * `durableBytes` survive a crash, and later ones may not. An fsync only moves that boundary and copies
- * nothing.
+ * A file on the simulated disk. As on Linux, reads and writes use the page cache, and an fsync copies the dirty
+ * sectors to the disk. A failed fsync marks them clean too: they stay readable, the next fsync succeeds without
+ * writing them, and a power failure loses them.
  *
  * @module
  */
@@ -12,6 +12,31 @@ export type FaultInjector = (
   fault: "loseSector" | "loseTail" | "tearInsideSector" | "loseNameChange",
 ) => boolean;
 
+/** A resizable byte array. New bytes are zeros. */
+class Contents {
+  #buffer = new Uint8Array(SECTOR_BYTES);
+  sizeBytes = 0;
+
+  get bytes(): Uint8Array {
+    return this.#buffer.subarray(0, this.sizeBytes);
+  }
+
+  resize(sizeBytes: number): void {
+    if (sizeBytes > this.#buffer.length) {
+      const grown = new Uint8Array(Math.max(sizeBytes, this.#buffer.length * 2));
+      grown.set(this.bytes);
+      this.#buffer = grown;
+    }
+    this.#buffer.fill(0, sizeBytes, this.sizeBytes);
+    this.sizeBytes = sizeBytes;
+  }
+
+  write(bytes: Uint8Array, offset: number): void {
+    this.resize(Math.max(this.sizeBytes, offset + bytes.length));
+    this.#buffer.set(bytes, offset);
+  }
+}
+
 export class SimFile {
   /** Unique per file, like an inode number. */
   readonly identity: number;
@@ -21,62 +46,63 @@ export class SimFile {
   /** The time of the last write or rename. */
   changedMs = 0;
   #durableChangedMs = 0;
-  #data = new Uint8Array(4096);
-  #sizeBytes = 0;
-  #durableBytes = 0;
-  /** Durable bytes removed by an unsynced truncation, which a crash can restore. */
-  #truncatedTail: Uint8Array | undefined;
+  readonly #cache = new Contents();
+  readonly #disk = new Contents();
+  /** The ranges written since the last fsync, in order of writing. */
+  #dirty: { readonly from: number; readonly to: number }[] = [];
+  /** The smallest size since the last successful fsync. */
+  #truncatedTo = Infinity;
 
   constructor(identity: number) {
     this.identity = identity;
   }
 
   get sizeBytes(): number {
-    return this.#sizeBytes;
-  }
-
-  /** Length of the prefix that is guaranteed to survive a crash. */
-  get durableBytes(): number {
-    return this.#durableBytes;
+    return this.#cache.sizeBytes;
   }
 
   /** A view of the contents, not a copy. */
   bytes(): Uint8Array {
-    return this.#data.subarray(0, this.#sizeBytes);
+    return this.#cache.bytes;
   }
 
-  append(bytes: Uint8Array): void {
-    const needed = this.#sizeBytes + bytes.length;
-    if (needed > this.#data.length) {
-      const grown = new Uint8Array(Math.max(needed, this.#data.length * 2));
-      grown.set(this.bytes());
-      this.#data = grown;
-    }
-    this.#data.set(bytes, this.#sizeBytes);
-    this.#sizeBytes = needed;
+  /** A view of the contents that are guaranteed to survive a crash. */
+  durableBytes(): Uint8Array {
+    return this.#disk.bytes.subarray(0, this.#truncatedTo);
+  }
+
+  read(offset: number, into: Uint8Array): number {
+    const part = this.bytes().subarray(offset, offset + into.length);
+    into.set(part);
+    return part.length;
+  }
+
+  write(bytes: Uint8Array, offset = this.sizeBytes): void {
+    this.#cache.write(bytes, offset);
+    this.#dirty.push({ from: offset, to: offset + bytes.length });
   }
 
   truncate(sizeBytes: number): void {
-    if (sizeBytes >= this.#sizeBytes) return;
-    if (sizeBytes < this.#durableBytes) {
-      // A second truncation removes bytes that precede those of the first.
-      const cut = this.#data.slice(sizeBytes, this.#durableBytes);
-      this.#truncatedTail = this.#truncatedTail === undefined ? cut : concatenate(cut, this.#truncatedTail);
-      this.#durableBytes = sizeBytes;
-    }
-    this.#sizeBytes = sizeBytes;
+    if (sizeBytes >= this.sizeBytes) return;
+    this.#cache.resize(sizeBytes);
+    this.#truncatedTo = Math.min(this.#truncatedTo, sizeBytes);
   }
 
   sync(): void {
-    this.#durableBytes = this.#sizeBytes;
+    this.#persistSize(this.sizeBytes);
+    for (const { from, to } of this.#dirty.splice(0)) this.#writeBack(from, to);
     this.#durableChangedMs = this.changedMs;
-    this.#truncatedTail = undefined;
+  }
+
+  /** Drops the dirty data, but not the metadata changes, which a journal would still commit. */
+  failSync(): void {
+    this.#dirty = [];
   }
 
   /** A durable copy with the same identity and ctime, as in a disk image. */
   image(): SimFile {
     const image = new SimFile(this.identity);
-    image.append(this.bytes());
+    image.write(this.bytes());
     image.changedMs = this.changedMs;
     image.mode = this.mode;
     image.chmodMs = this.chmodMs;
@@ -85,50 +111,60 @@ export class SimFile {
   }
 
   flipBit(offset: number, bit: number): void {
-    if (offset < 0 || offset >= this.#sizeBytes) {
-      throw new RangeError(`offset ${offset} is out of range 0 to ${this.#sizeBytes - 1}`);
+    if (offset < 0 || offset >= this.sizeBytes) {
+      throw new RangeError(`offset ${offset} is out of range 0 to ${this.sizeBytes - 1}`);
     }
-    this.#data[offset] = (this.#data[offset] ?? 0) ^ (1 << bit);
+    for (const bytes of [this.bytes(), this.durableBytes()]) {
+      bytes[offset] = (bytes[offset] ?? 0) ^ (1 << bit);
+    }
   }
 
   /** Applies the effects of a power failure. */
   crash(shouldInject: FaultInjector, random: () => number): void {
-    const truncatedTail = this.#truncatedTail;
-    const isTruncationUndone = truncatedTail !== undefined && shouldInject("loseNameChange");
-    if (isTruncationUndone) {
-      // Undoing the truncation also discards everything appended after it.
-      this.#sizeBytes = this.#durableBytes;
-      this.append(truncatedTail);
-    } else if (this.#sizeBytes > this.#durableBytes) {
-      this.#loseUnsynced(shouldInject, random);
+    const oldBytes = this.#disk.sizeBytes;
+    const isTruncated = this.#truncatedTo < oldBytes;
+    // Undoing a truncation also discards everything written after it.
+    const isUndone = isTruncated && shouldInject("loseNameChange");
+    if (!isUndone) this.#writeBackSome(shouldInject, random);
+    // A new size is persisted together with the ctime. The ctime of an overwrite does not depend on its data.
+    const isResized = isTruncated ? !isUndone : this.#disk.sizeBytes !== oldBytes;
+    if (!isResized && this.changedMs !== this.#durableChangedMs && (isUndone || random() < 0.5)) {
+      this.changedMs = this.#durableChangedMs;
     }
-    // Size and ctime are persisted together, so if no new bytes survive, neither does the new ctime.
-    const isUnchanged = truncatedTail === undefined && this.#sizeBytes === this.#durableBytes;
-    if (isTruncationUndone || isUnchanged) this.changedMs = this.#durableChangedMs;
+    this.#dirty = [];
+    this.#truncatedTo = Infinity;
+    this.#cache.resize(0);
+    this.#cache.write(this.#disk.bytes, 0);
     this.sync();
   }
 
-  #loseUnsynced(shouldInject: FaultInjector, random: () => number): void {
-    const from = this.#durableBytes;
-    if (shouldInject("loseTail")) {
-      this.#sizeBytes = from + Math.floor(random() * (this.#sizeBytes - from + 1));
-    }
-    let start = from;
-    while (start < this.#sizeBytes) {
-      const sectorEnd = Math.floor(start / SECTOR_BYTES + 1) * SECTOR_BYTES;
-      const end = Math.min(sectorEnd, this.#sizeBytes);
-      if (shouldInject("loseSector")) this.#data.fill(0, start, end);
-      else if (shouldInject("tearInsideSector")) {
-        this.#data.fill(0, start + Math.floor(random() * (end - start)), end);
+  #writeBackSome(shouldInject: FaultInjector, random: () => number): void {
+    const durableBytes = this.durableBytes().length;
+    const from = Math.min(durableBytes, ...this.#dirty.map(({ from }) => from));
+    const to = Math.min(this.sizeBytes, Math.max(from, ...this.#dirty.map(({ to }) => to)));
+    const isCut = to > from && shouldInject("loseTail");
+    const cutAt = isCut ? from + Math.floor(random() * (to - from + 1)) : this.sizeBytes;
+    this.#persistSize(Math.max(durableBytes, cutAt));
+    for (let start = from, end; start < cutAt; start = end) {
+      end = Math.floor(start / SECTOR_BYTES + 1) * SECTOR_BYTES;
+      if (!this.#dirty.some((range) => range.from < end && range.to > start) || shouldInject("loseSector")) {
+        continue;
       }
-      start = sectorEnd;
+      const isTorn = shouldInject("tearInsideSector");
+      this.#writeBack(start, isTorn ? start + Math.floor(random() * (Math.min(end, to) - start)) : end);
     }
   }
-}
 
-function concatenate(first: Uint8Array, second: Uint8Array): Uint8Array {
-  const both = new Uint8Array(first.length + second.length);
-  both.set(first);
-  both.set(second, first.length);
-  return both;
+  #persistSize(sizeBytes: number): void {
+    this.#disk.resize(this.durableBytes().length);
+    this.#disk.resize(sizeBytes);
+    this.#truncatedTo = Infinity;
+  }
+
+  /** Starts at the beginning of the sector, which may include bytes whose fsync failed. */
+  #writeBack(from: number, to: number): void {
+    const start = from - from % SECTOR_BYTES;
+    const end = Math.min(to, this.#disk.sizeBytes);
+    if (start < end) this.#disk.write(this.bytes().subarray(start, end), start);
+  }
 }

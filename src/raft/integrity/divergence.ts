@@ -58,10 +58,13 @@ function disputedAfter(leader: Leader, index: number): number {
   return 0;
 }
 
-/** Called on each heartbeat. The index trails by one heartbeat, so that followers have applied it. */
+/**
+ * Called on each heartbeat. The index trails by one heartbeat, so that followers have applied it. A leader that is
+ * replaying its log cannot compare that hash yet, but learns which followers could serve clients (`keptUpMs`).
+ */
 export function moveHashIndex(state: ServerState, leader: Leader): void {
   leader.hashIndex = leader.nextHashIndex;
-  leader.nextHashIndex = state.lastApplied;
+  leader.nextHashIndex = state.isReplaying ? state.commitIndex : state.lastApplied;
 }
 
 /** Returns the requested hash, or zeros if it is unavailable. */

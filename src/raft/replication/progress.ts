@@ -145,7 +145,7 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
     timedRound: undefined,
     ackMs: 0,
     timedEntry: undefined,
-    keptUpMs: nowMs,
+    keptUpMs: -Infinity,
     requestedMs: nowMs,
     unloadedSentMs: nowMs,
     readings: newReadings(),

@@ -6,7 +6,8 @@
  * snapshots never write more than the log does. Peak disk usage is twice the state, plus the log since the
  * last snapshot, plus the active segment.
  *
- * A snapshot is also due when the state has shrunk by more than half, because deletes barely grow the log.
+ * A snapshot is also due when the state has shrunk by more than half, because deletes barely grow the log, and when
+ * writes pause and replaying the log would cost more than the snapshot, so that a restart is quick.
  *
  * @module
  */
@@ -25,10 +26,14 @@ import type { DiskQueue, DiskTasks } from "../disk_tasks.ts";
 const SLICE_BYTES = 256 * 1024;
 /** The delay after an attempt that was blocked, for example by a full disk. */
 const RETRY_MS = 5_000;
-/** Freeing less than this is not worth a snapshot. */
-const MIN_SHRINK_BYTES = 4 * 1024 * 1024;
+/** Saving less than this, on disk or at a restart, is not worth a snapshot. */
+const MIN_SAVED_BYTES = 4 * 1024 * 1024;
 /** Roughly what an item adds to the log besides its content, so that deleting many tiny keys counts too. */
 const ITEM_OVERHEAD_BYTES = 32;
+/** Replaying a command takes about as long as writing this much of a snapshot. */
+const COMMAND_REPLAY_BYTES = 2_048;
+/** Writes count as paused if an interval adds less replay than this, about 250 commands. Few clusters are ever idle. */
+const PAUSE = { intervalMs: 1_000, maxBytes: 512 * 1024 };
 
 interface Job {
   readonly pages: Iterator<Uint8Array>;
@@ -65,8 +70,10 @@ export class SnapshotBuilder {
   #baselineLogBytes = 0;
   /** The state's largest size since it last halved. */
   #peakBytes = 0;
-  /** A snapshot that covers this index removes the deleted data from the disk. */
+  /** A snapshot that covers this index removes the earlier segments from the disk. */
   #reclaimIndex = 0;
+  /** The replay cost at the last check for a pause. */
+  #checked = { atMs: -Infinity, replayBytes: -Infinity };
   #notBeforeMs = -Infinity;
   /** Forces a snapshot that covers this index, regardless of the log's size. */
   requiredUpTo = 0;
@@ -96,14 +103,42 @@ export class SnapshotBuilder {
     return this.damaged !== undefined && this.damaged === this.#storage.snapshot;
   }
 
+  get #stateBytes(): number {
+    return this.#store.approximateBytes +
+      ITEM_OVERHEAD_BYTES * readEstimate(this.#store.machine, "itemCount");
+  }
+
+  get #isReclaimPending(): boolean {
+    return this.#reclaimIndex > (this.#storage.snapshot?.index ?? 0);
+  }
+
   /** Tracks the state's size, and schedules a snapshot once it has halved. */
   recordSize(): void {
-    const { approximateBytes, machine, lastApplied } = this.#store;
-    const bytes = approximateBytes + ITEM_OVERHEAD_BYTES * readEstimate(machine, "itemCount");
+    const bytes = this.#stateBytes;
     this.#peakBytes = Math.max(this.#peakBytes, bytes);
-    if (this.isInProgress || this.#peakBytes - bytes <= Math.max(bytes, MIN_SHRINK_BYTES)) return;
+    if (this.isInProgress || this.#peakBytes - bytes <= Math.max(bytes, MIN_SAVED_BYTES)) return;
     this.#peakBytes = bytes;
-    // Only whole segments are removed, and the active one may hold most of the deleted data.
+    this.#reclaimLog();
+  }
+
+  /** Tracks the cost of replaying the log, and schedules a snapshot that is cheaper once writes pause. */
+  recordReplayCost(): void {
+    const [previous, atMs] = [this.#checked, this.#options.now()];
+    if (atMs < previous.atMs + PAUSE.intervalMs) return;
+    const commandCount = this.#store.lastApplied - (this.#storage.snapshot?.index ?? 0);
+    const replayBytes = this.#storage.logBytes - this.#baselineLogBytes + commandCount * COMMAND_REPLAY_BYTES;
+    this.#checked = { atMs, replayBytes };
+    const isPaused = Math.abs(replayBytes - previous.replayBytes) < PAUSE.maxBytes;
+    if (!isPaused || this.isInProgress || this.#isReclaimPending) return;
+    // An operator who asks for fewer snapshots gets fewer of these too.
+    if (replayBytes > Math.max(this.#stateBytes, MIN_SAVED_BYTES, this.#options.afterBytes / 16)) {
+      this.#reclaimLog();
+    }
+  }
+
+  /** Schedules a snapshot that replaces the whole log. Only whole segments are removed, so the log rotates first. */
+  #reclaimLog(): void {
+    const { lastApplied } = this.#store;
     this.#options.disk.exclusive(
       this.#storage.rotateLog(),
       (index) => this.#reclaimIndex = Math.max(index, lastApplied),
@@ -117,8 +152,7 @@ export class SnapshotBuilder {
 
   #isNeeded(): boolean {
     if (this.isDamaged || this.requiredUpTo > (this.#storage.snapshot?.index ?? 0)) return true;
-    const isReclaimPending = this.#reclaimIndex > (this.#storage.snapshot?.index ?? 0);
-    if (isReclaimPending && this.#store.lastApplied >= this.#reclaimIndex) return true;
+    if (this.#isReclaimPending && this.#store.lastApplied >= this.#reclaimIndex) return true;
     const grownBytes = this.#storage.logBytes - this.#baselineLogBytes;
     return grownBytes >= this.#options.afterBytes && grownBytes >= this.#store.approximateBytes;
   }

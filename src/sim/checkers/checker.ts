@@ -38,6 +38,8 @@ interface NodeRecord extends DiskRecord {
   lost: readonly Entry[];
   /** Whether the disk's contents were replaced since the last start. */
   isDiskReplaced: boolean;
+  /** Set while the recovered state is not yet durable (`Recovered.needsPersist`). Updates the record once it is. */
+  onFirstWrite?: (() => void) | undefined;
   snapshotIndex: number;
   /** This field and the next four describe the current process. */
   role: RaftView["role"];
@@ -138,7 +140,8 @@ export class Checker {
   onStart(node: NodeId, { entries, ...others }: Recovered, digest: number): void {
     const recovered = { ...others, entries: splitBatches(entries) };
     const record = this.#recordOf(node);
-    if (recovered.diskState === "intact" && !record.isDiskReplaced) {
+    const isContinued = recovered.diskState === "intact" && !record.isDiskReplaced;
+    if (isContinued) {
       for (const entry of checkRecovery(node, record, recovered)) this.#checkReplaced(node, entry);
     } else record.lost = [...record.durable, ...record.lost.slice(record.durable.length)];
     record.isDiskReplaced = false;
@@ -151,10 +154,14 @@ export class Checker {
     for (let i = recovered.base.index; i < log.length; i++) {
       this.guard(() => this.#entries.check(node, log, i));
     }
-    this.guard(() => this.#votes.check(node, recovered.hardState));
-    record.hardState = recovered.hardState;
-    record.durable.length = 0;
-    for (const entry of log) record.durable.push(entry);
+    record.onFirstWrite = () => {
+      record.onFirstWrite = undefined;
+      this.guard(() => this.#votes.check(node, recovered.hardState));
+      record.hardState = recovered.hardState;
+      record.durable.length = 0;
+      for (const entry of log) record.durable.push(entry);
+    };
+    if (!recovered.needsPersist || !isContinued) record.onFirstWrite();
     record.snapshotIndex = recovered.snapshot.index;
     record.role = "follower";
     record.roleTerm = 0;
@@ -167,6 +174,7 @@ export class Checker {
   /** A snapshot of a node's own state has become durable. */
   onSnapshot(node: NodeId, index: number): void {
     const record = this.#recordOf(node);
+    record.onFirstWrite?.();
     record.snapshotIndex = index;
     // Entries covered by the snapshot are durable even if the log lacks them.
     if (record.durable.length < index) {
@@ -177,6 +185,7 @@ export class Checker {
   /** A node installed a snapshot from the leader. `view` is its state afterwards. */
   onInstalled(node: NodeId, position: LogPosition, digest: number, view: RaftView): void {
     const record = this.#recordOf(node);
+    record.onFirstWrite?.();
     this.#checkRestored(node, position, digest);
     this.corruptedStates.repair(node);
     const kept = view.log.lastIndex > position.index ? record.durable.slice(position.index) : [];
@@ -214,6 +223,7 @@ export class Checker {
   /** A batch has become durable on a node's disk. */
   onDurable(node: NodeId, persist: Persist): void {
     const record = this.#recordOf(node);
+    record.onFirstWrite?.();
     if (persist.hardState !== undefined) {
       record.isBlank = false;
       record.hardState = persist.hardState;

@@ -26,7 +26,7 @@ export class DirectorySteps {
   injectBitRot(node: NodeId, kind: "log" | "snapshot" = "log"): void {
     const { disk } = this.#world.host(node);
     const path = disk.paths().find((name) => name.includes(`/${kind}-`)) ?? "";
-    disk.flipBit(path, (disk.durableBytes(path)?.length ?? 0) >>> 1);
+    disk.flipBit(path, disk.durableDataBytes(path) >>> 1);
   }
 
   /** Limits the capacity of a node's disk. */

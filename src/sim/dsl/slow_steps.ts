@@ -67,6 +67,11 @@ export class SlowSteps {
     this.#record("busyHost", node, `keeps pausing for up to ${pauseMs} ms`);
   }
 
+  /** Sets how long a node takes to apply each command. */
+  apply(node: NodeId, msPerCommand: number): void {
+    this.#world.force({ kind: "slowApply", node, msPerCommand });
+  }
+
   /** Starts a light, steady load of writes through the production client. */
   startWrites(): void {
     const client = this.#world.addClient({ hasTcp: true });

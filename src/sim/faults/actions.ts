@@ -42,6 +42,8 @@ export type Fault =
   | { readonly kind: "diskStall"; readonly node: NodeId; readonly upToMs: number }
   /** The next fsync or append fails. */
   | { readonly kind: "diskError"; readonly node: NodeId; readonly operation: "sync" | "append" }
+  /** This fraction of fsyncs fails, also during recovery; 0 clears the fault. */
+  | { readonly kind: "syncErrors"; readonly node: NodeId; readonly ratio: number }
   | { readonly kind: "diskFull"; readonly node: NodeId; readonly isFull: boolean }
   /** Flips a durable bit in one of the node's files. */
   | { readonly kind: "bitFlip"; readonly node: NodeId }
@@ -163,6 +165,10 @@ function randomFault(
     }
     case "diskError":
       return once({ kind: "diskError", node, operation: random.pick(["sync", "append"]) });
+    case "syncErrors": {
+      const errors = { kind: "syncErrors", node } as const;
+      return lasting({ ...errors, ratio: random.pick([0.1, 0.5]) }, { ...errors, ratio: 0 });
+    }
     case "diskFull":
       return lasting({ kind: "diskFull", node, isFull: true }, { kind: "diskFull", node, isFull: false });
     case "bitFlip":
@@ -271,6 +277,8 @@ export function formatFault(fault: Fault): string {
         : `node ${fault.node} takes ${fault.msPerCommand} ms to apply a command`;
     case "diskError":
       return `the next ${fault.operation} of node ${fault.node} fails`;
+    case "syncErrors":
+      return `${fault.ratio * 100}% of the fsyncs of node ${fault.node} fail`;
     case "diskFull":
       return `the disk of node ${fault.node} ${fault.isFull ? "is full" : "has free space again"}`;
     case "bitFlip":

@@ -56,6 +56,21 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     settings: { faults: { powerCut: 20 } },
   },
   {
+    name: "failed-sync-trusted",
+    summary: "a restart takes a batch whose fsync failed for durable, because it is readable",
+    origin: "drafty, before it copied the last batch; PostgreSQL's fsyncgate",
+    hooks: () => ({
+      disk: (disk) => {
+        const lock = disk.lock.bind(disk);
+        disk.lock = (path) => {
+          const held = lock(path);
+          return Object.assign(held, { tails: held.tails && { ...held.tails, synced: held.tails.written } });
+        };
+      },
+    }),
+    settings: { faults: { diskError: 20, powerCut: 20 }, snapshotAfterBytes: 30_000 },
+  },
+  {
     name: "tail-cut-too-far",
     summary: "recovery drops the last entry along with a torn tail",
     origin: "etcd's Repair hazard",

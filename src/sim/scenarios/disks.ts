@@ -184,6 +184,31 @@ export const DISK_SCENARIOS = [
     }
   }),
 
+  scenario("failed-fsync", {
+    nodes: 3,
+    description: "entries whose fsync failed are readable after a restart, but are not trusted to be on disk",
+    source: "fsyncgate; drafty on a thin volume",
+  }, (c) => {
+    for (const isFull of [false, true]) {
+      const leader = c.elect();
+      c.settle();
+      for (const node of c.nodes) c.disk(node, { syncError: 1 });
+      c.startPut("x", "unsynced".padEnd(2_000, "."), { at: leader });
+      c.until("the leader exits", () => !c.isUp(leader));
+      c.crash(...c.nodes);
+      for (const node of c.nodes) c.disk(node, { syncError: 0 });
+      // Recovery cannot write its copy, so the nodes must acknowledge nothing.
+      if (isFull) { for (const node of c.nodes) c.fill(node); }
+      c.restart(...c.nodes);
+      c.advance(2_000);
+      for (const node of c.nodes) c.free(node);
+      c.put("x", "acknowledged");
+      c.cutPower(...c.nodes);
+      c.restart(...c.nodes);
+      c.expectEqual("x", c.get("x"), "acknowledged");
+    }
+  }),
+
   scenario("missing-dirfsync", {
     nodes: 3,
     description:

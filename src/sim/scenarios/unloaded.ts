@@ -34,6 +34,30 @@ export const UNLOADED_SCENARIOS = [
     c.expectEqual("the snapshot of node 3", c.snapshotIndex(3), 0);
   }),
 
+  scenario("replaying-leader", {
+    nodes: 3,
+    description:
+      "a leader with a long replay hands over to a peer that has finished, and only to such a peer",
+    source: "drafty",
+    settings: { ...ON_DISK, snapshotAfterBytes: Infinity },
+  }, (c) => {
+    c.elect(1);
+    for (let i = 0; i < 300; i++) c.put("x", `${i}`);
+    c.settle();
+    c.crash(...c.nodes);
+    for (const node of c.nodes) c.slow.apply(node, 40);
+    c.restart(...c.nodes);
+    const term = c.term(c.elect(1));
+    c.advance(3_000);
+    c.expectEqual("the leader and term while all nodes replay", [c.leader, c.term(1)], [1, term]);
+    c.slow.apply(3, 0);
+    c.until("node 3 is the leader", () => c.leader === 3, 2_000);
+    c.expectEqual("x", c.get("x", { at: 3 }), "299");
+    c.expect("node 1 is still replaying", (c.view(1)?.lastApplied ?? Infinity) < 300);
+    c.advance(15_000);
+    c.expectEqual("the leader and term afterwards", [c.leader, c.term(3)], [3, term + 1]);
+  }),
+
   scenario("corrupt-leader-log", {
     nodes: 3,
     description: "a leader sends a snapshot instead of replicating an entry that is corrupted on disk",

@@ -15,6 +15,22 @@ export type RecordContent =
   | { readonly type: "mark"; readonly mark: Mark }
   | { readonly type: "sealed"; readonly lastIndex: number; readonly mark: Mark };
 
+/**
+ * The records after the last one that proves its predecessors durable. Reading them proves nothing: after a failed
+ * fsync, Linux serves them from the page cache, but never writes them.
+ */
+export interface LastBatch {
+  /** Where they start in the last segment. */
+  readonly offset: number;
+  /** The CRC of the preceding record. */
+  readonly previousCrc: number;
+  /** The log's last entry before them. */
+  readonly previous: LogPosition;
+  readonly entries: Entry[];
+  /** False if they are only marks, which no peer relies on. */
+  hasState: boolean;
+}
+
 class InvalidRecordError extends Error {}
 
 export class LogContent {
@@ -26,6 +42,7 @@ export class LogContent {
   tail: number | undefined;
   /** Whether the last record is a seal, which indicates a clean shutdown. */
   isSealed = false;
+  lastBatch: LastBatch | undefined;
   readonly log: RaftLog;
   /** The log's configuration entries, which stay in memory. */
   readonly configurations: Entry[] = [];
@@ -44,6 +61,12 @@ export class LogContent {
   /** The loaded entries, which always include the last one. */
   get entries(): Entry[] {
     return this.log.slice(0, this.lastIndex);
+  }
+
+  /** Records that everything before `offset` in the current segment was durable. */
+  markDurable(offset: number, previousCrc: number): void {
+    const previous = { index: this.lastIndex, term: this.log.lastTerm };
+    this.lastBatch = { offset, previousCrc, previous, entries: [], hasState: false };
   }
 
   /** Replays a record. Returns the problem if it is invalid. */
@@ -82,6 +105,7 @@ export class LogContent {
     }
     this.hardState = state;
     this.hasHardState = true;
+    this.#addToLastBatch();
   }
 
   #handleEntry(entry: Entry): string | undefined {
@@ -94,7 +118,7 @@ export class LogContent {
       // base.
       log.reset({ index: lastIndexOf(entry), term: entry.term });
       configurations.length = 0;
-      return;
+      return this.#addToLastBatch(entry);
     }
     const previousTerm = log.termAt(entry.index - 1) ?? 0;
     if (entry.term < previousTerm) {
@@ -108,6 +132,7 @@ export class LogContent {
     }
     log.append(entry);
     log.markDurable(log.lastIndex);
+    this.#addToLastBatch(entry);
     // A copy, because a view would pin the whole read buffer.
     if (entry.kind === "configuration") {
       configurations.push({
@@ -117,6 +142,12 @@ export class LogContent {
         data: entry.data.slice(),
       });
     }
+  }
+
+  #addToLastBatch(entry?: Entry): undefined {
+    if (this.lastBatch === undefined) return;
+    this.lastBatch.hasState = true;
+    if (entry !== undefined) this.lastBatch.entries.push(entry);
   }
 }
 

@@ -2,7 +2,7 @@
  * Read-only log recovery: finds the segment chain, replays it, and checks the result against the snapshot.
  *
  * The log is in one of three states:
- * - *Intact*: appending resumes at its end, after truncating any torn tail.
+ * - *Intact*: appending resumes at its end, which excludes any torn tail.
  * - *Superseded*: it ends before the snapshot or conflicts with it, because the node crashed between
  *   installing the snapshot and starting a new segment. The log restarts after the snapshot.
  * - *Damaged*: only the prefix before the damage is trusted. Appending resumes in a new segment, whose header
@@ -16,7 +16,7 @@ import type { SegmentFile } from "../directory_scan.ts";
 import { EntryOffsets } from "./entry_offsets.ts";
 import type { Damage } from "../errors.ts";
 import type { FileSystem } from "../file_system.ts";
-import { LogContent } from "./log_content.ts";
+import { type LastBatch, LogContent } from "./log_content.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
 import { replaySegment, SegmentReader } from "./segment_reader.ts";
 import { segmentName } from "./segment_format.ts";
@@ -57,6 +57,8 @@ export interface RecoveredLog {
   readonly segments: readonly ChainedSegment[];
   /** Where appending resumes; undefined if the log must restart after `base`. */
   readonly end: LogEnd | undefined;
+  /** Undefined if no segment is readable. */
+  readonly lastBatch: LastBatch | undefined;
   readonly isSealed: boolean;
   readonly tornTail: TornTail | undefined;
   readonly damage: Damage | undefined;
@@ -110,6 +112,7 @@ export function recoverLog(
     lastPath: replayed.end?.segment.path,
     segments: isUsable ? replayed.segments : [],
     end: isUsable ? replayed.end : undefined,
+    lastBatch: content.lastBatch,
     isSealed: content.isSealed && replayed.tornTail === undefined,
     tornTail: replayed.tornTail,
     damage: damage && { ...damage, index: lastIndex + 1 },
@@ -149,11 +152,13 @@ function replayChain(
     const next = chain[at + 1]?.header;
     const format = new RecordFormat(segment.header.owner.directoryId.slice(), segment.sequence);
     const file = fileSystem.openRead(segment.path);
-    const { sizeBytes } = file;
+    let reader: SegmentReader;
     let replayed: ReturnType<typeof replaySegment>;
     try {
+      reader = new SegmentReader(file, segment.header, next?.previousBytes);
+      content.markDurable(reader.offset, reader.crc);
       replayed = replaySegment(
-        new SegmentReader(file, segment.header, next?.previousBytes),
+        reader,
         content,
         (entry, offset, end) => offsets.add(entry, segment.path, format, offset, end),
       );
@@ -165,7 +170,7 @@ function replayChain(
     end = { segment, endBytes, crc, position: { index: content.lastIndex, term: content.log.lastTerm } };
     const { path } = segment;
     if (fault?.kind === "torn") {
-      const tornTail = { path, offset: endBytes, bytes: sizeBytes - endBytes, problem: fault.problem };
+      const tornTail = { path, offset: endBytes, bytes: reader.endBytes - endBytes, problem: fault.problem };
       return { content, segments, end, tornTail, damage: undefined };
     }
     if (fault !== undefined) {

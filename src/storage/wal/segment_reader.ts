@@ -8,8 +8,8 @@
  *
  * The fault model: each batch is fsynced before the next is written, and every record carries `syncedBytes`,
  * the segment's durable length at that time. The disk writes a batch's 512-byte sectors atomically but in any
- * order. An unwritten sector reads as zeros or lies beyond the end of the file. For the first invalid record,
- * at offset X:
+ * order. An unwritten sector reads as zeros or lies beyond the end of the file. The log ends where only zeros
+ * follow, which are preallocated space. For the first invalid record before that, at offset X:
  *
  * (a) If the segment has a successor, it was fsynced before the successor was created: damage.
  *
@@ -73,6 +73,8 @@ export type RawRecord =
     readonly type: number;
     readonly body: Uint8Array;
     readonly bodyCrc: number;
+    /** Whether it proves that everything before it was durable. */
+    readonly isWitness: boolean;
   }
   | { readonly kind: "fault"; readonly offset: number; readonly fault: Fault };
 
@@ -87,6 +89,8 @@ export class SegmentReader {
   readonly #header: SegmentHeader;
   /** The valid length according to the next segment's header; undefined for the last segment. */
   readonly #validBytes: number | undefined;
+  /** Where reading stops: at the valid length, or else before the preallocated space. */
+  readonly endBytes: number;
   #offset = FILE_HEADER_BYTES;
   #syncedBytes = FILE_HEADER_BYTES;
   #crc: number;
@@ -98,6 +102,7 @@ export class SegmentReader {
     this.#header = header;
     this.#validBytes = validBytes;
     this.#crc = header.previousCrc;
+    this.endBytes = validBytes ?? this.#findUnusedSpace();
   }
 
   /** The offset of the next record. */
@@ -111,7 +116,7 @@ export class SegmentReader {
   }
 
   get isAtEnd(): boolean {
-    return this.#offset === this.#endBytes;
+    return this.#offset >= this.endBytes;
   }
 
   /** Returns the next record, or undefined at the end. */
@@ -140,12 +145,13 @@ export class SegmentReader {
     this.#syncedBytes = header.syncedBytes;
     this.#crc = this.#format.readBodyCrc(this.#view, at, header);
     const body = this.#format.takeBody(this.#bytes, at, header, this.#base);
-    return { kind: "valid", offset, end, type: header.type, body, bodyCrc: this.#crc };
+    const isWitness = header.syncedBytes === offset;
+    return { kind: "valid", offset, end, type: header.type, body, bodyCrc: this.#crc, isWitness };
   }
 
   /** For inspection: skips to the next valid header, or the end, and resumes the CRC chain from there. */
   skipFault(): void {
-    const end = this.#endBytes;
+    const end = this.endBytes;
     for (let at = this.#offset + RECORD_ALIGNMENT; at < end; at += RECORD_ALIGNMENT) {
       const header = this.#readHeader(at);
       if (header === undefined || header.syncedBytes < this.#syncedBytes) continue;
@@ -174,8 +180,16 @@ export class SegmentReader {
     return this.#format.readHeader(this.#bytes, this.#view, at, this.#base);
   }
 
-  get #endBytes(): number {
-    return this.#validBytes ?? this.#sizeBytes;
+  /** The aligned offset from which the file holds only zeros. A record's last aligned word contains its end marker. */
+  #findUnusedSpace(): number {
+    for (let to = this.#sizeBytes; to > FILE_HEADER_BYTES; to -= WINDOW_BYTES) {
+      const from = Math.max(FILE_HEADER_BYTES, to - WINDOW_BYTES);
+      const at = this.#load(from, to);
+      const last = this.#bytes.subarray(at, at + to - from).findLastIndex((byte) => byte !== 0);
+      if (last < 0) continue;
+      return Math.min(Math.ceil((from + last + 1) / RECORD_ALIGNMENT) * RECORD_ALIGNMENT, this.#sizeBytes);
+    }
+    return FILE_HEADER_BYTES;
   }
 
   /** A segment is published only after its initial hard state is durable, so that record cannot be torn. */
@@ -251,7 +265,7 @@ export class SegmentReader {
 
   /** The offset of the first later header whose `syncedBytes` exceeds the current offset. */
   #findWitness(): number | undefined {
-    for (let at = this.#offset + RECORD_ALIGNMENT; at < this.#sizeBytes; at += RECORD_ALIGNMENT) {
+    for (let at = this.#offset + RECORD_ALIGNMENT; at < this.endBytes; at += RECORD_ALIGNMENT) {
       const header = this.#readHeader(at);
       if (header !== undefined && header.syncedBytes > this.#offset) return at;
     }
@@ -270,6 +284,7 @@ export function replaySegment(
     const record = reader.next();
     if (record === undefined) return { endBytes, crc, fault: undefined };
     if (record.kind === "fault") return { endBytes, crc, fault: record.fault };
+    if (record.isWitness) content.markDurable(endBytes, crc);
     const problem = content.add(record.type, record.body);
     if (problem !== undefined) return { endBytes, crc, fault: { kind: "damaged", problem } };
     if (record.type === RECORD_TYPE.mark || record.type === RECORD_TYPE.sealed) content.tail = crc;

@@ -2,14 +2,14 @@
  * The write-ahead log: Raft's hard state and entries, in append-only segments. See `segment_format.ts` and
  * `log_format.ts` for the format, and `recovery.ts` for crash recovery.
  *
- * A batch takes one write and one fsync. When a segment is full, the next batch starts a new one. Starting a
- * segment is also how the log discards a damaged suffix and how it resets after a snapshot. That is a single
- * rename, so a crash leaves either the old log or the new one.
+ * A batch takes one write, into preallocated space, and one fsync. When a segment is full, the next batch starts a
+ * new one. Starting a segment is also how the log recovers from a crash, discards a damaged suffix and resets after a
+ * snapshot. That is a single rename, so a crash leaves either the old log or the new one.
  *
  * @module
  */
 import { ByteWriter } from "../../../packraft/mod.ts";
-import { type HardState, lastIndexOf, type LogPosition, type Persist } from "../../raft/mod.ts";
+import { type Entry, type HardState, lastIndexOf, type LogPosition, type Persist } from "../../raft/mod.ts";
 import { appendAll, type DiskGuard } from "../disk_guard.ts";
 import type { EntriesRead } from "../durable_storage.ts";
 import { EntryOffsets } from "./entry_offsets.ts";
@@ -17,21 +17,25 @@ import { StorageBlockedError } from "../errors.ts";
 import { FILE_HEADER_BYTES, type FileOwner } from "../file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "../file_system.ts";
 import { FileWatch } from "../file_watch.ts";
+import type { LastBatch } from "./log_content.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
 import { encodeSegmentHeader, segmentName, segmentSequence } from "./segment_format.ts";
 import { AtomicFile } from "../atomic_file.ts";
-import { type DiskTask, io, runSync } from "../disk_task.ts";
+import { concurrently, type DiskTask, io, runSync } from "../disk_task.ts";
 import { CTIME_TOLERANCE_MS } from "../lock_file.ts";
 
 /** A write buffer that has grown beyond this size is released after use. */
 const MAX_RETAINED_BUFFER_BYTES = 4 * 1024 * 1024;
 const INITIAL_BUFFER_BYTES = 64 * 1024;
+/** Preallocation doubles the segment within these bounds. The next fsync has to write a whole step. */
+const MIN_PREALLOCATION_BYTES = 64 * 1024;
+const MAX_PREALLOCATION_BYTES = 256 * 1024;
 
 export interface LogSettings {
   readonly fileSystem: FileSystem;
   readonly guard: DiskGuard;
   readonly directory: string;
-  readonly lock: Pick<DirectoryLock, "recordTails" | "recordSegment" | "isReplaced">;
+  readonly lock: Pick<DirectoryLock, "tails" | "recordTails" | "recordSegment" | "isReplaced">;
   readonly owner: FileOwner;
   /** The size at which the log rotates to a new segment. */
   readonly segmentBytes: number;
@@ -49,7 +53,7 @@ export interface OpenSegment {
   readonly file: AppendFile;
   readonly sequence: number;
   readonly firstIndex: number;
-  /** The valid length. Less than the file's size only if a new segment must follow. */
+  /** The valid length. If the file is longer, a new segment must follow. */
   readonly endBytes: number;
   readonly crc: number;
   readonly isSealed: boolean;
@@ -70,6 +74,8 @@ export interface LogStart {
   readonly highestSequence: number;
   /** See `LogTails`. Undefined for a log that may have been restored: the lock file must not certify it. */
   readonly tail: number | undefined;
+  /** Set unless it is known to be durable. The next segment then replaces it with a copy. */
+  readonly lastBatch: LastBatch | undefined;
   /** The next batch must start a new segment. */
   readonly mustRotate: boolean;
   /**
@@ -93,6 +99,10 @@ export class WriteAheadLog {
   #crc: number;
   #endBytes: number;
   #syncedBytes: number;
+  /** The size of the batches that shared the last fsync. */
+  #commitBytes = 0;
+  #markedMs = 0;
+  #lastBatch: LastBatch | undefined;
   #tail: number | undefined;
   #syncedTail: number | undefined;
   #isSealed: boolean;
@@ -104,7 +114,6 @@ export class WriteAheadLog {
   #writer = new ByteWriter(INITIAL_BUFFER_BYTES);
   #isClosed = false;
 
-  /** Everything in `start` must be durable. */
   constructor(settings: LogSettings, start: LogStart) {
     this.#settings = settings;
     this.#watch = new FileWatch(settings);
@@ -119,7 +128,9 @@ export class WriteAheadLog {
     this.#syncedBytes = this.#endBytes;
     this.#isSealed = start.current?.isSealed ?? false;
     this.#highestSequence = start.highestSequence;
-    this.#tail = this.#syncedTail = start.tail;
+    this.#lastBatch = start.lastBatch;
+    this.#tail = start.tail;
+    this.#syncedTail = start.lastBatch === undefined ? start.tail : undefined;
     this.#mustRotate = start.mustRotate;
     this.#mustRejoin = start.mustRejoin;
     this.#obsolete = [...start.obsolete];
@@ -137,6 +148,11 @@ export class WriteAheadLog {
 
   get segmentCount(): number {
     return this.#closed.length + (this.#current === undefined ? 0 : 1);
+  }
+
+  /** Whether to call {@linkcode WriteAheadLog.preallocate}. */
+  get needsPreallocation(): boolean {
+    return this.#preallocationBytes() > 0;
   }
 
   /** The durable length of the active segment. */
@@ -169,7 +185,7 @@ export class WriteAheadLog {
       yield* this.#writeBatch({ ...persist, hardState: undefined });
     } else {
       if (this.#syncedBytes === this.#endBytes && this.#current !== undefined) {
-        yield* this.#watch.requireInPlace(this.#current.file);
+        yield* this.#watch.requireInPlace(this.#current.file, { endBytes: this.#endBytes, crc: this.#crc });
       }
       if (this.#endBytes >= this.#settings.segmentBytes) yield* this.#startSegment(this.#hardState);
       yield* this.#writeBatch(persist);
@@ -180,23 +196,34 @@ export class WriteAheadLog {
   *sync(): DiskTask {
     this.#requireUsable();
     if (this.#current === undefined || this.#syncedBytes === this.#endBytes) return;
-    yield* this.#settings.guard.attempt(io(this.#current.file, "sync"));
+    // Announcing the next batch now keeps the lock file out of that batch's latency.
+    yield* concurrently(this.#settings.guard.attempt(io(this.#current.file, "sync")), this.#announceBatch());
+    this.#commitBytes = this.#endBytes - this.#syncedBytes;
     this.#syncedBytes = this.#endBytes;
     this.#syncedTail = this.#tail;
   }
 
-  readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
-    return this.#offsets.read(this.#settings.fileSystem, after, upTo);
+  /**
+   * Extends the segment with zeros. An fsync after overwriting them changes no metadata, and so saves the second
+   * device flush of a journal commit. `fallocate` would not, because the first write to its extents is journaled.
+   *
+   * A full disk is not an error: a later batch finds out for itself. @throws StorageIoError
+   */
+  *preallocate(): DiskTask {
+    this.#requireUsable();
+    const [file, bytes] = [this.#current?.file, this.#preallocationBytes()];
+    if (file === undefined || bytes <= 0) return;
+    try {
+      yield* appendAll(file, new Uint8Array(bytes));
+    } catch (error) {
+      const failure = this.#settings.guard.failUnlessShortage(error);
+      if (!(failure instanceof StorageBlockedError)) throw failure;
+    }
+    yield* this.#recordIfStalled();
   }
 
-  /** Durably writes a mark, unless writes are blocked. */
-  *tryWriteMark(): DiskTask {
-    try {
-      yield* this.#writeBatch({ hardState: undefined, entries: [] });
-      yield* this.sync();
-    } catch (error) {
-      if (!(error instanceof StorageBlockedError)) throw error;
-    }
+  readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
+    return this.#offsets.read(this.#settings.fileSystem, after, upTo);
   }
 
   /** Cancels the removal of an obsolete file that has since been rewritten. */
@@ -213,21 +240,32 @@ export class WriteAheadLog {
     this.#current?.file.close();
     this.#closed = [];
     this.#offsets = new EntryOffsets();
-    this.#current = undefined;
+    this.#current = this.#lastBatch = undefined;
     this.#crc = 0;
     this.#endBytes = 0;
     this.#syncedBytes = 0;
     this.#last = position;
     this.#mustRotate = true;
     // A rejoining node must wait for its new hard state; see `append`.
-    if (!this.#mustRejoin) yield* this.#tryStartSegment();
+    if (!this.#mustRejoin) yield* this.tryStartSegment();
   }
 
   /** Starts a new segment, unless the active one has no entries or writes are blocked. Returns the last index. */
   *rotate(): DiskTask<number> {
     const hasEntries = (this.#current?.firstIndex ?? Infinity) <= this.#last.index;
-    if (hasEntries && !this.#mustRotate) yield* this.#tryStartSegment();
+    if (hasEntries && !this.#mustRotate) yield* this.tryStartSegment();
     return this.#last.index;
+  }
+
+  /** Starts a new segment. Returns false if writes are blocked. */
+  *tryStartSegment(): DiskTask<boolean> {
+    try {
+      yield* this.#startSegment(this.#hardState);
+      return true;
+    } catch (error) {
+      if (!(error instanceof StorageBlockedError)) throw error;
+      return false;
+    }
   }
 
   /**
@@ -249,12 +287,12 @@ export class WriteAheadLog {
 
   /**
    * Fsyncs, then appends a record that proves all earlier ones durable, so that recovery can distinguish
-   * damage in the last batch from a torn write.
+   * damage in the last batch from a torn write. Also releases the preallocated space.
    */
   *seal(): DiskTask {
     yield* this.sync();
     if (this.#isSealed || this.#mustRotate || this.#current === undefined) return;
-    yield* this.#recordTails(this.#crc);
+    yield* this.#announceBatch();
     this.#writer.reset();
     const crc = this.#format.writeSealed(
       this.#writer,
@@ -264,9 +302,8 @@ export class WriteAheadLog {
     );
     yield* this.#write();
     this.#crc = crc;
-    yield* this.sync();
+    yield* this.#settings.guard.attempt(this.#truncateToEnd(this.#current.file));
     this.#isSealed = true;
-    yield* this.#recordTails(undefined);
   }
 
   /** Seals the log unless it has failed, and closes the file. Blocks; no task may be running. */
@@ -294,17 +331,47 @@ export class WriteAheadLog {
     );
   }
 
+  *#announceBatch(): DiskTask {
+    if (this.#settings.lock.tails?.pending !== this.#crc) yield* this.#recordTails(this.#crc);
+  }
+
+  /**
+   * After a stalled write, only the lock file accounts for the segment's ctime. If a power failure lost that record,
+   * the log would appear to have been restored.
+   */
+  *#recordIfStalled(): DiskTask {
+    if (this.#sinceMarkMs > CTIME_TOLERANCE_MS) yield* this.#recordTails(this.#crc, true);
+  }
+
+  get #sinceMarkMs(): number {
+    return this.#settings.fileSystem.nowMs() - this.#markedMs;
+  }
+
   #mark(): Mark {
-    const commitIndex = Math.min(this.#commitIndex, this.#last.index);
-    return { commitIndex, writtenMs: this.#settings.fileSystem.nowMs() };
+    this.#markedMs = this.#settings.fileSystem.nowMs();
+    return { commitIndex: Math.min(this.#commitIndex, this.#last.index), writtenMs: this.#markedMs };
+  }
+
+  /** The size of the next step, if it is due. */
+  #preallocationBytes(): number {
+    if (this.#current === undefined || this.#mustRotate) return 0;
+    const { segmentBytes } = this.#settings;
+    const { sizeBytes } = this.#current.file;
+    const doubledBytes = Math.max(this.#endBytes, MIN_PREALLOCATION_BYTES);
+    const stepBytes = Math.min(doubledBytes, MAX_PREALLOCATION_BYTES, Math.floor(segmentBytes / 4));
+    // Writing large commits twice would cost more than the flushes that it saves.
+    if (sizeBytes - this.#endBytes > stepBytes / 2 || this.#commitBytes > MAX_PREALLOCATION_BYTES / 8) {
+      return 0;
+    }
+    // Only a recent mark accounts for the new ctime without an fsync of the lock file.
+    return this.#sinceMarkMs > CTIME_TOLERANCE_MS / 2 ? 0 : Math.min(stepBytes, segmentBytes - sizeBytes);
   }
 
   *#writeBatch({ hardState, entries }: Omit<Persist, "sequence">): DiskTask {
-    yield* this.#recordTails(this.#crc);
+    yield* this.#announceBatch();
     const writer = this.#writer;
     writer.reset();
-    const mark = this.#mark();
-    let crc = this.#format.writeMark(writer, this.#nextPosition(this.#crc), mark);
+    let crc = this.#format.writeMark(writer, this.#nextPosition(this.#crc), this.#mark());
     if (hardState !== undefined) {
       crc = this.#format.writeHardState(writer, this.#nextPosition(crc), hardState);
     }
@@ -315,19 +382,20 @@ export class WriteAheadLog {
     }
     yield* this.#write();
     // Update the index only after the write, because a blocked write overwrites no entries.
-    const path = this.#current?.file.path ?? "";
-    entries.forEach((entry, at) => {
-      this.#offsets.add(entry, path, this.#format, offsets[at] ?? 0, offsets[at + 1] ?? this.#endBytes);
-    });
+    this.#index(entries, offsets);
     this.#crc = crc;
     this.#hardState = hardState ?? this.#hardState;
     const last = entries.at(-1);
     if (last !== undefined) this.#last = { index: lastIndexOf(last), term: last.term };
-    // After a stalled write, only the lock file accounts for the segment's ctime. If a power failure lost that record,
-    // the log would appear to have been restored.
-    if (this.#settings.fileSystem.nowMs() - mark.writtenMs > CTIME_TOLERANCE_MS) {
-      yield* this.#recordTails(undefined, true);
-    }
+    yield* this.#recordIfStalled();
+  }
+
+  /** @param offsets where each entry starts in the active segment */
+  #index(entries: readonly Entry[], offsets: readonly number[]): void {
+    const path = this.#current?.file.path ?? "";
+    entries.forEach((entry, at) => {
+      this.#offsets.add(entry, path, this.#format, offsets[at] ?? 0, offsets[at + 1] ?? this.#endBytes);
+    });
   }
 
   #nextPosition(previousCrc: number) {
@@ -339,11 +407,11 @@ export class WriteAheadLog {
     if (bytes.length === 0 || this.#current === undefined) return;
     const { file } = this.#current;
     try {
-      yield* appendAll(file, bytes);
+      yield* appendAll(file, bytes, this.#endBytes);
     } catch (error) {
       const { guard } = this.#settings;
       const failure = guard.failUnlessShortage(error);
-      if (failure instanceof StorageBlockedError) yield* guard.attempt(this.#undoAppend(file));
+      if (failure instanceof StorageBlockedError) yield* guard.attempt(this.#truncateToEnd(file));
       throw failure;
     }
     this.#isSealed = false;
@@ -352,59 +420,62 @@ export class WriteAheadLog {
     if (bytes.length > MAX_RETAINED_BUFFER_BYTES) this.#writer = new ByteWriter(INITIAL_BUFFER_BYTES);
   }
 
-  *#undoAppend(file: AppendFile): DiskTask {
-    // Until the truncation, the log may end with the mark of the partly written batch.
-    yield* this.#settings.lock.recordTails(
-      { synced: this.#syncedTail, written: this.#crc, pending: this.#tail },
-      false,
-    );
+  /** Durably removes what follows the last record, and records that no change is in progress. */
+  *#truncateToEnd(file: AppendFile): DiskTask {
     yield* io(file, "truncate", this.#endBytes);
-    yield* this.#recordTails(undefined, true);
+    // No mark accounts for the truncation's ctime.
+    yield* this.#recordTails(this.#crc, true);
     // The truncation must be durable before the range is rewritten, or a crash could mix old and new bytes.
     yield* io(file, "sync");
     this.#syncedBytes = this.#endBytes;
     this.#syncedTail = this.#tail;
-  }
-
-  *#tryStartSegment(): DiskTask {
-    try {
-      yield* this.#startSegment(this.#hardState);
-    } catch (error) {
-      if (!(error instanceof StorageBlockedError)) throw error;
-    }
+    yield* this.#recordTails(undefined);
   }
 
   /**
-   * Starts a segment whose first record is `hardState`. @throws StorageBlockedError; the log is then
-   * unchanged
+   * Starts a segment whose first record is `hardState`. A recovered batch that may not be durable is copied into it,
+   * and the header invalidates the original. Rewriting it in place would reuse blocks whose allocation may have failed.
+   *
+   * @throws StorageBlockedError; the log is then unchanged
    */
   *#startSegment(hardState: HardState): DiskTask {
     yield* this.sync();
     const { fileSystem, guard, owner } = this.#settings;
     const previous = this.#current;
+    const { offset: previousBytes, previousCrc, previous: base, entries } = this.#lastBatch ??
+      { offset: this.#endBytes, previousCrc: this.#crc, previous: this.#last, entries: [] };
     const sequence = this.#highestSequence + 1;
-    const firstIndex = this.#last.index + 1;
+    const firstIndex = base.index + 1;
     const writer = new ByteWriter(FILE_HEADER_BYTES * 2);
     writer.raw(encodeSegmentHeader({
       owner,
       sequence,
       firstIndex,
-      baseTerm: this.#last.term,
+      baseTerm: base.term,
       previousSequence: previous?.sequence ?? 0,
-      previousBytes: previous === undefined ? 0 : this.#endBytes,
-      previousCrc: this.#crc,
+      previousBytes,
+      previousCrc,
     }));
     const format = new RecordFormat(owner.directoryId, sequence);
-    const position = { fileOffset: writer.length, syncedBytes: FILE_HEADER_BYTES, previousCrc: this.#crc };
-    const hardStateCrc = format.writeHardState(writer, position, hardState);
-    const markPosition = { ...position, fileOffset: writer.length, previousCrc: hardStateCrc };
-    yield* this.#recordTails(hardStateCrc, true);
-    const crc = format.writeMark(writer, markPosition, this.#mark());
+    // Every record counts as synced, because the file is published only after its fsync.
+    const after = (crc: number) => ({
+      fileOffset: writer.length,
+      syncedBytes: writer.length,
+      previousCrc: crc,
+    });
+    let tail = format.writeHardState(writer, after(previousCrc), hardState);
+    const offsets: number[] = [];
+    for (const entry of entries) {
+      offsets.push(writer.length);
+      tail = format.writeEntry(writer, after(tail), entry);
+    }
+    yield* this.#recordTails(tail, true);
+    const crc = format.writeMark(writer, after(tail), this.#mark());
     const path = yield* publishSegment(this.#settings, sequence, writer.view());
     const file = yield* guard.attempt(io(fileSystem, "openAppend", path, { create: false }));
     if (previous !== undefined) {
       const { firstIndex, file: { path } } = previous;
-      this.#closed.push({ path, firstIndex, bytes: this.#endBytes });
+      this.#closed.push({ path, firstIndex, bytes: previousBytes });
       previous.file.close();
     }
     this.#format = format;
@@ -412,12 +483,14 @@ export class WriteAheadLog {
     this.#endBytes = writer.length;
     this.#syncedBytes = writer.length;
     this.#current = { file, sequence, firstIndex, endBytes: writer.length, crc, isSealed: false };
+    this.#index(entries, offsets);
+    this.#lastBatch = undefined;
     this.#isSealed = false;
     this.#highestSequence = sequence;
     this.#hardState = hardState;
     this.#mustRotate = false;
     this.#mustRejoin = false;
-    this.#tail = this.#syncedTail = hardStateCrc;
+    this.#tail = this.#syncedTail = tail;
     yield* this.#recordTails(undefined);
     yield* guard.attempt(this.#settings.lock.recordSegment(sequence));
     for (const path of this.#obsolete.splice(0)) {

@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import type { Persist } from "../../../src/raft/types.ts";
 import { CRASH_FAULTS, type SimDisk } from "../../../src/platform/virtual/disk.ts";
+import { restoreFiles, saveDirectory } from "../../../src/sim/faults/directories.ts";
 import type { DataDirectory } from "../../../src/storage/data_directory.ts";
 import { StorageBlockedError, StorageIoError } from "../../../src/storage/errors.ts";
 import { segmentName } from "../../../src/storage/wal/segment_format.ts";
@@ -184,9 +185,6 @@ Deno.test("close() seals the log exactly once", () => {
   assertEquals([sixth.report.sealed, sixth.recovered.entries.length], [true, 3]);
 });
 
-/** The size of a mark record with a one-byte commit index and timestamp. */
-const MARK_BYTES = 40;
-
 slowTest("torn-tail: truncating the last record at any offset keeps every earlier entry", () => {
   const disk = createDisk();
   const { storage } = open(disk, { segmentBytes: 1000 });
@@ -196,13 +194,11 @@ slowTest("torn-tail: truncating the last record at any offset keeps every earlie
   disk.crash();
   const path = `d/${listSegments(disk).at(-1)}`;
   const whole = disk.read(path).slice();
+  const files = saveDirectory(disk, "d");
   // Header, index, term, kind, length of the data, data, padding, trailer.
   const recordBytes = 24 + (1 + 1 + 1 + 2 + 700) + 7 + 8;
   for (let size = whole.length; size > whole.length - recordBytes; size--) {
-    const file = disk.openAppend(path, { create: false });
-    file.truncate(0);
-    file.append(whole.subarray(0, size));
-    file.sync();
+    restoreFiles(disk, "d", new Map(files).set(path.slice("d/".length), whole.subarray(0, size)));
     const { storage: cut } = open(disk, { segmentBytes: 1e6 });
     const { recovered, report } = cut;
     const kept = size === whole.length ? 7 : 6;
@@ -212,9 +208,9 @@ slowTest("torn-tail: truncating the last record at any offset keeps every earlie
       `${size} B`,
     );
     assertEquals(report.truncatedAfterIndex, kept);
-    // Recovery appends a mark so that the truncation's timestamp does not look like a restore.
-    const leftBytes = disk.read(path).length - MARK_BYTES;
-    assertEquals(report.truncatedBytes, size === whole.length ? 0 : size - leftBytes);
+    const writtenBytes = whole.subarray(0, size).findLastIndex((byte) => byte !== 0) + 1;
+    const tornBytes = Math.min(size, Math.ceil(writtenBytes / 8) * 8) - (whole.length - recordBytes);
+    assertEquals(report.truncatedBytes, size === whole.length ? 0 : tornBytes);
     appendAndSync(cut, persist(undefined, entry(kept + 1, 2, 5)));
     disk.crash();
     assertEquals(open(disk, { segmentBytes: 1e6 }).storage.recovered.entries.at(-1), entry(kept + 1, 2, 5));
@@ -260,6 +256,7 @@ function runWorkload(
     persisted = after(persisted, batch);
     storage.sync();
     onSynced();
+    storage.preallocate();
     if (round % 2 === 1) takeSnapshot(storage, persisted, persisted.log.length - 1);
   }
   storage.close();
@@ -367,6 +364,7 @@ Deno.test("disk-full: retrying after ENOSPC at any operation neither loses nor d
       for (let isDone = false; !isDone;) {
         try {
           appendAndSync(storage, batch);
+          if (round % 2 === 1) storage.preallocate();
           isDone = true;
         } catch (error) {
           assert(error instanceof StorageBlockedError, String(error));

@@ -24,6 +24,7 @@ import { GarbageFiles } from "./garbage_files.ts";
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
+const READ_WRITE = { read: true, write: true, mode: FILE_MODE };
 
 /** Maps errno names to storage error codes. Anything else becomes `io`. */
 const CODES: Readonly<Record<string, FileSystemErrorCode>> = {
@@ -77,7 +78,7 @@ export class DenoFileSystem implements FileSystem {
     },
     openAppend: async (path, { create }) => {
       const held = create ? undefined : this.#renamed.take(path);
-      const file = held ?? await Deno.open(path, { append: true, createNew: create, mode: FILE_MODE });
+      const file = held ?? await Deno.open(path, { ...READ_WRITE, createNew: create });
       return new DenoAppendFile(path, file, await file.stat().catch(closeAndThrow(file)));
     },
     rename: (from, to) => this.#renamed.rename(from, to, dirname(to)),
@@ -156,7 +157,7 @@ export class DenoFileSystem implements FileSystem {
 
   openAppend(path: string, options: { create: boolean }): AppendFile {
     return withFsErrors("open", path, () => {
-      const file = Deno.openSync(path, { append: true, createNew: options.create, mode: FILE_MODE });
+      const file = Deno.openSync(path, { ...READ_WRITE, createNew: options.create });
       return new DenoAppendFile(path, file, statOrClose(file));
     });
   }
@@ -176,8 +177,7 @@ export class DenoFileSystem implements FileSystem {
   lock(path: string): DirectoryLock {
     const lockPath = `${path}/${LOCK_FILE_NAME}`;
     return withFsErrors("lock", lockPath, () => {
-      const options = { read: true, write: true, create: true, mode: FILE_MODE };
-      const file = Deno.openSync(lockPath, options);
+      const file = Deno.openSync(lockPath, { ...READ_WRITE, create: true });
       try {
         if (!file.tryLockSync(true)) {
           throw new FileSystemError("locked", "lock", lockPath, describeHolder(lockPath));
@@ -240,12 +240,12 @@ class DenoAppendFile implements AppendFile {
   readonly #inode: number | null;
   #sizeBytes: number;
 
-  readonly background: Background<AppendFile, "append" | "sync" | "truncate" | "isInPlace"> = {
-    append: async (bytes) => {
-      const count = await this.#file.write(bytes);
-      this.#sizeBytes += count;
-      return count;
+  readonly background: Background<AppendFile, "append" | "read" | "sync" | "truncate" | "isInPlace"> = {
+    append: async (bytes, offset = this.#sizeBytes) => {
+      this.#file.seekSync(offset, Deno.SeekMode.Start); // does not touch the disk
+      return this.#onWritten(offset, await this.#file.write(bytes));
     },
+    read: (offset, into) => readAt(this.#file, offset, into),
     sync: () => this.#file.syncData(),
     truncate: async (sizeBytes) => {
       await this.#file.truncate(sizeBytes);
@@ -265,12 +265,20 @@ class DenoAppendFile implements AppendFile {
     return this.#sizeBytes;
   }
 
-  append(bytes: Uint8Array): number {
+  append(bytes: Uint8Array, offset = this.#sizeBytes): number {
     return withFsErrors("append", this.path, () => {
-      const count = this.#file.writeSync(bytes);
-      this.#sizeBytes += count;
-      return count;
+      this.#file.seekSync(offset, Deno.SeekMode.Start);
+      return this.#onWritten(offset, this.#file.writeSync(bytes));
     });
+  }
+
+  #onWritten(offset: number, count: number): number {
+    this.#sizeBytes = Math.max(this.#sizeBytes, offset + count);
+    return count;
+  }
+
+  read(offset: number, into: Uint8Array): number {
+    return withFsErrors("read", this.path, () => readAtSync(this.#file, offset, into));
   }
 
   sync(): void {
@@ -304,16 +312,7 @@ class DenoReadFile implements ReadFile {
   readonly #garbage: GarbageFiles;
 
   readonly background: Background<ReadFile, "read" | "close"> = {
-    read: async (offset, into) => {
-      this.#file.seekSync(offset, Deno.SeekMode.Start);
-      let done = 0;
-      while (done < into.length) {
-        const count = await this.#file.read(into.subarray(done));
-        if (count === null) break;
-        done += count;
-      }
-      return done;
-    },
+    read: (offset, into) => readAt(this.#file, offset, into),
     close: () => {
       this.#file.close();
       return this.#garbage.removeReader(this.path);
@@ -329,21 +328,34 @@ class DenoReadFile implements ReadFile {
   }
 
   read(offset: number, into: Uint8Array): number {
-    return withFsErrors("read", this.path, () => {
-      this.#file.seekSync(offset, Deno.SeekMode.Start);
-      let done = 0;
-      while (done < into.length) {
-        const count = this.#file.readSync(into.subarray(done));
-        if (count === null) break;
-        done += count;
-      }
-      return done;
-    });
+    return withFsErrors("read", this.path, () => readAtSync(this.#file, offset, into));
   }
 
   close(): void {
     void this.background.close();
   }
+}
+
+async function readAt(file: Deno.FsFile, offset: number, into: Uint8Array): Promise<number> {
+  file.seekSync(offset, Deno.SeekMode.Start);
+  let done = 0;
+  while (done < into.length) {
+    const count = await file.read(into.subarray(done));
+    if (count === null) break;
+    done += count;
+  }
+  return done;
+}
+
+function readAtSync(file: Deno.FsFile, offset: number, into: Uint8Array): number {
+  file.seekSync(offset, Deno.SeekMode.Start);
+  let done = 0;
+  while (done < into.length) {
+    const count = file.readSync(into.subarray(done));
+    if (count === null) break;
+    done += count;
+  }
+  return done;
 }
 
 function statOrClose(file: Deno.FsFile): Deno.FileInfo {
@@ -475,7 +487,7 @@ class RenamedFile {
     this.release();
     try {
       this.#held.set(directory, await Deno.open(directory));
-      this.#held.set(to, await Deno.open(from, { read: true, append: true }));
+      this.#held.set(to, await Deno.open(from, READ_WRITE));
       await Deno.rename(from, to);
     } catch (error) {
       this.release();

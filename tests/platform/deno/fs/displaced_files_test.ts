@@ -80,6 +80,17 @@ for (const [what, disrupt] of Object.entries(DISRUPTIONS)) {
   });
 }
 
+test("the log rejects appends after an older copy of the same size overwrote it", (storage, path, clock) => {
+  const segment = `${path}/${segmentName(1)}`;
+  storage.preallocate();
+  const older = Deno.readFileSync(segment);
+  appendAndSync(storage, SECOND);
+  assertEquals(Deno.statSync(segment).size, older.length);
+  Deno.writeFileSync(segment, older);
+  clock.timeMs += CHECK_INTERVAL_MS;
+  assertThrows(() => storage.append(persist(undefined, entry(3, 1))), StorageBlockedError);
+});
+
 test("a moved directory rejects appends and snapshots until it is moved back", (storage, path) => {
   Deno.renameSync(path, `${path}.away`);
   golden(
