@@ -57,7 +57,7 @@ export const SETTINGS = {
       "Limit on the store's size in memory, including per-key overhead. The smallest among the voters applies. The default depends on the available memory.",
     segment_bytes: "Approximate size of a write-ahead log segment.",
     snapshot_after_bytes:
-      "Log growth that triggers a snapshot and compaction. The size of the stored data applies if it is larger.",
+      "Log growth that triggers a snapshot and compaction. The size of the stored data applies if it is larger. A pause in writes can trigger one sooner.",
   },
   nodes: {
     id: "Unique node ID. Required.",

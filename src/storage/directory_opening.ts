@@ -123,7 +123,10 @@ export function openDirectory(
   const garbage = findObsoleteFiles(scan, log, restored.info);
   const tail = copied === undefined && damage === undefined ? log.tail : undefined;
   const recordTails = (pending?: number) =>
-    lock.recordTails({ synced: isSynced ? tail : undefined, written: tail, pending }, true);
+    lock.recordTails(
+      { synced: tail === undefined ? undefined : lock.tails?.synced, written: tail, pending },
+      true,
+    );
   const exposed = isInUse ? findExposedFiles(fileSystem, scan) : [];
   // A chmod changes the ctime without writing a mark.
   if (exposed.length > 0) runSync(recordTails(tail));

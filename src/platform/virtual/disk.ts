@@ -237,6 +237,14 @@ export class SimDisk implements FileSystem {
     this.handles.clear();
   }
 
+  /** Runs an operator's file operations, which injected faults do not affect. */
+  withoutFaults(run: () => void): void {
+    const { beforeOperation, faults: { syncError } } = this;
+    [this.beforeOperation, this.faults.syncError] = [undefined, 0];
+    run();
+    [this.beforeOperation, this.faults.syncError] = [beforeOperation, syncError];
+  }
+
   /** Erases everything, as if the disk had been replaced. */
   wipe(): void {
     this.counts.wipe++;

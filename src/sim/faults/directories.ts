@@ -289,13 +289,11 @@ export function recordSilentRollback(
   checker.onDiskReplaced(node);
 }
 
-/** Operator actions bypass injected disk faults. */
 function writeFiles(disk: SimDisk, files: SavedFiles): void {
-  const { beforeOperation } = disk;
-  disk.beforeOperation = undefined;
-  disk.makeDirectory(DATA_PATH);
-  restoreFiles(disk, DATA_PATH, files);
-  disk.beforeOperation = beforeOperation;
+  disk.withoutFaults(() => {
+    disk.makeDirectory(DATA_PATH);
+    restoreFiles(disk, DATA_PATH, files);
+  });
 }
 
 /** The bytes of files, by name. */

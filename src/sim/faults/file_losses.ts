@@ -52,10 +52,8 @@ export function loseFiles(world: DirectoriesWorld, { node, files }: FileLoss): v
     if (reachesSnapshot(disk)) world.checker.onSnapshotLost(node);
     else recordSilentRollback(world, node);
   }
-  // Operator actions bypass injected disk faults.
-  const { beforeOperation } = disk;
-  disk.beforeOperation = undefined;
-  for (const path of pathsToLose(disk, files)) disk.remove(path);
-  disk.syncDirectory(DATA_PATH);
-  disk.beforeOperation = beforeOperation;
+  disk.withoutFaults(() => {
+    for (const path of pathsToLose(disk, files)) disk.remove(path);
+    disk.syncDirectory(DATA_PATH);
+  });
 }

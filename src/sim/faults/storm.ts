@@ -17,7 +17,7 @@ const FAMILIES: readonly Family[] = [
   MEMBERS,
   ["restore", "otherDirectory", "moveCluster", "flagLeft", "wipe", "bitFlip"],
   ["kill", "stop", "powerCut", "cutInOperation"],
-  ["diskStall", "diskError", "diskFull", "slowApply"],
+  ["diskStall", "diskError", "syncErrors", "diskFull", "slowApply"],
   ["partition", "oneWay", "clog", "pause"],
   ["clockStep", "clockDrift", "newState", "transfer"],
   ["impostor", "wrongDirectory", "inquiry"],

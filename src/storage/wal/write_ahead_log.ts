@@ -130,7 +130,7 @@ export class WriteAheadLog {
     this.#highestSequence = start.highestSequence;
     this.#lastBatch = start.lastBatch;
     this.#tail = start.tail;
-    this.#syncedTail = start.lastBatch === undefined ? start.tail : undefined;
+    this.#syncedTail = start.tail === undefined ? undefined : settings.lock.tails?.synced;
     this.#mustRotate = start.mustRotate;
     this.#mustRejoin = start.mustRejoin;
     this.#obsolete = [...start.obsolete];
