@@ -155,7 +155,7 @@ export class DurableBatches {
     this.#latencyMs = Math.min(...this.#durationsMs);
     onDurable(sequence);
     // A task of its own, so that it overlaps with the acknowledgement's round trip.
-    if (storage.needsPreallocation) run(storage.preallocate());
+    run(storage.preallocate());
   };
 }
 

@@ -14,7 +14,7 @@ export type ReplicaEvent =
   | ClockJump
   | TimeoutChange
   | DiskHealthChange
-  /** The leader is about to transfer leadership because of its disk. */
+  /** The leader is about to transfer leadership because of its disk or a long replay. */
   | { readonly kind: "stepDown"; readonly reason: string }
   | { readonly kind: "snapshotTaken"; readonly index: number; readonly totalBytes: number }
   | { readonly kind: "snapshotFailed"; readonly reason: string }

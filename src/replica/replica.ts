@@ -59,7 +59,7 @@ import { AppendLoader } from "./append_loader.ts";
 import { DiskHealth } from "./disk_health.ts";
 import { DiskTasks } from "./disk_tasks.ts";
 import { TimeoutChanges } from "./timeout_changes.ts";
-import { describeSlowDisk, isLeaderDiskSlow, isLeaderReplayingAlone, StepDownPolicy } from "./step_down.ts";
+import { describeSlowDisk, isLeaderDiskSlow, isReplayDelayingClients, StepDownPolicy } from "./step_down.ts";
 import type { ReplicaEvent } from "./events.ts";
 
 /** A long command pauses after this much work. */
@@ -485,7 +485,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     if (this.isBlocked) return "it cannot write its log";
     if (this.#snapshots.isStuck) return "it cannot write a snapshot";
     if (isLeaderDiskSlow(this.#raft, this.#batches)) return describeSlowDisk(this.#batches);
-    if (isLeaderReplayingAlone(this.#raft)) return "it is still replaying its log, and a follower is not";
+    if (isReplayDelayingClients(this.#raft)) return "it is still replaying its log, and a follower is not";
   }
 
   #maybeStepDown(): void {

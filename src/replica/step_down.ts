@@ -47,13 +47,13 @@ export function describeSlowDisk(
   { latencyMs, waitingMs }: Pick<DurableBatches, "latencyMs" | "waitingMs">,
 ): string {
   const own = waitingMs >= Math.max(HUNG_WRITE_MS, latencyMs)
-    ? `a write has waited ${Math.round(waitingMs)} ms`
-    : `writes take ${Math.round(latencyMs)} ms`;
+    ? `a disk write has waited ${Math.round(waitingMs)} ms`
+    : `disk writes take ${Math.round(latencyMs)} ms`;
   return `${own}, and a quorum of followers is much faster`;
 }
 
 /** Whether this node is the leader and is replaying its log, but a voter is not. That voter will never hand it back. */
-export function isLeaderReplayingAlone(raft: RaftServer): boolean {
+export function isReplayDelayingClients(raft: RaftServer): boolean {
   if (!raft.isLeader || !raft.isReplaying) return false;
   const view = raft.view();
   return responsiveVoters(view).some(([, { keptUpMs }]) => keptUpMs >= view.nowMs - view.electionTimeoutMs);

@@ -249,7 +249,13 @@ export class Host {
     this.#exitReason = undefined;
     this.#isJoinDue = false;
     checker.onStart(this.id, recovered, store.digest);
-    const truncatedBytes = storage instanceof DataDirectory ? storage.report.truncatedBytes : 0;
+    const { truncatedBytes = 0, damage } = storage instanceof DataDirectory ? storage.report : {};
+    // Rejoining would hide the loss.
+    if (damage !== undefined && !this.disk.isTampered && this.disk.counts.lyingSync === 0) {
+      this.#report(
+        new Violation("recovery-is-exact", `node ${this.id} corrupted its own files: ${damage.problem}`),
+      );
+    }
     this.#world.traceHost(this.id, 1, () => formatStartup(recovered, truncatedBytes));
     const raft = { ...options.raft, random: () => this.fixedRandom ?? options.raft.random() };
     const replica = this.#replica = new InstrumentedReplica(

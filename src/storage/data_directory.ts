@@ -76,9 +76,9 @@ export class DataDirectory implements DurableStorage {
   }
 
   /**
-   * Opens or creates the directory, and restores `state` from the latest snapshot. Everything in `recovered`
-   * is durable, unless it has `needsPersist`. If `report.damage` is set, the files are unchanged, and the first appended batch must contain
-   * the hard state with which the node rejoins.
+   * Opens or creates the directory, and restores `state` from the latest snapshot. An intact `recovered` state is
+   * durable, unless it has `needsPersist`. If `report.damage` is set, the files are unchanged, and the first
+   * appended batch must contain the hard state with which the node rejoins.
    *
    * @throws DataDirectoryError, IdentityError, StorageIoError
    */
@@ -118,10 +118,6 @@ export class DataDirectory implements DurableStorage {
 
   sync(): DiskTask {
     return this.#log.sync();
-  }
-
-  get needsPreallocation(): boolean {
-    return this.#log.needsPreallocation;
   }
 
   preallocate(): DiskTask {

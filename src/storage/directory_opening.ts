@@ -56,7 +56,7 @@ export interface RecoveryReport {
   readonly segments: number;
   readonly logBytes: number;
   /**
-   * The size of the torn tail that was truncated, or 0. The next fields give the cause and the last entry
+   * The size of the torn tail that was discarded, or 0. The next fields give the cause and the last entry
    * kept.
    */
   readonly truncatedBytes: number;
@@ -110,13 +110,10 @@ export function openDirectory(
   const copied = detectCopy(fileSystem, path, scan, owner.lockIdentity, log, lock);
   const missingSegment = findMissingSegment(scan.segments, lock.lastSegment);
   const diskState = classifyDiskState({ log, damage, missingSegment, copied, hasSnapshot }, options);
-  // Includes a copy of an empty directory, whose only segment would otherwise mark it as a copy forever.
+  // Untrusted files need a new segment. So does a copy of an empty directory, or it would count as a copy forever.
   const isTrusted = diskState !== "damaged" && diskState !== "restored" && copied === undefined;
   // Another fsync would prove nothing. The lock file records those that succeeded.
-  const isSynced = log.tail === undefined
-    ? log.lastBatch?.hasState !== true
-    : log.tail === lock.tails?.synced;
-  const hasUnsyncedState = !isSynced && log.lastBatch?.hasState === true;
+  const isSynced = log.tail === undefined || log.tail === lock.tails?.synced;
   const mustRotate = !isTrusted || !isSynced || log.end === undefined ||
     log.end.endBytes < log.end.segment.sizeBytes;
   const isInUse = isTrusted && log.end !== undefined;
@@ -157,10 +154,8 @@ export function openDirectory(
       const last = log.end?.segment.sequence;
       if (last !== undefined && last !== lock.lastSegment) runSync(guard.attempt(lock.recordSegment(last)));
     }
-    // Otherwise it can wait for the first batch, so that repeated failures to start leave no files behind.
-    if (isTrusted && (hasUnsyncedState || log.tornTail !== undefined)) {
-      needsPersist = !runSync(writeAheadLog.tryStartSegment()) && hasUnsyncedState;
-    }
+    const isBlocked = isTrusted && mustRotate && !runSync(writeAheadLog.tryStartSegment());
+    needsPersist = isBlocked && !isSynced;
   } catch (error) {
     writeAheadLog.close(); // the disk has failed, so this writes nothing
     throw error;

@@ -35,8 +35,11 @@ export function* io<Method extends string, Target extends Record<Method, (...arg
   return (yield { target, method, args }) as ReturnType<Target[Method]>;
 }
 
-/** The task that runs `tasks` side by side. It ends when all have, with the error of the first that failed. */
-export function* concurrently(...tasks: DiskTask[]): DiskTask {
+/**
+ * The task that runs `tasks` side by side, or in order under {@linkcode runSync}. It ends when none is running, with
+ * the error of the first that failed.
+ */
+export function* concurrently(...tasks: [DiskTask, ...DiskTask[]]): DiskTask {
   yield tasks;
 }
 

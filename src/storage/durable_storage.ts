@@ -107,9 +107,7 @@ export interface DurableStorage {
   append(persist: Persist): DiskTask;
   /** Makes all appended batches durable. Exclusive. @throws StorageIoError */
   sync(): DiskTask;
-  /** Whether the log is running out of preallocated space. */
-  readonly needsPreallocation: boolean;
-  /** Prepares space in which later batches are cheaper to fsync. Exclusive. @throws StorageIoError */
+  /** Prepares space in which later batches are cheaper to fsync, unless enough is left. Exclusive. @throws StorageIoError */
   preallocate(): DiskTask;
   /** Reads the durable entries in (`after`, `upTo`]. */
   readEntries(after: number, upTo: number): DiskTask<EntriesRead>;

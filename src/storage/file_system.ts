@@ -52,7 +52,7 @@ export class FileSystemError extends DraftyError {
   }
 }
 
-/** An open append-only file. */
+/** An open file whose data is append-only. Zeros may follow the data, as preallocated space. */
 export interface AppendFile {
   readonly path: string;
   /** Includes preallocated space, and bytes that are not yet durable. */

@@ -30,6 +30,7 @@ export class FileWatch {
   readonly #watched: WatchedDirectory;
   /** The time of the last successful check. */
   #checkedMs = -Infinity;
+  #checked: { readonly segment: AppendFile; readonly end: SegmentEnd } | undefined;
 
   constructor(watched: WatchedDirectory) {
     this.#watched = watched;
@@ -45,26 +46,31 @@ export class FileWatch {
     // This clock can step backward.
     if (Math.abs(nowMs - this.#checkedMs) < CHECK_INTERVAL_MS) return;
     this.#checkedMs = -Infinity;
+    // A batch since then may have been written after the hole that an overwrite left.
+    const earlier = this.#checked?.segment === segment ? [this.#checked.end] : [];
     function* require(check: DiskTask<boolean>): DiskTask {
       if ((yield* checkUnlessDenied(guard, check)) !== false) return;
       throw displacedError(segment.path, "removed, moved or changed");
     }
     yield* concurrently(
       require(io(segment, "isInPlace")),
-      require(endsWithRecord(segment, end)),
+      require(hasRecordsAt(segment, [...earlier, end])),
       // Another process may have started a segment, which would invalidate further appends to this one.
       requireOwnLock(this.#watched),
     );
     this.#checkedMs = nowMs;
+    this.#checked = { segment, end };
   }
 }
 
 /** With preallocation, an older copy that was written over the segment can have the same size. */
-function* endsWithRecord(segment: AppendFile, { endBytes, crc }: SegmentEnd): DiskTask<boolean> {
-  if (endBytes === FILE_HEADER_BYTES) return true;
-  const stored = new Uint8Array(4);
-  yield* io(segment, "read", endBytes - stored.length, stored);
-  return new DataView(stored.buffer).getUint32(0) === crc;
+function* hasRecordsAt(segment: AppendFile, ends: readonly SegmentEnd[]): DiskTask<boolean> {
+  for (const { endBytes, crc } of ends.filter(({ endBytes }) => endBytes > FILE_HEADER_BYTES)) {
+    const stored = new Uint8Array(4);
+    yield* io(segment, "read", endBytes - stored.length, stored);
+    if (new DataView(stored.buffer).getUint32(0) !== crc) return false;
+  }
+  return true;
 }
 
 /** @throws StorageBlockedError if the lock file was replaced */

@@ -28,10 +28,6 @@ export class ForwardingStorage implements DurableStorage {
     return this.#storage.logBytes;
   }
 
-  get needsPreallocation(): boolean {
-    return this.#storage.needsPreallocation;
-  }
-
   get snapshot(): SnapshotInfo | undefined {
     return this.#storage.snapshot;
   }

@@ -1,5 +1,4 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { defaultClusterConfig } from "../../src/config/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import { SimDisk } from "../../src/platform/virtual/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
@@ -8,7 +7,7 @@ import { DataDirectory, FileSystemError, StorageIoError } from "../../src/storag
 import { advanceTime, createRaftOptions } from "./options.ts";
 import { INSTANT_DISK } from "../storage/blocking.ts";
 
-const DEFAULT_AFTER_BYTES = defaultClusterConfig().snapshotAfterBytes;
+const AFTER_BYTES = 16 * 1024 * 1024;
 
 function open(disk: SimDisk, store: Store): DataDirectory {
   const options = { generateId: () => new Uint8Array(16).fill(7), loadedLogBytes: 0 };
@@ -102,7 +101,7 @@ function overwrite(node: ReturnType<typeof start>, count: number, gapMs: number)
 }
 
 Deno.test("a long log is replaced by a snapshot once writes slow to a trickle, but not while they last", () => {
-  const node = startFilled(1, 1, DEFAULT_AFTER_BYTES);
+  const node = startFilled(1, 1, AFTER_BYTES);
   assertEquals(overwrite(node, 100, 30), 0, "a short replay is not worth a snapshot");
   assertEquals(overwrite(node, 3_000, 1), 0);
   const index = overwrite(node, 30, 100);
@@ -112,11 +111,22 @@ Deno.test("a long log is replaced by a snapshot once writes slow to a trickle, b
 });
 
 Deno.test("a pause causes no snapshot that would cost more than replaying the log", () => {
-  const node = startFilled(9, 1_000_000, DEFAULT_AFTER_BYTES);
+  const node = startFilled(9, 1_000_000, AFTER_BYTES);
   const index = overwrite(node, 60, 100);
   assert(index > 0);
   overwrite(node, 2_500, 1);
   assertEquals(overwrite(node, 30, 100), index);
+});
+
+Deno.test("a pause does not keep retrying a snapshot that does not fit on the disk", () => {
+  const node = startFilled(5, 1_000_000, AFTER_BYTES);
+  node.disk.capacityBytes = 6_000_000;
+  let attemptCount = 0;
+  node.disk.beforeOperation = (operation, path) => {
+    if (operation === "create" && path.includes("snapshot")) attemptCount++;
+  };
+  assertEquals(overwrite(node, 200, 200), 0);
+  assertEquals(attemptCount, 1);
 });
 
 Deno.test("deleting most of the data shrinks the disk, even if writes continue during the snapshot", () => {

@@ -226,7 +226,7 @@ Deno.test("a copied directory is detected at every start until the node persists
     currentTerm: 9,
     votedFor: 0,
   }]);
-  assertEquals([after.recovered.entries.length, after.report.segments], [1, 2]);
+  assertEquals([after.recovered.entries.length, after.report.segments], [1, 3]);
 });
 
 Deno.test("a copy of an empty directory is intact after its first write", () => {
@@ -332,6 +332,7 @@ Deno.test("a slow segment rename does not look like a restore", () => {
     };
   };
   assertThrows(() => takeSnapshot(storage, after(EMPTY_STATE, batch), 1), Error, "simulated crash");
+  disk.rename = rename;
   disk.beforeOperation = undefined;
   disk.killProcess();
   assertEquals(open(disk).storage.report.copied, undefined);

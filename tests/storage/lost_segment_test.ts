@@ -76,9 +76,11 @@ Deno.test("the loss of the only segment is detected, even if the lock file did n
       lock.close();
       open(disk, {}, "d").storage.close();
     }
-    disk.remove(`d/${segmentName(1)}`);
+    // Without the lock file's proof of the last fsync, that start added a segment.
+    const segments = disk.list("d").filter((name) => name !== "lock");
+    for (const name of segments) disk.remove(`d/${name}`);
     const next = open(disk, {}, "d").storage;
-    assertEquals([next.recovered.diskState, next.report.missingSegment], ["damaged", segmentName(1)]);
+    assertEquals([next.recovered.diskState, next.report.missingSegment], ["damaged", segments.at(-1)]);
     next.close();
   }
 });

@@ -64,6 +64,8 @@ export class SimDisk implements FileSystem {
   /** The capacity can be changed at any time. */
   capacityBytes: number;
   beforeOperation: ((operation: DiskOperation, path: string) => void) | undefined;
+  /** Whether anything but its process and power failures has ever changed the files. */
+  isTampered = false;
   readonly nowMs: () => number;
   readonly #random: () => number;
   readonly #directories = new Map<string, SimDirectory>();
@@ -241,6 +243,7 @@ export class SimDisk implements FileSystem {
   withoutFaults(run: () => void): void {
     const { beforeOperation, faults: { syncError } } = this;
     [this.beforeOperation, this.faults.syncError] = [undefined, 0];
+    this.isTampered = true;
     run();
     [this.beforeOperation, this.faults.syncError] = [beforeOperation, syncError];
   }
@@ -273,6 +276,7 @@ export class SimDisk implements FileSystem {
   flipBit(path: string, offset: number, bit = 0): void {
     this.#file("flipBit", path).flipBit(offset, bit);
     this.counts.bitFlip++;
+    this.isTampered = true;
   }
 
   /**
@@ -292,6 +296,7 @@ export class SimDisk implements FileSystem {
     const file = this.#find(path) ?? this.#create(path);
     this.#replace(file, bytes);
     file.sync();
+    this.isTampered = true;
   }
 
   /** Sets a directory's mode, for testing permission checks. */

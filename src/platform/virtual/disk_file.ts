@@ -147,6 +147,8 @@ export class SimFile {
     this.#persistSize(Math.max(durableBytes, cutAt));
     for (let start = from, end; start < cutAt; start = end) {
       end = Math.floor(start / SECTOR_BYTES + 1) * SECTOR_BYTES;
+      // Only the end of the file can divide a sector.
+      if (cutAt < Math.min(end, to, durableBytes)) break;
       if (!this.#dirty.some((range) => range.from < end && range.to > start) || shouldInject("loseSector")) {
         continue;
       }

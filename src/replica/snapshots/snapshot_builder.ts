@@ -3,7 +3,7 @@
  * slice.
  *
  * A snapshot is due when the log has grown by both a configured minimum and the size of the state, so
- * snapshots never write more than the log does. Peak disk usage is twice the state, plus the log since the
+ * these never write more than the log does. Peak disk usage is twice the state, plus the log since the
  * last snapshot, plus the active segment.
  *
  * A snapshot is also due when the state has shrunk by more than half, because deletes barely grow the log, and when
@@ -74,6 +74,8 @@ export class SnapshotBuilder {
   #reclaimIndex = 0;
   /** The replay cost at the last check for a pause. */
   #checked = { atMs: -Infinity, replayBytes: -Infinity };
+  /** The replay cost at which a pause last scheduled a snapshot, until one succeeds. */
+  #attemptedReplayBytes = 0;
   #notBeforeMs = -Infinity;
   /** Forces a snapshot that covers this index, regardless of the log's size. */
   requiredUpTo = 0;
@@ -118,11 +120,12 @@ export class SnapshotBuilder {
     this.#peakBytes = Math.max(this.#peakBytes, bytes);
     if (this.isInProgress || this.#peakBytes - bytes <= Math.max(bytes, MIN_SAVED_BYTES)) return;
     this.#peakBytes = bytes;
+    this.#attemptedReplayBytes = 0;
     this.#reclaimLog();
   }
 
   /** Tracks the cost of replaying the log, and schedules a snapshot that is cheaper once writes pause. */
-  recordReplayCost(): void {
+  scheduleIfPaused(): void {
     const [previous, atMs] = [this.#checked, this.#options.now()];
     if (atMs < previous.atMs + PAUSE.intervalMs) return;
     const commandCount = this.#store.lastApplied - (this.#storage.snapshot?.index ?? 0);
@@ -130,10 +133,10 @@ export class SnapshotBuilder {
     this.#checked = { atMs, replayBytes };
     const isPaused = Math.abs(replayBytes - previous.replayBytes) < PAUSE.maxBytes;
     if (!isPaused || this.isInProgress || this.#isReclaimPending) return;
-    // An operator who asks for fewer snapshots gets fewer of these too.
-    if (replayBytes > Math.max(this.#stateBytes, MIN_SAVED_BYTES, this.#options.afterBytes / 16)) {
-      this.#reclaimLog();
-    }
+    const minBytes = Math.max(MIN_SAVED_BYTES, this.#options.afterBytes / 4, 2 * this.#attemptedReplayBytes);
+    if (replayBytes <= Math.max(minBytes, this.#stateBytes)) return;
+    this.#attemptedReplayBytes = replayBytes;
+    this.#reclaimLog();
   }
 
   /** Schedules a snapshot that replaces the whole log. Only whole segments are removed, so the log rotates first. */
@@ -189,6 +192,7 @@ export class SnapshotBuilder {
   /** Call after compacting the log. */
   resetBaseline(): void {
     this.#baselineLogBytes = this.#storage.logBytes;
+    this.#attemptedReplayBytes = 0;
   }
 
   /** Runs a step, unless the job is aborted first. A blocked write fails the snapshot; any other error is fatal. */
@@ -200,6 +204,8 @@ export class SnapshotBuilder {
       if ("result" in outcome) return onDone?.(outcome.result);
       this.abort();
       this.#notBeforeMs = this.#options.now() + RETRY_MS;
+      // A quicker restart is not worth filling a nearly full disk again and again.
+      if (this.#attemptedReplayBytes > 0) this.#reclaimIndex = 0;
       this.#callbacks.onFailed(outcome.message);
     });
   }

@@ -93,7 +93,7 @@ export class SnapshotScheduler<Requester> {
 
   maybeStart(): void {
     this.recordSize();
-    this.#builder.recordReplayCost();
+    this.#builder.scheduleIfPaused();
     const { storage: { snapshot }, store: { lastApplied } } = this.#options;
     // The state changed during the check, or a restore aborted the requested snapshot.
     const isRequested = this.#requesters.length > 0 && !this.#builder.isInProgress;

@@ -78,8 +78,10 @@ export class DirectorySteps {
     }`;
     const bytes = disk.read(path);
     const change = (verb: string, act: () => void) => {
-      act();
-      disk.syncDirectory(DATA_PATH);
+      disk.withoutFaults(() => {
+        act();
+        disk.syncDirectory(DATA_PATH);
+      });
       this.#world.diskIntegrity.markDamaged(node);
       this.#world.checker.onDiskReplaced(node);
       this.#world.trace.log(this.#world.queue.nowMs, () => `${path} of node ${node} is ${verb}`, "fault");

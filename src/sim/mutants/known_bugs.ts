@@ -54,7 +54,7 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "restart-commits-all": { scenario: "restart-uncommitted-tail", violates: "committed-on-quorum" },
   "read-back-unchecked": { scenario: "catch-up-from-disk", violates: "state-machine-safety" },
   "sync-lies": { scenario: "ack-before-fsync", violates: "expectation" },
-  "failed-sync-trusted": { scenario: "failed-fsync", violates: "expectation" },
+  "failed-sync-trusted": { scenario: "failed-fsync", violates: "recovery-is-exact" },
   "tail-cut-too-far": { scenario: "torn-tail", violates: "recovery-is-exact" },
   "vote-lost-at-restart": { scenario: "vote-amnesia", violates: "recovery-is-exact" },
   "term-lost-at-restart": { scenario: "vote-amnesia", violates: "recovery-is-exact" },

@@ -27,8 +27,6 @@ export interface LastBatch {
   /** The log's last entry before them. */
   readonly previous: LogPosition;
   readonly entries: Entry[];
-  /** False if they are only marks, which no peer relies on. */
-  hasState: boolean;
 }
 
 class InvalidRecordError extends Error {}
@@ -64,9 +62,9 @@ export class LogContent {
   }
 
   /** Records that everything before `offset` in the current segment was durable. */
-  markDurable(offset: number, previousCrc: number): void {
+  startBatch(offset: number, previousCrc: number): void {
     const previous = { index: this.lastIndex, term: this.log.lastTerm };
-    this.lastBatch = { offset, previousCrc, previous, entries: [], hasState: false };
+    this.lastBatch = { offset, previousCrc, previous, entries: [] };
   }
 
   /** Replays a record. Returns the problem if it is invalid. */
@@ -105,7 +103,6 @@ export class LogContent {
     }
     this.hardState = state;
     this.hasHardState = true;
-    this.#addToLastBatch();
   }
 
   #handleEntry(entry: Entry): string | undefined {
@@ -118,7 +115,8 @@ export class LogContent {
       // base.
       log.reset({ index: lastIndexOf(entry), term: entry.term });
       configurations.length = 0;
-      return this.#addToLastBatch(entry);
+      this.lastBatch?.entries.push(entry);
+      return;
     }
     const previousTerm = log.termAt(entry.index - 1) ?? 0;
     if (entry.term < previousTerm) {
@@ -132,7 +130,7 @@ export class LogContent {
     }
     log.append(entry);
     log.markDurable(log.lastIndex);
-    this.#addToLastBatch(entry);
+    this.lastBatch?.entries.push(entry);
     // A copy, because a view would pin the whole read buffer.
     if (entry.kind === "configuration") {
       configurations.push({
@@ -142,12 +140,6 @@ export class LogContent {
         data: entry.data.slice(),
       });
     }
-  }
-
-  #addToLastBatch(entry?: Entry): undefined {
-    if (this.lastBatch === undefined) return;
-    this.lastBatch.hasState = true;
-    if (entry !== undefined) this.lastBatch.entries.push(entry);
   }
 }
 

@@ -156,7 +156,7 @@ function replayChain(
     let replayed: ReturnType<typeof replaySegment>;
     try {
       reader = new SegmentReader(file, segment.header, next?.previousBytes);
-      content.markDurable(reader.offset, reader.crc);
+      content.startBatch(reader.offset, reader.crc);
       replayed = replaySegment(
         reader,
         content,

@@ -2,7 +2,7 @@
  * Reads a segment and distinguishes a torn tail from damage.
  *
  * Both appear as an invalid record, but need opposite handling. A *torn tail* is a batch interrupted by a
- * power failure. It was never acknowledged, and must be truncated so that the node can restart. *Damage* is
+ * power failure. It was never acknowledged, and must be discarded so that the node can restart. *Damage* is
  * corruption of durable data. Truncating it would silently lose votes and acknowledged writes, so it is only
  * reported.
  *
@@ -18,7 +18,7 @@
  * length is unusable.
  *
  * (c) Otherwise X is in the last batch. If the file ends inside the record, or one of the record's sectors is
- * all zeros from X on, a sector is missing: torn. Everything from X on is truncated, including later valid
+ * all zeros from X on, a sector is missing: torn. Everything from X on is discarded, including later valid
  * records, which belong to the same batch.
  *
  * (d) Otherwise all of the record's sectors were written and one changed later: damage, because the batch may
@@ -284,7 +284,7 @@ export function replaySegment(
     const record = reader.next();
     if (record === undefined) return { endBytes, crc, fault: undefined };
     if (record.kind === "fault") return { endBytes, crc, fault: record.fault };
-    if (record.isWitness) content.markDurable(endBytes, crc);
+    if (record.isWitness) content.startBatch(endBytes, crc);
     const problem = content.add(record.type, record.body);
     if (problem !== undefined) return { endBytes, crc, fault: { kind: "damaged", problem } };
     if (record.type === RECORD_TYPE.mark || record.type === RECORD_TYPE.sealed) content.tail = crc;

@@ -150,11 +150,6 @@ export class WriteAheadLog {
     return this.#closed.length + (this.#current === undefined ? 0 : 1);
   }
 
-  /** Whether to call {@linkcode WriteAheadLog.preallocate}. */
-  get needsPreallocation(): boolean {
-    return this.#preallocationBytes() > 0;
-  }
-
   /** The durable length of the active segment. */
   get syncedBytes(): number {
     return this.#syncedBytes;

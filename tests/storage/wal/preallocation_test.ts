@@ -1,5 +1,5 @@
 /** The zero-filled space at the end of the active segment. */
-import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
+import { assertEquals, assertLessOrEqual } from "@std/assert";
 import { SECTOR_BYTES } from "../../../src/storage/file_header.ts";
 import { inspectDirectory } from "../../../src/storage/inspect.ts";
 import { segmentName } from "../../../src/storage/wal/segment_format.ts";
@@ -26,9 +26,8 @@ Deno.test("small commits never grow the file, which is extended in bounded steps
     const { sizeBytes } = file;
     appendAndSync(storage, persist(undefined, entry(index, 1, 2_000)));
     assertEquals(file.sizeBytes, sizeBytes);
-    if (!storage.needsPreallocation) continue;
     storage.preallocate();
-    stepCount++;
+    if (file.sizeBytes > sizeBytes) stepCount++;
     assertLessOrEqual(file.sizeBytes - sizeBytes, 256 * 1024);
   }
   assertLessOrEqual(stepCount, 8);
@@ -37,9 +36,10 @@ Deno.test("small commits never grow the file, which is extended in bounded steps
 });
 
 Deno.test("large commits are not written twice", () => {
-  const { storage } = start();
+  const { disk, storage } = start();
   appendAndSync(storage, persist(undefined, entry(2, 1, 100_000)));
-  assert(!storage.needsPreallocation);
+  storage.preallocate();
+  assertEquals(disk.read(PATH).length, storage.logBytes);
 });
 
 Deno.test("unused space is neither a torn tail nor part of the log", () => {

@@ -231,7 +231,7 @@ Deno.test("open() syncs the unsynced writes of a killed process", () => {
   assertEquals(open(disk).storage.recovered.hardState.currentTerm, 3);
   disk.crash();
   const { recovered, report } = open(disk).storage;
-  assertEquals([recovered.hardState.currentTerm, report.segments], [3, 2], "recovered state is durable");
+  assertEquals([recovered.hardState.currentTerm, report.segments], [3, 3], "recovered state is durable");
 });
 
 /** Fills segments, overwrites entries and takes snapshots. Calls `onSynced` after each fsync. */

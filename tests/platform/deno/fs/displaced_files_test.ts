@@ -80,16 +80,24 @@ for (const [what, disrupt] of Object.entries(DISRUPTIONS)) {
   });
 }
 
-test("the log rejects appends after an older copy of the same size overwrote it", (storage, path, clock) => {
-  const segment = `${path}/${segmentName(1)}`;
-  storage.preallocate();
-  const older = Deno.readFileSync(segment);
-  appendAndSync(storage, SECOND);
-  assertEquals(Deno.statSync(segment).size, older.length);
-  Deno.writeFileSync(segment, older);
-  clock.timeMs += CHECK_INTERVAL_MS;
-  assertThrows(() => storage.append(persist(undefined, entry(3, 1))), StorageBlockedError);
-});
+for (const [load, isBusy] of [["an idle", false], ["a busy", true]] as const) {
+  test(
+    `${load} log rejects appends after an older copy of the same size overwrote it`,
+    (storage, path, clock) => {
+      const segment = `${path}/${segmentName(1)}`;
+      storage.preallocate();
+      const older = Deno.readFileSync(segment);
+      appendAndSync(storage, SECOND);
+      clock.timeMs += CHECK_INTERVAL_MS;
+      if (isBusy) appendAndSync(storage, SECOND);
+      assertEquals(Deno.statSync(segment).size, older.length);
+      Deno.writeFileSync(segment, older);
+      if (isBusy) appendAndSync(storage, SECOND); // before the next check
+      clock.timeMs += CHECK_INTERVAL_MS;
+      assertThrows(() => storage.append(persist(undefined, entry(3, 1))), StorageBlockedError);
+    },
+  );
+}
 
 test("a moved directory rejects appends and snapshots until it is moved back", (storage, path) => {
   Deno.renameSync(path, `${path}.away`);

@@ -12,6 +12,7 @@ const RESPONSE_BYTES = 16;
 /** Discarded, because the JIT, files and sockets are still cold. */
 const WARM_UP_SAMPLES = 20;
 const SAMPLES = 300;
+const PREALLOCATED_BYTES = 4 * 1024 * 1024;
 /** Caps each measurement, for slow disks. */
 const MAX_DURATION_MS = 1_500;
 
@@ -35,8 +36,12 @@ export async function measureLimits(directory: string, valueBytes: number): Prom
 
 function measureFsync(directory: string, bytes: Uint8Array): number {
   const path = `${directory}/drafty-bench-sync-${crypto.randomUUID()}`;
-  const file = Deno.openSync(path, { append: true, createNew: true });
+  const file = Deno.openSync(path, { write: true, createNew: true });
   try {
+    // Like the log, write small values into preallocated space, which saves a journal commit.
+    file.writeSync(new Uint8Array(PREALLOCATED_BYTES));
+    file.syncDataSync();
+    file.seekSync(0, Deno.SeekMode.Start);
     const timesMs: number[] = [];
     const startMs = performance.now();
     for (let sample = 0; sample < WARM_UP_SAMPLES + SAMPLES; sample++) {
