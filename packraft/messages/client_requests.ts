@@ -138,6 +138,8 @@ export type ChangeMembersRequest = {
   readonly clientPort: number;
   /** The member's additional listeners. */
   readonly endpoints?: readonly Endpoint[];
+  /** If set, the change fails unless the current membership's `index` is lower. */
+  readonly ifIndexBelow?: number;
 };
 
 /** Transfers leadership to node `to`, or to the most up-to-date voter if `to` is 0. */
@@ -272,8 +274,10 @@ export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
         peerPort: PORT,
         clientPort: PORT,
         endpoints: ENDPOINTS,
+        ifIndexBelow: varint,
       }),
       "endpoints",
+      "ifIndexBelow",
     ),
   },
   TransferRequest: { number: 0x49, schema: record({ to: varint }) },

@@ -22,7 +22,7 @@ import {
   type SnapshotResponse,
   type StatusResponse,
 } from "../../packraft/mod.ts";
-import { OutcomeUnknownError } from "./errors.ts";
+import { FailedPreconditionError, OutcomeUnknownError } from "./errors.ts";
 import { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } from "./inputs.ts";
 import { interruptible } from "./interruptible.ts";
 import {
@@ -37,7 +37,7 @@ import {
   type StateMachineCallOptions,
 } from "./options.ts";
 import { type EventBatch, type QueryResult, readAge } from "./read_results.ts";
-import { unlessAborted } from "./routing/call_limits.ts";
+import { type CallLimits, unlessAborted } from "./routing/call_limits.ts";
 import { Caller, type CallerOptions } from "./routing/caller.ts";
 import { PageStream, type ResponseStream, type StreamOptions } from "./routing/page_stream.ts";
 import { expectResponse } from "./routing/response_types.ts";
@@ -364,8 +364,8 @@ export class RpcClient {
   }
 
   /**
-   * Membership changes are not deduplicated, so a retry can be rejected because an earlier attempt succeeded.
-   * If the outcome is unknown, check the resulting membership.
+   * A compare-and-swap on the membership, so that a delayed attempt cannot undo a later change. A retry can be
+   * rejected because an earlier attempt succeeded, so if the outcome is unknown, check the resulting membership.
    */
   async #changeMembers(
     fields: Omit<ClientRequestOf<"ChangeMembersRequest">, "type">,
@@ -373,20 +373,39 @@ export class RpcClient {
     isDone: (member: Member | undefined) => boolean,
   ): Promise<MembersResponse> {
     checkInteger("id", fields.id, 1);
-    try {
-      const [response] = await this.#read({ type: "ChangeMembersRequest", ...fields }, options);
-      return expectResponse(response, "MembersResponse");
-    } catch (error) {
-      if (!(error instanceof OutcomeUnknownError)) throw error;
-      const members = await this.members(options).catch(() => undefined);
-      if (members !== undefined && isDone(members.members.find(({ id }) => id === fields.id))) return members;
-      throw error;
+    const limits = this.#caller.limits(options);
+    while (true) {
+      const [current] = await this.#read({ type: "MembersRequest" }, options, limits);
+      const ifIndexBelow = expectResponse(current, "MembersResponse").index + 1;
+      try {
+        const [response] = await this.#read(
+          { type: "ChangeMembersRequest", ...fields, ifIndexBelow },
+          options,
+          limits,
+        );
+        return expectResponse(response, "MembersResponse");
+      } catch (error) {
+        if (error instanceof FailedPreconditionError && error.reason === "membersChanged") continue;
+        if (!(error instanceof OutcomeUnknownError)) throw error;
+        const members = await this.members(options).catch(() => undefined);
+        if (members !== undefined && isDone(members.members.find(({ id }) => id === fields.id))) {
+          return members;
+        }
+        throw error;
+      }
     }
   }
 
-  #read(request: ClientRequest, options?: CallOptions): Promise<readonly ClientResponse[]> {
+  #read(
+    request: ClientRequest,
+    options?: CallOptions,
+    limits?: CallLimits,
+  ): Promise<readonly ClientResponse[]> {
     const call = new Promise<readonly ClientResponse[]>((resolve, reject) => {
-      this.#caller.call(request, this.#caller.limits(options), { onResponse: resolve, onError: reject });
+      this.#caller.call(request, limits ?? this.#caller.limits(options), {
+        onResponse: resolve,
+        onError: reject,
+      });
     });
     return unlessAborted(call, options?.signal);
   }

@@ -98,6 +98,8 @@ export async function startHttpServer(
       resources,
       config: options.config,
       getReport: () => node.metrics.report(),
+      replica,
+      onWarning: (kind, message) => warnings.warn(kind, message),
     })
     : undefined;
   const fetchOptions = { timeoutMs: MAX_WAIT_MS, platform };

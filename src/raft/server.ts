@@ -149,7 +149,7 @@ export class RaftServer {
         state.isWatched = input.isWatched;
         break;
       case "changeMembers":
-        handleChangeMembers(state, input.token, input.change);
+        handleChangeMembers(state, input.token, input.change, input.ifIndexBelow);
         break;
       case "transfer":
         handleTransfer(state, input.token, input.to);
@@ -363,6 +363,7 @@ export class RaftServer {
         state.electionTimeout.recordDelay(stalledMs + state.options.heartbeatMs, state.monotonicMs);
       }
       readOwnClock(state, state.role);
+      state.leaderSeenMs = state.nowMs;
       return this.#heartbeat();
     }
     maybeSendRejoinRequests(state);

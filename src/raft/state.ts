@@ -43,6 +43,8 @@ export class ServerState {
   incarnation: number;
   /** The term of the committed configuration with which a leader admitted this incarnation, or 0. */
   admissionTerm: number;
+  /** When this server last was the leader or heard from one, or else when it started. */
+  leaderSeenMs: number;
   /**
    * After a restore, the position that any leader's log must reach. The local log may not
    * (`moved_cluster.ts`).
@@ -120,6 +122,7 @@ export class ServerState {
     this.votedFor = recovered.hardState.votedFor;
     this.incarnation = recovered.hardState.incarnation ?? 0;
     this.admissionTerm = recovered.hardState.admissionTerm ?? 0;
+    this.leaderSeenMs = nowMs;
     this.requiredLogEnd = recovered.hardState.requiredLogEnd;
     this.suspicion = recovered.hardState.suspicion;
     this.snapshot = recovered.snapshot;

@@ -29,7 +29,7 @@ export function recordLeaderContact(state: ServerState, leader: NodeId): void {
   state.role.leader = leader;
   state.hasYielded = false;
   completeTransfers(state, leader);
-  state.role.lastContactMs = state.nowMs;
+  state.role.lastContactMs = state.leaderSeenMs = state.nowMs;
   recordWorkingLeader(state);
   state.announcedMs = state.nowMs;
   state.role.hasWaited = false;

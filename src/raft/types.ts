@@ -157,7 +157,13 @@ export type Input =
   /** The node gained its first watcher or lost its last. */
   | { readonly kind: "watched"; readonly isWatched: boolean }
   /** Accepted or rejected like a proposal. */
-  | { readonly kind: "changeMembers"; readonly token: number; readonly change: MemberChange }
+  | {
+    readonly kind: "changeMembers";
+    readonly token: number;
+    readonly change: MemberChange;
+    /** Rejects the change unless the current configuration's index is lower. */
+    readonly ifIndexBelow?: number | undefined;
+  }
   /**
    * Transfers leadership to `to`, or to the best successor if 0. Completes in `Ready.transferred` or
    * `Ready.rejected`.
@@ -262,6 +268,7 @@ export type RejectionCode =
   | "addressTaken"
   /** The change would leave no active quorum. */
   | "noMajority"
+  | "membersChanged"
   /** Another change is pending, or the leader has yet to commit an entry in its term. */
   | "changeInProgress"
   /** The log has reached the maximum index. */

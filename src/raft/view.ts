@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isOutOfSync, stalenessMs } from "./time/staleness.ts";
+import { isCutOff, isOutOfSync, stalenessMs } from "./time/staleness.ts";
 import type { RaftLog } from "./log/log.ts";
 import type { Progress } from "./replication/progress.ts";
 import type { Role } from "./role.ts";
@@ -38,6 +38,10 @@ export interface RaftView {
   readonly ageMs: number | undefined;
   /** Whether the state is so stale that this server may be partitioned from the cluster. */
   readonly isOutOfSync: boolean;
+  /** Whether it has had no leader for longer than an election would explain. */
+  readonly isCutOff: boolean;
+  /** Whether it has recovered any data that it lost, and applied all entries that it knows to be committed. */
+  readonly isStateComplete: boolean;
   /** Whether the term and vote are durable. Until then, the server responds to no peer. */
   readonly isHardStateDurable: boolean;
   /** The upper end of the effective election timeout (`election_timeout.ts`). */
@@ -68,6 +72,9 @@ export function createView(state: ServerState): RaftView {
     roleState: role,
     ageMs: stalenessMs(state),
     isOutOfSync: isOutOfSync(state),
+    isCutOff: isCutOff(state),
+    isStateComplete: role.name !== "rejoining" && !state.lacksRequiredEntries &&
+      state.lastApplied >= Math.max(state.commitIndex, state.incarnation),
     electionTimeoutMs: state.electionTimeout.maxMs,
     isHardStateDurable: state.outbox.isHardStateDurable,
     electionDeadlineMs: state.electionDeadlineMs,

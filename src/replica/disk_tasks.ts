@@ -25,6 +25,7 @@ export class DiskTasks {
   readonly exclusive: DiskQueue = this.createQueue(() => this.#exclusiveCallMs = this.#now());
   readonly #now: () => number;
   #exclusiveCallMs = 0;
+  #lastCallMs = 0;
   readonly #output: DiskOutput;
   readonly #ended: (() => void)[] = [];
   #count = 0;
@@ -41,6 +42,11 @@ export class DiskTasks {
     return this.#now() - this.#exclusiveCallMs;
   }
 
+  /** How long no queue has made progress, or 0 if all are idle. */
+  get stalledMs(): number {
+    return this.isIdle ? 0 : this.#now() - this.#lastCallMs;
+  }
+
   get isIdle(): boolean {
     return this.#count === 0;
   }
@@ -51,6 +57,7 @@ export class DiskTasks {
 
   createQueue(onCall?: () => void): DiskQueue {
     const callDisk: CallDisk = (...args) => {
+      this.#lastCallMs = this.#now();
       onCall?.();
       this.#output.callDisk(...args);
     };

@@ -16,6 +16,8 @@ export type ReplicaEvent =
   | DiskHealthChange
   /** The leader is about to transfer leadership because of its disk. */
   | { readonly kind: "diskStepDown"; readonly reason: string }
+  /** See `ServingCheck`. */
+  | { readonly kind: "servingSuspended" | "servingResumed" }
   | { readonly kind: "snapshotTaken"; readonly index: number; readonly totalBytes: number }
   | { readonly kind: "snapshotFailed"; readonly reason: string }
   /** A received snapshot failed validation or could not be stored. */

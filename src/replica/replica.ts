@@ -52,11 +52,11 @@ import { QuotaRecorder } from "./quota_recorder.ts";
 import type { PendingRequestInfo } from "./requests/pending_writes.ts";
 import { Requests } from "./requests/requests.ts";
 import type { Timings } from "./requests/status.ts";
-import { NO_HOST, shuttingDown } from "./requests/responses.ts";
+import { behindBecauseOfDisk, NO_HOST, shuttingDown } from "./requests/responses.ts";
 import { SnapshotScheduler } from "./snapshots/snapshot_scheduler.ts";
 import { SnapshotInstaller, SnapshotSender } from "./snapshots/snapshot_transfer.ts";
 import { AppendLoader } from "./append_loader.ts";
-import { DiskHealth } from "./disk_health.ts";
+import { DiskHealth, ServingCheck, STUCK_MS } from "./disk_health.ts";
 import { DiskTasks } from "./disk_tasks.ts";
 import { TimeoutChanges } from "./timeout_changes.ts";
 import { describeSlowDisk, isLeaderDiskSlow, StepDownPolicy } from "./step_down.ts";
@@ -93,6 +93,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   readonly #requests: Requests<Requester>;
   readonly #throttle: ApplyThrottle;
   readonly #diskHealth = new DiskHealth();
+  readonly #serving = new ServingCheck();
   readonly #stepDown = new StepDownPolicy();
   readonly #expiryTicker: ExpiryTicker;
   readonly #quotas: QuotaRecorder;
@@ -190,6 +191,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
       maxPending: options.maxPendingRequests,
       maxUncommittedBatches: options.maxUncommittedBatches,
       writeBlock: () => this.#batches.writeBlock,
+      cannotServe: () => this.cannotServe,
       principal: (requester) => output.principal?.(requester),
       hasResponseBudget: () => output.hasResponseBudget?.() ?? true,
       isIterationLong: this.#isIterationLong,
@@ -266,6 +268,11 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   /** Whether disk writes are blocked, for example by a full disk. */
   get isBlocked(): boolean {
     return this.#batches.isBlocked;
+  }
+
+  /** Whether reads and watches are rejected, so that clients use another node. See {@linkcode ServingCheck}. */
+  get cannotServe(): boolean {
+    return this.#serving.cannotServe;
   }
 
   /** Whether no disk task is queued or running. */
@@ -429,6 +436,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#disk.deliverResults();
     this.#maybeStepDown();
     this.#reportDiskHealth();
+    this.#checkServing();
     const timeoutChange = this.#timeoutChanges.observe(this.#raft.electionTimeoutMs, this.#nowMs);
     if (timeoutChange !== undefined) this.#output.emit(timeoutChange);
     if (!this.#batches.isFull || !this.#raft.isLeader) this.#requests.writes.propose();
@@ -475,6 +483,14 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     const { diskLatencyMs, diskWaitMs } = this.#timings();
     const change = this.#diskHealth.observe(diskLatencyMs, diskWaitMs, this.#nowMs);
     if (change !== undefined) this.#output.emit(change);
+  }
+
+  #checkServing(): void {
+    const isDiskStuck = this.isBlocked || this.#disk.stalledMs > STUCK_MS ||
+      this.#installer.warningsAt(this.#store.lastApplied).length > 0;
+    if (!this.#serving.observe(isDiskStuck, this.#raft)) return;
+    this.#output.emit({ kind: this.cannotServe ? "servingSuspended" : "servingResumed" });
+    if (this.cannotServe) this.#requests.reads.failAll(behindBecauseOfDisk());
   }
 
   #maybeStepDown(): void {

@@ -93,24 +93,39 @@ export class LocalReplica {
     return this.node.store.versionAt(this.node.store.lastApplied);
   }
 
-  /** Runs `work` once the state is current or, if `stale` is set, has the writes that this node has acknowledged. */
+  /**
+   * Runs `work` once the state is current or, if `stale` is set, has the writes that this node has acknowledged.
+   * With `orLocal`, a node that is cut off uses the state that it has, and tells `work` so.
+   */
   read<Result>(
-    { stale, signal, timeoutMs = REQUEST_TIMEOUT_MS }: ReadOptions,
-    work: () => Result,
+    { stale, orLocal, signal, timeoutMs = REQUEST_TIMEOUT_MS }: ReadOptions & { readonly orLocal?: boolean },
+    work: (isLocal: boolean) => Result,
     keyspace: Keyspace = "etcd",
   ): Promise<Result> {
     return new Promise((resolve, fail) => {
+      const { node } = this;
       const limits = { deadlineMs: this.timers.now() + timeoutMs, signal };
-      const resume = () => runInBudget(this.#budgets.small, work, resolve, fail);
-      if (stale) {
-        const version = Math.max(this.#acknowledgedVersions.etcd, this.#acknowledgedVersions[keyspace]);
-        // A rejoining node may have lost data.
-        const isReady = () => this.version >= version && this.node.view.role !== "rejoining";
-        return isReady() ? resume() : this.#add(this.#conditions, { limits, fail, resume, isReady });
-      }
-      this.#add(this.#nextReads, { limits, fail, resume });
-      if (this.#barrier === "idle") this.#startBarrier();
+      const version = Math.max(this.#acknowledgedVersions.etcd, this.#acknowledgedVersions[keyspace]);
+      const usesLocal = () => orLocal === true && node.view.isCutOff && node.view.isStateComplete;
+      // A rejoining node may have lost data.
+      const isReady = () =>
+        node.cannotServe || usesLocal() ||
+        (stale === true && this.version >= version && node.view.role !== "rejoining");
+      const resume = () => {
+        if (node.cannotServe) return fail(cannotServeError());
+        runInBudget(this.#budgets.small, work.bind(undefined, usesLocal()), resolve, fail);
+      };
+      if (isReady()) return resume();
+      this.#add(stale ? this.#conditions : this.#nextReads, { limits, fail, resume, isReady });
+      if (!stale && this.#barrier === "idle") this.#startBarrier();
     });
+  }
+
+  /** Waits through an election, but no longer than it takes this node to fall out of sync. */
+  whenLeaderKnown(timeoutMs: number): Promise<void> {
+    const isReady = () => this.node.view.leader !== 0 || this.node.view.isOutOfSync;
+    const limits = { deadlineMs: this.timers.now() + timeoutMs };
+    return new Promise((resume, fail) => this.#add(this.#conditions, { limits, fail, resume, isReady }));
   }
 
   /** Runs about a millisecond of work within the event loop budget. */
@@ -207,11 +222,7 @@ export class LocalReplica {
     }
   }
 
-  readonly #checkConditions = (): void => {
-    for (const wait of this.#conditions) {
-      if (wait.isReady?.() && this.#conditions.delete(wait)) wait.resume?.();
-    }
-  };
+  readonly #checkConditions = (): void => resumeReady(this.#conditions);
 
   #add(waits: Set<Wait>, wait: Wait): void {
     waits.add(wait);
@@ -220,7 +231,7 @@ export class LocalReplica {
 
   readonly #sweep = (): void => {
     this.#cancelSweep = undefined;
-    this.#checkConditions();
+    [this.#conditions, this.#barrierReads, this.#nextReads].forEach(resumeReady);
     const pendingCount = this.#expire(
       this.timers.now(),
       () =>
@@ -247,6 +258,18 @@ export class LocalReplica {
       return count + waits.size;
     }, 0);
   }
+}
+
+/** Nothing was done, so any call that fails with this may be repeated at another node. */
+export function cannotServeError(): NoLeaderError {
+  return new NoLeaderError(
+    "this node is behind because its disk is full or hung; try another node",
+    "cannotServe",
+  );
+}
+
+function resumeReady(waits: Set<Wait>): void {
+  for (const wait of waits) if (wait.isReady?.() && waits.delete(wait)) wait.resume?.();
 }
 
 function runInBudget<Result>(

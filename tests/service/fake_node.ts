@@ -18,7 +18,14 @@ export class FakeNode implements LocalNode {
     lastApplied: 0,
     versionAt: (index: number) => index,
   };
-  readonly view: { role: "leader" | "follower"; leader: number } = { role: "leader", leader: 1 };
+  readonly view = {
+    role: "leader" as "leader" | "follower",
+    leader: 1,
+    isOutOfSync: false,
+    isCutOff: false,
+    isStateComplete: true,
+  };
+  cannotServe = false;
   readonly replica: LocalReplica;
   readonly clientOptions;
   readonly #streams: WatchStream[] = [];

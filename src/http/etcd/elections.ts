@@ -113,6 +113,7 @@ function defineWaitingMethod<Input extends DescMessage, Output extends DescMessa
 ): Method {
   return defineMethod<Input, Output>({
     ...signature,
+    isWatch: true,
     async serve(stream, call) {
       const { request } = stream;
       const ended = new AbortController();

@@ -50,6 +50,8 @@ const ETCD_ERRORS = {
   forbidden: ["PermissionDenied", "permission denied"],
   notLeaseOwner: ["PermissionDenied", "permission denied"],
   noLeader: ["Unavailable", "no leader"],
+  // grpc-go's text for a call that was never sent. After any other, etcd's client does not retry a Txn elsewhere.
+  cannotServe: ["Unavailable", "there is no connection available", ""],
   clientClosed: ["Unavailable", "server stopped"],
   timeout: ["Unavailable", "request timed out"],
   badTransferee: ["FailedPrecondition", "bad leader transferee"],
@@ -89,7 +91,9 @@ export function toGrpcError(error: unknown): GrpcError {
   if (!(error instanceof ClientError || error instanceof HttpError)) {
     return new GrpcError("Internal", `${error}`);
   }
-  const reason = error instanceof ClientError && error.code === "rejected" ? error.reason : error.code;
+  const hasReason = error instanceof ClientError &&
+    (error.code === "rejected" || error.reason === "cannotServe");
+  const reason = hasReason ? error.reason : error.code;
   if (reason in ETCD_ERRORS) return etcdError(reason as EtcdReason);
   if (reason === "unreachable" || reason === "tooSlow") return etcdError("timeout");
   const isInvalid = error.fault === "caller" || error.fault === "sender";

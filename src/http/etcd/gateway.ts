@@ -70,7 +70,7 @@ const MAX_AUTHENTICATE_BYTES = 2_048;
 const MIN_TIMEOUT_MS = 1_000;
 /** How long a call with a later deadline, or none, waits for memory. */
 const MAX_WAIT_MS = 60_000;
-const LEADER_CHECK_MS = 1_000;
+const MONITOR_MS = 1_000;
 
 export interface EtcdGatewayOptions extends MemberOptions {
   readonly resources: GatewayResources;
@@ -85,9 +85,9 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
   readonly probes: readonly Route[];
   readonly #options: EtcdGatewayOptions;
   readonly #member: LocalMember;
-  /** The streams that end if there is no leader. */
-  readonly #leaderStreams = new Set<MessageStream<DescMessage>>();
-  #cancelLeaderCheck: (() => void) | undefined;
+  /** Called regularly while this node has no leader or cannot serve, to end the calls that must not wait for that. */
+  readonly #monitors = new Set<() => void>();
+  #cancelMonitoring: (() => void) | undefined;
   readonly #contexts = new Map([GRPC, JSON_GATEWAY].map((protocol) => [
     protocol,
     {
@@ -141,10 +141,29 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     if (!("input" in method)) return this.#authenticate(request, protocol);
     const principal = this.#options.resources.principals.find(request);
     if (principal === undefined) return this.#handleUnauthenticated(request, protocol, method);
-    if (requiresLeader(request) && !this.#member.hasLeader) throw etcdError("noLeader");
-    return "serve" in method
-      ? this.#openStream(request, protocol, method, principal)
-      : this.#callUnary(request, protocol, method, principal);
+    const start = () =>
+      "serve" in method
+        ? this.#openStream(request, protocol, method, principal)
+        : this.#callUnary(request, protocol, method, principal);
+    return requiresLeader(request) ? this.#startWithLeader(request, method, start) : start();
+  }
+
+  /** "no leader" promises that a write was not proposed, so the call waits for an election before it starts. */
+  async #startWithLeader(
+    request: HttpRequest,
+    method: Method,
+    start: () => Promise<HttpResponse>,
+  ): Promise<HttpResponse> {
+    const { replica } = this.#options;
+    if (replica.node.view.leader === 0) await replica.whenLeaderKnown(REQUEST_TIMEOUT_MS);
+    if (!this.#member.hasLeader) throw etcdError("noLeader");
+    if ("serve" in method) return await start();
+    return await new Promise((resolve, reject) => {
+      start().then(resolve, reject);
+      this.#monitor(request, () => {
+        if (!this.#member.hasLeader) reject(etcdError(method.readOnly ? "noLeader" : "timeout"));
+      });
+    });
   }
 
   /** The token is the secret itself, so it works on every node and ends with its grant. */
@@ -232,6 +251,8 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     method: StreamMethod,
     principal: Principal,
   ): Promise<HttpResponse> {
+    const { node } = this.#options.replica;
+    if (method.isWatch && node.cannotServe) throw etcdError("cannotServe");
     const report = (error: unknown) => this.#report(request, error);
     const account = principal.streams.open(request, () => stream.end(etcdError("clientClosed")));
     const stream: MessageStream<DescMessage> = new MessageStream({
@@ -244,27 +265,34 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
       responses: this.#options.resources.responses,
       report,
     });
-    if (requiresLeader(request)) {
-      if (this.#leaderStreams.add(stream).size === 1) this.#scheduleLeaderCheck();
-      request.onClose(() => {
-        this.#leaderStreams.delete(stream);
-        if (this.#leaderStreams.size === 0) this.#cancelLeaderCheck?.();
-      });
-    }
+    this.#monitor(request, () => {
+      // A Lock or Campaign may have written its key.
+      const end = (reason: "cannotServe" | "noLeader") =>
+        stream.end(etcdError(method.isUnary ? "timeout" : reason));
+      if (method.isWatch && node.cannotServe) end("cannotServe");
+      else if (requiresLeader(request) && !this.#member.hasLeader) end("noLeader");
+    });
     method.serve(stream, this.#getCall(principal, protocol)).catch((error) => {
       // Go clients close all their watches after "no leader", and reconnect after a timeout.
-      const shouldRetry = error instanceof NoLeaderError && !requiresLeader(request);
+      const shouldRetry = error instanceof NoLeaderError && (!requiresLeader(request) || node.cannotServe);
       stream.end(shouldRetry ? etcdError("timeout") : error);
     });
     return stream.respond();
   }
 
-  #scheduleLeaderCheck(): void {
-    this.#cancelLeaderCheck = this.#options.clock.after(LEADER_CHECK_MS, () => {
-      this.#scheduleLeaderCheck();
-      if (this.#member.hasLeader) return;
-      const error = etcdError("noLeader");
-      for (const stream of this.#leaderStreams) stream.end(error);
+  #monitor(request: HttpRequest, check: () => void): void {
+    if (this.#monitors.add(check).size === 1) this.#scheduleMonitors();
+    request.onClose(() => {
+      this.#monitors.delete(check);
+      if (this.#monitors.size === 0) this.#cancelMonitoring?.();
+    });
+  }
+
+  #scheduleMonitors(): void {
+    this.#cancelMonitoring = this.#options.clock.after(MONITOR_MS, () => {
+      this.#scheduleMonitors();
+      if (this.#member.hasLeader && !this.#options.replica.node.cannotServe) return;
+      for (const check of this.#monitors) check();
     });
   }
 

@@ -7,6 +7,7 @@ import { crc32 } from "../../../packraft/mod.ts";
 import type { AccessPolicy } from "../../auth/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import type { NodeReport } from "../../diagnostics/mod.ts";
+import type { LocalReplica } from "../../service/mod.ts";
 import type { Clock } from "../gateway/clock.ts";
 
 /** Every response needs the term, and a report costs more than a small request. */
@@ -17,6 +18,9 @@ export interface MemberOptions {
   readonly clock: Clock;
   readonly authenticator: { readonly access: AccessPolicy };
   readonly getReport: () => NodeReport;
+  readonly replica: LocalReplica;
+  /** `kind` groups warnings by cause. */
+  readonly onWarning: (kind: string, message: string) => void;
 }
 
 export class LocalMember {
@@ -37,9 +41,17 @@ export class LocalMember {
     return this.#options.getReport();
   }
 
-  /** Stays true during an ordinary election, which clients need not notice. */
+  /**
+   * Stays true during an ordinary election, which clients need not notice, and on a node that cannot serve: after
+   * "no leader" they would give up their watches instead of moving them.
+   */
   get hasLeader(): boolean {
-    return !this.#getCached().report.isOutOfSync;
+    const { view, cannotServe } = this.#options.replica.node;
+    return !view.isOutOfSync || cannotServe;
+  }
+
+  warn(kind: string, message: string): void {
+    this.#options.onWarning(kind, message);
   }
 
   createHeader(revision = 0) {

@@ -55,6 +55,8 @@ export interface StreamMethod<
 > extends Signature<Input, Output> {
   /** Set if it has one response, and is a stream only because it waits. */
   readonly isUnary?: boolean;
+  /** Set if it waits for changes to the local state, and so must leave a node that cannot serve. */
+  readonly isWatch?: boolean;
   /** A rejection fails the stream. */
   serve(stream: MessageStream<Input>, call: Call): Promise<void>;
 }

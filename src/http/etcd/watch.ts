@@ -19,6 +19,7 @@ export const WATCH = defineMethod({
   paths: ["watch"],
   input: pb.WatchRequestSchema,
   output: pb.WatchResponseSchema,
+  isWatch: true,
   async serve(stream, { principal, protocol, events, member }) {
     const session = new WatchSession(principal.store, {
       cache: events,

@@ -24,7 +24,9 @@ import { createRejection } from "./client_rejections.ts";
 export interface LocalNode {
   readonly store: Pick<ReplicatedState, "machine" | "slicer" | "lastApplied" | "versionAt">;
   /** As of the last flush. */
-  readonly view: Pick<RaftView, "role" | "leader">;
+  readonly view: Pick<RaftView, "role" | "leader" | "isOutOfSync" | "isCutOff" | "isStateComplete">;
+  /** See `Replica.cannotServe`. */
+  readonly cannotServe: boolean;
   /** If so, `store` must not be read: it may have diverged, or failed in the middle of a command. */
   readonly isStopped: boolean;
   /** For metrics. */
@@ -70,6 +72,10 @@ export class LocalRequests implements LocalNode {
 
   get isStopped(): boolean {
     return this.#options.loop.isStopped;
+  }
+
+  get cannotServe(): boolean {
+    return this.#options.replica.cannotServe;
   }
 
   get view(): RaftView {

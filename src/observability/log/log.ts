@@ -95,6 +95,7 @@ const LEVELS: Readonly<Partial<Record<ReplicaEvent["kind"], LogLevel>>> = {
   diskSlow: "warn",
   diskHung: "warn",
   diskStepDown: "warn",
+  servingSuspended: "warn",
   snapshotUnreadable: "warn",
   superseded: "warn",
   transferFailed: "warn",

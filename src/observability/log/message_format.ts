@@ -246,6 +246,10 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       return "has a responsive disk again";
     case "diskStepDown":
       return `is handing over leadership because of its disk: ${event.reason}`;
+    case "servingSuspended":
+      return "is behind because its disk is full or hung, and sends reads and watches to the other nodes";
+    case "servingResumed":
+      return "accepts reads and watches again";
     case "clockJump":
       return `detected that ${formatClockJump(event)}`;
     case "logUnreadable":

@@ -23,14 +23,24 @@ import type { AddressBook, Member, MemberChange, NodeId, RejectionDetail } from 
 /** Seven plus one replacement. Larger quorums slow down every write. */
 export const MAX_CLUSTER_MEMBERS = 8;
 
-export function handleChangeMembers(state: ServerState, token: number, change: MemberChange): void {
+export function handleChangeMembers(
+  state: ServerState,
+  token: number,
+  change: MemberChange,
+  ifIndexBelow = Infinity,
+): void {
   const { role } = state;
   if (role.name !== "leader") return state.outbox.reject({ token, reason: "notLeader" });
   if (role.transfer !== undefined) return state.outbox.reject({ token, reason: "transferring" });
   // Check this first: an uncommitted change may be rolled back, so it must not cause a non-retryable error.
   const blocked = checkChangeAllowed(state, role) ?? checkMovesConfirmed(state, role);
   if (blocked !== undefined) return state.outbox.reject({ token, reason: "busy", ...blocked });
-  const { members, hasAddresses } = state.configuration;
+  const { members, hasAddresses, index } = state.configuration;
+  if (index >= ifIndexBelow) {
+    const detail =
+      `the membership changed at index ${index}, after this request was made; list the members and retry`;
+    return state.outbox.reject({ token, reason: "failedPrecondition", code: "membersChanged", detail });
+  }
   const problem = validateChange(members, change, state.options.addresses);
   if (problem !== undefined) return state.outbox.reject({ token, reason: "badRequest", ...problem });
   const tooFew = checkRemainingQuorum(state, role, change);

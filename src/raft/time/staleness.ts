@@ -111,6 +111,14 @@ export function stalenessMs({ currentMs, monotonicMs }: ServerState): number | u
 
 /** Whether the state has been stale for abnormally long. Measured from startup if it has never caught up. */
 export function isOutOfSync({ currentMs = 0, excusedMs, monotonicMs, options }: ServerState): boolean {
-  const limitMs = Math.max(OUT_OF_SYNC_MS, OUT_OF_SYNC_TIMEOUTS * options.electionTimeoutMs.max);
-  return monotonicMs - Math.max(currentMs, excusedMs) > limitMs;
+  return monotonicMs - Math.max(currentMs, excusedMs) > outOfSyncMs(options);
+}
+
+/** Whether there has been no leader for just as long. Unlike staleness, lag alone never causes this. */
+export function isCutOff({ nowMs, leaderSeenMs, options }: ServerState): boolean {
+  return nowMs - leaderSeenMs > outOfSyncMs(options);
+}
+
+function outOfSyncMs({ electionTimeoutMs }: ServerState["options"]): number {
+  return Math.max(OUT_OF_SYNC_MS, OUT_OF_SYNC_TIMEOUTS * electionTimeoutMs.max);
 }

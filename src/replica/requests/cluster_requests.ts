@@ -43,7 +43,12 @@ export class ClusterRequests<Requester> {
       case "MembersRequest":
         return raft.step({ kind: "read", token });
       case "ChangeMembersRequest":
-        return raft.step({ kind: "changeMembers", token, change: toMemberChange(request) });
+        return raft.step({
+          kind: "changeMembers",
+          token,
+          change: toMemberChange(request),
+          ifIndexBelow: request.ifIndexBelow,
+        });
       case "TransferRequest":
         return raft.step({ kind: "transfer", token, to: request.to });
     }

@@ -4,13 +4,14 @@
  *
  * @module
  */
-import { ByteArena } from "../../../packraft/mod.ts";
+import { ByteArena, type ClientResponse } from "../../../packraft/mod.ts";
 import type { Read } from "../../state_machine/mod.ts";
 import { type RequestContext, requireRequestHandler, WAIT_DESCRIPTIONS } from "./request_context.ts";
 import { respondToBackup, respondToQuery } from "./query_responses.ts";
 import { ReadQueue } from "./read_queue.ts";
 import {
   type Age,
+  behindBecauseOfDisk,
   createReadMetadata,
   CURRENT,
   keysUnsupported,
@@ -64,10 +65,12 @@ export class ReadRequests<Requester> {
   }
 
   handle(requester: Requester, request: Read): void {
-    const { store, respond, checkAdmission } = this.#context;
+    const { store, respond, checkAdmission, cannotServe } = this.#context;
     if (request.type !== "QueryRequest" && store.nativeRequests === undefined) {
       return respond(requester, [keysUnsupported(store.machine.name)]);
     }
+    // A read for the leader gets a redirect instead.
+    if (request.mode !== "leader" && cannotServe()) return respond(requester, [behindBecauseOfDisk()]);
     if (request.mode === "stale" && !store.slicer.isPaused) {
       // Copying the keys of gets that never wait would spread pending keys over many arena chunks and pin them all.
       return this.#serveStale(requester, request.type === "GetRequest" ? request : this.#copy(request));
@@ -100,11 +103,12 @@ export class ReadRequests<Requester> {
     return this.#queue.take(token)?.requesters;
   }
 
-  /** Fails all pending reads. */
   stop(): void {
-    for (const { requester } of [...this.pending()]) {
-      this.#context.respond(requester, [shuttingDown("notDone")]);
-    }
+    this.failAll(shuttingDown("notDone"));
+  }
+
+  failAll(response: ClientResponse): void {
+    for (const { requester } of [...this.pending()]) this.#context.respond(requester, [response]);
     this.#queue.clear();
   }
 

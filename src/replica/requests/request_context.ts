@@ -39,6 +39,8 @@ export interface RequestContext<Requester> {
   readonly throttle: Pick<ApplyThrottle, "count">;
   readonly clusterId: string;
   readonly writeBlock: () => WriteBlock;
+  /** See `Replica.cannotServe`. */
+  readonly cannotServe: () => boolean;
   readonly respond: (requester: Requester, responses: Iterable<ClientResponse>) => void;
   readonly principal: (requester: Requester) => Principal | undefined;
   /** Allocates an id that correlates a request with the Raft core's output. */

@@ -18,6 +18,7 @@ import { buildStatus, leaderWarnings, type Timings } from "./status.ts";
 import { openWatchStream, WatchStream } from "./watch_stream.ts";
 import { ReadRequests } from "./read_requests.ts";
 import {
+  behindBecauseOfDisk,
   busy,
   hello,
   type HostInfo,
@@ -201,6 +202,7 @@ export class Requests<Requester> {
     if (this.#raft.view().role === "rejoining") {
       return this.#options.respond(requester, [rejoining(this.#raft.view())]);
     }
+    if (this.#options.cannotServe()) return this.#options.respond(requester, [behindBecauseOfDisk()]);
     const stream = openWatchStream(this.#options.store, query, () => this.#isIsolated());
     if (!(stream instanceof WatchStream)) return this.#options.respond(requester, [stream]);
     this.#streams.add(stream);
@@ -215,7 +217,8 @@ export class Requests<Requester> {
   /** A node that lags but still has a leader gets more time: it may be working through a burst of writes. */
   #isIsolated(): boolean {
     const { isOutOfSync, leader, ageMs = Infinity, electionTimeoutMs } = this.#raft.view();
-    return isOutOfSync || (leader === 0 && ageMs > HANDOVER_ELECTION_TIMEOUTS * electionTimeoutMs);
+    return isOutOfSync || this.#options.cannotServe() ||
+      (leader === 0 && ageMs > HANDOVER_ELECTION_TIMEOUTS * electionTimeoutMs);
   }
 
   /** Rejects a request meant for another state machine, whose bytes this one would misinterpret. */

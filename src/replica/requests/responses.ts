@@ -154,6 +154,11 @@ export function rejoining(view: RaftView): ClientResponse {
     );
 }
 
+export function behindBecauseOfDisk(): ClientResponse {
+  const message = "this node is behind because its disk is full or hung; try another node";
+  return error("noLeader", "notDone", RETRY_AFTER_MS, message, "cannotServe");
+}
+
 /** Ends a watch on an isolated node, which may be missing events. */
 export function outOfSync(): ClientResponse {
   return error(

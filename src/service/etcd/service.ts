@@ -30,6 +30,7 @@ import {
   retryIfCompacted,
 } from "../../client/mod.ts";
 import { Heap, type RevisionView } from "../../kv/mod.ts";
+import { cannotServeError } from "../local_replica.ts";
 import type { StoreService } from "../store_service.ts";
 import type {
   DeleteRangeRequest,
@@ -109,6 +110,10 @@ export class EtcdService<Kv> {
         });
         return this.#fill(new ResponseBuilder(request, decodeHistoryResult(result!)), options);
       });
+    }
+    // The write would take effect, but this node could not read its response.
+    if (this.#store.replica.node.cannotServe && operations.some(({ kind }) => kind === "read")) {
+      throw cannotServeError();
     }
     const { result } = await this.#store.submit("transaction", transaction, { timeoutMs });
     const builder = new ResponseBuilder<Kv>(request, decodeHistoryResult(result));
@@ -209,11 +214,14 @@ export class EtcdService<Kv> {
   /**
    * Runs `encode` on the current revision, one step per slice, and passes its output to `write`. Needs access to the
    * whole database. Exports on a node take turns, because each needs memory for every key.
+   *
+   * @param onLocal called if there is no quorum, so that the revision is only the latest that this node has
    */
   async exportState<Chunk>(
     encode: (view: RevisionView) => Iterator<Chunk>,
     signal: AbortSignal,
     write: (chunk: Chunk) => Promise<void>,
+    onLocal?: (revision: number) => void,
   ): Promise<void> {
     const { replica } = this.#store;
     this.#store.authorize("aliasedLeases", { database, alias: 0n, ranges: [] });
@@ -227,7 +235,10 @@ export class EtcdService<Kv> {
       });
     });
     try {
-      using view = await replica.read({ signal }, () => this.#store.machine.viewEtcdState());
+      using view = await replica.read({ signal, orLocal: true }, (isLocal) => {
+        if (isLocal) onLocal?.(this.#store.machine.etcdRevision);
+        return this.#store.machine.viewEtcdState();
+      });
       const chunks = encode(view);
       const step = () => {
         signal.throwIfAborted();

@@ -92,7 +92,9 @@ export class WatchSession<Event extends { readonly length: number }> {
       includePrevious: request.prevKv === true,
     };
     this.#store.authorize("watch", { database: ETCD_DATABASE, keys: [], ranges: [spec], afterVersion: 0 });
-    await replica.read({}, () => this.#isClosed ? undefined : this.#add(request, spec));
+    // Only a watch without a revision depends on what is current. As in etcd, neither kind needs a quorum.
+    const options = { stale: Boolean(request.startRevision), orLocal: true };
+    await replica.read(options, () => this.#isClosed ? undefined : this.#add(request, spec));
   }
 
   #add(request: CreateRequest, spec: HistoryWatch): Promise<void> {
@@ -128,7 +130,7 @@ export class WatchSession<Event extends { readonly length: number }> {
   /** Clients resume every watch from the response's revision, so it must match exactly what they have received. */
   async requestProgress(): Promise<void> {
     this.#store.authorize("historyStatus", { database: ETCD_DATABASE });
-    await this.#store.replica.read({}, () => {
+    await this.#store.replica.read({ orLocal: true }, () => {
       // As in etcd, there is no response while a watch starts in the future.
       if (this.#watches.values().some((watch) => !hasStarted(watch, this.#revision))) return;
       return this.#send({ watchId: NO_WATCH }, true);
