@@ -765,3 +765,31 @@ netTest("a cluster mismatch fails with ClusterMismatchError and is not retried",
   const error = await assertRejects(() => client.put("a", "b"), ClusterMismatchError);
   assertEquals([error.code, server.requests.length], ["clusterMismatch", 1]);
 });
+
+netTest(
+  "a membership change keeps its condition across attempts, and renews it only if none was applied",
+  async (serve) => {
+    const conditions: (number | undefined)[] = [];
+    const member = {
+      id: 4,
+      host: "h",
+      peerPort: 1,
+      clientPort: 2,
+      role: "voter",
+      incarnation: 0,
+      admission: 0,
+    } as const;
+    const cluster = { leader: 1, term: 1, hasAddresses: true, clusterId: "drafty", clusterUid: "" };
+    let index = 0;
+    const server = serve((request) => {
+      if (request.type !== "ChangeMembersRequest") {
+        return { type: "MembersResponse", ...cluster, index: index += 10, members: [member] };
+      }
+      if (conditions.push(request.ifIndexBelow) === 2) return "close";
+      return { ...errorResponse("failedPrecondition"), reason: "membersChanged" };
+    });
+    using client = new RpcClient({ servers: [server.address], timeoutMs: 60_000 });
+    await assertRejects(() => client.deregister(4), OutcomeUnknownError);
+    assertEquals(conditions, [11, 21, 21]);
+  },
+);

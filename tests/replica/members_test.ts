@@ -48,6 +48,20 @@ Deno.test("listing members is a linearizable read of the committed configuration
   }]);
 });
 
+Deno.test("a delayed duplicate of a membership change does not undo a later change", () => {
+  const fixture = settled();
+  const change = (luid: string, request: ClientRequestOf<"ChangeMembersRequest">) => {
+    fixture.sendRequest(luid, request);
+    fixture.acknowledge(fixture.replica.view().lastLogIndex);
+    return fixture.outcome(luid);
+  };
+  const removal = { ...deregister(3), ifIndexBelow: 1 };
+  assertEquals(change("remove", removal), "MembersResponse");
+  assertEquals(change("add again", { ...register(3), ifIndexBelow: 3 }), "MembersResponse");
+  assertEquals(change("duplicate", removal), "failedPrecondition notDone");
+  assertEquals(fixture.replica.view().configuration.members.map(({ id }) => id), VOTERS);
+});
+
 Deno.test("a membership change returns the new members once it commits", () => {
   const fixture = settled();
   assertEquals(fixture.sendRequest("add", register(4)), undefined);

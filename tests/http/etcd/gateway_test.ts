@@ -267,8 +267,20 @@ slowTest(
     await patient.call({ create_request: { key, progress_notify: true } });
     await cluster.stop(2);
     assertEquals((await client.grpc("kv/range", { key }, { "grpc-timeout": "1S" })).code, 14);
+    const isLeaderless = async () => (await client.grpc("maintenance/status")).leader === undefined;
+    await eventually("node 1 to have no leader", WAIT_TIMEOUT_MS, isLeaderless);
+    const early = client.grpc("kv/put", { key }, { hasleader: "true" });
+    const snapshot = client.grpc("maintenance/snapshot");
+    const resumed = client.open("watch");
+    assertEquals((await resumed.call({ create_request: { key, start_revision: 2 } })).created, true);
+    assertEquals((await resumed.next()).events[0].kv.mod_revision, "2");
     assertFails(await strict.next(), "noLeader");
+    assertFails(await early, "noLeader");
     assertFails(await client.grpc("kv/put", { key }, { hasleader: "true" }), "noLeader");
+    assertEquals((await resumed.call({ create_request: { key } })).created, true);
+    assertEquals((await resumed.call({ progress_request: {} })).header.revision, "2");
+    assert((await snapshot).blob);
+    assertMatch(cluster.log.lines().join("\n"), /no quorum: saving an etcd snapshot .* revision 2,/);
     assertEquals((await client.grpc("kv/range", { key, serializable: true })).count, "1");
     assertEquals((await cluster.get(1, "/health")).status, 503);
     await cluster.start(2, { newCluster: false });
@@ -279,6 +291,54 @@ slowTest(
     assertEquals(response.events[0].kv.mod_revision, "3");
   },
 );
+
+slowTest(
+  "a write that requires a leader times out rather than report none, once it is proposed",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const { cluster, client } = await start(stack, 2);
+    const { ID: lease } = await client.grpc("lease/grant", { TTL: 600 });
+    const headers = { hasleader: "true" };
+    await client.grpc("lock/lock", { name: btoa("lock") });
+    const lock = client.grpc("lock/lock", { name: btoa("lock"), lease }, headers);
+    await client.waitForQueue("lock", 2);
+    await cluster.stop(2);
+    assertFails(await lock, "timeout");
+  },
+);
+
+slowTest("a node that is behind because it cannot write sends clients to the others", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { cluster, clients } = await start(stack, 3);
+  await cluster.untilReady();
+  const [client, other] = clients as [EtcdClient, EtcdClient];
+  const watch = client.open("watch", { hasleader: "true" });
+  await watch.call({ create_request: { key: btoa("idle") } });
+  Deno.renameSync(`${cluster.directory}/1`, `${cluster.directory}/moved`);
+  // A node that cannot persist a new term gets no more entries.
+  await eventually("node 1 to fall behind", WAIT_TIMEOUT_MS, async () => {
+    await other.grpc("kv/put", { key });
+    const { leader } = await other.grpc("maintenance/status");
+    await other.grpc("maintenance/transfer-leadership", { targetID: leader === "2" ? 3 : 2 });
+    return (await client.grpc("kv/range", { key })).code !== undefined;
+  });
+  assertFails(await watch.next(), "cannotServe");
+  const put = { request_put: { key: btoa("rejected") } };
+  for (
+    const [path, request] of [
+      ["kv/range", { key }],
+      ["kv/range", { key, serializable: true }],
+      ["kv/txn", { success: [put, { request_range: { key } }] }],
+      ["watch", { create_request: { key } }],
+      ["lock/lock", { name: btoa("rejected") }],
+    ] as const
+  ) assertFails(await client.grpc(path, request, { hasleader: "true" }), "cannotServe");
+  assertEquals((await client.grpc("maintenance/snapshot")).code, 9);
+  assertEquals((await cluster.get(1, "/v1/keys/any")).status, 503);
+  assert((await client.grpc("kv/put", { key }, { hasleader: "true" })).header);
+  assertEquals((await other.grpc("kv/range", ALL_KEYS)).count, "1");
+  Deno.renameSync(`${cluster.directory}/moved`, `${cluster.directory}/1`);
+});
 
 slowTest(
   "a burst of large puts on one connection waits through flow control, and none fails",
