@@ -314,6 +314,7 @@ slowTest("a node that is behind because it cannot write sends clients to the oth
   const [client, other] = clients as [EtcdClient, EtcdClient];
   const watch = client.open("watch", { hasleader: "true" });
   await watch.call({ create_request: { key: btoa("idle") } });
+  const jsonWatch = (await cluster.fetch(1, "/v1/watch/idle")).text();
   Deno.renameSync(`${cluster.directory}/1`, `${cluster.directory}/moved`);
   // A node that cannot persist a new term gets no more entries.
   await eventually("node 1 to fall behind", WAIT_TIMEOUT_MS, async () => {
@@ -323,6 +324,7 @@ slowTest("a node that is behind because it cannot write sends clients to the oth
     return (await client.grpc("kv/range", { key })).code !== undefined;
   });
   assertFails(await watch.next(), "cannotServe");
+  assertMatch(await jsonWatch, /event: error/);
   const put = { request_put: { key: btoa("rejected") } };
   for (
     const [path, request] of [
@@ -334,7 +336,7 @@ slowTest("a node that is behind because it cannot write sends clients to the oth
     ] as const
   ) assertFails(await client.grpc(path, request, { hasleader: "true" }), "cannotServe");
   assertEquals((await client.grpc("maintenance/snapshot")).code, 9);
-  assertEquals((await cluster.get(1, "/v1/keys/any")).status, 503);
+  assertEquals((await cluster.get(1, "/v1/kv/any")).status, 503);
   assert((await client.grpc("kv/put", { key }, { hasleader: "true" })).header);
   assertEquals((await other.grpc("kv/range", ALL_KEYS)).count, "1");
   Deno.renameSync(`${cluster.directory}/moved`, `${cluster.directory}/1`);
