@@ -21,8 +21,8 @@ export default [
   {
     name: "a read joins the barrier in flight",
     file: "src/service/local_replica.ts",
-    find: "this.#add(this.#nextReads,",
-    replace: "this.#add(this.#barrierReads.size > 0 ? this.#barrierReads : this.#nextReads,",
+    find: "this.#conditions : this.#nextReads,",
+    replace: "this.#conditions : this.#barrierReads.size > 0 ? this.#barrierReads : this.#nextReads,",
     test,
   },
   {
