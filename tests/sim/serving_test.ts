@@ -8,12 +8,12 @@ function simulate(
   run: (c: ScenarioContext) => void,
   options: Partial<ScenarioOptions> = {},
 ): void {
-  const settings = { etcdClients: 1, maxInflightAppends: 2 };
+  const settings = { etcdClients: 1 };
   const defaults = { nodes: 3, description: name, source: "drafty", settings };
   Deno.test(name, () => {
     for (const seed of [1, 2]) {
       assertEquals(
-        runScenario(scenario("serving", { ...defaults, ...options }, run), seed).violation,
+        runScenario(scenario("serving", { ...defaults, ...options }, run), seed).failure,
         undefined,
       );
     }
@@ -41,7 +41,7 @@ function chooseSnapshotState(c: ScenarioContext, node: number, withinMs: number)
   return state;
 }
 
-function writeBeyondWindow(c: ScenarioContext): void {
+function write(c: ScenarioContext): void {
   for (let i = 0; i < 10; i++) c.put("x", `${i}`, { at: c.leader });
 }
 
@@ -58,8 +58,10 @@ for (const [fault, inject] of Object.entries(FAULTS)) {
       const watch = c.store.startWatch({ at: node });
       const repair = inject(c, node);
       c.startPut("x", "first", { at: 1 });
+      // A node that cannot persist the new term gets no more entries.
+      if (role === "follower") c.members.transfer(2);
       c.until("another node leads", () => c.leader !== 0 && c.leader !== node);
-      writeBeyondWindow(c);
+      write(c);
       const pending = startGet(c, node, "any");
       c.advance(3_000);
       c.expectEqual("the pending read and the watch", [pending(), watch.endedWith], [
@@ -85,7 +87,7 @@ simulate("a node whose full disk cannot take the leader's snapshot sends reads a
   c.elect(1);
   c.settle();
   c.isolate(3);
-  writeBeyondWindow(c);
+  write(c);
   c.advance(10_000);
   c.snapshot(1);
   c.fill(3);
@@ -102,14 +104,16 @@ simulate("a node with a full disk serves while it keeps up, and again once the q
   c.put("x", "within the replication window", { at: 1 });
   c.advance(6_000);
   c.expectEqual("a read in an idle cluster", get(c, 3, "any"), "GetResponse");
-  writeBeyondWindow(c);
+  c.members.transfer(2);
+  write(c);
   c.advance(10_000);
-  c.crash(1);
+  c.expectEqual("a stale read once it is behind", get(c, 3, "stale"), "cannotServe");
+  c.crash(2);
   c.expectEqual("the snapshot during what may be an election", chooseSnapshotState(c, 3, 2_000), "none");
   c.advance(5_000);
   c.expectEqual("a stale read without a quorum", get(c, 3, "stale"), "GetResponse");
   c.free(3);
-  c.restart(1);
+  c.restart(2);
 });
 
 simulate("a snapshot waits through an election, and uses the local state only without a quorum", (c) => {
@@ -128,12 +132,12 @@ simulate("a snapshot waits through an election, and uses the local state only wi
 for (const loss of ["wiped", "corrupt", "readmitted"] as const) {
   simulate(`a ${loss} node has no state for a snapshot without a quorum`, (c) => {
     c.elect(1);
-    writeBeyondWindow(c);
+    write(c);
     c.settle();
     if (loss === "corrupt") c.corrupt(3, 0.5);
     else c.wipe(3);
     if (loss === "readmitted") {
-      c.drop(({ to, message }) => to === 3 && message.type === "AppendEntriesRequest");
+      c.drop((message, _from, to) => to === 3 && message.type === "AppendEntriesRequest");
       c.restart(3);
       c.until("node 3 is admitted, but has no entries", () => c.role(3) === "follower");
     }

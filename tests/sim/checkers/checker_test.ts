@@ -84,6 +84,8 @@ function createView(
     ageMs: undefined,
     isHardStateDurable: true,
     isOutOfSync: false,
+    isCutOff: false,
+    isStateComplete: true,
     electionDeadlineMs: 0,
     nowMs: 0,
   };
