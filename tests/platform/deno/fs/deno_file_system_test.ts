@@ -318,6 +318,7 @@ test("disk-full: a full device is reported as noSpace and loses no data", (temp)
         sync: () => file.sync(),
         truncate: (sizeBytes) => file.truncate(sizeBytes),
         isInPlace: () => file.isInPlace(),
+        read: (offset, into) => file.read(offset, into),
         close() {
           file.close();
           full.close();
