@@ -132,7 +132,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Queue {{ $labels.queue }} has dropped failed messages in the last hour, {{ $value }} in total."
-          action: "They exceeded the retention limits (docs/guides/queues.md). Fix the cause and retry the remaining ones."
+          action: "They were not retried within 14 days (docs/guides/queues.md). Fix the cause and retry the remaining ones."
 
       - alert: DraftyBackupOverdue
         # For daily backups. The metric is 0 until the first one, so a cluster without any fires too.

@@ -24,7 +24,7 @@ import { BOUND, DATABASE_NAME, ENCODING, type Encoding, KEY_RANGE, type KeyRange
 export type Retention = {
   readonly maxAgeMs: number;
   readonly maxRevisions: number;
-  /** Unless this is 0, history is also kept smaller than the unused part of the quota. */
+  /** Spares the last ten minutes. Unless this is 0, history is also trimmed whenever a write needs its space. */
   readonly maxQuotaPercent: number;
 };
 /** Schema for {@linkcode Retention}. */

@@ -91,7 +91,7 @@ export const DELIVERIES: Schema<Deliveries> = record({
   lastError: text({ max: 2 * MAX_QUEUE_ERROR_BYTES }), // the store may add a note
 });
 
-/** The size of a queue's failed messages, and how many the retention limits have dropped. */
+/** The size of a queue's failed messages, and how many have been deleted at their retention age. */
 export type FailureTotals = { readonly keptBytes: number; readonly droppedCount: number };
 /** Schema for {@linkcode FailureTotals}. */
 export const FAILURE_TOTALS: Schema<FailureTotals> = record({ keptBytes: varint, droppedCount: varint });

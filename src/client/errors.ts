@@ -148,7 +148,10 @@ export class NoSpaceError extends ClientError {
   override readonly fault = "machine";
 }
 
-/** The write would exceed the storage quota and had no effect. Reads and deletes still work. */
+/**
+ * The write would exceed the storage quota, or adds to a queue whose failed messages exceed their share of it. It had no
+ * effect. Reads and deletes still work.
+ */
 export class QuotaExceededError extends ClientError {
   /** The class name. */
   override readonly name = "QuotaExceededError";

@@ -99,6 +99,7 @@ import { Watches } from "./watch/watches.ts";
 import { andThen, type CommandWork } from "./work.ts";
 import {
   changeMessages,
+  checkFailedBytes,
   consume,
   enqueue,
   isValidChange,
@@ -303,6 +304,19 @@ export class KeyValueMachine implements StateMachine {
 
   apply(command: Uint8Array, context: CommandContext): Uint8Array {
     this.#state.advance(context);
+    const work = this.#applyCommand(command, context);
+    return this.#run(
+      work instanceof Uint8Array ? this.#evictHistory(work) : andThen(work, this.#evictHistory),
+    );
+  }
+
+  /** Runs after a command, because a transaction has validated its reads against the history before it. */
+  readonly #evictHistory = (result = NO_RESULT): CommandWork => {
+    const { histories } = this.#state;
+    return histories.needsEviction ? andThen(histories.evict(), () => result) : result;
+  };
+
+  #applyCommand(command: Uint8Array, context: CommandContext): CommandWork {
     const { native } = this.#state.databases;
     if (command[0] !== OPCODE_MARKER) {
       if (!isValidPut(command)) return INVALID_COMMAND;
@@ -316,14 +330,12 @@ export class KeyValueMachine implements StateMachine {
       if (key === undefined) return INVALID_COMMAND;
       return native.entries.delete(key, this.#state.now) ? DELETED : NOT_FOUND;
     }
-    let work: CommandWork;
     try {
-      work = this.#applyOther(command, this.#state.now, context.principal);
+      return this.#applyOther(command, this.#state.now, context.principal);
     } catch (error) {
       if (error instanceof PackraftError) return INVALID_COMMAND;
       throw error;
     }
-    return this.#run(work);
   }
 
   /** @throws PackraftError for a malformed command, before changing any state */
@@ -440,6 +452,8 @@ export class KeyValueMachine implements StateMachine {
       const rejection = plan.add(mutation);
       if (rejection !== undefined) return encodeRejection(rejection, number);
     }
+    const overLimit = checkFailedBytes(this.#state, atomic.database, plan.enqueues);
+    if (overLimit !== undefined) return overLimit;
     const hasHistory = this.#state.histories.get(atomic.database) !== undefined;
     const isNewDatabase = atomic.database !== "" && (known?.entries.size ?? 0) === 0;
     const entryBytes = plan.measureAddedBytes(hasHistory);
@@ -654,8 +668,15 @@ export class KeyValueMachine implements StateMachine {
     return this.#historyWatches.subscribe(watch, changed);
   }
 
-  /** Keeps a history readable on this node from `position` on, within a bound, until the result is called. */
-  retainHistory(database: string, position: number): () => void {
+  /**
+   * Keeps a history readable on this node from `position` on, within a bound, until the result is called.
+   *
+   * @param position by default, that of the next change
+   */
+  retainHistory(
+    database: string,
+    position: number = this.#uncheckedState.histories.get(database)?.log.end ?? 0,
+  ): () => void {
     return this.#historyReaders.add(database, position);
   }
 

@@ -2,6 +2,9 @@
  * The life cycle of queue messages. A message is a key in an internal database, and changes state by moving to another
  * key. Delays, claims and retention are ordinary key expiries, except that this module decides what happens next.
  *
+ * A message is never deleted to make space. Enqueues are rejected instead, and each accepted message can then exceed
+ * the quota only by its expiry, its list of lapses and a short error.
+ *
  * The constants below determine the replicated state, so changing one requires a feature level.
  *
  * @module
@@ -27,11 +30,15 @@ import { ENCODINGS, type EntryStore, splitEntry } from "./engine/entry_store.ts"
 import { type KeyExpiry, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, type StoreTime } from "./expiry/leases.ts";
 import type { Histories } from "./history/histories.ts";
-import { computeEntryBytes, DATABASE_OVERHEAD_BYTES } from "./quota.ts";
+import {
+  computeEntryBytes,
+  DATABASE_OVERHEAD_BYTES,
+  encodeFailuresResult,
+  estimateHistoryBytes,
+} from "./quota.ts";
 import { FAILED_RETENTION_MS, putEntry, type StoredMessage, StoredQueue } from "./stored_queue.ts";
 
-/** The limits on one queue's failed messages. */
-const MAX_FAILED_MESSAGES = 10_000;
+/** A queue whose failed messages use more rejects enqueues, so that its outage does not fill the store for everyone. */
 const MAX_FAILED_QUOTA_FRACTION = 0.1;
 /** How much of an error is kept if the store is full. */
 const SHORT_ERROR_LENGTH = 40;
@@ -40,6 +47,7 @@ const METADATA_BYTES = 48;
 /** Bounds the work and the label cardinality of a metrics scrape. */
 const MAX_REPORTED_QUEUES = 100;
 const EMPTY: Uint8Array = new Uint8Array();
+const encoder = new TextEncoder();
 const UNDELIVERED: Deliveries = {
   attempts: 0,
   failureCount: 0,
@@ -87,6 +95,21 @@ export function measureEnqueues(
     bytes += computeEntryBytes(keyBytes + value.length, true) + computeEntryBytes(keyBytes, false) + keyBytes;
   }
   return bytes;
+}
+
+/** Returns the transaction's result if one of its queues has too many failed messages to accept more. */
+export function checkFailedBytes(
+  { databases, now, quotaBytes }: State,
+  database: string,
+  enqueues: readonly Mutation[],
+): Uint8Array | undefined {
+  const maxBytes = Math.floor(MAX_FAILED_QUOTA_FRACTION * quotaBytes);
+  for (const { key } of enqueues) {
+    const entries = databases.get(QUEUE_DATABASE)?.entries;
+    const keys = new QueueKeys(database, key);
+    const failedBytes = entries ? new StoredQueue(entries, keys, now).totals.keptBytes : 0;
+    if (failedBytes > maxBytes) return encodeFailuresResult(failedBytes, maxBytes, keys);
+  }
 }
 
 export function enqueue(state: State, database: string, enqueues: readonly Mutation[]): void {
@@ -183,7 +206,10 @@ class QueueTransitions {
   }
 
   expire(location: MessageLocation): void {
-    if (location.section === "failed") return this.#drop(location);
+    if (location.section === "failed") {
+      this.#queue.delete(location);
+      return this.#queue.addToTotals(0, 1);
+    }
     const message = this.#queue.read(location);
     if (location.section === "delayed") return this.schedule(location, message);
     // A lapse does not advance the backoff schedule, because another message may have caused it.
@@ -258,7 +284,9 @@ class QueueTransitions {
 
   #fail(location: MessageLocation, message: StoredMessage, error: string): void {
     const { attempts, failureCount } = message.deliveries;
-    const lastError = this.#fits(error.length) ? error : error.slice(0, SHORT_ERROR_LENGTH).toWellFormed();
+    const lastError = this.#fits(encoder.encode(error).length)
+      ? error
+      : error.slice(0, SHORT_ERROR_LENGTH).toWellFormed();
     const failed = amend(message, { attempts: attempts + 1, failureCount: failureCount + 1, lastError });
     const delayMs = (decodeQueueMessage(message.body) as QueueMessage).backoffScheduleMs[failureCount];
     if (delayMs === undefined) this.#keepAsFailed(location, failed);
@@ -267,41 +295,25 @@ class QueueTransitions {
 
   #keepAsFailed(from: MessageLocation, message: StoredMessage): void {
     const queue = this.#queue;
-    const note = this.#writeDeadLetters(from, message)
-      ? ""
-      : " (keysIfUndelivered not written: the store is full)";
+    const note = this.#writeDeadLetters(message) ? "" : " (keysIfUndelivered not written: the store is full)";
     const to = { section: "failed", order: this.#state.now.timeMs, id: from.id } as const;
-    const kept = amend(message, { lastError: message.deliveries.lastError + note });
+    // On the first line, where a listing shows it.
+    const kept = amend(message, { lastError: message.deliveries.lastError.replace(/$/m, note) });
     queue.move(from, to, kept, queue.expireAfter(FAILED_RETENTION_MS));
-    // Free at most what the message and its dead letters take, or one failure in an overfull store would drop them all.
-    for (let leftBytes = 2 * queue.measure(to); leftBytes > 0 && this.#exceedsRetention();) {
-      const [oldest] = queue.first("failed", 1) as [MessageLocation];
-      leftBytes -= queue.measure(oldest);
-      this.#drop(oldest);
-    }
   }
 
-  /** One message is always kept, so that an operator can see an error. */
-  #exceedsRetention(): boolean {
-    const count = this.#queue.count("failed");
-    const maxBytes = MAX_FAILED_QUOTA_FRACTION * this.#state.quotaBytes;
-    return count > 1 &&
-      (count > MAX_FAILED_MESSAGES || this.#queue.totals.keptBytes > maxBytes || !this.#fits(0));
-  }
-
-  #drop(location: MessageLocation): void {
-    this.#queue.delete(location);
-    this.#queue.addToTotals(0, 1);
-  }
-
-  /** Returns false if they do not fit. They may use the space of the message, which retention then frees. */
-  #writeDeadLetters(location: MessageLocation, { body }: StoredMessage): boolean {
+  /** Returns false if they do not fit. */
+  #writeDeadLetters({ body }: StoredMessage): boolean {
     const { keysIfUndelivered: keys, value, encoding } = decodeQueueMessage(body) as QueueMessage;
     if (keys.length === 0) return true;
     const { databases, histories, now } = this.#state;
-    const bytes = keys.reduce((sum, key) => sum + computeEntryBytes(key.length + value.length, false), 0);
-    const fits = bytes <= this.#queue.measure(location) || this.#fits(bytes);
-    const database = fits ? databases.open(this.#queue.keys.database) : undefined;
+    const name = this.#queue.keys.database;
+    let bytes = name === "" || databases.get(name)?.entries.size ? 0 : DATABASE_OVERHEAD_BYTES;
+    for (const { length } of keys) {
+      bytes += computeEntryBytes(length + value.length, false) +
+        (histories.get(name) ? estimateHistoryBytes(length) : 0);
+    }
+    const database = this.#fits(bytes) ? databases.open(name) : undefined;
     if (database === undefined) return false;
     for (const key of keys) {
       putEntry(database.entries, key, value, now, undefined, ENCODINGS.indexOf(encoding));

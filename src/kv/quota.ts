@@ -6,12 +6,13 @@
  * The result of a command that exceeds the quota is cached for retries, but is never sent as is:
  *
  * ```
- * 0xff, varint used bytes, varint additional bytes, varint quota, varint bytes that compaction can free
+ * 0xff 0x00, varint used bytes, varint additional bytes, varint quota, varint bytes that compaction can free
+ * 0xff 0x01, varint bytes of a queue's failed messages, varint their limit, text database, text queue
  * ```
  *
  * @module
  */
-import { ByteReader, ByteWriter, type ClientResponse } from "../../packraft/mod.ts";
+import { ByteReader, ByteWriter, type ClientResponse, text } from "../../packraft/mod.ts";
 
 /** A key's record, its slots in the hash index and the key order, and its length prefixes. */
 export const KEY_OVERHEAD_BYTES = 80;
@@ -23,6 +24,10 @@ export const DATABASE_OVERHEAD_BYTES = 48 * 1024;
 
 /** No other result starts with this byte. */
 const QUOTA_MARKER = 0xff;
+const STORE_FULL = 0, TOO_MANY_FAILURES = 1;
+/** A queue's name is cut short, so that the result stays within its size limit. */
+const MAX_NAME_LENGTH = 100;
+const NAME = text({ max: 3 * MAX_NAME_LENGTH });
 
 /** @param contentBytes the combined length of the key and the value */
 export function computeEntryBytes(contentBytes: number, hasExpiry: boolean): number {
@@ -43,27 +48,54 @@ export function encodeQuotaResult(
 ): Uint8Array {
   const writer = new ByteWriter(32);
   writer.u8(QUOTA_MARKER);
+  writer.u8(STORE_FULL);
   for (const bytes of [usedBytes, growthBytes, quotaBytes, compactableBytes]) writer.varint(bytes);
   return writer.finish();
 }
 
-/** Returns an error response if the result is from {@linkcode encodeQuotaResult}. */
+export function encodeFailuresResult(
+  failedBytes: number,
+  maxBytes: number,
+  { database, name }: { readonly database: string; readonly name: string },
+): Uint8Array {
+  const writer = new ByteWriter(64);
+  writer.u8(QUOTA_MARKER);
+  writer.u8(TOO_MANY_FAILURES);
+  for (const bytes of [failedBytes, maxBytes]) writer.varint(bytes);
+  for (const each of [database, name]) NAME.write(writer, each.slice(0, MAX_NAME_LENGTH).toWellFormed());
+  return writer.finish();
+}
+
+/** Returns an error response if the result is from {@linkcode encodeQuotaResult} or {@linkcode encodeFailuresResult}. */
 export function checkQuotaResult(result: Uint8Array): ClientResponse | undefined {
   if (result.length === 0 || result[0] !== QUOTA_MARKER) return undefined;
   const reader = new ByteReader(result, 1);
-  const [usedBytes, growthBytes, quotaBytes] = [reader.varint(), reader.varint(), reader.varint()];
-  const compactableBytes = reader.varint();
-  const fix = compactableBytes >= growthBytes
-    ? `old revisions use ${compactableBytes} B, so compact history that you no longer need (docs/guides/history.md)`
-    : "delete keys that you no longer need";
-  const message = `storage quota exceeded: ${usedBytes} B of ${quotaBytes} B are used and the write needs ` +
-    `${growthBytes} B more; ${fix}, or raise storage.quota_bytes on every voter`;
   return {
     type: "ErrorResponse",
     code: "quotaExceeded",
     outcome: "notDone",
     retryAfterMs: 0,
-    message,
+    message: reader.u8() === STORE_FULL ? formatStoreFull(reader) : formatTooManyFailures(reader),
     reason: "",
   };
+}
+
+function formatTooManyFailures(reader: ByteReader): string {
+  const [failedBytes, maxBytes] = [reader.varint(), reader.varint()];
+  const [database, name] = [NAME.read(reader), NAME.read(reader)];
+  const queue = JSON.stringify(name) + (database && ` in database ${JSON.stringify(database)}`);
+  const target = database ? "QUEUE --db NAME" : "QUEUE";
+  return `queue ${queue} accepts no new messages: its failed messages use ${failedBytes} B, and their share of the ` +
+    `storage quota is ${maxBytes} B; fix the cause and run drafty queue retry ${target} --all, or if they are ` +
+    `no longer needed, drafty queue purge ${target} --state failed`;
+}
+
+function formatStoreFull(reader: ByteReader): string {
+  const [usedBytes, growthBytes, quotaBytes] = [reader.varint(), reader.varint(), reader.varint()];
+  const compactableBytes = reader.varint();
+  const fix = compactableBytes >= growthBytes
+    ? `old revisions use ${compactableBytes} B, so compact history that you no longer need (docs/guides/history.md)`
+    : "delete keys that you no longer need";
+  return `storage quota exceeded: ${usedBytes} B of ${quotaBytes} B are used and the write needs ` +
+    `${growthBytes} B more; ${fix}, or raise storage.quota_bytes on every voter`;
 }

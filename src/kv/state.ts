@@ -65,9 +65,9 @@ export class KeyValueState implements HistoryHost {
     this.histories = new Histories(this, this.databases);
   }
 
-  /** The bytes that count towards the storage quota. */
+  /** The bytes that count towards the storage quota. Evictable history does not, so it never causes a rejection. */
   get usedBytes(): number {
-    return this.databases.usedBytes + this.histories.usedBytes + this.leases.count * LEASE_OVERHEAD_BYTES;
+    return this.databases.usedBytes + this.histories.reservedBytes + this.leases.count * LEASE_OVERHEAD_BYTES;
   }
 
   get quotaBytes(): number {
@@ -186,6 +186,7 @@ export class KeyValueState implements HistoryHost {
     if (isDue) yield* this.removeExpired(databases.inUse(), EXPIRY_BATCH_SIZE);
     yield* this.removeExpiredLeases(EXPIRY_BATCH_SIZE);
     yield* this.histories.trim(EXPIRY_BATCH_SIZE);
+    yield* this.histories.evict();
   }
 
   *removeExpired(databases: readonly Database[], limit: number): Sliced {

@@ -391,6 +391,10 @@ browserTest("a failed job is found with its error, retried and purged in the das
   void mail.listen(({ to }) => send(to), { onError() {} });
 
   const page = await openDashboard(browser, cluster);
+  await signIn(page, "admin-token");
+  await page.getByText("3 queue messages have failed").getByRole("link", { name: "shop/mail (3)" }).waitFor();
+  await checkScreens(page, "failed-messages-notice");
+  await press(page, "Sign out");
   await signIn(page, "shop-token");
   await follow(page, "Queues");
   await page.getByRole("row", { name: "shop/mail 0 1 0 3" }).waitFor();

@@ -1,7 +1,7 @@
-/** The retention of failed queue messages. */
-import { assert, assertEquals } from "@std/assert";
+/** The retention of failed queue messages, and the backpressure that they cause. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { decodeTupleKey, QueueKeys } from "../../src/encodings/mod.ts";
-import { KeyValueMachine } from "../../src/kv/mod.ts";
+import { checkQuotaResult, KeyValueMachine } from "../../src/kv/mod.ts";
 import { bytes } from "./commands.ts";
 import {
   atomic,
@@ -28,6 +28,17 @@ class FailingQueue {
     return this.#index;
   }
 
+  /** Returns the error message, if the queue rejects the message. */
+  tryEnqueue(queue: string): string | undefined {
+    const command = atomic([
+      mutation("set", "written", bytes("")),
+      mutation("enqueue", queue, queueMessage()),
+    ]);
+    const context = { index: ++this.#index, digest: 0, timeMs: 0, elapsedMs: 0 };
+    const response = checkQuotaResult(this.machine.apply(command, context));
+    return response?.type === "ErrorResponse" ? response.message : undefined;
+  }
+
   fail(count: number, sizeBytes = 1): void {
     const message = mutation("enqueue", "k", queueMessage({ value: new Uint8Array(sizeBytes) }));
     const version = this.apply(atomic(Array(count).fill(message)));
@@ -40,20 +51,26 @@ class FailingQueue {
   }
 }
 
-slowTest("a queue keeps 10,000 failed messages, and counts those that it drops", () => {
+slowTest("a queue keeps its failed messages, however many there are", () => {
   const queue = new FailingQueue();
   for (let i = 0; i < 101; i++) queue.fail(100);
-  assertEquals(queue.counts, [10_000, 100]);
+  assertEquals(queue.counts, [10_100, 0]);
 });
 
-Deno.test("a queue's failed messages use at most a tenth of the quota, until they are purged", () => {
-  const queue = new FailingQueue();
-  queue.machine.quota = { effectiveBytes: 1_000_000 };
-  for (let i = 0; i < 20; i++) queue.fail(10, 10_000);
-  assertEquals(queue.counts, [9, 191]);
-  queue.apply(encodeStoreCommand("changeMessages", changeFields({ state: "failed", limit: 100 })));
-  assertEquals(queue.machine.usedBytes, 0);
-});
+for (const action of ["retry", "delete"] as const) {
+  Deno.test(`a queue with a tenth of the quota in failed messages rejects enqueues until a ${action}`, () => {
+    const queue = new FailingQueue();
+    queue.machine.quota = { effectiveBytes: 1_000_000 };
+    queue.fail(9, 10_000);
+    queue.fail(50, 10_000);
+    assertEquals(queue.counts, [59, 0]);
+    assertMatch(queue.tryEnqueue("k") ?? "", /^queue "k" .* 6\d{5} B.* 100000 B.*queue retry.*queue purge/);
+    assertEquals(queue.machine.get(bytes("written")), undefined);
+    assertEquals(queue.tryEnqueue("another queue"), undefined);
+    queue.apply(encodeStoreCommand("changeMessages", changeFields({ action, state: "failed", limit: 50 })));
+    assertEquals(queue.tryEnqueue("k"), undefined);
+  });
+}
 
 Deno.test("failed messages are dropped after 14 days, also after a snapshot", () => {
   const queue = new FailingQueue();

@@ -112,4 +112,32 @@ export default [
     find: "this.#stalledMs <= claim.receivedMs",
     replace: "true",
   },
+  {
+    name: "handlers start on claims that may have lapsed",
+    file: CONSUMER,
+    test: UNIT,
+    find: "if (platform.now() < this.#renewAtMs) await this.#startHandlers();",
+    replace: "await this.#startHandlers();",
+  },
+  {
+    name: "handlers start after a slow command that renewed nothing",
+    file: CONSUMER,
+    test: UNIT,
+    find: "if (renewInMs <= 0 && platform.now() >= this.#renewAtMs)",
+    replace: "if (platform.now() >= this.#renewAtMs)",
+  },
+  {
+    name: "failed messages cause no backpressure",
+    file: STORE,
+    test: "tests/kv/queues_test.ts",
+    find: "if (failedBytes > maxBytes)",
+    replace: "if (false)",
+  },
+  {
+    name: "dead letters grow a full store",
+    file: STORE,
+    test: UNIT,
+    find: "this.#fits(bytes) ?",
+    replace: "true ?",
+  },
 ] satisfies SourceMutant[];

@@ -17,7 +17,7 @@ const FILE_KINDS = {
   etcd: {
     start: /^\0{8}.{8}\xed\xda\f\xed/s,
     advice:
-      "an etcd snapshot; create a new cluster from it with drafty restore (docs/guides/migrating-from-etcd.md)",
+      "an etcd snapshot; use drafty revert --db etcd --from FILE to get keys back, or drafty restore for a new cluster (docs/guides/migrating-from-etcd.md)",
   },
   export: { start: /^\{\s*"(export|db|key)"/, advice: "an export; load it with drafty import" },
   sqlite: {

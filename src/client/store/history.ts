@@ -29,7 +29,10 @@ export interface HistoryRetention {
   readonly maxAgeMs: number;
   /** How many past revisions are kept. Initially off. */
   readonly maxRevisions: number;
-  /** The part of the storage quota that old values may use; less when the store is nearly full. Initially 25. */
+  /**
+   * The part of the storage quota that old values may use. Those of the last ten minutes may use more, and all give way
+   * to writes that need the space. Initially 25.
+   */
   readonly maxQuotaPercent: number;
 }
 
@@ -39,7 +42,7 @@ export interface HistoryStatus {
   readonly revision: number;
   /** The oldest readable revision, or 0 if nothing has been compacted. */
   readonly compactedRevision: number;
-  /** How much of the storage quota the history uses. */
+  /** The size of the history, measured like the storage quota. */
   readonly usedBytes: number;
   /** The limits for automatic compaction. */
   readonly retention: HistoryRetention;

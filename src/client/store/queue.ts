@@ -53,7 +53,7 @@ export interface QueuedMessage<T = unknown> {
   readonly message: T;
   /** The number of deliveries so far, including a current one. */
   readonly attempts: number;
-  /** The last failure, in at most about 1 KiB. */
+  /** The last failure, with its causes and the top of its stack on further lines, in at most about 1 KiB. */
   readonly error: string | undefined;
   /** When it became ready, is due or failed, by the cluster's clock. Undefined while it is claimed. */
   readonly time: Date | undefined;
@@ -101,7 +101,7 @@ export class Queue<T = unknown> {
   /**
    * Adds a message: any value that Deno KV can store, up to 64 KiB. Resolves to its id and the write's version.
    *
-   * @throws {QuotaExceededError} if the store is full
+   * @throws {QuotaExceededError} if the store is full, or if the queue's failed messages use over a tenth of the quota
    *
    * @example
    * ```ts ignore

@@ -45,7 +45,7 @@ export interface QueueStats {
   readonly claimed: number;
   /** The number of messages that have used up their attempts and are kept for inspection. */
   readonly failed: number;
-  /** The number of failed messages that the retention limits have dropped. Purging the failed messages resets it. */
+  /** The number of failed messages that were deleted after 14 days. Purging the failed messages resets it. */
   readonly dropped: number;
   /** When the oldest ready message became ready, by the cluster's clock. */
   readonly readySince: Date | undefined;
@@ -66,6 +66,9 @@ export const MIN_CLAIM_TTL_MS = 100;
 /** A page of the largest messages takes about 2 MB. */
 const PAGE_MESSAGES = 25;
 const POSITION_DIGITS = 4;
+/** How much of an error is stored. The first limit also ends a cycle of causes. */
+const MAX_CAUSES = 8;
+const MAX_STACK_FRAMES = 5;
 
 export class QueueCalls {
   readonly calls: StoreCalls;
@@ -252,15 +255,45 @@ function describeInput(input: unknown): string {
   return typeof input === "string" ? JSON.stringify(input.slice(0, 40)) : describeType(input);
 }
 
-/** The text to store for whatever a handler has thrown. */
+/** The text to store for whatever a handler has thrown: its message, its causes and the top of its stack. */
 export function formatJobError(error: unknown): string {
-  let text: string;
+  const parts = [formatThrown(error)];
   try {
-    text = String(error);
-    if (text === "[object Object]") text = String(JSON.stringify(error));
+    for (
+      let cause = findCause(error);
+      cause !== undefined && parts.length <= MAX_CAUSES;
+      cause = findCause(cause)
+    ) {
+      parts.push(`\ncaused by: ${formatThrown(cause)}`);
+    }
+    const frames = (error as Error | undefined)?.stack?.match(/\n +at .*/g) ?? [];
+    parts.push(frames.slice(0, MAX_STACK_FRAMES).join(""));
   } catch {
-    text = describeType(error);
+    // Any value can be thrown, including one whose getters throw. The parts so far are still useful.
   }
-  const { read } = new TextEncoder().encodeInto(text, new Uint8Array(MAX_QUEUE_ERROR_BYTES));
-  return text.slice(0, read).toWellFormed();
+  // Short parts leave their share to longer ones, and a long message cannot displace its causes.
+  const shortestFirst = [...parts.entries()].sort(([, a], [, b]) => a.length - b.length);
+  let leftBytes = MAX_QUEUE_ERROR_BYTES;
+  for (const [rank, [at, part]] of shortestFirst.entries()) {
+    const share = new Uint8Array(Math.floor(leftBytes / (parts.length - rank)));
+    const { read, written } = new TextEncoder().encodeInto(part, share);
+    parts[at] = part.slice(0, read).toWellFormed();
+    leftBytes -= written;
+  }
+  return parts.join("");
+}
+
+/** Node reports a failed connection as an `AggregateError` without a message. */
+function findCause(error: unknown): unknown {
+  return (error as Error | undefined)?.cause ??
+    (error instanceof AggregateError ? error.errors[0] : undefined);
+}
+
+function formatThrown(error: unknown): string {
+  try {
+    const text = String(error);
+    return text === "[object Object]" ? String(JSON.stringify(error)) : text;
+  } catch {
+    return describeType(error);
+  }
 }

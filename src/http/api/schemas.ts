@@ -231,7 +231,7 @@ export const SCHEMAS: Fields = {
     name: STRING,
     age_ms: nullable(NUMBER),
     ...each(INTEGER, "ready", "delayed", "claimed", "failed"),
-    dropped: described(INTEGER, "Failed messages that the retention limits have dropped."),
+    dropped: described(INTEGER, "Failed messages that were deleted after 14 days."),
   }),
   QueuedMessage: object({
     id: VERSION,

@@ -36,7 +36,7 @@ export function applyTransaction(
     const rejection = plan.prepare(transaction, owner, failed);
     if (rejection !== undefined) return encodeRejection(rejection);
     if (plan.addedBytes > 0) {
-      const newStoreCount = (history.entries?.size ? 0 : 1) + (history.usedBytes > 0 ? 0 : 2);
+      const newStoreCount = (history.entries?.size ? 0 : 1) + (history.reservedBytes > 0 ? 0 : 2);
       const overQuota = checkQuota(plan.addedBytes + newStoreCount * DATABASE_OVERHEAD_BYTES);
       if (overQuota !== undefined) return overQuota;
       if (state.databases.open(history.name) === undefined) return encodeRejection("tooManyDatabases");

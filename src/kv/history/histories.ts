@@ -29,15 +29,23 @@ export class Histories {
     return digest;
   }
 
-  get usedBytes(): number {
+  /** The bytes that count towards the storage quota. */
+  get reservedBytes(): number {
     let bytes = 0;
-    for (const history of this.inUse) bytes += history.usedBytes;
+    for (const history of this.inUse) bytes += history.reservedBytes;
     return bytes;
   }
 
-  /** The part of `usedBytes` that compaction can free. */
+  /** The part of `reservedBytes` that compaction can free. */
   get compactableBytes(): number {
-    return this.inUse.reduce((sum, { log }) => sum + log.usedBytes, 0);
+    return this.inUse.reduce((sum, { log, isEvictable }) => sum + (isEvictable ? 0 : log.usedBytes), 0);
+  }
+
+  /** Whether the evictable logs exceed the unused part of the quota. */
+  get needsEviction(): boolean {
+    let bytes = 0;
+    for (const history of this.inUse) bytes += history.usedBytes - history.reservedBytes;
+    return bytes > 0 && bytes > this.#host.quotaBytes - this.#host.usedBytes;
   }
 
   /** The elapsed time at which `trim` has work to do. */
@@ -95,6 +103,15 @@ export class Histories {
   *trim(limit: number): Sliced {
     let left = limit;
     for (const history of this.inUse) left = yield* history.trim(left);
+  }
+
+  /** Returns the space that writes have taken from history. The oldest changes go first, whatever their database. */
+  *evict(): Sliced {
+    const oldestMs = ({ isEvictable, log }: History) =>
+      (isEvictable ? log.oldest?.elapsedMs : undefined) ?? Infinity;
+    while (this.needsEviction) {
+      yield this.inUse.reduce((a, b) => oldestMs(b) < oldestMs(a) ? b : a).trimOldest();
+    }
   }
 
   /** Skips every revision that a lost cluster may have used after this state. `version` is the new cluster's first. */

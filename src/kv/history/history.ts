@@ -37,6 +37,8 @@ import { type Change, CREATED, isDeletion, NO_BYTES, parsePrevious, putEntry, Un
 export const HOLD_MS = 10_000;
 /** A change is retained for this long even if it is compacted, so that connected watchers still receive it. */
 const GRACE_MS = 1_000;
+/** The size limit spares this much history, so that a mistake of any size can be reverted. */
+export const REVERT_WINDOW_MS = 600_000;
 /** The revisions of a key that was written before history was enabled. */
 export const INITIAL_METADATA: Uint8Array = Uint8Array.of(1, 1, 1);
 const MAX_SEEK_KEYS = 32;
@@ -96,8 +98,17 @@ export class History implements WriteObserver {
   }
 
   get usedBytes(): number {
-    const bytes = this.metadata.usedBytes + this.log.usedBytes;
-    return bytes === 0 ? 0 : bytes + 2 * DATABASE_OVERHEAD_BYTES;
+    return withOverhead(this.metadata.usedBytes + this.log.usedBytes);
+  }
+
+  /** Whether the log only borrows the unused part of the quota, and is trimmed when a write needs the space. */
+  get isEvictable(): boolean {
+    return this.retention.maxQuotaPercent > 0;
+  }
+
+  /** The part of `usedBytes` that counts towards the quota. */
+  get reservedBytes(): number {
+    return this.isEvictable ? withOverhead(this.metadata.usedBytes) : this.usedBytes;
   }
 
   get digest(): number {
@@ -247,7 +258,7 @@ export class History implements WriteObserver {
     if (kind === SET) putEntry(this.metadata, key, this.writtenRevisions, position);
     else this.metadata.delete(key, now);
     this.#host.findWatchers(this.name)?.notify(hash, entry, position);
-    this.#trimOldest(); // so that fast writers cannot outpace compaction
+    this.#trimIfDue(); // so that fast writers cannot outpace compaction
   }
 
   #encodeRevisions(exists: boolean, previous: HistoryEntry | undefined): Uint8Array {
@@ -263,7 +274,7 @@ export class History implements WriteObserver {
     this.#openVersion = undefined;
   }
 
-  /** Keeps the state at `position` and later readable for {@linkcode HOLD_MS}, even if it is compacted. */
+  /** Keeps the state at `position` and later readable for {@linkcode HOLD_MS}, unless writes need the space. */
   hold(position: number): void {
     const { elapsedMs } = this.#host.now;
     const untilMs = roundedDeadline(elapsedMs, HOLD_MS);
@@ -290,30 +301,35 @@ export class History implements WriteObserver {
     // Otherwise the changes of the compacted revision itself are kept, because a watch may start there.
     if (isSpaceLow && oldest.revision <= this.compactedRevision) return 0;
     const isObsolete = oldest.revision < this.compactedRevision || oldest.revision <= this.trimmed.revision ||
-      (maxRevisions > 0 && oldest.revision <= this.revision - maxRevisions) ||
-      (maxQuotaPercent > 0 && (isSpaceLow || logBytes > quotaBytes * maxQuotaPercent / 100));
+      (maxRevisions > 0 && oldest.revision <= this.revision - maxRevisions);
     if (isObsolete) return oldest.elapsedMs + GRACE_MS;
+    const isTooLarge = maxQuotaPercent > 0 && logBytes > quotaBytes * maxQuotaPercent / 100;
     // etcd's clients expect that a watch can start at the current revision, however old it is.
-    if (this.name === ETCD_DATABASE && oldest.revision === this.revision) return Infinity;
-    return maxAgeMs === 0 ? Infinity : roundedDeadline(oldest.elapsedMs, Math.max(maxAgeMs, GRACE_MS));
+    const isAgeless = maxAgeMs === 0 || (this.name === ETCD_DATABASE && oldest.revision === this.revision);
+    const keepMs = Math.min(isTooLarge ? REVERT_WINDOW_MS : Infinity, isAgeless ? Infinity : maxAgeMs);
+    return keepMs === Infinity ? Infinity : roundedDeadline(oldest.elapsedMs, Math.max(keepMs, GRACE_MS));
   }
 
   /** Removes up to `limit` changes that are due, which compacts their revisions. Returns the unused part of `limit`. */
   *trim(limit: number): Sliced<number> {
     let left = limit;
-    for (; left > 0 && this.#trimOldest(); left--) yield;
+    for (; left > 0 && this.#trimIfDue(); left--) yield;
     return left;
   }
 
-  #trimOldest(): boolean {
-    const { now } = this.#host;
-    if (this.log.oldest === undefined || this.dueMs > now.elapsedMs) return false;
-    const { revision, version, timeMs } = this.log.oldest;
+  #trimIfDue(): boolean {
+    const isDue = this.log.oldest !== undefined && this.dueMs <= this.#host.now.elapsedMs;
+    if (isDue) this.trimOldest();
+    return isDue;
+  }
+
+  /** Removes a change even if it is held, which compacts its revision. The log must not be empty. */
+  trimOldest(): void {
+    const { revision, version, timeMs } = this.log.oldest!;
     this.startMs = timeMs;
     this.trimmed = { revision, version: Math.max(version, this.trimmed.version) };
     this.compactedRevision = Math.max(this.compactedRevision, revision);
-    this.log.removeOldest(now, this.#host.isNeeded(this.name, this.log.start));
-    return true;
+    this.log.removeOldest(this.#host.now, this.#host.isNeeded(this.name, this.log.start));
   }
 
   /** Advances the revision and discards all changes, which cancels every watch. */
@@ -339,6 +355,10 @@ export class History implements WriteObserver {
 }
 
 const writer = new ByteWriter(4_096);
+
+function withOverhead(storedBytes: number): number {
+  return storedBytes === 0 ? 0 : storedBytes + 2 * DATABASE_OVERHEAD_BYTES;
+}
 
 /** Whole seconds, so that nearby deadlines share a hold or a log entry. */
 function roundedDeadline(elapsedMs: number, delayMs: number): number {

@@ -219,7 +219,7 @@ function queueFamilies({ replica: { store: { machine } } }: NodeInternals, wallM
     {
       ...counter(
         "drafty_queue_dropped_messages_total",
-        "Failed messages dropped by the retention limits.",
+        "Failed messages that were deleted after 14 days.",
         0,
       ),
       samples: queues.map((queue) => ({ labels: labels(queue), value: queue.dropped })),
@@ -254,7 +254,7 @@ function historyFamilies({ replica: { store: { machine } } }: NodeInternals): Fa
       "Oldest readable revision, or 0 before any compaction.",
       "compactedRevision",
     ),
-    perDatabase("drafty_history_bytes", "Storage quota used by history.", "usedBytes"),
+    perDatabase("drafty_history_bytes", "Size of the history, measured like the quota.", "usedBytes"),
   ];
 }
 

@@ -110,15 +110,21 @@ export class EtcdService<Kv> {
         return this.#fill(new ResponseBuilder(request, decodeHistoryResult(result!)), options);
       });
     }
+    // In a nearly full store, this write or the next may evict the history that the response is read from.
+    const release = operations.some(({ kind }) => kind === "read") &&
+      this.#store.machine.retainHistory(database);
+    using _retention = release ? { [Symbol.dispose]: release } : undefined;
     const { result } = await this.#store.submit("transaction", transaction, { timeoutMs });
     const builder = new ResponseBuilder<Kv>(request, decodeHistoryResult(result));
-    return builder.reads.length === 0 ? builder.response : this.#fill(builder, options).catch((error) => {
-      if (!(error instanceof ClientError)) throw error;
-      throw new OutcomeUnknownError(
-        `the transaction was applied at revision ${builder.response.revision}, but reading its response failed: ${error.message}`,
-        "responseLost",
-      );
-    });
+    return builder.reads.length === 0
+      ? builder.response
+      : await this.#fill(builder, options).catch((error) => {
+        if (!(error instanceof ClientError)) throw error;
+        throw new OutcomeUnknownError(
+          `the transaction was applied at revision ${builder.response.revision}, but reading its response failed: ${error.message}`,
+          "responseLost",
+        );
+      });
   }
 
   async #fill(

@@ -1,7 +1,7 @@
 /**
  * Queues, with the real client and state machine on virtual time.
  */
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertLessOrEqual, assertMatch, assertRejects } from "@std/assert";
 import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { coversKey, coversRange, type Identity } from "../../../src/auth/identity.ts";
 import {
@@ -75,7 +75,8 @@ queueTest(
     assertEquals(seconds, [2, 2, 3, 8, 38, 98]);
     assertEquals((await client.get("dead"))?.data, { id: 1 });
     const [failed] = await Array.fromAsync(client.queue().list("failed"));
-    assertEquals([failed?.message, failed?.attempts, failed?.error], [{ id: 1 }, 6, "Error: expected"]);
+    assertEquals([failed?.message, failed?.attempts], [{ id: 1 }, 6]);
+    assertMatch(failed?.error ?? "", /^Error: expected\n +at fail /);
     assertEquals(Math.floor(Number(failed?.time) / 1_000), 1_098);
   },
 );
@@ -118,18 +119,28 @@ queueTest("a stopped consumer finishes its messages and claims no more", async (
 });
 
 queueTest(
-  "over the quota, enqueues fail but consumers drain the queue",
+  "over the quota, enqueues fail, but messages are handled, kept, retried and purged",
   async ({ store: { machine }, client, wait }) => {
     const queue = client.queue<string>();
     await queue.enqueue("good");
     await queue.enqueue("bad", { backoffScheduleMs: [10], keysIfUndelivered: ["dead"] });
     await queue.enqueue("x".repeat(1_000), { backoffScheduleMs: [], keysIfUndelivered: ["a", "b"] });
     machine.quota = { effectiveBytes: 1 };
-    void queue.listen((job) => job === "good" ? wait(300) : fail(), { ...QUIET, claimTtlMs: 100 });
-    await wait(1_000);
-    assertEquals((await client.get("dead"))?.data, "bad");
-    assertEquals(await client.get("a"), undefined, "two copies would grow the store");
-    assertEquals(await queue.stats(), { ...EMPTY, failed: 1, dropped: 1 });
+    const { usedBytes } = machine;
+    const failAtLength = () => Promise.reject("e".repeat(1_000));
+    void queue.listen((job) => job === "good" ? wait(300) : failAtLength(), { ...QUIET, claimTtlMs: 100 });
+    for (let round = 0; round < 3; round++) {
+      assertEquals(await queue.retryAll(), round === 0 ? 0 : 2);
+      await wait(1_000);
+      assertEquals(await queue.stats(), { ...EMPTY, failed: 2 });
+      assertLessOrEqual(machine.usedBytes, usedBytes + 2 * 400);
+    }
+    assertEquals(await client.count(), 0, "dead letters would grow the store");
+    assertEquals(
+      await Array.fromAsync(queue.list("failed"), ({ error }) => error),
+      Array(2).fill(`${"e".repeat(40)} (keysIfUndelivered not written: the store is full)`),
+    );
+    assertEquals([await queue.purge({ state: "failed" }), machine.usedBytes], [2, 0]);
     const command = atomic([mutation("enqueue", "q", queueMessage())]);
     assert(checkQuotaResult(machine.apply(command, { index: 1e6, digest: 0, timeMs: 0, elapsedMs: 0 })));
   },
@@ -451,6 +462,62 @@ queueTest("whatever a handler throws is stored as bounded text", async ({ client
   const errors = await Array.fromAsync(client.queue().list("failed"), ({ error }) => error);
   assertEquals([errors.length, ...errors.slice(0, 3)], [5, "é".repeat(512), '{"status":503}', "\ufffd"]);
 });
+
+queueTest(
+  "a stored error has its causes and the top of its stack, however long it is",
+  async ({ client, wait }) => {
+    const refused = new AggregateError([new Error("connect ECONNREFUSED")]);
+    const cyclic = new Error("cyclic");
+    cyclic.cause = cyclic;
+    const hostile = Object.defineProperty(new Error("hostile"), "cause", { get: () => assert(false) });
+    const thrown = [
+      new Error("é".repeat(5_000), { cause: new TypeError("fetch failed", { cause: refused }) }),
+      cyclic,
+      hostile,
+    ];
+    for (const at of thrown.keys()) await client.queue().enqueue(at, { backoffScheduleMs: [] });
+    void client.queue<number>().listen((at) => Promise.reject(thrown[at]), QUIET);
+    await wait(100);
+    const errors = await Array.fromAsync(client.queue().list("failed"), ({ error = "" }) => error);
+    assertEquals(errors[0]?.split("\n").slice(1, 4), [
+      "caused by: TypeError: fetch failed",
+      "caused by: AggregateError",
+      "caused by: Error: connect ECONNREFUSED",
+    ]);
+    assertMatch(errors[0]!, /^Error: é{100}[^]*\n +at .*queue_test/);
+    assertMatch(errors[1]!, /^Error: cyclic(\ncaused by: Error: cyclic){8}\n +at /);
+    assertEquals(errors[2], "Error: hostile");
+    for (const error of errors) assertLessOrEqual(new TextEncoder().encode(error).length, 1_024);
+  },
+);
+
+for (const stall of ["reads its claims", "acknowledges another message"]) {
+  queueTest(
+    `a consumer that stalls while it ${stall} starts no handler on a claim that may have lapsed`,
+    async ({ store, client, wait }) => {
+      await client.atomic().enqueue("default", "first").enqueue("default", "second").commit();
+      const worker = new VirtualHost(store);
+      const started: unknown[] = [];
+      // A handler uses up the time slice, so the second one has to wait for the first's acknowledgement.
+      const now = worker.now;
+      worker.now = () => now() + 60 * started.length;
+      store.onRequest = ({ type }) => {
+        const hasClaims = (store.machine.reportQueues()[0]?.claimed ?? 0) > 0;
+        if (!hasClaims || type !== (stall === "reads its claims" ? "QueryRequest" : "SubmitRequest")) return;
+        store.onRequest = () => {};
+        worker.pause(1_500);
+      };
+      void worker.client.queue().listen((job) => void started.push(job), { claimTtlMs: 600 });
+      await wait(100);
+      const takenOver: unknown[] = [];
+      void client.queue().listen((job) => void takenOver.push(job));
+      await wait(3_000);
+      await worker.client.close();
+      assertEquals(takenOver.at(-1), "second");
+      assertEquals([...started, ...takenOver], ["first", "second"]);
+    },
+  );
+}
 
 queueTest(
   "a consumer whose handlers block after an await claims few messages",

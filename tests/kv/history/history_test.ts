@@ -13,7 +13,7 @@ import {
 import { findMissingPermission } from "../../../src/auth/authorization.ts";
 import { toHistoryRead } from "../../../src/client/history/requests.ts";
 import { HistoryClient } from "../../../src/client/mod.ts";
-import { HOLD_MS } from "../../../src/kv/history/history.ts";
+import { HOLD_MS, REVERT_WINDOW_MS } from "../../../src/kv/history/history.ts";
 import { KeyValueMachine, Store } from "../../../src/kv/mod.ts";
 import { copyEntries, EtcdService, type RequestOp } from "../../../src/service/mod.ts";
 import { hashBytes } from "../../../src/state_machine/mod.ts";
@@ -124,7 +124,7 @@ Deno.test("the largest key and value survive history, snapshots and watches", as
   );
 });
 
-Deno.test("history counts against the quota, and a full store can delete and compact", async () => {
+Deno.test("history without a size limit counts against the quota, and a full store can delete and compact", async () => {
   const { etcd, machine, client } = new Harness(1e6);
   await etcd.history.configure({ maxAgeMs: 0, maxRevisions: 0, maxQuotaPercent: 0 });
   const put = { key, value: new Uint8Array(400_000) };
@@ -135,13 +135,63 @@ Deno.test("history counts against the quota, and a full store can delete and com
   assertEquals(await outcome(etcd.put(put)), "ok");
 });
 
+for (const percent of [30, 90]) {
+  Deno.test(`a delete of ${percent}% of the quota stays readable for ten minutes`, async () => {
+    const store = new Harness(4e6);
+    for (let i = 0; i < percent; i++) {
+      await store.etcd.put({ key: bytes(`k${i}`), value: new Uint8Array(40_000) });
+    }
+    store.pass(2 * REVERT_WINDOW_MS);
+    const { revision } = await store.etcd.deleteRange(ALL);
+    const read = () => store.etcd.range({ ...ALL, revision: revision - 1, countOnly: true });
+    store.pass(REVERT_WINDOW_MS - 1_000);
+    await store.etcd.put({ key, value: bytes("a write that fits") });
+    assertEquals((await read()).count, percent);
+    store.pass(2_000);
+    assertEquals(await outcome(read()), "compacted");
+  });
+}
+
+Deno.test("recent history gives way to writes to any database, oldest first and only as needed", async () => {
+  const store = new Harness(4e6);
+  const { etcd, client, machine } = store;
+  const value = new Uint8Array(100_000);
+  const measureTotal = () =>
+    machine.usedBytes + machine.histories.inUse.reduce((sum, { log }) => sum + log.usedBytes, 0);
+  const other = client.database("a");
+  await other.history.enable();
+  for (let i = 0; i < 100; i++) {
+    await etcd.put({ key, value, prevKv: true }); // holds its position
+    assertLessOrEqual(measureTotal(), 4e6);
+  }
+  assertLess(3.8e6, measureTotal());
+  assertLess(machine.usedBytes, 0.3e6, "alerts and alarms go by this");
+  store.pass(1);
+  for (let i = 0; i < 10; i++) await other.put(["k"], value);
+  assertEquals((await other.history.status())?.compactedRevision, 0);
+  store.installSnapshot();
+  let count = 0;
+  while (await outcome(client.database("b").put([count], value)) === "ok") count++;
+  assertEquals(count, 34, "as many as fit without any history");
+  assertLessOrEqual(measureTotal(), 4e6);
+});
+
+Deno.test("a transaction gets its response from a store that has no space for its history", async () => {
+  const { etcd, machine, replica } = new Harness();
+  await etcd.put({ key, value: bytes("old") });
+  machine.quota = replica.quota = { effectiveBytes: 0 };
+  const { prevKvs, revision } = await etcd.deleteRange({ key, prevKv: true });
+  assertEquals(prevKvs.map(({ value }) => value), [bytes("old")]);
+  assertEquals((await etcd.history.status())?.compactedRevision, revision);
+});
+
 Deno.test("history is compacted automatically by size, count and age", async () => {
   const store = new Harness(4e6);
   for (let i = 0; i < 500; i++) {
     await store.etcd.put({ key, value: new Uint8Array(20_000) });
-    store.pass(1_000);
+    store.pass(20_000);
   }
-  assertLess(store.machine.usedBytes, 1.2e6);
+  assertLess((await store.etcd.history.status())!.usedBytes, 1.2e6);
   assertEquals((await store.etcd.history.status())?.compactedRevision, 501 - 49);
   await store.etcd.history.configure({ ...DEFAULT_RETENTION, maxRevisions: 10 });
   store.pass(1_000);

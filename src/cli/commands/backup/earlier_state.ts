@@ -1,9 +1,11 @@
 /**
- * Reads the state that `drafty revert` returns to, from history or from a backup file.
+ * Reads the state that `drafty revert` returns to, from history, a backup or an etcd snapshot.
  *
  * @module
  */
 import {
+  compareBytes,
+  ETCD_DATABASE,
   HISTORY_PAGE,
   type HistoryEntry,
   type KeyRange,
@@ -24,12 +26,14 @@ import { durationToMs } from "../../../formats/mod.ts";
 import { Store } from "../../../kv/mod.ts";
 import { PAUSE } from "../../../state_machine/mod.ts";
 import { UsageError } from "../../errors.ts";
+import { checkFileKind } from "../../formats/file_kinds.ts";
 import { formatTime, printable } from "../../formats/render.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
 import { Progress } from "../../terminal/progress.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { createStore, createStoreCalls } from "../client/store_access.ts";
 import { readBackup } from "../data_dir/backup_reader.ts";
+import { withEtcdSnapshot } from "../data_dir/etcd_snapshot_file.ts";
 
 export type Scope = KeyRange & { readonly database: string };
 export type EarlierEntry = Pick<
@@ -44,6 +48,8 @@ export interface EarlierState {
   /** Selects the same state again, which an age would not. */
   readonly option: string;
   readonly revision?: number;
+  /** The source records neither encodings nor drafty's TTLs, so a key with the same value counts as unchanged. */
+  readonly hasOnlyValues?: boolean;
 }
 
 const WHOLE_RANGE = { limit: 0, reverse: false, select: "entries" } as const;
@@ -113,7 +119,38 @@ async function findRevision(context: ActionContext, { database }: Scope, timeMs:
   );
 }
 
-export function readFromBackup({ io }: ActionContext, scope: Scope, path: string): EarlierState {
+export function readFromFile(context: ActionContext, scope: Scope, path: string): EarlierState {
+  const read = checkFileKind(path, ["backup", "etcd"]) === "etcd" ? readFromEtcdSnapshot : readFromBackup;
+  return { ...read(context, scope, path), option: `--from ${shellWord(path)}` };
+}
+
+function readFromEtcdSnapshot(
+  { io }: ActionContext,
+  { database, from, before }: Scope,
+  path: string,
+): Omit<EarlierState, "option"> {
+  // Any other database would look empty in the file, and so lose its keys.
+  if (database !== ETCD_DATABASE) {
+    throw new UsageError(`${path} is an etcd snapshot, which has only the database etcd; use --db etcd`);
+  }
+  return withEtcdSnapshot(path, io, ({ state }) => {
+    const leases = new Set(state.leases.map(({ alias }) => alias));
+    const entries: EarlierEntry[] = [];
+    for (const { key, value, lease } of state.entries) {
+      if (compareBytes(key, from) < 0 || (before.length > 0 && compareBytes(key, before) >= 0)) continue;
+      // A view would retain its whole page of the file.
+      const copy = { key: key.slice(), value: value.slice() };
+      entries.push({ ...copy, encoding: "bytes", version: 0, expiresAtMs: 0, leased: leases.has(lease) });
+    }
+    return {
+      entries: entries.sort((a, b) => compareBytes(a.key, b.key)),
+      description: printable(`${path} (etcd snapshot at revision ${state.revision})`),
+      hasOnlyValues: true,
+    };
+  });
+}
+
+function readFromBackup({ io }: ActionContext, scope: Scope, path: string): Omit<EarlierState, "option"> {
   const store = new Store();
   const { cluster, lastIndex, writtenMs } = readBackup(path, io, store);
   store.machine.advanceTime({ index: lastIndex, ...store.time }); // makes TTLs relative to `writtenMs`
@@ -130,6 +167,5 @@ export function readFromBackup({ io }: ActionContext, scope: Scope, path: string
   return {
     entries,
     description: printable(`${path} (cluster "${cluster}" at ${formatTime(writtenMs)})`),
-    option: `--from ${shellWord(path)}`,
   };
 }

@@ -29,7 +29,7 @@ import {
   type EarlierEntry,
   type EarlierState,
   parseTarget,
-  readFromBackup,
+  readFromFile,
   readFromHistory,
   type Scope,
   toRead,
@@ -66,7 +66,7 @@ export async function revert(context: ActionContext, [word]: readonly string[]):
   }
   const point = to === undefined ? undefined : parseTarget(to, Date.now());
   await requireCluster(context);
-  const state = point ? await readFromHistory(context, scope, point) : readFromBackup(context, scope, path!);
+  const state = point ? await readFromHistory(context, scope, point) : readFromFile(context, scope, path!);
   const plan = await createPlan(context, scope, state, Date.now());
   const steps = [...plan.create, ...plan.change, ...plan.delete];
   const isDryRun = args.flags.has("dry-run");
@@ -120,12 +120,13 @@ function parseScope(args: ActionContext["args"], word: string | undefined): Scop
 async function createPlan(
   context: ActionContext,
   scope: Scope,
-  { entries }: EarlierState,
+  { entries, hasOnlyValues }: EarlierState,
   nowMs: number,
 ): Promise<Plan> {
   const plan: Plan = { create: [], change: [], delete: [], expired: [], leased: [] };
+  const isSame = hasOnlyValues ? hasSameValue : isUnchanged;
   const add = (earlier: EarlierEntry | undefined, current?: StoredEntry) => {
-    if (current && (context.args.flags.has("only-missing") || earlier && isUnchanged(earlier, current))) {
+    if (current && (context.args.flags.has("only-missing") || earlier && isSame(earlier, current))) {
       return;
     }
     const step = { key: (earlier ?? current)!.key, earlier, current };
@@ -150,8 +151,11 @@ function isUnchanged(earlier: EarlierEntry, current: StoredEntry): boolean {
   const hasSameExpiry = current.ttlMs > 0
     ? earlier.expiresAtMs > 0 && earlier.version === current.version
     : earlier.expiresAtMs === current.expiresAtMs && earlier.leased === (current.lease !== 0);
-  return hasSameExpiry && earlier.encoding === current.encoding &&
-    compareBytes(earlier.value, current.value) === 0;
+  return hasSameExpiry && earlier.encoding === current.encoding && hasSameValue(earlier, current);
+}
+
+function hasSameValue(earlier: EarlierEntry, current: StoredEntry): boolean {
+  return compareBytes(earlier.value, current.value) === 0;
 }
 
 /** A leased key stands for a running process, so it is not brought back, overwritten or deleted. */

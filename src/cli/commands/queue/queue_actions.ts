@@ -148,13 +148,14 @@ async function* readMessages(
 
 function toRow([state, record]: [QueueState, MessageRecord]) {
   const { id, attempts, time, error = "-" } = describeMessage(state, record);
+  const summary = error.replace(/\n +at [^]*/, "").replaceAll("\n", "; "); // --json has the stack
   return [
     id,
     state,
     attempts,
     time?.toISOString().replace(/\.\d+/, "") ?? "-",
     printable(previewValue(record.message, PREVIEW_LENGTH)),
-    printable(error.length > 2 * PREVIEW_LENGTH ? `${error.slice(0, 2 * PREVIEW_LENGTH)}…` : error),
+    printable(summary.length > 2 * PREVIEW_LENGTH ? `${summary.slice(0, 2 * PREVIEW_LENGTH)}…` : summary),
   ];
 }
 

@@ -30,7 +30,7 @@ export const QUEUE_COMMANDS: readonly ClientCommand[] = [
     options: [],
     details:
       `Lists the queues that have messages, in all databases. With a scoped token, use drafty queue stats. The age is
-how long the oldest ready message has been waiting. Dropped messages had failed and exceeded the retention limits.`,
+how long the oldest ready message has been waiting. Dropped messages had failed and were deleted after 14 days.`,
     examples: ["drafty queues", "drafty queues --json"],
     loadAction: async () => (await actions()).listQueues,
   },

@@ -130,7 +130,7 @@ function Console({ identity, hasStore, authenticate }) {
       paused && view !== OVERVIEW &&
         errorMessage("There is no leader. This view resumes when one is elected."),
       overview
-        ? h(view.View, { identity, overview, query, paused, showDialog, notify })
+        ? h(view.View, { identity, hasStore, overview, query, paused, showDialog, notify })
         : placeholder("Loading…"),
     ),
     dialog,

@@ -18,6 +18,10 @@ const STATES = /** @type {State[]} */ (Object.keys(LABELS));
 const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "", failed: "Failed at" };
 const PAGE_MESSAGES = 20;
 const PREVIEW_LENGTH = 300;
+/** The overview stays open for long, and the node reads every queue that it lists. */
+const NOTICE_POLL_MS = 5_000;
+const NOTICE_PAGES = 10;
+const NOTICE_LINKS = 5;
 
 /** @param {App} app */
 export function Queues(app) {
@@ -32,6 +36,37 @@ function linkTo({ db, name }, state, cursor) {
 /** @param {QueueName} queue @param {string} operation */
 function apiPath({ db, name }, operation, parameters = {}) {
   return withQuery(`queues/${encodeURIComponent(name)}/${operation}`, { db, ...parameters });
+}
+
+/** A notice for the overview, if any queue that the viewer can read has failed messages. @param {App} app */
+export function FailedMessages({ paused }) {
+  const { data: queues = [] } = useLiveData("failed", {
+    load: findFailedQueues,
+    pollMs: NOTICE_POLL_MS,
+    paused,
+  });
+  const total = queues.reduce((sum, { failed }) => sum + failed, 0);
+  return total > 0 && h(
+    "p",
+    { class: "notice", role: "status" },
+    `${pluralize(total, "queue message has", "queue messages have")} failed: `,
+    queues.slice(0, NOTICE_LINKS).map((queue) =>
+      h("a", { href: linkTo(queue, "failed") }, `${queue.name} (${count(queue.failed)})`)
+    ),
+    queues.length > NOTICE_LINKS && h("a", { href: "#/queues" }, "All queues"),
+  );
+}
+
+/** @param {AbortSignal} signal */
+async function findFailedQueues(signal) {
+  /** @type {Queue[]} */
+  const queues = [];
+  for (let pages = 0, cursor = ""; cursor !== null && pages < NOTICE_PAGES; pages++) {
+    const page = await request(withQuery("queues", { cursor }), { signal });
+    queues.push(...page.queues);
+    cursor = page.cursor;
+  }
+  return queues.filter(({ failed }) => failed > 0);
 }
 
 /** @param {App} app */
@@ -100,7 +135,7 @@ function Messages(app) {
       h(
         "p",
         { class: "notice" },
-        `The retention limits have dropped ${pluralize(stats.dropped, "older message", "older messages")}.`,
+        `${pluralize(stats.dropped, "older message was", "older messages were")} deleted after 14 days.`,
       ),
     page &&
       (page.messages.length === 0

@@ -5,6 +5,7 @@ import { main } from "../../../../src/cli/main.ts";
 import { type Client, connect } from "../../../../src/client/mod.ts";
 import { goldenFile } from "../../../../tools/golden.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../../chaos/waiting.ts";
+import { createFile } from "../../../etcd_snapshot/files.ts";
 import { HttpCluster } from "../../../http/http_node.ts";
 import { testOnLoopback } from "../../../node/loopback.ts";
 import { type Captured, runWith, SILENT_IO } from "../../capture.ts";
@@ -52,7 +53,7 @@ class Cluster extends HttpCluster {
   }
 }
 
-async function readAll(client: Client): Promise<string> {
+async function readAll(client: Pick<Client, "list">): Promise<string> {
   return (await Array.fromAsync(client.list({}), ({ keyText, text }) => `${keyText}=${text}`)).join(" ");
 }
 
@@ -139,6 +140,44 @@ testOnLoopback("a dropped database comes back, even if the first attempt stops h
   await client.delete("filler");
   assert((await cluster.json(line)).create.length <= 5);
   assertEquals(await Array.fromAsync(db.list({}), ({ data }) => data), Array(8).fill(value));
+});
+
+testOnLoopback("a revert from an etcd snapshot changes only its range of the database etcd", async () => {
+  await using cluster = new Cluster(1);
+  await using client = await cluster.open();
+  const file = createFile([
+    ["b/changed", "older"],
+    ["b/deleted", "old"],
+    ["a", "old"],
+    ["b/gone", "old"],
+    ["b/leased", "old", 7n],
+    ["b/orphaned", "old", 8n],
+    ["b/changed", "old"],
+    ["b/same", "old"],
+    ["b/gone"],
+    ["c", "old"],
+  ]);
+  Deno.writeFileSync(`${cluster.folder}/shop.db`, file);
+  Deno.writeFileSync(`${cluster.folder}/shop.cut`, file.subarray(0, -1));
+  const etcd = client.database("etcd");
+  for (const key of ["a", "b/changed", "b/gone"]) await etcd.put(key, "new");
+  await etcd.put("b/same", "old", { ttlMs: 3_600_000 });
+  await client.put("plain", "new");
+  let text = "";
+  for (
+    const options of [
+      "--all --from shop.db",
+      "--db etcd --all --from shop.cut",
+      "--db etcd --prefix b/ --from shop.db",
+    ]
+  ) {
+    text += await cluster.transcript(`revert ${options} --yes`);
+  }
+  golden("an etcd snapshot", text);
+  assertEquals([await readAll(client), await readAll(etcd)], [
+    "plain=new",
+    "a=new b/changed=old b/deleted=old b/orphaned=old b/same=old",
+  ]);
 });
 
 testOnLoopback("the commands of the undo guide bring a prefix back", async () => {
