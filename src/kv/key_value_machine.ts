@@ -311,7 +311,7 @@ export class KeyValueMachine implements StateMachine {
   }
 
   /** Runs after a command, because a transaction has validated its reads against the history before it. */
-  readonly #evictHistory = (result = NO_RESULT): CommandWork => {
+  readonly #evictHistory = (result: Uint8Array = NO_RESULT): CommandWork => {
     const { histories } = this.#state;
     return histories.needsEviction ? andThen(histories.evict(), () => result) : result;
   };

@@ -84,10 +84,9 @@ function formatTooManyFailures(reader: ByteReader): string {
   const [failedBytes, maxBytes] = [reader.varint(), reader.varint()];
   const [database, name] = [NAME.read(reader), NAME.read(reader)];
   const queue = JSON.stringify(name) + (database && ` in database ${JSON.stringify(database)}`);
-  const target = database ? "QUEUE --db NAME" : "QUEUE";
   return `queue ${queue} accepts no new messages: its failed messages use ${failedBytes} B, and their share of the ` +
-    `storage quota is ${maxBytes} B; fix the cause and run drafty queue retry ${target} --all, or if they are ` +
-    `no longer needed, drafty queue purge ${target} --state failed`;
+    `storage quota is ${maxBytes} B; fix the cause and retry them with retryAll(), or purge unneeded ones with ` +
+    'purge({ state: "failed" }); the dashboard and the CLI can do both (docs/guides/queues.md#failed-messages)';
 }
 
 function formatStoreFull(reader: ByteReader): string {

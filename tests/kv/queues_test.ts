@@ -64,7 +64,7 @@ for (const action of ["retry", "delete"] as const) {
     queue.fail(9, 10_000);
     queue.fail(50, 10_000);
     assertEquals(queue.counts, [59, 0]);
-    assertMatch(queue.tryEnqueue("k") ?? "", /^queue "k" .* 6\d{5} B.* 100000 B.*queue retry.*queue purge/);
+    assertMatch(queue.tryEnqueue("k") ?? "", /^queue "k" .* 6\d{5} B.* 100000 B.*retry.*purge/);
     assertEquals(queue.machine.get(bytes("written")), undefined);
     assertEquals(queue.tryEnqueue("another queue"), undefined);
     queue.apply(encodeStoreCommand("changeMessages", changeFields({ action, state: "failed", limit: 50 })));
