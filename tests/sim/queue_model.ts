@@ -181,7 +181,8 @@ class QueueRun {
     }
     delivery.endMs = worker.nowMs;
     delivery.outcome = count <= message.failures ? "threw" : "returned";
-    if (delivery.outcome === "threw") throw new Error("expected");
+    // A real stack is stored with the message, so a seed's run would depend on the checkout's path.
+    if (delivery.outcome === "threw") throw Object.assign(new Error("expected"), { stack: "" });
   }
 
   async produce(producer: Application): Promise<void> {
