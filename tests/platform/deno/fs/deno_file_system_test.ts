@@ -314,7 +314,7 @@ test("disk-full: a full device is reported as noSpace and loses no data", (temp)
         get sizeBytes() {
           return file.sizeBytes;
         },
-        append: (bytes) => (isFull ? full : file).append(bytes),
+        append: (bytes, offset) => isFull ? full.append(bytes) : file.append(bytes, offset),
         sync: () => file.sync(),
         truncate: (sizeBytes) => file.truncate(sizeBytes),
         isInPlace: () => file.isInPlace(),
