@@ -6,11 +6,7 @@
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { verifyCertificate } from "../../../packraft/mod.ts";
-import {
-  hideTlsChain,
-  keepNetPermission,
-  limitTlsIntake,
-} from "../../platform/deno/workarounds/node_sockets.ts";
+import { keepNetPermission, startTls, waitUntilOpen } from "../../platform/deno/workarounds/node_sockets.ts";
 import { PermissionError, RequestError } from "../errors.ts";
 import { type ByteStream, formatServerAddress, type ServerAddress, type ServerCheck } from "./platform.ts";
 
@@ -29,7 +25,6 @@ const REASONS: Readonly<Record<string, string>> = {
 
 /** Matches certificate error codes, such as SELF_SIGNED_CERT_IN_CHAIN. */
 const CERTIFICATE_CODE = /CERT|ISSUER|SIGNATURE/;
-const CLOSED = "the connection was closed";
 
 /** The server reset the connection during the handshake, most likely because it does not use TLS. */
 export class HandshakeError extends Error {
@@ -43,22 +38,17 @@ export async function connectSocket(
   tls?: ServerCheck,
 ): Promise<ByteStream> {
   signal.throwIfAborted();
-  const socket = tls === undefined ? await openSocket(address) : await openTlsSocket(address, tls);
-  const abort = () => socket.destroy();
-  signal.addEventListener("abort", abort);
-  if (signal.aborted) abort(); // aborted during the imports
+  // Imported lazily, so that programs that never use these modules don't pay for them at startup.
+  const { connect } = await import("node:net");
+  const wrap = tls && await prepareTls(address, tls);
+  const tcp = keepNetPermission(connect({ host: address.host, port: address.port, noDelay: true }));
+  let socket = tcp;
   let isOpen = false;
-  socket.once("connect", () => isOpen = true);
+  tcp.once("connect", () => isOpen = true);
   try {
-    await new Promise<void>((resolve, reject) => {
-      socket.once(tls === undefined ? "connect" : "secureConnect", resolve);
-      // Keep this listener: an unhandled "error" event kills the process. Reads and writes detect errors
-      // separately.
-      socket.on("error", reject);
-      socket.once("close", () => reject(new Error(CLOSED)));
-    });
-    if (tls !== undefined) {
-      if (socket.destroyed) throw new Error(CLOSED); // the certificate is no longer available
+    if (tls === undefined || wrap === undefined) await waitUntilOpen(tcp, signal);
+    else {
+      socket = await startTls(tcp, signal, () => wrap(tcp));
       await requireClusterNode(socket as TLSSocket, tls);
     }
     return new SocketStream(socket);
@@ -70,26 +60,18 @@ export async function connectSocket(
       });
     }
     throw normalizeError(error, address);
-  } finally {
-    signal.removeEventListener("abort", abort);
   }
 }
 
-// Imported lazily, so that programs that never use these modules don't pay for them at startup.
-
-async function openSocket({ host, port }: ServerAddress): Promise<Socket> {
-  const { connect } = await import("node:net");
-  return keepNetPermission(connect({ host, port, noDelay: true }));
-}
-
-async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck): Promise<Socket> {
+/** Checks the credentials, and returns a function that starts TLS on a connected socket. */
+async function prepareTls({ host }: ServerAddress, check: ServerCheck): Promise<(tcp: Socket) => TLSSocket> {
   const { connect } = await import("node:tls");
   const { ca, cert, key } = check.options;
   await requireCertificateChecks(ca);
   if (cert !== undefined && key !== undefined) await requireMatchingKey(cert, key);
-  const socket = connect({
+  return (socket) => connect({
+    socket,
     host,
-    port,
     ca,
     cert,
     key,
@@ -99,9 +81,6 @@ async function openTlsSocket({ host, port }: ServerAddress, check: ServerCheck):
     // Nodes can move, so they are identified by the certificate's name rather than by address.
     checkServerIdentity: () => undefined,
   });
-  hideTlsChain(socket);
-  socket.once("connect", () => limitTlsIntake(socket));
-  return keepNetPermission(socket).setNoDelay(true);
 }
 
 class SocketStream implements ByteStream {

@@ -4,6 +4,7 @@
  * @module
  */
 import { registerNativeCrc32 } from "../../../packraft/mod.ts";
+import { openConnection } from "../../platform/deno/workarounds/node_sockets.ts";
 import { PermissionError } from "../errors.ts";
 import { type ClientPlatform, formatServerAddress } from "./platform.ts";
 
@@ -72,39 +73,3 @@ const connectWithNode: ClientPlatform["connect"] = async (...args) => {
   const { connectSocket } = await import("./node_socket.ts");
   return await connectSocket(...args);
 };
-
-/** Opens a TCP connection. Rejects with Deno's error, or with the signal's reason if aborted first. */
-export async function openConnection(
-  hostname: string,
-  port: number,
-  signal: AbortSignal,
-): Promise<Deno.TcpConn> {
-  signal.throwIfAborted();
-  // Deno rechecks its signal after connecting, and then throws without closing the socket.
-  const attempt = new AbortController();
-  const unchecked = Object.assign(attempt.signal, { throwIfAborted() {} });
-  const abort = () => attempt.abort();
-  signal.addEventListener("abort", abort, { once: true });
-  let connection: Deno.TcpConn | undefined;
-  try {
-    connection = await Deno.connect({ hostname, port, signal: unchecked });
-    signal.throwIfAborted();
-    if (isSelfConnection(connection)) {
-      throw new Deno.errors.ConnectionRefused("nothing is listening (TCP self-connection)");
-    }
-    connection.setNoDelay(true);
-    return connection;
-  } catch (error) {
-    connection?.close();
-    throw signal.aborted ? signal.reason : error;
-  } finally {
-    signal.removeEventListener("abort", abort);
-  }
-}
-
-/**
- * If nothing listens on a local port, the OS may pick it as the source port and connect the socket to itself.
- */
-function isSelfConnection({ localAddr, remoteAddr }: Deno.TcpConn): boolean {
-  return localAddr.port === remoteAddr.port && localAddr.hostname === remoteAddr.hostname;
-}

@@ -1,5 +1,5 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { openConnection } from "../../../src/client/transport/runtimes.ts";
+import { openConnection } from "../../../src/platform/deno/workarounds/node_sockets.ts";
 import { dialPlaintext } from "../../../src/platform/deno/net/connecting.ts";
 import { HOST, testOnLoopback } from "../../node/loopback.ts";
 

@@ -5,8 +5,9 @@
  */
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import type { ByteStream } from "../../../node/mod.ts";
+import { openConnection } from "../workarounds/node_sockets.ts";
 import type { HostNames } from "./host_names.ts";
-import { closeQuietly, SocketStream } from "./socket_stream.ts";
+import { SocketStream } from "./socket_stream.ts";
 
 /** Opens a connection to an IP address. */
 export type Dialer = (
@@ -38,30 +39,8 @@ export async function connectTo(
   throw failure;
 }
 
-export const dialPlaintext: Dialer = async (address, port, signal, traffic) => {
-  signal.throwIfAborted();
-  // Deno rechecks the signal after connecting and, if it was aborted, throws and leaks the socket.
-  const unchecked = Object.assign(AbortSignal.any([signal]), { throwIfAborted() {} });
-  const connection = await Deno.connect({ hostname: address, port, signal: unchecked });
-  if (signal.aborted) {
-    closeQuietly(connection);
-    throw signal.reason;
-  }
-  if (isSelfConnect(connection)) {
-    closeQuietly(connection);
-    throw new Error("nothing is listening (TCP self-connect)");
-  }
-  connection.setNoDelay(true);
-  return new SocketStream(connection, traffic);
-};
-
-/**
- * Detects a TCP self-connect: with no listener on a local port, the OS can pick it as the ephemeral source
- * port, and the socket then receives its own writes.
- */
-function isSelfConnect({ localAddr, remoteAddr }: Deno.TcpConn): boolean {
-  return localAddr.port === remoteAddr.port && localAddr.hostname === remoteAddr.hostname;
-}
+export const dialPlaintext: Dialer = async (address, port, signal, traffic) =>
+  new SocketStream(await openConnection(address, port, signal), traffic);
 
 /** Rejects on abort. The underlying lookup cannot be cancelled. */
 function abortable<Result>(promise: Promise<Result>, signal: AbortSignal): Promise<Result> {

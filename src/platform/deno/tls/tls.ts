@@ -24,11 +24,12 @@ import {
   type SocketError,
 } from "../../../node/mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import { hideTlsChain, limitTlsIntake } from "../workarounds/node_sockets.ts";
+import { CLOSED, startTls } from "../workarounds/node_sockets.ts";
 import { type Credentials, latestExpiryMs, parseCertificates } from "./credentials.ts";
 import { NetStream } from "./net_stream.ts";
 
 /** Dynamic imports, so that CLI commands that don't use TLS never load them. */
+const { connect: connectTcp } = await import("node:net");
 const { connect, createSecureContext, createServer } = await import("node:tls");
 const { X509Certificate: Certificate } = await import("node:crypto");
 
@@ -65,26 +66,22 @@ export class TlsIdentity {
   }
 
   /** Opens a connection to an IP address. */
-  connect(address: string, port: number, signal: AbortSignal, traffic: Traffic): Promise<ByteStream> {
+  async connect(host: string, port: number, signal: AbortSignal, traffic: Traffic): Promise<ByteStream> {
+    // Without `allowHalfOpen`, a remote FIN closes the socket and discards unread data.
+    const tcp = connectTcp({ host, port, noDelay: true, allowHalfOpen: true });
     const options = {
-      host: address,
-      port,
+      socket: tcp,
+      host,
       secureContext: this.#context,
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
-      allowHalfOpen: true, // otherwise a remote FIN closes the socket and discards unread data
     };
-    const socket = connect(options);
-    socket.setNoDelay(true);
-    hideTlsChain(socket);
-    socket.once("connect", () => limitTlsIntake(socket));
-    const abort = () => socket.destroy();
-    signal.addEventListener("abort", abort, { once: true });
-    return new Promise<ByteStream>((resolve, reject) => {
-      socket.once("secureConnect", () => resolve(new NetStream(socket, this.verifyPeer(socket), traffic)));
-      socket.on("error", (error) => reject(toHandshakeError(error)));
-      socket.once("close", () => reject(new Error(HANDSHAKE_CLOSED)));
-    }).finally(() => signal.removeEventListener("abort", abort));
+    try {
+      const socket = await startTls(tcp, signal, () => connect(options));
+      return new NetStream(socket, this.verifyPeer(socket), traffic);
+    } catch (error) {
+      throw toHandshakeError(error as SocketError);
+    }
   }
 
   /**
@@ -159,7 +156,8 @@ const HANDSHAKE_CLOSED = "connection closed during the TLS handshake; check that
 /** Uses the same messages as plain TCP. A reset loses its code, so that it is not taken for a stopped peer. */
 function toHandshakeError(error: SocketError): SocketError {
   if (error.code === "ECONNREFUSED") error.message = "Connection refused";
-  return error.code === "ECONNRESET" ? new Error(HANDSHAKE_CLOSED, { cause: error }) : error;
+  const isClosed = error.code === "ECONNRESET" || error.message === CLOSED;
+  return isClosed ? new Error(HANDSHAKE_CLOSED, { cause: error }) : error;
 }
 
 function createContext({ ca, cert, key }: Credentials): SecureContext {

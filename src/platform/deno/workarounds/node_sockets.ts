@@ -1,15 +1,18 @@
 /**
- * Workarounds for bugs in Deno's `node:net` and `node:tls`. They rely on undocumented socket internals and emit a
- * process warning if those are missing.
+ * How nodes and clients dial, with workarounds for bugs in Deno's sockets. Those for `node:net` and `node:tls` rely on
+ * undocumented socket internals and emit a process warning if those are missing.
  *
  * The client library ships this file, so it must run on Node and Bun and import nothing at run time.
  *
  * @module
  */
 import type { Socket } from "node:net";
+import type { TLSSocket } from "node:tls";
 
 /** Twice the largest handshake message that Deno accepts. An application data record is at most 17 KiB. */
 const MAX_BYTES_WITHOUT_DATA = 128 * 1024;
+
+export const CLOSED = "the connection was closed";
 
 interface SocketHandle {
   readonly _nativeTcpHandle?: { readStart?(): void; readStop?(): void };
@@ -21,6 +24,81 @@ interface SocketHandle {
 }
 
 const warned = new Set<string>();
+
+/** Opens a TCP connection on Deno. Rejects with Deno's error, or with the signal's reason if aborted first. */
+export async function openConnection(
+  hostname: string,
+  port: number,
+  signal: AbortSignal,
+): Promise<Deno.TcpConn> {
+  signal.throwIfAborted();
+  // Deno rechecks its signal after connecting, and then throws without closing the socket.
+  const attempt = new AbortController();
+  const unchecked = Object.assign(attempt.signal, { throwIfAborted() {} });
+  const abort = () => attempt.abort();
+  signal.addEventListener("abort", abort, { once: true });
+  let connection: Deno.TcpConn | undefined;
+  try {
+    connection = await Deno.connect({ hostname, port, signal: unchecked });
+    signal.throwIfAborted();
+    if (isSelfConnection(connection)) {
+      throw new Deno.errors.ConnectionRefused("nothing is listening (TCP self-connection)");
+    }
+    connection.setNoDelay(true);
+    return connection;
+  } catch (error) {
+    connection?.close();
+    throw signal.aborted ? signal.reason : error;
+  } finally {
+    signal.removeEventListener("abort", abort);
+  }
+}
+
+/**
+ * If nothing listens on a local port, the OS may pick it as the source port and connect the socket to itself.
+ */
+function isSelfConnection({ localAddr, remoteAddr }: Deno.TcpConn): boolean {
+  return localAddr.port === remoteAddr.port && localAddr.hostname === remoteAddr.hostname;
+}
+
+/**
+ * Waits until a new socket is connected, or has completed its handshake if it is a TLS socket. An abort
+ * destroys it.
+ */
+export function waitUntilOpen(socket: Socket, signal: AbortSignal): Promise<void> {
+  const abort = () => socket.destroy();
+  signal.addEventListener("abort", abort);
+  return new Promise<void>((resolve, reject) => {
+    socket.once("encrypted" in socket ? "secureConnect" : "connect", resolve);
+    // Keep this listener: an unhandled "error" event kills the process. Reads and writes detect errors separately.
+    socket.on("error", reject);
+    socket.once("close", () => reject(new Error(CLOSED)));
+    if (signal.aborted) abort();
+  }).finally(() => signal.removeEventListener("abort", abort));
+}
+
+/**
+ * Waits for a TCP socket to connect, and only then wraps it in TLS. The result owns the TCP socket.
+ *
+ * Never let `node:tls` connect by itself: Deno 2.9 never frees a TLS socket whose TCP connection failed or was aborted,
+ * which leaks 20 kB per attempt for as long as a server is down.
+ *
+ * @param wrap calls `tls.connect` with the `socket` option
+ */
+export async function startTls(tcp: Socket, signal: AbortSignal, wrap: () => TLSSocket): Promise<TLSSocket> {
+  try {
+    await waitUntilOpen(tcp, signal);
+    const socket = wrap();
+    hideTlsChain(socket);
+    limitTlsIntake(socket);
+    await waitUntilOpen(socket, signal);
+    if (socket.destroyed) throw new Error(CLOSED); // the certificate is no longer available
+    return socket;
+  } catch (error) {
+    tcp.destroy();
+    throw error;
+  }
+}
 
 export function getHandle(socket: Socket): SocketHandle {
   return Reflect.get(socket, "_handle") ?? {};
@@ -42,7 +120,7 @@ function warnMissing(socket: Socket, internal: string, consequence: string): voi
  * Deno 2.9 parses the whole chain after the handshake and throws an uncatchable error on a malformed certificate, so
  * any server could crash the process that connects to it.
  */
-export function hideTlsChain(socket: { getPeerCertificate(withChain?: boolean): unknown }): void {
+function hideTlsChain(socket: { getPeerCertificate(withChain?: boolean): unknown }): void {
   const getCertificate = socket.getPeerCertificate.bind(socket);
   // Passing `false` would make Bun 1.2 return a certificate that cannot be verified.
   socket.getPeerCertificate = () => getCertificate();
