@@ -33,8 +33,7 @@ import {
   createLineLog,
   DenoPlatform,
   findLockHolder,
-  getHostMemoryBytes,
-  getOpenFileLimit,
+  getProcessLimits,
   type HostMonitor,
   ListenError,
   openHttpPort,
@@ -58,6 +57,8 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
   registerNativeCrc32((await import("node:zlib")).crc32);
   const log = options.log ?? createLineLog();
   const nodeLog: Log = (message, details) => log(`node ${options.node} ${message}`, details);
+  const processLimits = getProcessLimits();
+  nodeLog(processLimits.memoryMessage, { level: "info", fields: { event: "memory_limit" } });
   const tls = await createTlsTransport(options, nodeLog);
   const platform = new DenoPlatform(tls?.dial);
   const exit = Promise.withResolvers<NodeExit>();
@@ -103,8 +104,8 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
       addresses: known,
       hostInfo: monitor.sample,
       rates: () => toRateReports(metrics.recent),
-      hostMemoryBytes: getHostMemoryBytes(),
-      openFileLimit: getOpenFileLimit(),
+      hostMemoryBytes: processLimits.memoryBytes,
+      openFileLimit: processLimits.openFiles,
       residentBytes: () => Deno.memoryUsage().rss,
       stopTimeoutMs: 20_000, // enough for fsyncs that take seconds, and less than the 30 s that Kubernetes allows
       onExit: (exited) => {
@@ -175,7 +176,7 @@ function describeCapacity({ limits, pools }: BareNode["capacity"]): string {
   const totalBytes = Object.values(pools).reduce((sum, bytes) => sum + bytes);
   return `allows ${connections} connections (client port: ${Math.min(connections, clientConnections)}, ` +
     `HTTP port: ${Math.min(connections, httpConnections)}, ` +
-    `open file limit: ${getOpenFileLimit() || "unknown"}); ` +
+    `open file limit: ${getProcessLimits().openFiles || "unknown"}); ` +
     `limits.memory_bytes is ${totalBytes}, with ${pools.watchBytes} B for watches`;
 }
 

@@ -69,18 +69,19 @@ async function prepareTls({ host }: ServerAddress, check: ServerCheck): Promise<
   const { ca, cert, key } = check.options;
   await requireCertificateChecks(ca);
   if (cert !== undefined && key !== undefined) await requireMatchingKey(cert, key);
-  return (socket) => connect({
-    socket,
-    host,
-    ca,
-    cert,
-    key,
-    minVersion: "TLSv1.3",
-    // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED=0 cannot disable verification.
-    rejectUnauthorized: true,
-    // Nodes can move, so they are identified by the certificate's name rather than by address.
-    checkServerIdentity: () => undefined,
-  });
+  return (socket) =>
+    connect({
+      socket,
+      host,
+      ca,
+      cert,
+      key,
+      minVersion: "TLSv1.3",
+      // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED=0 cannot disable verification.
+      rejectUnauthorized: true,
+      // Nodes can move, so they are identified by the certificate's name rather than by address.
+      checkServerIdentity: () => undefined,
+    });
 }
 
 class SocketStream implements ByteStream {

@@ -1,8 +1,9 @@
 /**
- * Process and host information for status reports.
+ * Process and host information for status reports, and the limits that a node sizes itself for.
  *
  * @module
  */
+import { ConfigError } from "../../config/mod.ts";
 import type { HostInfo } from "../../replica/mod.ts";
 import { VERSION } from "../../version.ts";
 
@@ -29,7 +30,7 @@ export async function startHostMonitor(
   const startMs = performance.now();
   const { statfs } = await import("node:fs/promises");
   // Without --allow-sys=statfs, report 0 rather than fail or prompt.
-  const isAllowed = Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state === "granted";
+  const isAllowed = isGranted({ name: "sys", kind: "statfs" });
   let freeBytes = 0;
   let isMeasuring = false;
   const measureFreeSpace = async () => {
@@ -83,32 +84,119 @@ export class RecentMaximum {
   }
 }
 
-/**
- * The memory available to this process: its cgroup limit or the host's RAM, whichever is smaller. Returns 0
- * without --allow-sys=systemMemoryInfo.
- */
-export function getHostMemoryBytes(): number {
-  const isAllowed = Deno.permissions.querySync({ name: "sys", kind: "systemMemoryInfo" }).state === "granted";
-  if (!isAllowed) return 0;
-  // Reading /sys/fs/cgroup directly would require --allow-all.
-  const process: { constrainedMemory?(): number } | undefined = Reflect.get(globalThis, "process");
-  return Math.min(Deno.systemMemoryInfo().total, process?.constrainedMemory?.() || Infinity);
+export interface ProcessLimits {
+  /** 0 if unknown. */
+  readonly openFiles: number;
+  /** The memory limit or the host's RAM, whichever is smaller. 0 if unknown. */
+  readonly memoryBytes: number;
+  /** For the log: which memory limit was found, or that none could be read. */
+  readonly memoryMessage: string;
 }
 
-let openFileLimit: number | undefined;
+/** Passes the limit to a node that may not run a shell, as the systemd unit does. */
+const MEMORY_VARIABLE = "DRAFTY_MEMORY_LIMIT_BYTES";
+
+let processLimits: ProcessLimits | undefined;
 
 /**
- * Returns 0 without a shell or the permission to run it: Deno has no getrlimit, and reading /proc requires all
- * permissions. The result is cached, so that the permission can be revoked afterwards.
+ * Asks a shell, because Deno has no getrlimit, and reading /proc or /sys requires all permissions. The result is
+ * cached, so that the `run` and `env` permissions can be revoked afterwards.
+ *
+ * @throws {ConfigError} if DRAFTY_MEMORY_LIMIT_BYTES is invalid
  */
-export function getOpenFileLimit(): number {
-  if (openFileLimit !== undefined) return openFileLimit;
-  try {
-    if (Deno.permissions.querySync({ name: "run" }).state !== "granted") return 0;
-    const { stdout } = new Deno.Command("/bin/sh", { args: ["-c", "ulimit -n"], clearEnv: true })
-      .outputSync();
-    return openFileLimit = Number(new TextDecoder().decode(stdout).replace("unlimited", "Infinity")) || 0;
-  } catch {
-    return 0;
+export function getProcessLimits(): ProcessLimits {
+  return processLimits ??= {
+    openFiles: Number(runShell("ulimit -n").replace("unlimited", "Infinity")) || 0,
+    ...findMemory(),
+  };
+}
+
+function findMemory(): Omit<ProcessLimits, "openFiles"> {
+  const ramBytes = isGranted({ name: "sys", kind: "systemMemoryInfo" }) ? Deno.systemMemoryInfo().total : 0;
+  const limits = [...readMemoryVariable(), ...findCgroupLimits((path) => runShell('cat "$1"', path))];
+  // Needs no shell, but sees neither a parent's limit nor a container's on cgroup v1.
+  const ownBytes = ramBytes && Reflect.get(globalThis, "process")?.constrainedMemory?.();
+  if (ownBytes > 0 && ownBytes < ramBytes) limits.push({ bytes: ownBytes, source: "its cgroup" });
+  const [{ bytes = Infinity, source = "" } = {}] = limits.sort((a, b) => a.bytes - b.bytes);
+  if (bytes < (ramBytes || Number.MAX_SAFE_INTEGER)) {
+    return { memoryBytes: bytes, memoryMessage: `has a memory limit of ${bytes} B (from ${source})` };
   }
+  const ram = `the host's RAM (${
+    ramBytes ? `${ramBytes} B` : "unknown without --allow-sys=systemMemoryInfo"
+  })`;
+  return {
+    memoryBytes: ramBytes,
+    memoryMessage: limits.length > 0
+      ? `has no memory limit below ${ram}`
+      : `could read no memory limit, and assumes ${ram}; if it has one, set ${MEMORY_VARIABLE}`,
+  };
+}
+
+interface MemoryLimit {
+  /** Infinity, or nearly 2^63 on cgroup v1, if unlimited. */
+  readonly bytes: number;
+  readonly source: string;
+}
+
+function readMemoryVariable(): MemoryLimit[] {
+  const text = isGranted({ name: "env", variable: MEMORY_VARIABLE }) && Deno.env.get(MEMORY_VARIABLE);
+  if (!text) return [];
+  if (/^([1-9]\d*|max)$/.test(text)) return [{ bytes: parseLimit(text), source: MEMORY_VARIABLE }];
+  throw new ConfigError(
+    MEMORY_VARIABLE,
+    `expected a positive number of bytes or max, got ${JSON.stringify(text)}`,
+  );
+}
+
+/**
+ * Returns the memory limits of this process's cgroup and its ancestors.
+ *
+ * @param read returns the contents of a file, or "" if it cannot be read
+ */
+export function findCgroupLimits(read: (path: string) => string): MemoryLimit[] {
+  const cgroups = read("/proc/self/cgroup");
+  // On a host with both versions, a controller that v1 has is absent from v2.
+  const v1 = /^\d+:(?:[^:\n]*,)?memory(?:,[^:\n]*)?:(.*)$/m.exec(cgroups);
+  const path = (v1 ?? /^0::(.*)$/m.exec(cgroups))?.[1];
+  const type = v1 ? / - cgroup \S+ \S*\bmemory\b/ : / - cgroup2 /;
+  const limits: MemoryLimit[] = [];
+  for (const line of read("/proc/self/mountinfo").split("\n").filter((line) => type.test(line))) {
+    // A container may have only its own subtree mounted, although its path is the host's.
+    const [, , , root = "", mountPoint = ""] = line.split(" ").map(unescapeOctal);
+    if (path === undefined || !`${path}/`.startsWith(root.replace(/\/?$/, "/"))) continue;
+    const names = path.slice(root.length).split("/").filter((name) => name !== "");
+    const file = v1 ? "memory.limit_in_bytes" : "memory.max";
+    const sources = [mountPoint, ...names].map((_, i, all) => [...all.slice(0, i + 1), file].join("/"));
+    // v1 also reports the limit of ancestors that are not mounted, such as a pod.
+    for (const source of v1 ? [...sources, `${mountPoint}/memory.stat`] : sources) {
+      const text = /^(?:hierarchical_memory_limit )?(\d+|max)$/m.exec(read(source))?.[1];
+      if (text !== undefined) limits.push({ bytes: parseLimit(text), source });
+    }
+  }
+  return limits;
+}
+
+function parseLimit(text: string): number {
+  return text === "max" ? Infinity : Number(text);
+}
+
+/** mountinfo escapes spaces and backslashes. The latter are common in systemd's unit names. */
+function unescapeOctal(field: string): string {
+  return field.replace(/\\([0-7]{3})/g, (_, digits) => String.fromCharCode(parseInt(digits, 8)));
+}
+
+/** Returns the script's output, or "" without a shell or the permission to run it. */
+function runShell(script: string, argument = ""): string {
+  if (!isGranted({ name: "run" })) return "";
+  try {
+    const command = new Deno.Command("/bin/sh", { args: ["-c", script, "sh", argument], clearEnv: true });
+    return new TextDecoder().decode(command.outputSync().stdout);
+  } catch {
+    return "";
+  }
+}
+
+/** Never prompts. */
+function isGranted(permission: Deno.PermissionDescriptor): boolean {
+  return Deno.permissions.querySync(permission).state === "granted";
 }

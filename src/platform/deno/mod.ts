@@ -14,7 +14,7 @@ export {
 export { readPrivateText, replacePrivateText, resolveSymlinks } from "./fs/private_files.ts";
 export { watchAccessPolicy } from "./token_access.ts";
 export { type DenoVersionError, requireDenoVersion, untestedDenoWarning } from "./deno_version.ts";
-export { getHostMemoryBytes, getOpenFileLimit, type HostMonitor, startHostMonitor } from "./host_info.ts";
+export { getProcessLimits, type HostMonitor, startHostMonitor } from "./host_info.ts";
 export { isIpAddress, systemLookup } from "./net/host_names.ts";
 export { DenoFileSystem, findLockHolder } from "./fs/deno_file_system.ts";
 export {

@@ -7,7 +7,7 @@
 import { formatCount } from "../../../diagnostics/explain/phrases.ts";
 import { Store } from "../../../kv/mod.ts";
 import { resolveQuota } from "../../../node/mod.ts";
-import { DenoFileSystem, getHostMemoryBytes } from "../../../platform/deno/mod.ts";
+import { DenoFileSystem, getProcessLimits } from "../../../platform/deno/mod.ts";
 import { type ClusterSource, installDirectory } from "../../../replica/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import type { Run } from "../../command.ts";
@@ -88,7 +88,7 @@ function loadBackup(file: string, store: Store, io: CliIo): Source {
 
 function loadEtcdSnapshot(file: string, store: Store, args: Arguments, io: CliIo): Source {
   const config = loadConfig(args);
-  const quota = resolveQuota(config.quotaBytes, getHostMemoryBytes())!;
+  const quota = resolveQuota(config.quotaBytes, getProcessLimits().memoryBytes)!;
   const { summary, lastIndex } = withEtcdSnapshot(file, io, ({ summary, state }) => {
     if (summary.quotaBytes <= quota.bytes) {
       return { summary, lastIndex: store.machine.importEtcdState(state) };

@@ -28,6 +28,7 @@ const PEER_START_GRACE_MS = 15_000;
 /** Covered by the banner or by other lines, or part of any election. */
 const ROUTINE_EVENTS: ReadonlySet<unknown> = new Set([
   "starting",
+  "memory_limit",
   "log_loaded",
   "storage_quota",
   "capacity",

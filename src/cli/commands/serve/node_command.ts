@@ -9,7 +9,7 @@ import { LOG_LEVELS, type LogLevel, type NodeExit } from "../../../node/mod.ts";
 import {
   createLineLog,
   formatLogLine,
-  getOpenFileLimit,
+  getProcessLimits,
   type LineLog,
   type LogFormat,
 } from "../../../platform/deno/mod.ts";
@@ -60,8 +60,8 @@ export async function runNode(args: Arguments, signals: StopSignals): Promise<nu
       `(${config.source}), data ${dataDirectory}`,
     { level: "info", fields: { event: "starting" } },
   );
-  const openFileLimit = getOpenFileLimit(); // while the process still has the permission
-  for (const warning of findRuntimeWarnings(openFileLimit)) {
+  const { openFiles } = getProcessLimits(); // while the process still has the permissions
+  for (const warning of findRuntimeWarnings(openFiles)) {
     log(`node ${node}: ${warning}`, { level: "warn", fields: { event: "runtime_limit" } });
   }
   signals.onDebuggerClosed = () =>

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { findRuntimeWarnings } from "../../../../src/cli/commands/serve/runtime_warnings.ts";
-import { getOpenFileLimit } from "../../../../src/platform/deno/mod.ts";
+import { getProcessLimits } from "../../../../src/platform/deno/mod.ts";
 import { testOnProcesses } from "../../../chaos/registration.ts";
 
 Deno.test("a node warns about a low open file limit, and a compiled one about V8 flags", () => {
@@ -12,6 +12,6 @@ Deno.test("a node warns about a low open file limit, and a compiled one about V8
 });
 
 testOnProcesses("the open file limit is read from the process", () => {
-  assertEquals(getOpenFileLimit() >= 256, true);
+  assertEquals(getProcessLimits().openFiles >= 256, true);
   return Promise.resolve();
 });
