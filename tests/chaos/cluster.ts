@@ -25,7 +25,9 @@ export interface TestClusterOptions {
   /** Enables the HTTP port. Default: false. */
   readonly hasHttp?: boolean;
   /** Overrides the production segment size and snapshot threshold. */
-  readonly storage?: { readonly segmentBytes: number; readonly snapshotAfterBytes: number };
+  readonly storage?: { readonly segmentBytes: number; readonly snapshotAfterBytes: number } | undefined;
+  /** The `[access]` and `[tls]` tables, and the credentials that the cluster's own clients then need. */
+  readonly security?: { readonly tables: string; readonly credentials: Pick<ClientOptions, "tls" | "token"> };
 }
 
 export type NodeStatus = ClientResponseOf<"StatusResponse">;
@@ -44,6 +46,7 @@ export class TestCluster implements AsyncDisposable {
   statusToken: string | undefined;
 
   readonly #storage: TestClusterOptions["storage"];
+  readonly #security: TestClusterOptions["security"];
   #nodes: readonly NodeProcess[];
 
   /** Configures the cluster without starting any node. */
@@ -51,6 +54,7 @@ export class TestCluster implements AsyncDisposable {
     const { nodeCount = 3, hasLinks = false, hasHttp = false, clusterId = "chaos", storage } = options;
     this.clusterId = clusterId;
     this.#storage = storage;
+    this.#security = options.security;
     this.directory = Deno.makeTempDirSync({ prefix: "drafty-chaos-" });
     const addresses = allocateAddresses(nodeCount, { hasHttp });
     this.config = parseClusterConfig(clusterToml(clusterId, addresses, storage), "cluster.toml");
@@ -151,13 +155,21 @@ export class TestCluster implements AsyncDisposable {
   /** Writes a configuration file into the cluster's directory and returns its path. */
   writeConfig(name: string, nodes: readonly NodeAddress[], clusterId = this.clusterId): string {
     const path = `${this.directory}/${name}`;
-    Deno.writeTextFileSync(path, clusterToml(clusterId, nodes, this.#storage));
+    Deno.writeTextFileSync(
+      path,
+      (this.#security?.tables ?? "") + clusterToml(clusterId, nodes, this.#storage),
+    );
     return path;
   }
 
   /** Creates a client. The caller must close it. */
   client(options: Partial<ClientOptions> = {}): RpcClient {
-    return new RpcClient({ servers: this.servers, timeoutMs: 15_000, ...options });
+    return new RpcClient({
+      servers: this.servers,
+      timeoutMs: 15_000,
+      ...this.#security?.credentials,
+      ...options,
+    });
   }
 
   /** Starts every node that is not running. */
@@ -183,6 +195,7 @@ export class TestCluster implements AsyncDisposable {
       timeoutMs: STATUS_TIMEOUT_MS,
       oneShot: true,
       token: this.statusToken,
+      ...this.#security?.credentials,
     });
     try {
       return await client.status();

@@ -68,6 +68,8 @@ export class NodeProcess {
   executable: string | undefined;
   /** A command that executes its arguments under its own pid, as `nice` does. */
   wrapper: readonly string[] = [];
+  /** Across restarts, and without what Deno prints when a test attaches to its inspector. */
+  logLineCount = 0;
   readonly #args: readonly string[];
   readonly #onUnexpectedExit: (message: string) => void;
   #running: Running | undefined;
@@ -226,6 +228,7 @@ export class NodeProcess {
   }
 
   #appendLine(line: string): void {
+    if (!line.startsWith("Debugger ")) this.logLineCount++;
     this.#log.push(parseLogLine(line));
     if (this.#log.length > KEPT_LOG_LINES * 2) this.#log = this.#log.slice(-KEPT_LOG_LINES);
   }

@@ -8,6 +8,7 @@ import { once } from "node:events";
 import { type AddressInfo, createConnection, createServer, type Socket } from "node:net";
 import { type Client, connect } from "../../src/client/public.ts";
 import { ALL_KEYS, EtcdClient, type Json } from "../http/etcd/client.ts";
+import type { Credentials } from "./deployment.ts";
 
 export interface Ports {
   readonly clientPort: number;
@@ -17,6 +18,8 @@ export interface Ports {
 /** Opens each connection on first use. */
 export class Connections implements AsyncDisposable {
   readonly etcd: EtcdClient;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly #credentials: Credentials;
   readonly #server: string;
   readonly #url: string;
   readonly #stack = new AsyncDisposableStack();
@@ -24,15 +27,24 @@ export class Connections implements AsyncDisposable {
   #kv: Promise<Deno.Kv> | undefined;
   #http: Deno.HttpClient | undefined;
 
-  constructor({ clientPort, httpPort }: Ports) {
+  constructor({ clientPort, httpPort }: Ports, credentials: Credentials) {
+    this.#credentials = credentials;
+    this.headers = credentials.token === undefined ? {} : { authorization: `Bearer ${credentials.token}` };
     this.#server = `127.0.0.1:${clientPort}`;
     // At its advertised address, a node would direct KV Connect clients to a peer.
-    this.#url = `http://localhost:${httpPort}`;
-    this.etcd = this.#stack.use(new EtcdClient(`http://127.0.0.1:${httpPort}`));
+    this.#url = `https://localhost:${httpPort}`;
+    this.etcd = this.#stack.use(new EtcdClient(`https://127.0.0.1:${httpPort}`, credentials.tls));
+  }
+
+  /** New connections with the same credentials. */
+  to(ports: Ports): Connections {
+    return new Connections(ports, this.#credentials);
   }
 
   client(): Promise<Client> {
-    return this.#client ??= connect(this.#server).then((client) => this.#stack.use(client));
+    return this.#client ??= connect(this.#server, this.#credentials).then((client) =>
+      this.#stack.use(client)
+    );
   }
 
   kv(): Promise<Deno.Kv> {
@@ -41,8 +53,10 @@ export class Connections implements AsyncDisposable {
 
   /** Rejects unless the status is 2xx. */
   async fetch(path: string, init?: RequestInit): Promise<Response> {
-    const client = this.#http ??= this.#stack.use(Deno.createHttpClient({}));
-    const response = await fetch(this.#url + path, { ...init, client });
+    const { ca, cert, key } = this.#credentials.tls;
+    const client = this.#http ??= this.#stack.use(Deno.createHttpClient({ caCerts: [ca], cert, key }));
+    const headers = { ...this.headers, ...init?.headers };
+    const response = await fetch(this.#url + path, { ...init, headers, client });
     if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
     return response;
   }
@@ -56,7 +70,7 @@ export class Connections implements AsyncDisposable {
   }
 
   async etcdGrpc(path: string, request: object): Promise<Json> {
-    const response = await this.etcd.grpc(path, request);
+    const response = await this.etcd.grpc(path, request, this.headers);
     assert(response?.header, `${path}: ${response?.message}`);
     return response;
   }
@@ -86,7 +100,7 @@ export const WATCHES: Readonly<Record<string, Watch>> = {
   },
   "JSON API": (node) => readEvents(node.fetch("/v1/watch?prefix=keys/"), '"kind"'),
   async *"etcd gRPC"(node) {
-    const stream = node.etcd.open("watch");
+    const stream = node.etcd.open("watch", node.headers);
     try {
       stream.send(ETCD_WATCH);
       for await (const { events, canceled } of stream.responses) {
@@ -101,7 +115,7 @@ export const WATCHES: Readonly<Record<string, Watch>> = {
     readEvents(node.fetch("/v3/watch", { method: "POST", body: JSON.stringify(ETCD_WATCH) }), '"events"'),
 };
 
-async function* readEvents(response: Promise<Response>, marker: string): AsyncGenerator<unknown, void> {
+export async function* readEvents(response: Promise<Response>, marker: string): AsyncGenerator<unknown, void> {
   const decoder = new TextDecoder();
   for await (const chunk of (await response).body!) if (decoder.decode(chunk).includes(marker)) yield;
 }

@@ -1,7 +1,8 @@
 /**
- * Soak test: mixed traffic on all APIs, with snapshots and leader kills. See `deno task soak --help`.
+ * Soak test: mixed traffic on all APIs, with snapshots and leader kills, and then faults that last. See
+ * `deno task soak --help`.
  *
- * A kill resets a process's memory and would hide a leak, so one node, the survivor, is never killed.
+ * A kill resets a process's memory and would hide a leak, so under traffic one node, the survivor, is never killed.
  *
  * @module
  */
@@ -9,43 +10,104 @@ import { assert } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import { QUEUE_DATABASE } from "../../packraft/mod.ts";
 import { connect } from "../../src/client/public.ts";
-import { TestCluster } from "../chaos/cluster.ts";
+import type { TestCluster } from "../chaos/cluster.ts";
 import { stopAndVerify } from "../chaos/round.ts";
 import { exitOnSignals } from "../chaos/settings.ts";
 import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { Connections } from "./connections.ts";
+import { type Credentials, Deployment } from "./deployment.ts";
+import { FAULTS } from "./faults.ts";
+import { type FaultResult, findProblems, runFault } from "./lasting_fault.ts";
 import { Traffic } from "./traffic.ts";
-import { CRITERION, findGrowth, PERIOD_COUNT, UsageSampler } from "./usage.ts";
+import { averageRate, CRITERION, findGrowth, PERIOD_COUNT, sampleNode, WARM_UP_PERIODS } from "./usage.ts";
 
 const SURVIVOR = 1;
 const STORAGE = { segmentBytes: 64 * 1024, snapshotAfterBytes: 128 * 1024 };
 const MAX_CYCLE_MS = 60_000;
 const SAMPLE_MS = 1_000;
 const PROGRESS_SAMPLES = 30;
+/** Starting all clusters at once could exceed their start-up timeouts. */
+const STAGGER_MS = 4_000;
+const COLUMNS = [
+  "state",
+  "process",
+  "private MB",
+  "live heap MB",
+  "descriptors",
+  "CPU %",
+  "log lines/min",
+  "ok / failed",
+  "resumed in s",
+];
 const HELD_RESOURCES =
   /^drafty_(watches|leases|locks|lock_waiters|queue_messages|pending_writes|pending_reads)\b.* [1-9]\d*$/gm;
 
-const USAGE = `usage: deno task soak [--minutes 30] [--rate 1]
+const USAGE = `usage: deno task soak [--minutes 30] [--states traffic,faults] [--rate 1]
 
-Runs mixed traffic on all APIs against three nodes, with snapshots and leader kills.
-Node ${SURVIVOR} is never killed, and its memory and descriptors must stay flat.
+Runs three nodes with TLS and tokens for --minutes in each state. Linux only.
+
+traffic  Mixed traffic on all APIs, with snapshots and leader kills. Node ${SURVIVOR} is never killed,
+         and is the one measured. --rate multiplies the traffic.
+faults   All of the following side by side, each on its own cluster, with clients that keep retrying:
+         ${Object.keys(FAULTS).join("\n         ")}
+         Every node and application is measured, and service must resume when the fault ends.
+
 ${CRITERION}
 A run of a few minutes may fail because it is still warming up.
 
---rate multiplies the traffic: deno task soak --minutes 10 --rate 5
+Example: deno task soak --minutes 10 --states no-quorum,full-disk
 Exit codes: 0 success, 1 failure, 2 usage error.`;
 
-async function soak(cluster: TestCluster, minutes: number, rate: number): Promise<void> {
+/** Prints a table, and returns the problems. */
+async function soakFaults(
+  deployment: Deployment,
+  names: readonly string[],
+  minutes: number,
+): Promise<string[]> {
+  console.log(`faults: ${minutes} min of ${names.join(", ")}`);
+  const outcomes = await Promise.allSettled(names.map(async (name, i) => {
+    await sleep(i * STAGGER_MS);
+    return await runFault(deployment, FAULTS[name]!, minutes * 60_000);
+  }));
+  const rows = [COLUMNS, COLUMNS.map(() => "---")];
+  const problems = outcomes.flatMap((outcome, i) => {
+    if (outcome.status === "rejected") return `${names[i]}: ${Deno.inspect(outcome.reason)}`;
+    rows.push(...formatRows(names[i]!, outcome.value));
+    return findProblems(outcome.value).map((problem) => `${names[i]}, ${problem}`);
+  });
+  const widths = COLUMNS.map((_, i) => Math.max(...rows.map((row) => row[i]!.length)));
+  for (const row of rows) console.log(`| ${row.map((cell, i) => cell.padEnd(widths[i]!)).join(" | ")} |`);
+  return problems;
+}
+
+function formatRows(state: string, { usage, succeeded, failed, resumedMs }: FaultResult): string[][] {
+  return [...usage].map(([process, periods], i) => [
+    i === 0 ? state : "",
+    process,
+    ...(["privateMb", "liveHeapMb", "descriptors"] as const).map((name) =>
+      `${periods[WARM_UP_PERIODS]![name]} → ${periods.at(-1)![name]}`
+    ),
+    averageRate(periods, "cpuPercent").toFixed(1),
+    averageRate(periods, "logLinesPerMinute").toFixed(1),
+    ...i === 0 ? [`${succeeded} / ${failed}`, (resumedMs / 1_000).toFixed(1)] : ["", ""],
+  ]);
+}
+
+async function soakTraffic(
+  cluster: TestCluster,
+  credentials: Credentials,
+  minutes: number,
+  rate: number,
+): Promise<void> {
   const { address } = cluster.node(SURVIVOR);
-  const usage = new UsageSampler(cluster.node(SURVIVOR));
+  const usage = sampleNode(cluster.node(SURVIVOR));
   console.log(
-    `soak: ${minutes} min at rate ${rate}; node ${SURVIVOR} has an inspector at ${usage.inspectorAddress}`,
+    `traffic: ${minutes} min at rate ${rate}; node ${SURVIVOR} has an inspector at ${usage.inspectorAddress}`,
   );
-  console.log(CRITERION);
   await cluster.startAll();
   await cluster.waitForLeader();
-  const survivor = new Connections(address);
-  const client = await connect(cluster.servers.map(({ host, port }) => `${host}:${port}`).join());
+  const survivor = new Connections(address, credentials);
+  const client = await connect({ servers: cluster.servers, ...credentials });
   const traffic = new Traffic(cluster, survivor, client);
   await traffic.start(rate);
 
@@ -139,22 +201,37 @@ function printWorkloads({ workloads }: Traffic): void {
   }
 }
 
-const { minutes = 30, rate = 1, help, _: positional, ...unknown } = parseArgs(Deno.args, {});
+const { minutes = 30, rate = 1, states = "traffic,faults", help, _: positional, ...unknown } = parseArgs(
+  Deno.args,
+  {},
+);
+const chosen = new Set(
+  `${states}`.split(",").flatMap((name) => name === "faults" ? Object.keys(FAULTS) : name),
+);
+const hasTraffic = chosen.delete("traffic");
 if (
   help || positional.length + Object.keys(unknown).length > 0 ||
+  ![...chosen].every((name) => Object.hasOwn(FAULTS, name)) ||
   ![minutes, rate].every((value) => typeof value === "number" && value > 0)
 ) {
   console.log(USAGE);
   Deno.exit(help ? 0 : 2);
 }
 exitOnSignals();
-Deno.env.set("DENO_KV_ACCESS_TOKEN", "unused");
-// Its unload handler kills the nodes and removes their data.
-const cluster = new TestCluster({ hasHttp: true, storage: STORAGE });
-try {
-  await soak(cluster, Number(minutes), Number(rate));
-  Deno.exit(0);
-} catch (error) {
-  console.error([cluster.lastLines(), ...cluster.unexpectedExits, "FAILED:"].join("\n"), error);
-  Deno.exit(1);
+console.log(CRITERION);
+// Unload handlers kill the nodes and remove the files.
+const deployment = await Deployment.create();
+deployment.exportKvCredentials();
+if (hasTraffic) {
+  const cluster = deployment.createCluster(STORAGE);
+  await soakTraffic(cluster, deployment.credentials, Number(minutes), Number(rate)).catch((error) => {
+    console.error([cluster.lastLines(), ...cluster.unexpectedExits, "FAILED:"].join("\n"), error);
+    Deno.exit(1);
+  });
 }
+if (chosen.size > 0) {
+  const problems = await soakFaults(deployment, [...chosen], Number(minutes));
+  console.log(problems.length === 0 ? "passed: every fault" : ["FAILED:", ...problems].join("\n"));
+  if (problems.length > 0) Deno.exit(1);
+}
+Deno.exit(0);

@@ -10,7 +10,7 @@ import type { Client } from "../../src/client/public.ts";
 import type { TestCluster } from "../chaos/cluster.ts";
 import { eventually, sleep, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 import { ALL_KEYS } from "../http/etcd/client.ts";
-import { Connections, type Ports, startProxy, type Watch, WATCHES } from "./connections.ts";
+import { type Connections, type Ports, startProxy, type Watch, WATCHES } from "./connections.ts";
 import { Counter, Workload } from "./workload.ts";
 
 const KEY_COUNT = 100;
@@ -81,7 +81,7 @@ export class Traffic {
 
   #addWithChurn(name: string, perSecond: number, operation: (node: Connections) => Promise<unknown>): void {
     this.#add(name, perSecond, async () => {
-      await using fresh = Math.random() < CHURN_RATIO ? new Connections(this.#pickNode()) : undefined;
+      await using fresh = Math.random() < CHURN_RATIO ? this.#survivor.to(this.#pickNode()) : undefined;
       await operation(fresh ?? this.#survivor);
     });
   }
@@ -218,7 +218,7 @@ export class Traffic {
     this.#add(`${api} abandoned watches`, 0.2, async () => {
       const { clientPort, httpPort } = this.#pickNode();
       using proxy = await startProxy(api === "packraft" ? clientPort : httpPort!);
-      await using node = new Connections({ clientPort: proxy.port, httpPort: proxy.port });
+      await using node = this.#survivor.to({ clientPort: proxy.port, httpPort: proxy.port });
       const events = watch(node);
       await nextEvent(events);
       proxy.freeze();

@@ -1,5 +1,5 @@
 /**
- * Measures a node's memory and descriptors, and decides whether they are flat. Linux only.
+ * Measures a process's memory, descriptors, CPU time and log output, and judges them. Linux only.
  *
  * @module
  */
@@ -9,50 +9,90 @@ import type { NodeProcess } from "../chaos/node_process.ts";
 import { WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 
 export const PERIOD_COUNT = 6;
-const WARM_UP_PERIODS = 2;
-const MAX_GROWTH = { rssMb: 16, liveHeapMb: 3, descriptors: 8 };
+export const WARM_UP_PERIODS = 2;
+const MAX_GROWTH = { privateMb: 16, liveHeapMb: 3, descriptors: 8 };
+/** CPU time includes the clients' requests, which are few enough. */
+const MAX_RATES = { cpuPercent: 10, logLinesPerMinute: 30 };
+/** The unit of CPU time in /proc, on every architecture. */
+const TICK_MS = 10;
 
 export const CRITERION =
-  `The run has ${PERIOD_COUNT} periods, of which ${WARM_UP_PERIODS} are warm-up. From the next period to the last,
-median RSS may grow by ${MAX_GROWTH.rssMb} MB, live heap by ${MAX_GROWTH.liveHeapMb} MB and median descriptors by ${MAX_GROWTH.descriptors}.`;
+  `A state has ${PERIOD_COUNT} periods, of which ${WARM_UP_PERIODS} are warm-up. From the next period to the last, median private
+memory may grow by ${MAX_GROWTH.privateMb} MB, live heap by ${MAX_GROWTH.liveHeapMb} MB and median descriptors by ${MAX_GROWTH.descriptors}. While a fault lasts,
+a process may average ${MAX_RATES.cpuPercent}% of a core and ${MAX_RATES.logLinesPerMinute} log lines a minute after the warm-up.`;
 
-export type Usage = Readonly<typeof MAX_GROWTH>;
+type Level = keyof typeof MAX_GROWTH;
+type Rate = keyof typeof MAX_RATES;
+export type Usage = Readonly<Record<Level | Rate, number>>;
 
-/** Returns the quantities that violate {@linkcode CRITERION}. */
-export function findGrowth(periods: readonly Usage[]): (keyof Usage)[] {
+/** Returns the quantities whose growth violates {@linkcode CRITERION}. */
+export function findGrowth(periods: readonly Pick<Usage, Level>[]): Level[] {
   const [first, last] = [periods[WARM_UP_PERIODS]!, periods.at(-1)!];
   // Negated, so that a failed measurement (NaN) does not pass.
-  return (Object.keys(MAX_GROWTH) as (keyof Usage)[]).filter((name) =>
+  return (Object.keys(MAX_GROWTH) as Level[]).filter((name) =>
     !(last[name] - first[name] <= MAX_GROWTH[name])
   );
+}
+
+/** Returns the rates that violate {@linkcode CRITERION}. */
+export function findExcess(periods: readonly Pick<Usage, Rate>[]): Rate[] {
+  return (Object.keys(MAX_RATES) as Rate[]).filter((name) =>
+    !(averageRate(periods, name) <= MAX_RATES[name])
+  );
+}
+
+export function averageRate(periods: readonly Pick<Usage, Rate>[], name: Rate): number {
+  const measured = periods.slice(WARM_UP_PERIODS);
+  return measured.reduce((sum, period) => sum + period[name], 0) / measured.length;
+}
+
+/** The node must not have started yet. */
+export function sampleNode(node: NodeProcess): UsageSampler {
+  const usage = new UsageSampler(node);
+  node.permissions = [...node.permissions, usage.flag];
+  return usage;
+}
+
+interface Process {
+  readonly pid: number;
+  readonly logLineCount: number;
 }
 
 export class UsageSampler {
   readonly periods: Usage[] = [];
   readonly inspectorAddress = `127.0.0.1:${freePorts("127.0.0.1", 1)[0]}`;
-  readonly #node: NodeProcess;
-  readonly #rssMb: number[] = [];
+  /** The process must be started with this. */
+  readonly flag = `--inspect=${this.inspectorAddress}`;
+  readonly #process: Process;
+  readonly #privateMb: number[] = [];
   readonly #descriptors: number[] = [];
+  #start: ReturnType<typeof readTotals> | undefined;
 
-  /** The node must not have started yet. */
-  constructor(node: NodeProcess) {
-    this.#node = node;
-    node.permissions = [...node.permissions, `--inspect=${this.inspectorAddress}`, "--v8-flags=--expose-gc"];
+  constructor(process: Process) {
+    this.#process = process;
   }
 
-  /** Returns the sample as text. */
+  /** The first sample starts a period. Returns the sample as text. */
   sample(): string {
-    this.#rssMb.push(Math.round(this.#node.memoryMb("VmRSS")));
-    this.#descriptors.push([...Deno.readDirSync(`/proc/${this.#node.pid}/fd`)].length);
-    return `RSS ${this.#rssMb.at(-1)} MB, ${this.#descriptors.at(-1)} descriptors`;
+    const { pid } = this.#process;
+    this.#start ??= readTotals(this.#process);
+    const privateKb = /^RssAnon:\s+(\d+)/m.exec(Deno.readTextFileSync(`/proc/${pid}/status`))?.[1];
+    this.#privateMb.push(Math.round(Number(privateKb) / 1_024));
+    this.#descriptors.push([...Deno.readDirSync(`/proc/${pid}/fd`)].length);
+    return `private memory ${this.#privateMb.at(-1)} MB, ${this.#descriptors.at(-1)} descriptors`;
   }
 
   async endPeriod(): Promise<void> {
+    const [start, end] = [this.#start!, readTotals(this.#process)];
+    const elapsedMs = end.atMs - start.atMs;
     this.periods.push({
-      rssMb: median(this.#rssMb.splice(0)),
+      privateMb: median(this.#privateMb.splice(0)),
       liveHeapMb: await this.#measureLiveHeapMb(),
       descriptors: median(this.#descriptors.splice(0)),
+      cpuPercent: round((end.cpuMs - start.cpuMs) / elapsedMs * 100),
+      logLinesPerMinute: round((end.logLines - start.logLines) / elapsedMs * 60_000),
     });
+    this.#start = undefined; // leaves out the measurement's own CPU time
   }
 
   /** Includes buffers. Finds leaks that are too small for RSS, but forces a collection, so it is used rarely. */
@@ -61,14 +101,31 @@ export class UsageSampler {
     const socket = new WebSocket(target.webSocketDebuggerUrl);
     const options = { signal: AbortSignal.timeout(WAIT_TIMEOUT_MS) };
     await once(socket, "open", options);
+    const call = async (method: string, params = {}) => {
+      socket.send(JSON.stringify({ id: 1, method, params }));
+      const [{ data }] = await once(socket, "message", options);
+      return JSON.parse(data).result;
+    };
     // The second collection waits for the first to finish freeing buffers.
-    const params = { expression: "gc(), gc(), Deno.memoryUsage()", returnByValue: true };
-    socket.send(JSON.stringify({ id: 1, method: "Runtime.evaluate", params }));
-    const [{ data }] = await once(socket, "message", options);
+    await call("HeapProfiler.collectGarbage");
+    await call("HeapProfiler.collectGarbage");
+    const { result } = await call("Runtime.evaluate", {
+      expression: "process.memoryUsage()",
+      returnByValue: true,
+    });
     socket.close();
-    const { heapUsed, external } = JSON.parse(data).result.result.value;
-    return Number(((heapUsed + external) / 2 ** 20).toFixed(1));
+    return round((result.value.heapUsed + result.value.external) / 2 ** 20);
   }
+}
+
+function readTotals({ pid, logLineCount }: Process) {
+  const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ").at(-1)!.split(" ");
+  const [userTicks, systemTicks] = [Number(fields[11]), Number(fields[12])];
+  return { atMs: performance.now(), cpuMs: (userTicks + systemTicks) * TICK_MS, logLines: logLineCount };
+}
+
+function round(value: number): number {
+  return Number(value.toFixed(1));
 }
 
 function median(values: readonly number[]): number {

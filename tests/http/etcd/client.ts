@@ -5,7 +5,7 @@
  */
 import { fromBinary, fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
 import { concat } from "@std/bytes";
-import { connect } from "node:http2";
+import { connect, type SecureClientSessionOptions } from "node:http2";
 import { AUTH_METHODS } from "../../../src/http/etcd/auth.ts";
 import { MAINTENANCE_METHODS, MEMBER_LIST } from "../../../src/http/etcd/cluster.ts";
 import { ELECTION_METHODS } from "../../../src/http/etcd/elections.ts";
@@ -42,7 +42,8 @@ export const ALL_KEYS = { key: btoa("\0"), range_end: btoa("\0") };
 export class EtcdClient implements Disposable {
   #session: ReturnType<typeof connect> | undefined;
 
-  constructor(readonly url: string) {}
+  /** @param tls for gRPC only */
+  constructor(readonly url: string, readonly tls: SecureClientSessionOptions = {}) {}
 
   async json(path: string, request: object = {}, headers = {}): Promise<Json> {
     const response = await fetch(`${this.url}/v3/${path}`, {
@@ -78,7 +79,7 @@ export class EtcdClient implements Disposable {
   /** Opens a gRPC stream. */
   open(path: string, headers = {}) {
     const { name, input, output } = METHODS.find(({ paths }) => paths.includes(path))!;
-    this.#session ??= connect(this.url).on("error", () => {});
+    this.#session ??= connect(this.url, this.tls).on("error", () => {});
     const stream = this.#session.request(
       { ":method": "POST", ":path": toGrpcPath(name), te: "trailers", ...GRPC.headers, ...headers },
     ).on("error", () => {});

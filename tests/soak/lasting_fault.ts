@@ -1,0 +1,176 @@
+/**
+ * Leaves one fault in place on a cluster of its own, and measures every node and application that keeps running.
+ *
+ * Only a process's own CPU time is judged, never latency, so that faults can run side by side on a busy host.
+ *
+ * @module
+ */
+import { assert } from "@std/assert";
+import { connect } from "../../src/client/public.ts";
+import type { TestCluster } from "../chaos/cluster.ts";
+import { programProblem } from "../chaos/registration.ts";
+import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { Application, createHttpWorkloads, type Progress } from "./clients.ts";
+import type { Deployment } from "./deployment.ts";
+import type { Fault } from "./faults.ts";
+import { findExcess, findGrowth, PERIOD_COUNT, sampleNode, type Usage, type UsageSampler } from "./usage.ts";
+
+const SAMPLE_MS = 1_000;
+/** These activities must survive any fault but wrong credentials, without the application's retry loop. */
+const SELF_RESUMING = ["watch", "consume", "lead"];
+
+export interface FaultResult {
+  /** The periods of each process, by name. */
+  readonly usage: ReadonlyMap<string, readonly Usage[]>;
+  /** The clients' operations during the fault. */
+  readonly succeeded: number;
+  readonly failed: number;
+  /** From the end of the fault until every client had succeeded again. */
+  readonly resumedMs: number;
+}
+
+/** Rejects if the fault has no effect, a process exits, or service does not resume. */
+export async function runFault(
+  deployment: Deployment,
+  fault: Fault,
+  durationMs: number,
+): Promise<FaultResult> {
+  await using cluster = deployment.createCluster();
+  try {
+    return await measureFault(deployment, cluster, fault, durationMs);
+  } catch (cause) {
+    throw new Error([cluster.lastLines(), ...cluster.unexpectedExits].join("\n"), { cause });
+  }
+}
+
+/** Returns what violates the criteria in `usage.ts`. */
+export function findProblems({ usage }: FaultResult): string[] {
+  return [...usage].flatMap(([process, periods]) => [
+    ...findGrowth(periods).map((name) => `${process}: ${name} is not flat`),
+    ...findExcess(periods).map((name) => `${process}: ${name} is too high`),
+  ]);
+}
+
+async function measureFault(
+  deployment: Deployment,
+  cluster: TestCluster,
+  fault: Fault,
+  durationMs: number,
+): Promise<FaultResult> {
+  await using stack = new AsyncDisposableStack();
+  const nodeUsage = new Map(cluster.nodes.map((node) => [node, sampleNode(node)]));
+  fault.prepare?.(cluster);
+  await cluster.startAll();
+  await cluster.waitForEqualApplied(WAIT_TIMEOUT_MS);
+  const admin = stack.use(await connect({ servers: cluster.servers, ...deployment.credentials }));
+  const clients = stack.use(new Clients(deployment, cluster, fault));
+  if (!fault.hasWrongCredentials) await clients.waitForSuccess();
+  await transferLeadership(stack.use(cluster.client()), 1);
+
+  await fault.begin?.(cluster, admin);
+  const samplers = new Map<string, UsageSampler>();
+  for (const [node, usage] of nodeUsage) {
+    if (node.isRunning && !node.isPaused) samplers.set(`node ${node.id}`, usage);
+  }
+  for (const [name, { usage }] of clients.applications) samplers.set(name, usage);
+  const [operations, errors] = [clients.count("operations"), clients.count("errors")];
+  for (let period = 1; period <= PERIOD_COUNT; period++) {
+    const isLast = period === PERIOD_COUNT;
+    const writes = clients.count("operations", "write");
+    const endMs = performance.now() + durationMs / PERIOD_COUNT;
+    do {
+      for (const usage of samplers.values()) usage.sample();
+      await sleep(Math.max(0, Math.min(SAMPLE_MS, endMs - performance.now())));
+    } while (performance.now() < endMs);
+    for (const usage of samplers.values()) await usage.endPeriod();
+    if (isLast && fault.isWritable) {
+      await eventually(
+        "a write during the fault",
+        WAIT_TIMEOUT_MS,
+        () => clients.count("operations", "write") > writes,
+      );
+    } else if (isLast) assert(clients.count("operations", "write") === writes, "the fault did not last");
+  }
+  const [succeeded, failed] = [clients.count("operations") - operations, clients.count("errors") - errors];
+
+  await fault.end?.(cluster, admin);
+  clients.fixCredentials();
+  const endMs = performance.now();
+  await clients.waitForSuccess();
+  const resumedMs = performance.now() - endMs;
+  if (!fault.hasWrongCredentials) clients.assertSelfResumed();
+  for (const { id } of cluster.nodes) await cluster.waitUntilFollows(id, WAIT_TIMEOUT_MS);
+  assert(cluster.unexpectedExits.length === 0, "a node exited");
+  const usage = new Map([...samplers].map(([name, { periods }]) => [name, periods]));
+  return { usage, succeeded, failed, resumedMs };
+}
+
+class Clients implements AsyncDisposable {
+  readonly applications = new Map<string, Application>();
+  readonly #deployment: Deployment;
+  readonly #progress: Progress[] = [];
+  readonly #running: Promise<void>[] = [];
+  readonly #stopped = new AbortController();
+  #isFixed = false;
+
+  constructor(deployment: Deployment, cluster: TestCluster, fault: Fault) {
+    this.#deployment = deployment;
+    const variants = fault.hasWrongCredentials
+      ? deployment.wrongCredentials
+      : { Deno: deployment.credentials };
+    for (const [name, credentials] of Object.entries(variants)) {
+      this.applications.set(`app (${name})`, new Application(deployment, cluster, "Deno", credentials));
+      const getCredentials = () => this.#isFixed ? deployment.credentials : credentials;
+      for (const workload of createHttpWorkloads(cluster, getCredentials)) {
+        this.#progress.push(workload);
+        this.#running.push(workload.run(1, this.#stopped.signal));
+      }
+    }
+    const nodeProblem = fault.usesNode && programProblem("node");
+    if (nodeProblem) console.warn(`ignored: the application on Node: ${nodeProblem}`);
+    else if (fault.usesNode) {
+      this.applications.set(
+        "app (Node)",
+        new Application(deployment, cluster, "Node", deployment.credentials),
+      );
+    }
+    for (const { progress } of this.applications.values()) this.#progress.push(...progress);
+  }
+
+  count(outcome: "operations" | "errors", activity?: string): number {
+    return this.#progress.filter(({ name }) => name === (activity ?? name))
+      .reduce((sum, progress) => sum + progress[outcome], 0);
+  }
+
+  fixCredentials(): void {
+    this.#isFixed = true;
+    for (const application of this.applications.values()) {
+      application.setCredentials(this.#deployment.credentials);
+    }
+  }
+
+  /** Waits until every activity of every client has succeeded again. */
+  async waitForSuccess(): Promise<void> {
+    const before = this.#progress.map(({ operations }) => operations);
+    const findStuck = () => this.#progress.filter(({ operations }, i) => operations === before[i]);
+    await eventually("service", WAIT_TIMEOUT_MS, () => findStuck().length === 0).catch(() => {
+      const lines = [...this.applications].map(([name, { lastLine }]) => `${name} last printed: ${lastLine}`);
+      throw new Error(`no service: ${[...findStuck().map(formatFailure), ...lines].join("\n")}`);
+    });
+  }
+
+  assertSelfResumed(): void {
+    const ended = this.#progress.filter(({ name, errors }) => SELF_RESUMING.includes(name) && errors > 0);
+    assert(ended.length === 0, `the library gave up: ${ended.map(formatFailure).join("\n")}`);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stopped.abort();
+    for (const application of this.applications.values()) await application[Symbol.asyncDispose]();
+    await Promise.all(this.#running);
+  }
+}
+
+function formatFailure({ name, lastError }: Progress): string {
+  return `${name} (last error: ${lastError || "none"})`;
+}
