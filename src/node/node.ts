@@ -854,6 +854,13 @@ export class LevelNames {
  */
 export function getThrottleKey(event: ReplicaEvent): string | undefined {
   switch (event.kind) {
+    case "role": {
+      // Nodes that cannot win an election take turns at campaigning, for as long as the quorum is lost.
+      const isPreVote = [event.from, event.to].every((role) =>
+        role === "follower" || role === "preCandidate"
+      );
+      return isPreVote ? `${event.to} in term ${event.term}: ${event.reason.code}` : undefined;
+    }
     case "ignored":
       return `${event.type}: ${event.reason.replace(/\d+/g, "N")}`;
     case "voteRejected":

@@ -1,15 +1,24 @@
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { findGrowth, type Usage } from "./usage.ts";
+import { findExcess, findGrowth, type Usage } from "./usage.ts";
 import { Counter, Workload } from "./workload.ts";
 
 Deno.test("the soak reports growth after the warm-up only", () => {
-  const cold = { rssMb: 90, liveHeapMb: 20, descriptors: 20 };
-  const warm = { rssMb: 200, liveHeapMb: 50, descriptors: 50 };
+  const cold = { privateMb: 90, liveHeapMb: 20, descriptors: 20 };
+  const warm = { privateMb: 200, liveHeapMb: 50, descriptors: 50 };
   const endingWith = (last: Partial<Usage>) =>
     findGrowth([cold, cold, warm, warm, warm, { ...warm, ...last }]);
-  assertEquals(endingWith({ rssMb: 216, liveHeapMb: 53, descriptors: 58 }), []);
-  assertEquals(endingWith({ rssMb: 217, liveHeapMb: 53.1, descriptors: 59 }), Object.keys(warm));
+  assertEquals(endingWith({ privateMb: 216, liveHeapMb: 53, descriptors: 58 }), []);
+  assertEquals(endingWith({ privateMb: 217, liveHeapMb: 53.1, descriptors: 59 }), Object.keys(warm));
   assertEquals(endingWith({ liveHeapMb: NaN }), ["liveHeapMb"]);
+});
+
+Deno.test("the soak reports CPU time and log output after the warm-up only", () => {
+  const busy = { cpuPercent: 90, logLinesPerMinute: 900 };
+  const settlingAt = (cpuPercent: number, logLinesPerMinute: number) =>
+    findExcess([busy, busy, ...Array(4).fill({ cpuPercent, logLinesPerMinute })]);
+  assertEquals(settlingAt(10, 60), []);
+  assertEquals(settlingAt(10.1, 61), Object.keys(busy));
+  assertEquals(settlingAt(NaN, 0), ["cpuPercent"]);
 });
 
 Deno.test("the soak reports lost and repeated increments", async () => {

@@ -77,7 +77,8 @@ export class Application implements AsyncDisposable {
 }
 
 const PER_SECOND = 0.5;
-const TIMEOUT_MS = 5_000;
+/** Long enough for a handshake between two processes on an overloaded host. */
+const TIMEOUT_MS = 20_000;
 
 /** Calls every node over every HTTP API, each time on a new connection, as a script in a retry loop would. */
 export function createHttpWorkloads(cluster: TestCluster, getCredentials: () => Credentials): Workload[] {

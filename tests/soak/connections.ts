@@ -115,7 +115,10 @@ export const WATCHES: Readonly<Record<string, Watch>> = {
     readEvents(node.fetch("/v3/watch", { method: "POST", body: JSON.stringify(ETCD_WATCH) }), '"events"'),
 };
 
-export async function* readEvents(response: Promise<Response>, marker: string): AsyncGenerator<unknown, void> {
+export async function* readEvents(
+  response: Promise<Response>,
+  marker: string,
+): AsyncGenerator<unknown, void> {
   const decoder = new TextDecoder();
   for await (const chunk of (await response).body!) if (decoder.decode(chunk).includes(marker)) yield;
 }

@@ -4,10 +4,10 @@
  * @module
  */
 import { assert } from "@std/assert";
-import { type Client, RejectedError } from "../../src/client/public.ts";
+import { type Client, QuotaExceededError } from "../../src/client/public.ts";
 import type { TestCluster } from "../chaos/cluster.ts";
 import type { NodeProcess } from "../chaos/node_process.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { eventually, sleep, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 
 export interface Fault {
   /** Whether applications can write while it lasts. */
@@ -41,16 +41,19 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     prepare(cluster) {
       for (const node of cluster.nodes) node.wrapper = ["env", `DRAFTY_STORAGE_QUOTA_BYTES=${QUOTA_BYTES}`];
     },
-    // The clients' keys expire and free a little space, which they would then reuse. A lower quota leaves them none.
     async begin(_, admin) {
       let count = 0;
-      for (const bytes of [50_000, 1_000, 0]) {
+      const fill = async (bytes: number) => {
         try {
           for (;;) await admin.put(`ballast/${count++}`, new Uint8Array(bytes));
         } catch (error) {
-          if (!(error instanceof RejectedError)) throw error;
+          if (!(error instanceof QuotaExceededError)) throw error;
         }
-      }
+      };
+      await fill(50_000);
+      await fill(1_000);
+      // Takes the space that the clients' expiring keys free, which they would otherwise keep reusing.
+      for (let round = 0; round < 50; round++) await Promise.all([fill(0), sleep(100)]);
     },
     async end(_, admin) {
       for (let count = 0; count < 20; count++) await admin.delete(`ballast/${count}`);
@@ -83,11 +86,11 @@ function fillDisks(ids: readonly number[], traits: Fault): Fault {
     },
     async begin(cluster, admin) {
       // A node may have set space aside, or free some, so keep filling and writing until it reports a full disk.
-      await eventually("the disks to be full", WAIT_TIMEOUT_MS, async () => {
+      await eventually("the disks to be full", 2 * WAIT_TIMEOUT_MS, async () => {
         for (const id of ids) await fillDisk(ballastPath(cluster, cluster.node(id)));
-        await admin.put("ballast", new Uint8Array(60_000), { timeoutMs: 1_000 }).catch(() => {});
+        await admin.put("ballast", new Uint8Array(60_000), { timeoutMs: 2_000 }).catch(() => {});
         const blocked = (await cluster.statuses()).filter(({ writeBlock }) => writeBlock !== "none");
-        return blocked.length >= Math.min(ids.length, 2);
+        return blocked.length >= Math.min(ids.length, 2); // without a quorum, the third may have nothing to write
       });
     },
     end(cluster) {

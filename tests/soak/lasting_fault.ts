@@ -13,9 +13,20 @@ import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos
 import { Application, createHttpWorkloads, type Progress } from "./clients.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Fault } from "./faults.ts";
-import { findExcess, findGrowth, PERIOD_COUNT, sampleNode, type Usage, type UsageSampler } from "./usage.ts";
+import {
+  AUDIT_LINES_PER_MINUTE,
+  findExcess,
+  findGrowth,
+  MAX_RATES,
+  PERIOD_COUNT,
+  sampleNode,
+  type Usage,
+  type UsageSampler,
+  WARM_UP_PERIODS,
+} from "./usage.ts";
 
 const SAMPLE_MS = 1_000;
+const PATIENT = { timeoutMs: WAIT_TIMEOUT_MS, attemptTimeoutMs: 5_000 };
 /** These activities must survive any fault but wrong credentials, without the application's retry loop. */
 const SELF_RESUMING = ["watch", "consume", "lead"];
 
@@ -27,6 +38,8 @@ export interface FaultResult {
   readonly failed: number;
   /** From the end of the fault until every client had succeeded again. */
   readonly resumedMs: number;
+  /** What the nodes logged last during the fault. */
+  readonly lastLines: string;
 }
 
 /** Rejects if the fault has no effect, a process exits, or service does not resume. */
@@ -44,10 +57,12 @@ export async function runFault(
 }
 
 /** Returns what violates the criteria in `usage.ts`. */
-export function findProblems({ usage }: FaultResult): string[] {
+export function findProblems(fault: Fault, { usage }: FaultResult): string[] {
+  const auditLines = fault.hasWrongCredentials ? AUDIT_LINES_PER_MINUTE : 0;
+  const limits = { ...MAX_RATES, logLinesPerMinute: MAX_RATES.logLinesPerMinute + auditLines };
   return [...usage].flatMap(([process, periods]) => [
     ...findGrowth(periods).map((name) => `${process}: ${name} is not flat`),
-    ...findExcess(periods).map((name) => `${process}: ${name} is too high`),
+    ...findExcess(periods, limits).map((name) => `${process}: ${name} is too high`),
   ]);
 }
 
@@ -62,10 +77,10 @@ async function measureFault(
   fault.prepare?.(cluster);
   await cluster.startAll();
   await cluster.waitForEqualApplied(WAIT_TIMEOUT_MS);
-  const admin = stack.use(await connect({ servers: cluster.servers, ...deployment.credentials }));
+  const admin = stack.use(await connect({ servers: cluster.servers, ...PATIENT, ...deployment.credentials }));
   const clients = stack.use(new Clients(deployment, cluster, fault));
   if (!fault.hasWrongCredentials) await clients.waitForSuccess();
-  await transferLeadership(stack.use(cluster.client()), 1);
+  await transferLeadership(stack.use(cluster.client(PATIENT)), 1);
 
   await fault.begin?.(cluster, admin);
   const samplers = new Map<string, UsageSampler>();
@@ -74,24 +89,24 @@ async function measureFault(
   }
   for (const [name, { usage }] of clients.applications) samplers.set(name, usage);
   const [operations, errors] = [clients.count("operations"), clients.count("errors")];
-  for (let period = 1; period <= PERIOD_COUNT; period++) {
-    const isLast = period === PERIOD_COUNT;
-    const writes = clients.count("operations", "write");
-    const endMs = performance.now() + durationMs / PERIOD_COUNT;
-    do {
-      for (const usage of samplers.values()) usage.sample();
-      await sleep(Math.max(0, Math.min(SAMPLE_MS, endMs - performance.now())));
-    } while (performance.now() < endMs);
-    for (const usage of samplers.values()) await usage.endPeriod();
-    if (isLast && fault.isWritable) {
-      await eventually(
-        "a write during the fault",
-        WAIT_TIMEOUT_MS,
-        () => clients.count("operations", "write") > writes,
-      );
-    } else if (isLast) assert(clients.count("operations", "write") === writes, "the fault did not last");
-  }
+  const runPeriods = async (count: number) => {
+    for (let i = 0; i < count; i++) await runPeriod([...samplers.values()], durationMs / PERIOD_COUNT);
+  };
+  await runPeriods(WARM_UP_PERIODS);
+  const [writes, failedWrites] = [clients.count("operations", "write"), clients.count("errors", "write")];
+  await runPeriods(PERIOD_COUNT - WARM_UP_PERIODS);
+  // A few writes can succeed, as when an expired lease frees part of a full quota.
+  await eventually(
+    `writes to ${fault.isWritable ? "succeed" : "fail"} during the fault`,
+    WAIT_TIMEOUT_MS,
+    () => {
+      const surplus = clients.count("operations", "write") - writes -
+        (clients.count("errors", "write") - failedWrites);
+      return fault.isWritable ? surplus > 0 : surplus < 0;
+    },
+  );
   const [succeeded, failed] = [clients.count("operations") - operations, clients.count("errors") - errors];
+  const lastLines = cluster.lastLines();
 
   await fault.end?.(cluster, admin);
   clients.fixCredentials();
@@ -102,7 +117,16 @@ async function measureFault(
   for (const { id } of cluster.nodes) await cluster.waitUntilFollows(id, WAIT_TIMEOUT_MS);
   assert(cluster.unexpectedExits.length === 0, "a node exited");
   const usage = new Map([...samplers].map(([name, { periods }]) => [name, periods]));
-  return { usage, succeeded, failed, resumedMs };
+  return { usage, succeeded, failed, resumedMs, lastLines };
+}
+
+async function runPeriod(samplers: readonly UsageSampler[], periodMs: number): Promise<void> {
+  const endMs = performance.now() + periodMs;
+  do {
+    for (const usage of samplers) usage.sample();
+    await sleep(Math.max(0, Math.min(SAMPLE_MS, endMs - performance.now())));
+  } while (performance.now() < endMs);
+  await Promise.all(samplers.map((usage) => usage.endPeriod()));
 }
 
 class Clients implements AsyncDisposable {
@@ -123,7 +147,7 @@ class Clients implements AsyncDisposable {
       const getCredentials = () => this.#isFixed ? deployment.credentials : credentials;
       for (const workload of createHttpWorkloads(cluster, getCredentials)) {
         this.#progress.push(workload);
-        this.#running.push(workload.run(1, this.#stopped.signal));
+        this.#running.push(workload.run(1 / Object.keys(variants).length, this.#stopped.signal));
       }
     }
     const nodeProblem = fault.usesNode && programProblem("node");

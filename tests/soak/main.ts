@@ -73,7 +73,8 @@ async function soakFaults(
   const problems = outcomes.flatMap((outcome, i) => {
     if (outcome.status === "rejected") return `${names[i]}: ${Deno.inspect(outcome.reason)}`;
     rows.push(...formatRows(names[i]!, outcome.value));
-    return findProblems(outcome.value).map((problem) => `${names[i]}, ${problem}`);
+    const found = findProblems(FAULTS[names[i]!]!, outcome.value).map((problem) => `${names[i]}, ${problem}`);
+    return found.length === 0 ? [] : [outcome.value.lastLines, ...found];
   });
   const widths = COLUMNS.map((_, i) => Math.max(...rows.map((row) => row[i]!.length)));
   for (const row of rows) console.log(`| ${row.map((cell, i) => cell.padEnd(widths[i]!)).join(" | ")} |`);

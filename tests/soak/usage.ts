@@ -11,15 +11,21 @@ import { WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 export const PERIOD_COUNT = 6;
 export const WARM_UP_PERIODS = 2;
 const MAX_GROWTH = { privateMb: 16, liveHeapMb: 3, descriptors: 8 };
-/** CPU time includes the clients' requests, which are few enough. */
-const MAX_RATES = { cpuPercent: 10, logLinesPerMinute: 30 };
+/**
+ * CPU time includes the clients' requests, which are few enough. A node repeats each kind of warning at most six times a
+ * minute, and a busy host causes several kinds.
+ */
+export const MAX_RATES = { cpuPercent: 10, logLinesPerMinute: 60 };
+/** Two lines per 10 s for each of ten distinct failures. One line per failed attempt would be several times as many. */
+export const AUDIT_LINES_PER_MINUTE = 120;
 /** The unit of CPU time in /proc, on every architecture. */
 const TICK_MS = 10;
 
 export const CRITERION =
   `A state has ${PERIOD_COUNT} periods, of which ${WARM_UP_PERIODS} are warm-up. From the next period to the last, median private
-memory may grow by ${MAX_GROWTH.privateMb} MB, live heap by ${MAX_GROWTH.liveHeapMb} MB and median descriptors by ${MAX_GROWTH.descriptors}. While a fault lasts,
-a process may average ${MAX_RATES.cpuPercent}% of a core and ${MAX_RATES.logLinesPerMinute} log lines a minute after the warm-up.`;
+memory may grow by ${MAX_GROWTH.privateMb} MB, live heap by ${MAX_GROWTH.liveHeapMb} MB and the fewest descriptors by ${MAX_GROWTH.descriptors}. While a fault lasts,
+a process may average ${MAX_RATES.cpuPercent}% of a core and ${MAX_RATES.logLinesPerMinute} log lines a minute after the warm-up, plus
+${AUDIT_LINES_PER_MINUTE} for the audit log if clients have wrong credentials.`;
 
 type Level = keyof typeof MAX_GROWTH;
 type Rate = keyof typeof MAX_RATES;
@@ -35,10 +41,8 @@ export function findGrowth(periods: readonly Pick<Usage, Level>[]): Level[] {
 }
 
 /** Returns the rates that violate {@linkcode CRITERION}. */
-export function findExcess(periods: readonly Pick<Usage, Rate>[]): Rate[] {
-  return (Object.keys(MAX_RATES) as Rate[]).filter((name) =>
-    !(averageRate(periods, name) <= MAX_RATES[name])
-  );
+export function findExcess(periods: readonly Pick<Usage, Rate>[], limits = MAX_RATES): Rate[] {
+  return (Object.keys(MAX_RATES) as Rate[]).filter((name) => !(averageRate(periods, name) <= limits[name]));
 }
 
 export function averageRate(periods: readonly Pick<Usage, Rate>[], name: Rate): number {
@@ -88,7 +92,8 @@ export class UsageSampler {
     this.periods.push({
       privateMb: median(this.#privateMb.splice(0)),
       liveHeapMb: await this.#measureLiveHeapMb(),
-      descriptors: median(this.#descriptors.splice(0)),
+      // A leak raises the minimum, whereas requests that are slow on a busy host do not.
+      descriptors: Math.min(...this.#descriptors.splice(0)),
       cpuPercent: round((end.cpuMs - start.cpuMs) / elapsedMs * 100),
       logLinesPerMinute: round((end.logLines - start.logLines) / elapsedMs * 60_000),
     });

@@ -1,10 +1,10 @@
 /**
- * Records the latest failure per server, to explain timeouts. It is shared by all of a client's requests,
+ * Records the latest failure per server, to explain timeouts, and how long an outage has lasted. It is shared by all of a client's requests,
  * because most only wait while one searches for the leader. A request's error omits failures that predate it.
  *
  * @module
  */
-import { type Attempt, isSlow } from "./retry_policy.ts";
+import { type Attempt, isNotLeader, isSlow } from "./retry_policy.ts";
 import {
   type ClientError,
   NoLeaderError,
@@ -16,6 +16,9 @@ import {
 
 /** An attempt that has been pending this long says more about a delay than the failures before it. */
 export const SIGNIFICANT_WAIT_MS = 500;
+
+/** After this long without a failed attempt, the cluster may have recovered unnoticed. */
+const OUTAGE_GAP_MS = 5_000;
 
 interface AttemptError {
   readonly kind:
@@ -36,12 +39,22 @@ interface AttemptError {
 
 export class AttemptErrors {
   readonly #byServer = new Map<string, AttemptError>();
+  #outageStartMs = 0;
+  /** The latest attempt of the outage. */
+  #outageLastMs = -Infinity;
 
   /** Records a failed attempt, or clears the server's entry after a successful one. */
   record(server: string, attempt: Attempt, nowMs: number): void {
     const failure = toAttemptError(attempt, nowMs);
     this.#byServer.delete(server); // keeps the map in chronological order
     if (failure !== undefined) this.#byServer.set(server, failure);
+    this.#outageStartMs = nowMs - this.outageMs(nowMs);
+    this.#outageLastMs = isNotLeader(attempt) ? nowMs : -Infinity;
+  }
+
+  /** For how long no attempt has found a node that can serve it. */
+  outageMs(nowMs: number): number {
+    return nowMs - this.#outageLastMs > OUTAGE_GAP_MS ? 0 : nowMs - this.#outageStartMs;
   }
 
   /** Whether `server`, or by default any server, has failed at or after `sinceMs`. */

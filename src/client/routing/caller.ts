@@ -214,10 +214,17 @@ export class Caller {
 
   #createRetryingCall(call: Call, servers: readonly ServerAddress[]): RetryingCall {
     const { platform, Policy = RetryPolicy } = this.#options;
+    const outageMs = this.#shared.attemptErrors.outageMs(this.nowMs);
     return new RetryingCall(
       this.#shared,
       call,
-      new Policy(isWrite(call.request), servers, () => platform.random(), needsLeader(call.request)),
+      new Policy(
+        isWrite(call.request),
+        servers,
+        () => platform.random(),
+        needsLeader(call.request),
+        outageMs,
+      ),
     );
   }
 }

@@ -86,7 +86,7 @@ const MAX_BUSY_RESPONSES = 4;
 const MIN_PAUSE_MS = 10;
 const MAX_PAUSE_MS = 20;
 /**
- * The backoff may grow to this fraction of the total time paused so far. That delays recovery slightly after
+ * The backoff may grow to this fraction of the outage so far. That delays recovery slightly after
  * a long outage, but keeps every client from polling a leaderless cluster 50 times a second.
  */
 const BACKOFF_FRACTION = 0.1;
@@ -106,11 +106,21 @@ export class RetryPolicy {
   #redirectsInARow = 0;
   #busyCount = 0;
   #pauseCount = 0;
-  #pausedMs = 0;
+  #pausedMs: number;
   #mayHaveTakenEffect = false;
 
-  /** @param servers the configured servers; at least one */
-  constructor(isWrite: boolean, servers: readonly ServerAddress[], random: () => number, isForLeader = true) {
+  /**
+   * @param servers the configured servers; at least one
+   * @param outageMs how long the client's earlier requests have been failing, so that each does not restart the backoff
+   */
+  constructor(
+    isWrite: boolean,
+    servers: readonly ServerAddress[],
+    random: () => number,
+    isForLeader = true,
+    outageMs = 0,
+  ) {
+    this.#pausedMs = outageMs;
     this.#isForLeader = isForLeader;
     this.#isWrite = isWrite;
     this.#servers = servers;

@@ -320,3 +320,20 @@ Deno.test("an aborted snapshot request leaves no timer, and the next one uses th
   cluster.call(1, { type: "SnapshotRequest" });
   assertEquals(cluster.takeRecipients("SnapshotRequest"), [1, 1]);
 });
+
+Deno.test("the backoff carries over from call to call during an outage, and restarts after it", () => {
+  const cluster = new FakeCluster();
+  const countAttempts = (request: typeof GET | typeof GET_ANY) => {
+    cluster.leader = 0;
+    cluster.takeRecipients();
+    assertEquals(cluster.call(1, request), ["noLeader"]);
+    return cluster.takeRecipients().length;
+  };
+  assert(countAttempts(GET) > 150);
+  for (const request of [GET, GET_ANY, GET]) assert(countAttempts(request) < 100);
+  cluster.leader = 1;
+  assertEquals(cluster.call(1, GET), ["done"]);
+  assert(countAttempts(GET) > 150);
+  cluster.pass(60_000);
+  assert(countAttempts(GET) > 150);
+});
