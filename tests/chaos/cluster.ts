@@ -47,6 +47,7 @@ export class TestCluster implements AsyncDisposable {
 
   readonly #storage: TestClusterOptions["storage"];
   readonly #security: TestClusterOptions["security"];
+  readonly #statusClients = new Map<number, RpcClient>();
   #nodes: readonly NodeProcess[];
 
   /** Configures the cluster without starting any node. */
@@ -190,13 +191,15 @@ export class TestCluster implements AsyncDisposable {
   /** Returns undefined if the node does not respond. */
   async status(id: number): Promise<NodeStatus | undefined> {
     const { host, clientPort } = this.node(id).address;
-    using client = new RpcClient({
-      servers: [{ host, port: clientPort }],
-      timeoutMs: STATUS_TIMEOUT_MS,
-      oneShot: true,
-      token: this.statusToken,
-      ...this.#security?.credentials,
-    });
+    const options = { servers: [{ host, port: clientPort }], timeoutMs: STATUS_TIMEOUT_MS };
+    if (this.#security !== undefined) {
+      // A TLS handshake for every poll would starve the nodes on a busy host.
+      const client = this.#statusClients.get(id) ??
+        this.client({ ...options, timeoutMs: 5_000, attemptTimeoutMs: 5_000 });
+      this.#statusClients.set(id, client);
+      return await client.status().catch(() => undefined);
+    }
+    using client = new RpcClient({ ...options, oneShot: true, token: this.statusToken });
     try {
       return await client.status();
     } catch {
@@ -266,7 +269,7 @@ export class TestCluster implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.killAll();
-    for (const link of this.links) link.close();
+    for (const closable of [...this.links, ...this.#statusClients.values()]) closable.close();
     removeEventListener("unload", this.#killAllNow);
     await Deno.remove(this.directory, { recursive: true });
   }

@@ -8,7 +8,7 @@ Deno.test("getThrottleKey() groups vote rejections by node and reason, regardles
   assertNotEquals(getThrottleKey(rejection), getThrottleKey({ ...rejection, preVote: false }));
 });
 
-Deno.test("getThrottleKey() never throttles role changes", () => {
+Deno.test("getThrottleKey() throttles role changes only if they repeat a pre-vote in the same term", () => {
   const event = {
     kind: "role",
     from: "follower",
@@ -17,4 +17,8 @@ Deno.test("getThrottleKey() never throttles role changes", () => {
     reason: { code: "elected", text: "2 of 3 votes" },
   } as const;
   assertEquals(getThrottleKey(event), undefined);
+  const preVote = { ...event, to: "preCandidate" } as const;
+  assertNotEquals(getThrottleKey(preVote), undefined);
+  assertNotEquals(getThrottleKey(preVote), getThrottleKey({ ...preVote, term: 2 }));
+  assertEquals(getThrottleKey({ ...event, from: "preCandidate", to: "candidate" }), undefined);
 });

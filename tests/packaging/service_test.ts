@@ -34,7 +34,14 @@ async function runService({ isLinked = false } = {}): Promise<void> {
       `${temp}/cluster.toml`,
       `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\nhttp_port = ${httpPort}\n`,
     );
-    const here = command.replaceAll("/usr/local/lib/", `${temp}/`).replaceAll(
+    await Deno.mkdir(`${temp}/cgroups/db.slice/drafty.service`, { recursive: true });
+    await Deno.writeTextFile(`${temp}/cgroup`, "0::/db.slice/drafty.service\n");
+    await Deno.writeTextFile(`${temp}/cgroups/db.slice/memory.max`, "600000000\n");
+    await Deno.writeTextFile(`${temp}/cgroups/db.slice/drafty.service/memory.max`, "max\n");
+    const here = command.replace("/proc/self/cgroup", `${temp}/cgroup`).replaceAll(
+      "/sys/fs/cgroup",
+      `${temp}/cgroups`,
+    ).replaceAll("/usr/local/lib/", `${temp}/`).replaceAll(
       "/var/lib/drafty",
       `${temp}/data`,
     )
@@ -61,6 +68,7 @@ async function runService({ isLinked = false } = {}): Promise<void> {
     }
     node.kill("SIGTERM");
     assertEquals((await node.status).code, 0, await log);
+    assertMatch(await log, /has a memory limit of 600000000 B/);
   } finally {
     await Deno.remove(temp, { recursive: true });
   }

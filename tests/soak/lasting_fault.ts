@@ -42,15 +42,20 @@ export interface FaultResult {
   readonly lastLines: string;
 }
 
-/** Rejects if the fault has no effect, a process exits, or service does not resume. */
+/**
+ * Rejects if the fault has no effect, a process exits, or service does not resume.
+ *
+ * @param onBegun called once the fault is in place
+ */
 export async function runFault(
   deployment: Deployment,
   fault: Fault,
   durationMs: number,
+  onBegun = () => {},
 ): Promise<FaultResult> {
   await using cluster = deployment.createCluster();
   try {
-    return await measureFault(deployment, cluster, fault, durationMs);
+    return await measureFault(deployment, cluster, fault, durationMs, onBegun);
   } catch (cause) {
     throw new Error([cluster.lastLines(), ...cluster.unexpectedExits].join("\n"), { cause });
   }
@@ -71,6 +76,7 @@ async function measureFault(
   cluster: TestCluster,
   fault: Fault,
   durationMs: number,
+  onBegun: () => void,
 ): Promise<FaultResult> {
   await using stack = new AsyncDisposableStack();
   const nodeUsage = new Map(cluster.nodes.map((node) => [node, sampleNode(node)]));
@@ -82,7 +88,9 @@ async function measureFault(
   if (!fault.hasWrongCredentials) await clients.waitForSuccess();
   await transferLeadership(stack.use(cluster.client(PATIENT)), 1);
 
+  clients.resetErrors();
   await fault.begin?.(cluster, admin);
+  onBegun();
   const samplers = new Map<string, UsageSampler>();
   for (const [node, usage] of nodeUsage) {
     if (node.isRunning && !node.isPaused) samplers.set(`node ${node.id}`, usage);
@@ -164,6 +172,11 @@ class Clients implements AsyncDisposable {
   count(outcome: "operations" | "errors", activity?: string): number {
     return this.#progress.filter(({ name }) => name === (activity ?? name))
       .reduce((sum, progress) => sum + progress[outcome], 0);
+  }
+
+  /** On a busy host, an application may need several attempts to connect at first. */
+  resetErrors(): void {
+    for (const progress of this.#progress) progress.errors = 0;
   }
 
   fixCredentials(): void {

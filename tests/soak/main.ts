@@ -26,8 +26,6 @@ const STORAGE = { segmentBytes: 64 * 1024, snapshotAfterBytes: 128 * 1024 };
 const MAX_CYCLE_MS = 60_000;
 const SAMPLE_MS = 1_000;
 const PROGRESS_SAMPLES = 30;
-/** Starting all clusters at once could exceed their start-up timeouts. */
-const STAGGER_MS = 4_000;
 const COLUMNS = [
   "state",
   "process",
@@ -65,10 +63,15 @@ async function soakFaults(
   minutes: number,
 ): Promise<string[]> {
   console.log(`faults: ${minutes} min of ${names.join(", ")}`);
-  const outcomes = await Promise.allSettled(names.map(async (name, i) => {
-    await sleep(i * STAGGER_MS);
-    return await runFault(deployment, FAULTS[name]!, minutes * 60_000);
-  }));
+  const runs: Promise<FaultResult>[] = [];
+  // One at a time, because starting takes far more CPU time than running.
+  for (const name of names) {
+    const begun = Promise.withResolvers<void>();
+    const run = runFault(deployment, FAULTS[name]!, minutes * 60_000, begun.resolve);
+    runs.push(run);
+    await Promise.race([begun.promise.then(() => console.log(`${name} has begun`)), run.catch(() => {})]);
+  }
+  const outcomes = await Promise.allSettled(runs);
   const rows = [COLUMNS, COLUMNS.map(() => "---")];
   const problems = outcomes.flatMap((outcome, i) => {
     if (outcome.status === "rejected") return `${names[i]}: ${Deno.inspect(outcome.reason)}`;

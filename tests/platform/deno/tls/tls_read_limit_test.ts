@@ -72,3 +72,13 @@ slowTest("failed handshakes do not leak sockets", async () => {
   assertEquals(failed, 20);
   assertLess(kept, failed / 2); // V8 may hold the last ones
 });
+
+slowTest("refused and aborted dials do not leak sockets", async () => {
+  const { stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["run", "-A", "--quiet", "--v8-flags=--expose-gc", import.meta.resolve("../failed_dials.ts")],
+    stderr: "inherit",
+  }).output();
+  const retainedBytes = Object.entries<number>(JSON.parse(new TextDecoder().decode(stdout)));
+  assertEquals(retainedBytes.length, 4);
+  assertEquals(retainedBytes.filter(([, bytes]) => bytes > 3_000), []); // a leaked socket retains 9 kB
+});
