@@ -10,6 +10,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, connect } from "../../src/client/public.ts";
 
 const PAUSE_MS = 500;
+/** Like a supervisor that restarts an application whose `connect()` has failed. */
+const RECONNECT_MS = 3_000;
 const [servers = "", credentialsPath = ""] = process.argv.slice(2);
 const readCredentials = () => JSON.parse(readFileSync(credentialsPath, "utf8"));
 const name = `application-${process.pid}`;
@@ -19,7 +21,8 @@ let connecting: Promise<Client> | undefined;
 
 function getClient(): Promise<Client> {
   const { token } = readCredentials();
-  return connecting ??= connect(servers, { token, tls: () => readCredentials().tls }).catch((error) => {
+  return connecting ??= connect(servers, { token, tls: () => readCredentials().tls }).catch(async (error) => {
+    await sleep(RECONNECT_MS);
     connecting = undefined;
     throw error;
   });

@@ -77,11 +77,16 @@ export class Application implements AsyncDisposable {
 }
 
 const PER_SECOND = 0.5;
+const CHURN_RATIO = 0.1;
 /** Long enough for a handshake between two processes on an overloaded host. */
 const TIMEOUT_MS = 20_000;
 
-/** Calls every node over every HTTP API, each time on a new connection, as a script in a retry loop would. */
-export function createHttpWorkloads(cluster: TestCluster, getCredentials: () => Credentials): Workload[] {
+/** Calls every node over every HTTP API, and reconnects after every failure and some successes. */
+export function createHttpWorkloads(
+  cluster: TestCluster,
+  getCredentials: () => Credentials,
+  stopped: AbortSignal,
+): Workload[] {
   const calls: Record<string, (node: Connections, key: string) => Promise<unknown>> = {
     "JSON API": (node, key) => {
       const signal = AbortSignal.timeout(TIMEOUT_MS);
@@ -100,11 +105,24 @@ export function createHttpWorkloads(cluster: TestCluster, getCredentials: () => 
     },
   };
   return cluster.nodes.flatMap(({ id, address }) =>
-    Object.entries(calls).map(([api, operation]) =>
-      new Workload(`${api} at node ${id}`, PER_SECOND, async () => {
-        await using node = new Connections(address, getCredentials());
-        await operation(node, crypto.randomUUID());
-      })
-    )
+    Object.entries(calls).map(([api, operation]) => {
+      let node: Connections | undefined;
+      const disconnect = async () => {
+        const old = node;
+        node = undefined;
+        await old?.[Symbol.asyncDispose]();
+      };
+      stopped.addEventListener("abort", disconnect);
+      return new Workload(`${api} at node ${id}`, PER_SECOND, async () => {
+        if (node !== undefined && Math.random() < CHURN_RATIO) await disconnect();
+        if (stopped.aborted) return;
+        try {
+          await operation(node ??= new Connections(address, getCredentials()), crypto.randomUUID());
+        } catch (error) {
+          await disconnect();
+          throw error;
+        }
+      });
+    })
   );
 }

@@ -153,7 +153,7 @@ class Clients implements AsyncDisposable {
     for (const [name, credentials] of Object.entries(variants)) {
       this.applications.set(`app (${name})`, new Application(deployment, cluster, "Deno", credentials));
       const getCredentials = () => this.#isFixed ? deployment.credentials : credentials;
-      for (const workload of createHttpWorkloads(cluster, getCredentials)) {
+      for (const workload of createHttpWorkloads(cluster, getCredentials, this.#stopped.signal)) {
         this.#progress.push(workload);
         this.#running.push(workload.run(1 / Object.keys(variants).length, this.#stopped.signal));
       }
