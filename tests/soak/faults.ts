@@ -7,7 +7,7 @@ import { assert } from "@std/assert";
 import { type Client, QuotaExceededError } from "../../src/client/public.ts";
 import type { TestCluster } from "../chaos/cluster.ts";
 import type { NodeProcess } from "../chaos/node_process.ts";
-import { eventually, sleep, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
 
 export interface Fault {
   /** Whether applications can write while it lasts. */
@@ -53,7 +53,11 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       await fill(50_000);
       await fill(1_000);
       // Takes the space that the clients' expiring keys free, which they would otherwise keep reusing.
-      for (let round = 0; round < 50; round++) await Promise.all([fill(0), sleep(100)]);
+      await eventually("the clients' keys to expire", WAIT_TIMEOUT_MS, async () => {
+        for (let round = 0; round < 100; round++) await Promise.all([fill(0), fill(0), fill(0)]);
+        const left = await Promise.all(["application-", "keys/"].map((prefix) => admin.count({ prefix })));
+        return left.every((count) => count === 0);
+      });
     },
     async end(_, admin) {
       for (let count = 0; count < 20; count++) await admin.delete(`ballast/${count}`);
