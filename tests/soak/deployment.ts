@@ -16,6 +16,7 @@ import { draftyCommand } from "../chaos/node_process.ts";
 import { PROGRAM_PATH } from "../chaos/program.ts";
 
 const CLUSTER = "soak";
+const VARIABLE = "DRAFTY_SOAK_DIRECTORY";
 const FLAGS = ["--no-config", ...PERMISSIONS, V8_FLAGS];
 
 export interface Credentials {
@@ -30,9 +31,7 @@ export class Deployment implements Disposable {
     readonly credentials: Credentials,
     /** A wrong token, a client certificate from another CA, and the wrong CA for the nodes' certificates. */
     readonly wrongCredentials: Readonly<Record<string, Credentials>>,
-  ) {
-    addEventListener("unload", this.#remove);
-  }
+  ) {}
 
   static async create(): Promise<Deployment> {
     const directory = Deno.makeTempDirSync({ prefix: "drafty-soak-" });
@@ -55,11 +54,13 @@ export class Deployment implements Disposable {
     // The first process to run a script fills Deno's caches, and would keep 65 MB more than the others.
     await draftyCommand(["help"], `${directory}/drafty.js`, FLAGS).output();
     const foreign = await issue(foreignCa, { cluster: CLUSTER, client: "admin" }, [], validity);
-    return new Deployment(directory, { tls: { ca: ca.cert }, token }, {
+    const deployment = new Deployment(directory, { tls: { ca: ca.cert }, token }, {
       "wrong token": { tls: { ca: ca.cert }, token: newToken() },
       "wrong certificate": { tls: { ca: ca.cert, ...foreign } },
       "wrong CA": { tls: { ca: foreignCa.cert }, token },
     });
+    addEventListener("unload", deployment.#remove);
+    return deployment;
   }
 
   /** Configures three nodes without starting them. */
@@ -76,10 +77,24 @@ export class Deployment implements Disposable {
     return cluster;
   }
 
-  /** Deno's KV client takes its credentials only from the environment. Call this before the first `fetch`. */
-  exportKvCredentials(): void {
-    Deno.env.set("DENO_CERT", `${this.directory}/ca.pem`);
-    Deno.env.set("DENO_KV_ACCESS_TOKEN", this.credentials.token!);
+  /**
+   * The environment for a process that uses Deno's KV client, which takes its CA only from a variable that is read at
+   * startup. That process calls {@linkcode Deployment.inherit}.
+   */
+  get environment(): Record<string, string> {
+    return {
+      DENO_CERT: `${this.directory}/ca.pem`,
+      DENO_KV_ACCESS_TOKEN: this.credentials.token!,
+      [VARIABLE]: this.directory,
+    };
+  }
+
+  /** Returns the parent process's deployment, if it passed one. The parent removes the files. */
+  static inherit(): Deployment | undefined {
+    const directory = Deno.env.get(VARIABLE);
+    if (directory === undefined) return undefined;
+    const tls = { ca: Deno.readTextFileSync(`${directory}/ca.pem`) };
+    return new Deployment(directory, { tls, token: Deno.env.get("DENO_KV_ACCESS_TOKEN")! }, {});
   }
 
   [Symbol.dispose](): void {

@@ -222,16 +222,26 @@ if (
   Deno.exit(help ? 0 : 2);
 }
 exitOnSignals();
-console.log(CRITERION);
 // Unload handlers kill the nodes and remove the files.
-const deployment = await Deployment.create();
-deployment.exportKvCredentials();
-if (hasTraffic) {
-  const cluster = deployment.createCluster(STORAGE);
-  await soakTraffic(cluster, deployment.credentials, Number(minutes), Number(rate)).catch((error) => {
+const inherited = Deployment.inherit();
+if (inherited !== undefined) {
+  const cluster = inherited.createCluster(STORAGE);
+  await soakTraffic(cluster, inherited.credentials, Number(minutes), Number(rate)).catch((error) => {
     console.error([cluster.lastLines(), ...cluster.unexpectedExits, "FAILED:"].join("\n"), error);
     Deno.exit(1);
   });
+  Deno.exit(0);
+}
+console.log(CRITERION);
+const deployment = await Deployment.create();
+if (hasTraffic) {
+  const args = ["run", "--allow-all", import.meta.url, ...Deno.args];
+  const child = new Deno.Command(Deno.execPath(), { args, env: deployment.environment }).spawn();
+  const stop = () => child.kill("SIGTERM");
+  addEventListener("unload", stop);
+  const { success } = await child.status;
+  removeEventListener("unload", stop);
+  if (!success) Deno.exit(1);
 }
 if (chosen.size > 0) {
   const problems = await soakFaults(deployment, [...chosen], Number(minutes));

@@ -1,4 +1,5 @@
 import { assertEquals, assertMatch } from "@std/assert";
+import { fileURLToPath } from "node:url";
 import { findCgroupLimits } from "../../../src/platform/deno/host_info.ts";
 import { slowTest } from "../../../tools/slow.ts";
 
@@ -69,6 +70,8 @@ slowTest(
         args: [
           "run",
           "--no-prompt",
+          "--config",
+          fileURLToPath(import.meta.resolve("../../../deno.json")),
           "--allow-env=DRAFTY_*",
           `data:text/javascript,${encodeURIComponent(program)}`,
         ],
