@@ -57,8 +57,7 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
   registerNativeCrc32((await import("node:zlib")).crc32);
   const log = options.log ?? createLineLog();
   const nodeLog: Log = (message, details) => log(`node ${options.node} ${message}`, details);
-  const processLimits = getProcessLimits();
-  nodeLog(processLimits.memoryMessage, { level: "info", fields: { event: "memory_limit" } });
+  nodeLog(getProcessLimits().memoryMessage, { level: "info", fields: { event: "memory_limit" } });
   const tls = await createTlsTransport(options, nodeLog);
   const platform = new DenoPlatform(tls?.dial);
   const exit = Promise.withResolvers<NodeExit>();
@@ -104,8 +103,8 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
       addresses: known,
       hostInfo: monitor.sample,
       rates: () => toRateReports(metrics.recent),
-      hostMemoryBytes: processLimits.memoryBytes,
-      openFileLimit: processLimits.openFiles,
+      hostMemoryBytes: getProcessLimits().memoryBytes,
+      openFileLimit: getProcessLimits().openFiles,
       residentBytes: () => Deno.memoryUsage().rss,
       stopTimeoutMs: 20_000, // enough for fsyncs that take seconds, and less than the 30 s that Kubernetes allows
       onExit: (exited) => {
