@@ -19,12 +19,16 @@ export interface Fault {
   /** Called before the nodes start. */
   prepare?(cluster: TestCluster): void;
   begin?(cluster: TestCluster, admin: Client): Promise<unknown> | void;
+  /** Called several times a second while it lasts. */
+  sustain?(admin: Client): Promise<void>;
   /** Removes the cause, and nothing else: recovery is up to the nodes and clients. */
   end?(cluster: TestCluster, admin: Client): Promise<unknown> | void;
 }
 
 const DISK_BYTES = 128 * 2 ** 20;
 const QUOTA_BYTES = 4_000_000;
+/** Deleted to end the fault. */
+const RESERVE_KEYS = 20;
 
 export const FAULTS: Readonly<Record<string, Fault>> = {
   "refusing-peer": stopNodes([3], { isWritable: true }),
@@ -42,25 +46,13 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
       for (const node of cluster.nodes) node.wrapper = ["env", `DRAFTY_STORAGE_QUOTA_BYTES=${QUOTA_BYTES}`];
     },
     async begin(_, admin) {
-      let count = 0;
-      const fill = async (bytes: number) => {
-        try {
-          for (;;) await admin.put(`ballast/${count++}`, new Uint8Array(bytes));
-        } catch (error) {
-          if (!(error instanceof QuotaExceededError)) throw error;
-        }
-      };
-      await fill(50_000);
-      await fill(1_000);
-      // Takes the space that the clients' expiring keys free, which they would otherwise keep reusing.
-      await eventually("the clients' keys to expire", WAIT_TIMEOUT_MS, async () => {
-        for (let round = 0; round < 100; round++) await Promise.all([fill(0), fill(0), fill(0)]);
-        const left = await Promise.all(["application-", "keys/"].map((prefix) => admin.count({ prefix })));
-        return left.every((count) => count === 0);
-      });
+      for (let i = 0; i < RESERVE_KEYS; i++) await admin.put(`reserve/${i}`, new Uint8Array(50_000));
+      for (const bytes of [50_000, 1_000, 0]) await fillQuota(admin, bytes);
     },
+    // Takes the space that expiring keys and leases free, which the clients would otherwise keep reusing.
+    sustain: (admin) => fillQuota(admin, 0),
     async end(_, admin) {
-      for (let count = 0; count < 20; count++) await admin.delete(`ballast/${count}`);
+      for (let i = 0; i < RESERVE_KEYS; i++) await admin.delete(`reserve/${i}`);
     },
   },
   "wrong-credentials": { isWritable: false, hasWrongCredentials: true },
@@ -101,6 +93,14 @@ function fillDisks(ids: readonly number[], traits: Fault): Fault {
       for (const id of ids) Deno.removeSync(ballastPath(cluster, cluster.node(id)));
     },
   };
+}
+
+async function fillQuota(admin: Client, valueBytes: number): Promise<void> {
+  try {
+    for (;;) await admin.put(`ballast/${crypto.randomUUID().slice(0, 8)}`, new Uint8Array(valueBytes));
+  } catch (error) {
+    if (!(error instanceof QuotaExceededError)) throw error;
+  }
 }
 
 async function fillDisk(path: string): Promise<void> {

@@ -24,6 +24,7 @@ import {
   type UsageSampler,
   WARM_UP_PERIODS,
 } from "./usage.ts";
+import { Workload } from "./workload.ts";
 
 const SAMPLE_MS = 1_000;
 const PATIENT = { timeoutMs: WAIT_TIMEOUT_MS, attemptTimeoutMs: 5_000 };
@@ -91,6 +92,9 @@ async function measureFault(
   clients.resetErrors();
   await fault.begin?.(cluster, admin);
   onBegun();
+  const ended = stack.adopt(new AbortController(), (controller) => controller.abort());
+  const sustaining = fault.sustain &&
+    new Workload("sustain", 7, () => fault.sustain!(admin)).run(1, ended.signal);
   const samplers = new Map<string, UsageSampler>();
   for (const [node, usage] of nodeUsage) {
     if (node.isRunning && !node.isPaused) samplers.set(`node ${node.id}`, usage);
@@ -116,6 +120,8 @@ async function measureFault(
   const [succeeded, failed] = [clients.count("operations") - operations, clients.count("errors") - errors];
   const lastLines = cluster.lastLines();
 
+  ended.abort();
+  await sustaining;
   await fault.end?.(cluster, admin);
   clients.fixCredentials();
   const endMs = performance.now();
