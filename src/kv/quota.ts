@@ -86,7 +86,8 @@ function formatTooManyFailures(reader: ByteReader): string {
   const queue = JSON.stringify(name) + (database && ` in database ${JSON.stringify(database)}`);
   return `queue ${queue} accepts no new messages: its failed messages use ${failedBytes} B, and their share of the ` +
     `storage quota is ${maxBytes} B; fix the cause and retry them with retryAll(), or purge unneeded ones with ` +
-    'purge({ state: "failed" }); the dashboard and the CLI can do both (docs/guides/queues.md#failed-messages)';
+    'purge({ state: "failed" }); or use the dashboard, drafty queue retry QUEUE --all or drafty queue purge QUEUE ' +
+    "--state failed (docs/guides/queues.md#failed-messages)";
 }
 
 function formatStoreFull(reader: ByteReader): string {
@@ -94,7 +95,7 @@ function formatStoreFull(reader: ByteReader): string {
   const compactableBytes = reader.varint();
   const fix = compactableBytes >= growthBytes
     ? `old revisions use ${compactableBytes} B, so compact history that you no longer need (docs/guides/history.md)`
-    : "delete keys that you no longer need";
+    : "delete keys or queue messages that you no longer need";
   return `storage quota exceeded: ${usedBytes} B of ${quotaBytes} B are used and the write needs ` +
     `${growthBytes} B more; ${fix}, or raise storage.quota_bytes on every voter`;
 }

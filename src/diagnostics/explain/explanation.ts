@@ -128,7 +128,7 @@ function explainQuota({ usedBytes = 0, quotaBytes = Infinity }: NodeReport): str
   if (percent < QUOTA_WARNING_PERCENT) return [];
   return [
     `the store uses ${percent}% of its storage quota (${usedBytes} of ${quotaBytes} B), and writes that exceed it are ` +
-    "rejected: delete keys that you no longer need, or raise storage.quota_bytes on every voter",
+    "rejected: delete keys or queue messages that you no longer need, or raise storage.quota_bytes on every voter",
   ];
 }
 

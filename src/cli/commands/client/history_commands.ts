@@ -24,7 +24,9 @@ export const HISTORY_COMMANDS: readonly ClientCommand[] = [
       },
       DATABASE,
     ],
-    details: `Omitted limits keep their values, and 0 turns a limit off.
+    details:
+      `Omitted limits keep their values, and 0 turns a limit off. The size limit spares the last ten minutes.
+Unless it is 0, the oldest values are also compacted whenever writes need their space.
 
 Each transaction that changes the database then gets the next revision, an integer. get --at, list --at and
 watch --after take a revision or a 20-digit version.`,
