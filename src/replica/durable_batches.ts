@@ -24,6 +24,8 @@ const MAX_MERGED_BYTES = 1024 * 1024;
 export const MAX_UNWRITTEN_BYTES = 32 * 1024 * 1024;
 /** A disk counts as slow only if this many writes in a row were. */
 const LATENCY_SAMPLES = 3;
+/** When the storage is told of a pause. That takes an fsync, which a write should rarely have to wait for. */
+const IDLE = { afterMs: 500, afterFsyncs: 10 };
 
 export interface DurableBatchesOptions {
   readonly storage: DurableStorage;
@@ -50,6 +52,7 @@ export class DurableBatches {
   readonly #durationsMs: number[] = [0];
   #latencyMs = 0;
   #retryMs = -Infinity;
+  #idleMs = Infinity;
   #writeBlock: WriteBlock = "none";
 
   constructor(options: DurableBatchesOptions) {
@@ -109,13 +112,20 @@ export class DurableBatches {
 
   /** Schedules a write of the queued batches, ahead of any exclusive task that is added later. */
   write(): void {
-    if (this.#queue.length === 0 || this.#isScheduled) return;
+    if (this.#queue.length === 0) return this.#maybeRecordIdle();
+    if (this.#isScheduled) return;
     const nowMs = this.#options.now();
     if (this.isBlocked && nowMs < this.#retryMs) return;
     this.#isScheduled = true;
-    this.#retryMs = Infinity;
+    this.#retryMs = this.#idleMs = Infinity;
     if (this.#pendingWrites++ === 0) this.#progressMs = nowMs;
     this.#options.run(timeSlowestCall(this.#writeQueued(), this.#options.now), this.#onWritten);
+  }
+
+  #maybeRecordIdle(): void {
+    if (this.#idleMs === Infinity || this.#options.now() < this.#idleMs) return;
+    this.#idleMs = Infinity;
+    this.#options.run(this.#options.storage.recordIdle());
   }
 
   *#writeQueued(): DiskTask<WriteResult> {
@@ -153,6 +163,9 @@ export class DurableBatches {
     if (sequence === undefined) return;
     if (this.#durationsMs.push(durationMs) > LATENCY_SAMPLES) this.#durationsMs.shift();
     this.#latencyMs = Math.min(...this.#durationsMs);
+    if (this.#pendingWrites === 0) {
+      this.#idleMs = now() + Math.max(IDLE.afterMs, IDLE.afterFsyncs * durationMs);
+    }
     onDurable(sequence);
     // A task of its own, so that it overlaps with the acknowledgement's round trip.
     run(storage.preallocate());

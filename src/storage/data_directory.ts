@@ -124,6 +124,10 @@ export class DataDirectory implements DurableStorage {
     return this.#log.preallocate();
   }
 
+  recordIdle(): DiskTask {
+    return this.#log.recordIdle();
+  }
+
   readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
     return this.#log.readEntries(after, upTo);
   }

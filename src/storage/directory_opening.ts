@@ -1,8 +1,8 @@
 /**
  * Recovers a locked data directory: verifies its owner, loads its contents and finds where the log resumes.
  *
- * Appending resumes in the last segment only if its end is known to be durable. After a crash, a new segment takes
- * over the last batch and leaves any torn tail behind, in a single atomic rename. A damaged or copied directory is
+ * An intact directory is cleaned up: obsolete files are removed and a torn tail is truncated. Unless the last batch is
+ * known to be durable, a new segment takes it over, in a single atomic rename. A damaged or copied directory is
  * left untouched until the first batch does so.
  *
  * Copied or restored files are detected by two attributes that no tool can set: the lock file's inode and the
@@ -114,8 +114,7 @@ export function openDirectory(
   const isTrusted = diskState !== "damaged" && diskState !== "restored" && copied === undefined;
   // Another fsync would prove nothing. The lock file records those that succeeded.
   const isSynced = log.tail === undefined || log.tail === lock.tails?.synced;
-  const mustRotate = !isTrusted || !isSynced || log.end === undefined ||
-    log.end.endBytes < log.end.segment.sizeBytes;
+  const mustRotate = !isTrusted || !isSynced || log.end === undefined;
   const isInUse = isTrusted && log.end !== undefined;
   const garbage = findObsoleteFiles(scan, log, restored.info);
   const tail = copied === undefined && damage === undefined ? log.tail : undefined;
@@ -154,8 +153,7 @@ export function openDirectory(
       const last = log.end?.segment.sequence;
       if (last !== undefined && last !== lock.lastSegment) runSync(guard.attempt(lock.recordSegment(last)));
     }
-    const isBlocked = isTrusted && mustRotate && !runSync(writeAheadLog.tryStartSegment());
-    needsPersist = isBlocked && !isSynced;
+    if (isTrusted) needsPersist = !runSync(writeAheadLog.resume()) && !isSynced;
   } catch (error) {
     writeAheadLog.close(); // the disk has failed, so this writes nothing
     throw error;

@@ -3,7 +3,7 @@ import { assert, assertEquals, assertLess } from "@std/assert";
 import { DurableBatches, MAX_UNWRITTEN_BYTES } from "../../src/replica/durable_batches.ts";
 import { appendRequest, command } from "../raft/messages.ts";
 import { runSync } from "../../src/storage/mod.ts";
-import { createStubStorage } from "./stub_storage.ts";
+import { createStubStorage, task } from "./stub_storage.ts";
 import { Fixture } from "./fixture.ts";
 
 function leaderWithPausedDisk(voters = [1, 2, 3]): Fixture {
@@ -123,6 +123,26 @@ Deno.test("batches that share an fsync persist the latest term and vote, whichev
     );
     batches.write();
     assertEquals(written, [vote, hardStates.length]);
+  }
+});
+
+Deno.test("the storage is told of each pause once, and later if its disk is slow", () => {
+  for (const [syncMs, expectedMs] of [[0, 500], [200, 2_200]] as const) {
+    let nowMs = 0;
+    const idleMs: number[] = [];
+    const batches = new DurableBatches({
+      storage: {
+        ...createStubStorage({ sync: () => nowMs += syncMs }),
+        recordIdle: () => task(() => void idleMs.push(nowMs)),
+      },
+      run: (task, onDone) => (onDone ?? (() => {}))(runSync(task)),
+      now: () => nowMs,
+      emit() {},
+      onDurable() {},
+    });
+    batches.push({ sequence: 1, hardState: undefined, entries: [command(1, 1)] });
+    for (; nowMs < 5_000; nowMs += 100) batches.write();
+    assertEquals(idleMs, [expectedMs]);
   }
 });
 

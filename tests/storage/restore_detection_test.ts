@@ -1,6 +1,7 @@
-import { assert, assertEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertThrows, fail } from "@std/assert";
 import type { SimDisk } from "../../src/platform/virtual/disk.ts";
 import { restoreFiles, saveDirectory } from "../../src/sim/faults/directories.ts";
+import { type CallDisk, invoke, runInBackground } from "../../src/storage/disk_task.ts";
 import { StorageBlockedError } from "../../src/storage/errors.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { appendAndSync, Crash, createDisk, entry, open, persist } from "./log_fixture.ts";
@@ -30,6 +31,7 @@ function exerciseLog(disk: SimDisk): void {
   const { storage: recovered } = open(disk);
   appendAndSync(recovered, persist(undefined, entry(4, 3, 10)));
   recovered.preallocate();
+  recovered.recordIdle();
   disk.killProcess();
   open(disk).storage.close();
 }
@@ -124,6 +126,45 @@ slowTest("kill -9 at any step, after a stall at any step, does not look like a r
     }
   }
 });
+
+for (const before of ["a pause", "a restart"]) {
+  Deno.test(`a power failure that keeps only the ctimes of a write after ${before} does not look like a restore`, () => {
+    let nowMs = 1_000;
+    const disk = createDisk(0, {}, () => nowMs);
+    const path = `d/${segmentName(1)}`;
+    // The simulated disk writes the lock file back at once, but Linux can wait for half a minute.
+    let durableLock = new Uint8Array() as Uint8Array;
+    const lock = disk.lock.bind(disk);
+    disk.lock = (directory) => {
+      const held = lock(directory);
+      const recordTails = held.recordTails.bind(held);
+      held.recordTails = function* (tails, durable) {
+        yield* recordTails(tails, durable);
+        if (durable) durableLock = disk.read("d/lock");
+      };
+      return held;
+    };
+    let { storage, directory } = open(disk);
+    appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
+    storage.preallocate();
+    if (before === "a pause") storage.recordIdle();
+    else storage.close();
+    nowMs += 10_000;
+    if (before === "a restart") ({ storage, directory } = open(disk));
+    const durableLog = disk.read(path);
+    storage.append(persist(undefined, entry(2, 3, 10)));
+    // Starts the calls that run beside the fsync, which never completes.
+    const call: CallDisk = (call, onResult) => call.method !== "sync" && onResult(invoke(call));
+    runInBackground(directory.sync(), call, () => fail(), () => fail());
+    disk.killProcess();
+    for (const [file, bytes] of [[path, durableLog], ["d/lock", durableLock]] as const) {
+      nowMs = disk.changedMsOf(file);
+      disk.replaceFile(file, bytes);
+    }
+    nowMs += 60_000;
+    assertEquals(open(disk).storage.report.copied, undefined);
+  });
+}
 
 for (const restored of ["all files", "only the log"]) {
   for (const when of ["after kill -9", "after a clean stop", "before a clean stop"]) {

@@ -4,6 +4,7 @@
  * @module
  */
 import { lastIndexOf } from "../../raft/mod.ts";
+import { NO_POSITION, recoverLog, scanDirectory } from "../../storage/mod.ts";
 import type { Mutant } from "../mutant.ts";
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
@@ -64,7 +65,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
         const lock = disk.lock.bind(disk);
         disk.lock = (path) => {
           const held = lock(path);
-          return Object.assign(held, { tails: held.tails && { ...held.tails, synced: held.tails.written } });
+          const { tail } = recoverLog(disk, path, scanDirectory(disk, path).segments, NO_POSITION, false);
+          return Object.assign(held, { tails: { ...held.tails, synced: tail } });
         };
       },
     }),

@@ -15,7 +15,13 @@ import type { EntriesRead } from "../durable_storage.ts";
 import { EntryOffsets } from "./entry_offsets.ts";
 import { StorageBlockedError } from "../errors.ts";
 import { FILE_HEADER_BYTES, type FileOwner } from "../file_header.ts";
-import type { AppendFile, DirectoryLock, FileSystem } from "../file_system.ts";
+import {
+  type AppendFile,
+  type DirectoryLock,
+  type FileSystem,
+  FileSystemError,
+  isShortage,
+} from "../file_system.ts";
 import { FileWatch } from "../file_watch.ts";
 import type { LastBatch } from "./log_content.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
@@ -53,7 +59,7 @@ export interface OpenSegment {
   readonly file: AppendFile;
   readonly sequence: number;
   readonly firstIndex: number;
-  /** The valid length. If the file is longer, a new segment must follow. */
+  /** The valid length. The file may be longer. */
   readonly endBytes: number;
   readonly crc: number;
   readonly isSealed: boolean;
@@ -102,6 +108,8 @@ export class WriteAheadLog {
   /** The size of the batches that shared the last fsync. */
   #commitBytes = 0;
   #markedMs = 0;
+  /** Whether the last mark is too much later than the one before for that one to account for its ctime. */
+  #followsPause = false;
   #lastBatch: LastBatch | undefined;
   #tail: number | undefined;
   #syncedTail: number | undefined;
@@ -191,11 +199,35 @@ export class WriteAheadLog {
   *sync(): DiskTask {
     this.#requireUsable();
     if (this.#current === undefined || this.#syncedBytes === this.#endBytes) return;
-    // Announcing the next batch now keeps the lock file out of that batch's latency.
-    yield* concurrently(this.#settings.guard.attempt(io(this.#current.file, "sync")), this.#announceBatch());
+    const fsync = this.#settings.guard.attempt(io(this.#current.file, "sync"));
+    // Announcing the next batch meanwhile keeps the lock file out of the commit's latency. After a pause, the lock file
+    // must stay untouched until the batch is durable (`recordIdle`).
+    yield* this.#followsPause ? fsync : concurrently(fsync, this.#announceBatch());
     this.#commitBytes = this.#endBytes - this.#syncedBytes;
     this.#syncedBytes = this.#endBytes;
     this.#syncedTail = this.#tail;
+    yield* this.#announceBatch();
+  }
+
+  /**
+   * Makes the next batch's announcement durable. A power failure can keep that batch's ctime but lose its data, and
+   * after a pause, no earlier mark accounts for that ctime.
+   */
+  *recordIdle(): DiskTask {
+    if (!this.#mustRotate) yield* this.#recordTails(this.#crc, true);
+  }
+
+  /**
+   * Makes a recovered log ready for appends. Returns false if the disk is too full to make the last batch durable;
+   * the next batch then does.
+   */
+  *resume(): DiskTask<boolean> {
+    const file = this.#current?.file;
+    // Unused space may be part of a failed fsync too. Releasing it first makes room for the copy.
+    if (file !== undefined && file.sizeBytes > this.#endBytes) {
+      yield* this.#settings.guard.attempt(this.#truncateToEnd(file));
+    }
+    return !this.#mustRotate || (yield* this.#tryStartSegment());
   }
 
   /**
@@ -242,25 +274,14 @@ export class WriteAheadLog {
     this.#last = position;
     this.#mustRotate = true;
     // A rejoining node must wait for its new hard state; see `append`.
-    if (!this.#mustRejoin) yield* this.tryStartSegment();
+    if (!this.#mustRejoin) yield* this.#tryStartSegment();
   }
 
   /** Starts a new segment, unless the active one has no entries or writes are blocked. Returns the last index. */
   *rotate(): DiskTask<number> {
     const hasEntries = (this.#current?.firstIndex ?? Infinity) <= this.#last.index;
-    if (hasEntries && !this.#mustRotate) yield* this.tryStartSegment();
+    if (hasEntries && !this.#mustRotate) yield* this.#tryStartSegment();
     return this.#last.index;
-  }
-
-  /** Starts a new segment. Returns false if writes are blocked. */
-  *tryStartSegment(): DiskTask<boolean> {
-    try {
-      yield* this.#startSegment(this.#hardState);
-      return true;
-    } catch (error) {
-      if (!(error instanceof StorageBlockedError)) throw error;
-      return false;
-    }
   }
 
   /**
@@ -326,8 +347,8 @@ export class WriteAheadLog {
     );
   }
 
-  *#announceBatch(): DiskTask {
-    if (this.#settings.lock.tails?.pending !== this.#crc) yield* this.#recordTails(this.#crc);
+  *#announceBatch(durable = false): DiskTask {
+    if (this.#settings.lock.tails?.pending !== this.#crc) yield* this.#recordTails(this.#crc, durable);
   }
 
   /**
@@ -343,7 +364,9 @@ export class WriteAheadLog {
   }
 
   #mark(): Mark {
-    this.#markedMs = this.#settings.fileSystem.nowMs();
+    const nowMs = this.#settings.fileSystem.nowMs();
+    this.#followsPause = nowMs - this.#markedMs > CTIME_TOLERANCE_MS;
+    this.#markedMs = nowMs;
     return { commitIndex: Math.min(this.#commitIndex, this.#last.index), writtenMs: this.#markedMs };
   }
 
@@ -363,7 +386,7 @@ export class WriteAheadLog {
   }
 
   *#writeBatch({ hardState, entries }: Omit<Persist, "sequence">): DiskTask {
-    yield* this.#announceBatch();
+    yield* this.#announceBatch(this.#sinceMarkMs > CTIME_TOLERANCE_MS);
     const writer = this.#writer;
     writer.reset();
     let crc = this.#format.writeMark(writer, this.#nextPosition(this.#crc), this.#mark());
@@ -417,14 +440,31 @@ export class WriteAheadLog {
 
   /** Durably removes what follows the last record, and records that no change is in progress. */
   *#truncateToEnd(file: AppendFile): DiskTask {
-    yield* io(file, "truncate", this.#endBytes);
     // No mark accounts for the truncation's ctime.
     yield* this.#recordTails(this.#crc, true);
+    try {
+      yield* io(file, "truncate", this.#endBytes);
+    } catch (error) {
+      if (!(error instanceof FileSystemError && isShortage(error.code))) throw error;
+      // On a copy-on-write file system, even this needs space. The next segment's header can end this one instead.
+      this.#mustRotate = true;
+    }
     // The truncation must be durable before the range is rewritten, or a crash could mix old and new bytes.
     yield* io(file, "sync");
     this.#syncedBytes = this.#endBytes;
-    this.#syncedTail = this.#tail;
-    yield* this.#recordTails(undefined);
+    if (this.#lastBatch === undefined) this.#syncedTail = this.#tail;
+    if (!this.#mustRotate) yield* this.#recordTails(undefined);
+  }
+
+  /** Starts a new segment. Returns false if writes are blocked. */
+  *#tryStartSegment(): DiskTask<boolean> {
+    try {
+      yield* this.#startSegment(this.#hardState);
+      return true;
+    } catch (error) {
+      if (!(error instanceof StorageBlockedError)) throw error;
+      return false;
+    }
   }
 
   /**

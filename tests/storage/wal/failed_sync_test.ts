@@ -82,6 +82,35 @@ Deno.test("a node that was killed while its disk was full needs no space to rest
   assertEquals(open(disk).storage.recovered.needsPersist, undefined);
 });
 
+Deno.test("a node that is killed on a full disk reuses its preallocated space", () => {
+  const disk = createDisk();
+  const { storage } = open(disk, { segmentBytes: 1e6 });
+  appendAndSync(storage, persist(VOTE, entry(1, 1, 600)));
+  storage.preallocate();
+  disk.capacityBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, 0);
+  disk.killProcess();
+  const { storage: again } = open(disk);
+  assertEquals(again.recovered.needsPersist, undefined);
+  appendAndSync(again, persist(LAST_VOTE, entry(2, 2, 600)));
+});
+
+Deno.test("a full disk that cannot even truncate blocks writes only until there is space", () => {
+  const disk = createDisk();
+  const { storage } = open(disk);
+  appendAndSync(storage, persist(VOTE, entry(1, 1, 600)));
+  disk.capacityBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, 900);
+  disk.beforeOperation = (operation, path) => {
+    if (operation === "truncate") throw new FileSystemError("noSpace", operation, path, "as on btrfs");
+  };
+  const failed = persist(undefined, entry(2, 1, 600), entry(3, 1, 600));
+  for (const _ of [1, 2]) assertThrows(() => storage.append(failed), StorageBlockedError);
+  disk.capacityBytes = Infinity;
+  appendAndSync(storage, persist(LAST_VOTE, entry(2, 2)));
+  disk.crash();
+  const { recovered } = open(disk).storage;
+  assertEquals([recovered.diskState, recovered.entries], ["intact", [entry(1, 1, 600), entry(2, 2)]]);
+});
+
 Deno.test("repeated starts without a write leave no segments behind", () => {
   const disk = failLastBatch();
   for (let start = 0; start < 5; start++) {
