@@ -30,7 +30,7 @@ import { encodeSegmentHeader, segmentName } from "./wal/segment_format.ts";
 import { restoreFrom, SnapshotFiles } from "./snapshot/snapshot_files.ts";
 import { SnapshotDamage } from "./snapshot/snapshot_reader.ts";
 import { type LogSettings, type OpenSegment, publishSegment, WriteAheadLog } from "./wal/write_ahead_log.ts";
-import { runSync } from "./disk_task.ts";
+import { type DiskTask, runSync } from "./disk_task.ts";
 
 export const DEFAULT_SEGMENT_BYTES = 64 * 1024 * 1024;
 
@@ -114,15 +114,11 @@ export function openDirectory(
   const isTrusted = diskState !== "damaged" && diskState !== "restored" && copied === undefined;
   // Another fsync would prove nothing. The lock file records those that succeeded.
   const isSynced = log.tail === undefined || log.tail === lock.tails?.synced;
-  const mustRotate = !isTrusted || !isSynced || log.end === undefined;
   const isInUse = isTrusted && log.end !== undefined;
   const garbage = findObsoleteFiles(scan, log, restored.info);
   const tail = copied === undefined && damage === undefined ? log.tail : undefined;
-  const recordTails = (pending?: number) =>
-    lock.recordTails(
-      { synced: tail === undefined ? undefined : lock.tails?.synced, written: tail, pending },
-      true,
-    );
+  const synced = tail === undefined ? undefined : lock.tails?.synced;
+  const recordTails = (pending?: number) => lock.recordTails({ synced, written: tail, pending }, true);
   const exposed = isInUse ? findExposedFiles(fileSystem, scan) : [];
   // A chmod changes the ctime without writing a mark.
   if (exposed.length > 0) runSync(recordTails(tail));
@@ -140,19 +136,14 @@ export function openDirectory(
     // Never reuse a lost segment's name. If no segment exists, assume that the first was lost.
     highestSequence: Math.max(scan.segments.at(-1)?.sequence ?? 1, lock.lastSegment ?? 1),
     tail,
-    mustRotate,
+    mustRotate: !isInUse || !isSynced,
     mustRejoin: diskState === "damaged",
     obsolete: isInUse ? [] : garbage,
   });
   let needsPersist = false;
   try {
     if (lock.tails?.pending !== undefined) runSync(guard.attempt(recordTails()));
-    if (isInUse) {
-      for (const file of garbage) runSync(guard.removeIfPossible(fileSystem, file));
-      // The log records only the segments that it creates, and may have crashed before doing so.
-      const last = log.end?.segment.sequence;
-      if (last !== undefined && last !== lock.lastSegment) runSync(guard.attempt(lock.recordSegment(last)));
-    }
+    if (isInUse) runSync(cleanUp(settings, garbage, log.end.segment.sequence));
     if (isTrusted) needsPersist = !runSync(writeAheadLog.resume()) && !isSynced;
   } catch (error) {
     writeAheadLog.close(); // the disk has failed, so this writes nothing
@@ -191,11 +182,16 @@ export function openDirectory(
   };
 }
 
+function* cleanUp(settings: LogSettings, garbage: readonly string[], lastSegment: number): DiskTask {
+  const { fileSystem, guard, lock } = settings;
+  for (const file of garbage) yield* guard.removeIfPossible(fileSystem, file);
+  // The log records only the segments that it creates, and may have crashed before doing so.
+  if (lastSegment !== lock.lastSegment) yield* guard.attempt(lock.recordSegment(lastSegment));
+}
+
 /** Validates ownership, removes temporary files, and creates the first segment in a new directory. */
 function prepareDirectory(
-  { fileSystem, guard, directory: path, lock }: Omit<LogSettings, "owner" | "segmentBytes"> & {
-    readonly lock: DirectoryLock;
-  },
+  { fileSystem, guard, directory: path, lock }: Omit<LogSettings, "owner" | "segmentBytes">,
   identity: { readonly clusterId: string; readonly node: number },
   options: OpenOptions,
   state: RestorableState,

@@ -28,8 +28,8 @@ export default [{
 }, {
   name: "next-batch-not-announced",
   file: "src/storage/wal/write_ahead_log.ts",
-  find: "this.#settings.lock.tails?.pending !== this.#crc",
-  replace: "this.#settings.lock.tails?.pending === undefined",
+  find: "this.#settings.lock.tails?.pending === this.#crc",
+  replace: "this.#settings.lock.tails?.pending !== undefined",
   test: "tests/storage/restore_detection_test.ts",
 }, {
   name: "merge-drops-earlier-vote",

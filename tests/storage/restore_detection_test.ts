@@ -127,7 +127,7 @@ slowTest("kill -9 at any step, after a stall at any step, does not look like a r
   }
 });
 
-for (const before of ["a pause", "a restart"]) {
+for (const before of ["a pause", "a stalled fsync", "a restart"]) {
   Deno.test(`a power failure that keeps only the ctimes of a write after ${before} does not look like a restore`, () => {
     let nowMs = 1_000;
     const disk = createDisk(0, {}, () => nowMs);
@@ -148,7 +148,7 @@ for (const before of ["a pause", "a restart"]) {
     appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
     storage.preallocate();
     if (before === "a pause") storage.recordIdle();
-    else storage.close();
+    if (before === "a restart") storage.close();
     nowMs += 10_000;
     if (before === "a restart") ({ storage, directory } = open(disk));
     const durableLog = disk.read(path);

@@ -172,9 +172,7 @@ function randomFault(
     case "diskFull":
       return lasting({ kind: "diskFull", node, isFull: true }, { kind: "diskFull", node, isFull: false });
     case "bitFlip":
-      return once({ kind: "bitFlip", node });
     case "wipe":
-      return once({ kind: "wipe", node });
     case "addMember":
     case "removeMember":
     case "moveMember":

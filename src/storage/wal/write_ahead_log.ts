@@ -41,7 +41,7 @@ export interface LogSettings {
   readonly fileSystem: FileSystem;
   readonly guard: DiskGuard;
   readonly directory: string;
-  readonly lock: Pick<DirectoryLock, "tails" | "recordTails" | "recordSegment" | "isReplaced">;
+  readonly lock: DirectoryLock;
   readonly owner: FileOwner;
   /** The size at which the log rotates to a new segment. */
   readonly segmentBytes: number;
@@ -110,6 +110,7 @@ export class WriteAheadLog {
   #markedMs = 0;
   /** Whether the last mark is too much later than the one before for that one to account for its ctime. */
   #followsPause = false;
+  #isRecordDurable = false;
   #lastBatch: LastBatch | undefined;
   #tail: number | undefined;
   #syncedTail: number | undefined;
@@ -342,13 +343,16 @@ export class WriteAheadLog {
    */
   #recordTails(pending: number | undefined, durable = false): DiskTask {
     const { guard, lock } = this.#settings;
+    this.#isRecordDurable = durable;
     return guard.attempt(
       lock.recordTails({ synced: this.#syncedTail, written: this.#tail, pending }, durable),
     );
   }
 
   *#announceBatch(durable = false): DiskTask {
-    if (this.#settings.lock.tails?.pending !== this.#crc) yield* this.#recordTails(this.#crc, durable);
+    const isAnnounced = this.#settings.lock.tails?.pending === this.#crc &&
+      (this.#isRecordDurable || !durable);
+    if (!isAnnounced) yield* this.#recordTails(this.#crc, durable);
   }
 
   /**
@@ -386,7 +390,8 @@ export class WriteAheadLog {
   }
 
   *#writeBatch({ hardState, entries }: Omit<Persist, "sequence">): DiskTask {
-    yield* this.#announceBatch(this.#sinceMarkMs > CTIME_TOLERANCE_MS);
+    // In case `recordIdle` has not run, as after a stalled fsync. A disk that is merely slow must not pay for two.
+    yield* this.#announceBatch(this.#sinceMarkMs > 2 * CTIME_TOLERANCE_MS);
     const writer = this.#writer;
     writer.reset();
     let crc = this.#format.writeMark(writer, this.#nextPosition(this.#crc), this.#mark());
