@@ -83,6 +83,7 @@ import {
   encodeQuotaResult,
   estimateHistoryBytes,
   LEASE_OVERHEAD_BYTES,
+  MAX_HISTORY_EXCESS_FRACTION,
 } from "./quota.ts";
 import { listDatabases, listLeases, queryRanges, readKey } from "./reads.ts";
 import {
@@ -289,7 +290,8 @@ export class KeyValueMachine implements StateMachine {
 
   advanceTime(context: EntryContext): void {
     this.#state.advance(context);
-    this.#run(andThen(this.#state.runExpiry(), () => NO_RESULT));
+    const { usedBytes, histories: { excessBytes } } = this.#state;
+    this.#run(andThen(this.#state.runExpiry(), () => this.#evictHistory(usedBytes, excessBytes)));
   }
 
   /** Prefetches only puts. Other commands are rarer or would have to be decoded first. */
@@ -304,17 +306,23 @@ export class KeyValueMachine implements StateMachine {
 
   apply(command: Uint8Array, context: CommandContext): Uint8Array {
     this.#state.advance(context);
+    const { usedBytes, histories: { excessBytes } } = this.#state;
     const work = this.#applyCommand(command, context);
     return this.#run(
-      work instanceof Uint8Array ? this.#evictHistory(work) : andThen(work, this.#evictHistory),
+      work instanceof Uint8Array
+        ? this.#evictHistory(usedBytes, excessBytes, work)
+        : andThen(work, (result) => this.#evictHistory(usedBytes, excessBytes, result)),
     );
   }
 
   /** Runs after a command, because a transaction has validated its reads against the history before it. */
-  readonly #evictHistory = (result: Uint8Array = NO_RESULT): CommandWork => {
-    const { histories } = this.#state;
-    return histories.needsEviction ? andThen(histories.evict(), () => result) : result;
-  };
+  #evictHistory(oldUsedBytes: number, oldExcessBytes: number, result: Uint8Array = NO_RESULT): CommandWork {
+    const { histories, usedBytes, quotaBytes } = this.#state;
+    // Only a command that frees space may add to the excess, and one that takes space ends it.
+    const allowedBytes = usedBytes < oldUsedBytes ? Infinity : usedBytes > oldUsedBytes ? 0 : oldExcessBytes;
+    const maxBytes = Math.min(allowedBytes, MAX_HISTORY_EXCESS_FRACTION * quotaBytes);
+    return histories.excessBytes > maxBytes ? andThen(histories.evict(maxBytes), () => result) : result;
+  }
 
   #applyCommand(command: Uint8Array, context: CommandContext): CommandWork {
     const { native } = this.#state.databases;

@@ -40,7 +40,9 @@ import { FAILED_RETENTION_MS, putEntry, type StoredMessage, StoredQueue } from "
 
 /** A queue whose failed messages use more rejects enqueues, so that its outage does not fill the store for everyone. */
 const MAX_FAILED_QUOTA_FRACTION = 0.1;
-/** How much of an error is kept if the store is full. */
+/** Whole errors may fill the store this far. This also bounds those of messages that await a retry. */
+const MAX_ERROR_QUOTA_FRACTION = 0.75;
+/** How much of an error is kept beyond either limit. */
 const SHORT_ERROR_LENGTH = 40;
 /** An upper bound for what a key and its value add to the marker and the `QueueMessage`. */
 const METADATA_BYTES = 48;
@@ -284,7 +286,9 @@ class QueueTransitions {
 
   #fail(location: MessageLocation, message: StoredMessage, error: string): void {
     const { attempts, failureCount } = message.deliveries;
-    const lastError = this.#fits(encoder.encode(error).length)
+    const { quotaBytes } = this.#state;
+    const lastError = this.#queue.totals.keptBytes <= MAX_FAILED_QUOTA_FRACTION * quotaBytes &&
+        this.#fits(encoder.encode(error).length, MAX_ERROR_QUOTA_FRACTION * quotaBytes)
       ? error
       : error.slice(0, SHORT_ERROR_LENGTH).toWellFormed();
     const failed = amend(message, { attempts: attempts + 1, failureCount: failureCount + 1, lastError });
@@ -324,9 +328,9 @@ class QueueTransitions {
     return true;
   }
 
-  #fits(growthBytes: number): boolean {
+  #fits(growthBytes: number, maxBytes = this.#state.quotaBytes): boolean {
     this.#state.databases.updateTotals({ name: QUEUE_DATABASE });
-    return this.#state.usedBytes + growthBytes <= this.#state.quotaBytes;
+    return this.#state.usedBytes + growthBytes <= maxBytes;
   }
 }
 

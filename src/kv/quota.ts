@@ -21,6 +21,8 @@ export const EXPIRY_OVERHEAD_BYTES = 176;
 export const LEASE_OVERHEAD_BYTES = 512;
 /** The initial tables of a named database. */
 export const DATABASE_OVERHEAD_BYTES = 48 * 1024;
+/** How far history may exceed the quota after deletes, whose undo records are larger than what they free. */
+export const MAX_HISTORY_EXCESS_FRACTION = 0.25;
 
 /** No other result starts with this byte. */
 const QUOTA_MARKER = 0xff;
@@ -86,8 +88,8 @@ function formatTooManyFailures(reader: ByteReader): string {
   const queue = JSON.stringify(name) + (database && ` in database ${JSON.stringify(database)}`);
   return `queue ${queue} accepts no new messages: its failed messages use ${failedBytes} B, and their share of the ` +
     `storage quota is ${maxBytes} B; fix the cause and retry them with retryAll(), or purge unneeded ones with ` +
-    'purge({ state: "failed" }); or use the dashboard, drafty queue retry QUEUE --all or drafty queue purge QUEUE ' +
-    "--state failed (docs/guides/queues.md#failed-messages)";
+    'purge({ state: "failed" }); or use the dashboard or the command line ' +
+    "(docs/guides/queues.md#failed-messages)";
 }
 
 function formatStoreFull(reader: ByteReader): string {

@@ -186,7 +186,6 @@ export class KeyValueState implements HistoryHost {
     if (isDue) yield* this.removeExpired(databases.inUse(), EXPIRY_BATCH_SIZE);
     yield* this.removeExpiredLeases(EXPIRY_BATCH_SIZE);
     yield* this.histories.trim(EXPIRY_BATCH_SIZE);
-    yield* this.histories.evict();
   }
 
   *removeExpired(databases: readonly Database[], limit: number): Sliced {

@@ -1,5 +1,5 @@
 /** The retention of failed queue messages, and the backpressure that they cause. */
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { decodeTupleKey, QueueKeys } from "../../src/encodings/mod.ts";
 import { checkQuotaResult, KeyValueMachine } from "../../src/kv/mod.ts";
 import { bytes } from "./commands.ts";
@@ -64,7 +64,13 @@ for (const action of ["retry", "delete"] as const) {
     queue.fail(9, 10_000);
     queue.fail(50, 10_000);
     assertEquals(queue.counts, [59, 0]);
-    assertMatch(queue.tryEnqueue("k") ?? "", /^queue "k" .* 6\d{5} B.* 100000 B.*retry.*purge/);
+    assertEquals(
+      queue.tryEnqueue("k")?.replace(/6\d{5}/, "N"),
+      'queue "k" accepts no new messages: its failed messages use N B, and their share of the storage quota is ' +
+        "100000 B; fix the cause and retry them with retryAll(), or purge unneeded ones with " +
+        'purge({ state: "failed" }); or use the dashboard or the command line ' +
+        "(docs/guides/queues.md#failed-messages)",
+    );
     assertEquals(queue.machine.get(bytes("written")), undefined);
     assertEquals(queue.tryEnqueue("another queue"), undefined);
     queue.apply(encodeStoreCommand("changeMessages", changeFields({ action, state: "failed", limit: 50 })));

@@ -15,7 +15,7 @@ export default [
     name: "writes do not evict history",
     file: "src/kv/key_value_machine.ts",
     test,
-    find: "histories.needsEviction ?",
+    find: "histories.excessBytes > maxBytes ?",
     replace: "false ?",
   },
   {

@@ -41,11 +41,11 @@ export class Histories {
     return this.inUse.reduce((sum, { log, isEvictable }) => sum + (isEvictable ? 0 : log.usedBytes), 0);
   }
 
-  /** Whether the evictable logs exceed the unused part of the quota. */
-  get needsEviction(): boolean {
+  /** By how much the evictable logs exceed the unused part of the quota. */
+  get excessBytes(): number {
     let bytes = 0;
     for (const history of this.inUse) bytes += history.usedBytes - history.reservedBytes;
-    return bytes > 0 && bytes > this.#host.quotaBytes - this.#host.usedBytes;
+    return bytes && Math.max(0, Math.min(bytes, bytes + this.#host.usedBytes - this.#host.quotaBytes));
   }
 
   /** The elapsed time at which `trim` has work to do. */
@@ -106,10 +106,10 @@ export class Histories {
   }
 
   /** Returns the space that writes have taken from history. The oldest changes go first, whatever their database. */
-  *evict(): Sliced {
+  *evict(maxExcessBytes: number): Sliced {
     const oldestMs = ({ isEvictable, log }: History) =>
       (isEvictable ? log.oldest?.elapsedMs : undefined) ?? Infinity;
-    while (this.needsEviction) {
+    while (this.excessBytes > maxExcessBytes) {
       yield this.inUse.reduce((a, b) => oldestMs(b) < oldestMs(a) ? b : a).trimOldest();
     }
   }

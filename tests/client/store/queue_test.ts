@@ -454,6 +454,22 @@ queueTest(
   },
 );
 
+for (const [backoffScheduleMs, maxBytes] of [[[], 0.5e6], [[60_000], 0.9e6]] as const) {
+  queueTest(
+    `errors do not fill the store, with ${backoffScheduleMs.length} retries`,
+    async ({ store: { machine }, client, wait }) => {
+      machine.quota = { effectiveBytes: 1e6 };
+      for (let i = 0; i < 700; i++) await client.queue().enqueue(i, { backoffScheduleMs });
+      void client.queue().listen(() => Promise.reject("e".repeat(1_000)), { ...QUIET, concurrency: 100 });
+      await wait(5_000);
+      const state = backoffScheduleMs.length === 0 ? "failed" : "delayed";
+      const lengths = await Array.fromAsync(client.queue().list(state), ({ error }) => error?.length);
+      assertEquals([lengths.length, new Set(lengths)], [700, new Set([1_000, 40])]);
+      assertLessOrEqual(machine.usedBytes, maxBytes);
+    },
+  );
+}
+
 queueTest("whatever a handler throws is stored as bounded text", async ({ client, wait }) => {
   const thrown = ["é".repeat(2_000), { status: 503 }, "\ud800", Object.create(null), undefined];
   for (const at of thrown.keys()) await client.queue().enqueue(at, { backoffScheduleMs: [] });

@@ -152,6 +152,25 @@ for (const percent of [30, 90]) {
   });
 }
 
+Deno.test("a delete at a full store stays readable, and shrinking overwrites stay bounded", async () => {
+  const store = new Harness(4e5);
+  const { etcd, machine } = store;
+  const range = { key: bytes("k"), rangeEnd: bytes("l") };
+  await etcd.put({ key: bytes("stays"), value: bytes("v") });
+  let count = 0;
+  while (await outcome(etcd.put({ key: bytes(`k${count}`), value: bytes("v") })) === "ok") count++;
+  const { revision } = await etcd.deleteRange(range);
+  assertLess(0, machine.histories.excessBytes);
+  store.installSnapshot();
+  store.pass(5_000);
+  await etcd.deleteRange(range);
+  assertEquals((await etcd.range({ ...range, revision: revision - 1, countOnly: true })).count, count);
+  for (let i = 0; i < 100; i++) await etcd.put({ key, value: new Uint8Array(20_000 - 10 * i) });
+  assertLessOrEqual(machine.histories.excessBytes, 1e5);
+  await etcd.put({ key, value: new Uint8Array(20_000) });
+  assertEquals(machine.histories.excessBytes, 0);
+});
+
 Deno.test("recent history gives way to writes to any database, oldest first and only as needed", async () => {
   const store = new Harness(4e6);
   const { etcd, client, machine } = store;

@@ -13,6 +13,7 @@ import {
   READ_RESULT,
 } from "../../../../packraft/mod.ts";
 import {
+  CompactedError,
   decodePastPages,
   decodeResult,
   encodeQuery,
@@ -48,6 +49,8 @@ export interface EarlierState {
   /** Selects the same state again, which an age would not. */
   readonly option: string;
   readonly revision?: number;
+  /** Set if the source is the cluster's history, which the revert's own writes can evict. */
+  readonly livePoint?: PointInTime;
   /** The source records neither encodings nor drafty's TTLs, so a key with the same value counts as unchanged. */
   readonly hasOnlyValues?: boolean;
 }
@@ -94,13 +97,24 @@ export async function readFromHistory(
   using progress = new Progress(context.io, { log: true });
   const entries: EarlierEntry[] = [];
   for await (const page of createStoreCalls(context).queryStream("readHistory", read)) {
-    if (page.results.length > 0) entries.push(...decodePastPages(page, at).entries);
+    if (page.results.length > 0) entries.push(...decodeEntries(page, at, USE_BACKUP));
     progress.update(entries.length, "keys read from history");
   }
   const { revision } = at;
   const time = target instanceof Date ? ` (the state at ${formatTime(target.getTime())})` : "";
   const description = revision ? `revision ${revision}${time}` : `version ${point}`;
-  return { entries, revision, description, option: `--to ${revision ?? point}` };
+  return { entries, revision, description, option: `--to ${revision ?? point}`, livePoint: point };
+}
+
+function decodeEntries(
+  ...[page, at, fix]: [...Parameters<typeof decodePastPages>, string]
+): readonly EarlierEntry[] {
+  try {
+    return decodePastPages(page, at).entries;
+  } catch (error) {
+    if (!(error instanceof CompactedError)) throw error;
+    throw new RejectedError(`${error.message}, or ${fix}`, "compacted");
+  }
 }
 
 async function findRevision(context: ActionContext, { database }: Scope, timeMs: number): Promise<number> {
@@ -122,6 +136,37 @@ async function findRevision(context: ActionContext, { database }: Scope, timeMs:
 export function readFromFile(context: ActionContext, scope: Scope, path: string): EarlierState {
   const read = checkFileKind(path, ["backup", "etcd"]) === "etcd" ? readFromEtcdSnapshot : readFromBackup;
   return { ...read(context, scope, path), option: `--from ${shellWord(path)}` };
+}
+
+/** Reads the history that a backup contains. */
+export function readFromSavedHistory(
+  { io }: ActionContext,
+  scope: Scope,
+  path: string,
+  point: PointInTime | Date,
+): EarlierState {
+  if (point instanceof Date) throw new UsageError("with --from, --to must be a revision or a version");
+  checkFileKind(path, ["backup"]);
+  const { machine, lastIndex } = loadBackup(path, io);
+  const at = parsePoint("at", point);
+  const query = encodeQuery("readHistory", toPastRead(scope.database, { ...scope, ...WHOLE_RANGE }, at));
+  const appliedIndex = machine.versionAt(lastIndex);
+  const entries: EarlierEntry[] = [];
+  for (const page of machine.query(query)) {
+    if (page !== PAUSE) {
+      entries.push(...decodeEntries({ results: [page], appliedIndex, ageMs: undefined }, at, "omit --to"));
+    }
+  }
+  const { revision } = at;
+  const description = printable(`${revision ? `revision ${revision}` : `version ${point}`} in ${path}`);
+  return { entries, revision, description, option: `--from ${shellWord(path)} --to ${revision ?? point}` };
+}
+
+function loadBackup(path: string, io: ActionContext["io"]) {
+  const store = new Store();
+  const summary = readBackup(path, io, store);
+  store.machine.advanceTime({ index: summary.lastIndex, ...store.time }); // makes TTLs relative to `writtenMs`
+  return { ...summary, machine: store.machine };
 }
 
 function readFromEtcdSnapshot(
@@ -151,11 +196,9 @@ function readFromEtcdSnapshot(
 }
 
 function readFromBackup({ io }: ActionContext, scope: Scope, path: string): Omit<EarlierState, "option"> {
-  const store = new Store();
-  const { cluster, lastIndex, writtenMs } = readBackup(path, io, store);
-  store.machine.advanceTime({ index: lastIndex, ...store.time }); // makes TTLs relative to `writtenMs`
+  const { cluster, machine, writtenMs } = loadBackup(path, io);
   const entries: EarlierEntry[] = [];
-  for (const page of store.machine.query(encodeQuery("read", toRead(scope)))) {
+  for (const page of machine.query(encodeQuery("read", toRead(scope)))) {
     if (page === PAUSE) continue;
     for (const entry of decodeResult(READ_RESULT, page).entries) {
       const expiresAtMs = entry.ttlMs > 0

@@ -1,6 +1,6 @@
 /**
  * `drafty revert` compares a range with an earlier state, and writes the differences. Each write is conditional on the
- * version that the preview saw. Nothing else is stored, so a second run simply finds fewer differences.
+ * version that the preview saw. No progress is stored, so a second run simply finds fewer differences.
  *
  * @module
  */
@@ -21,9 +21,10 @@ import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { formatKey, parseKey, selectedDatabase } from "../../formats/key_syntax.ts";
 import { formatTime, printable } from "../../formats/render.ts";
+import { shellWord } from "../../formats/shell_quoting.ts";
 import { Progress } from "../../terminal/progress.ts";
 import type { ActionContext } from "../client/client_context.ts";
-import { createStoreCalls, requireCluster } from "../client/store_access.ts";
+import { createStore, createStoreCalls, requireCluster } from "../client/store_access.ts";
 import { onExitSignal } from "../serve/stop_signals.ts";
 import {
   type EarlierEntry,
@@ -31,15 +32,19 @@ import {
   parseTarget,
   readFromFile,
   readFromHistory,
+  readFromSavedHistory,
   type Scope,
   toRead,
 } from "./earlier_state.ts";
+import { openOutput } from "./text_files.ts";
 
 const PREVIEW_KEYS = 10;
 const PREVIEW_VALUE_LENGTH = 40;
 const CONCURRENT_BATCHES = 4;
 /** An upper bound for a check and a mutation, besides their keys and value. */
 const STEP_OVERHEAD_BYTES = 64;
+/** An upper bound for what a step adds to the store and its history, besides its keys and values. */
+const STORED_OVERHEAD_BYTES = 512;
 
 /** A key whose earlier and current entries differ. */
 interface Step {
@@ -61,12 +66,16 @@ export async function revert(context: ActionContext, [word]: readonly string[]):
   const { io, isJson, args } = context;
   const scope = parseScope(args, word);
   const [to, path] = [args.values.get("to"), args.values.get("from")];
-  if ((to === undefined) === (path === undefined)) {
+  if (to === undefined && path === undefined) {
     throw new UsageError("revert requires either --to WHEN for history or --from FILE for a backup");
   }
   const point = to === undefined ? undefined : parseTarget(to, Date.now());
   await requireCluster(context);
-  const state = point ? await readFromHistory(context, scope, point) : readFromFile(context, scope, path!);
+  const state = path === undefined
+    ? await readFromHistory(context, scope, point!)
+    : point
+    ? readFromSavedHistory(context, scope, path, point)
+    : readFromFile(context, scope, path);
   const plan = await createPlan(context, scope, state, Date.now());
   const steps = [...plan.create, ...plan.change, ...plan.delete];
   const isDryRun = args.flags.has("dry-run");
@@ -205,17 +214,18 @@ function confirm({ io, isJson }: ActionContext, count: number): void {
 /** Returns the steps whose keys have changed since they were read. */
 async function applySteps(
   context: ActionContext,
-  { database }: Scope,
+  scope: Scope,
   state: EarlierState,
   steps: readonly Step[],
 ): Promise<Set<Step>> {
+  const { database } = scope;
   const { io, isJson } = context;
   const calls = createStoreCalls(context);
   const conflicts = new Set<Step>();
+  const { advice, savedPath } = await prepareResume(context, scope, state, steps);
   using progress = new Progress(io, { total: steps.length, log: true });
   const reportIncomplete = () => {
-    const message =
-      `revert stopped after at least ${progress.done} of ${steps.length} keys; to continue, run it again with ${state.option}`;
+    const message = `revert stopped after at least ${progress.done} of ${steps.length} keys; ${advice}`;
     io.err(isJson ? jsonLine({ warning: message, revision: state.revision ?? null }) : `${message}\n`);
   };
   using _onSignals = onExitSignal(reportIncomplete);
@@ -238,7 +248,52 @@ async function applySteps(
     reportIncomplete();
     throw error;
   }
+  if (savedPath !== undefined && conflicts.size === 0) await Deno.remove(savedPath);
+  else if (savedPath !== undefined) reportIncomplete();
   return conflicts;
+}
+
+/** Saves a backup if the steps may evict the history that they came from, which a second run would need. */
+async function prepareResume(
+  context: ActionContext,
+  scope: Scope,
+  { option, livePoint }: EarlierState,
+  steps: readonly Step[],
+): Promise<{ advice: string; savedPath?: string }> {
+  const { client, io, isJson } = context;
+  const advice = `to continue, run it again with ${option}`;
+  const [, secondBatch] = splitIntoBatches(steps);
+  if (livePoint === undefined || secondBatch === undefined) return { advice }; // one batch is atomic
+  const warn = (warning: string) => io.err(isJson ? jsonLine({ warning }) : `warning: ${warning}\n`);
+  try {
+    const { usedBytes = 0, quotaBytes = Infinity } = await client.status();
+    let bytes = (await createStore(context, scope.database).history.status())?.usedBytes ?? 0;
+    for (const { key, earlier } of steps) {
+      // Doubled as a margin for other writers and the histories of other databases.
+      bytes += 2 * (3 * key.length + (earlier?.value.length ?? 0) + STORED_OVERHEAD_BYTES);
+    }
+    if (usedBytes + bytes <= quotaBytes) return { advice };
+    const savedPath = `drafty-revert-${Date.now()}.backup`;
+    await using output = await openOutput(savedPath, io);
+    for await (const { results } of client.stream({ type: "BackupRequest", mode: "any" }, "QueryResponse")) {
+      for (const chunk of results) output.writeSync(chunk);
+    }
+    // The backup has the earlier state only if the cluster still does.
+    await readFromHistory(context, { ...scope, ...keyBounds(steps[0]!.key) }, livePoint);
+    await output.finish();
+    const from = `--from ${shellWord(savedPath)}`;
+    warn(
+      `this revert may compact its own source; until it completes, ${from} ${option} selects a saved copy`,
+    );
+    return { advice: `${advice} ${from}`, savedPath };
+  } catch (error) {
+    // Stopping would be worse: the history is about to be compacted, and this process holds the earlier state.
+    warn(`do not interrupt this revert: its source could not be saved: ${(error as Error).message}`);
+    return {
+      advice:
+        `it can continue with ${option} only if that is not compacted yet; otherwise use a backup with --from FILE`,
+    };
+  }
 }
 
 /** A batch of several steps fits any node's frame limit. */

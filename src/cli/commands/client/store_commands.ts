@@ -437,7 +437,7 @@ keys back from it with drafty revert, or the whole cluster with drafty restore.`
     destructive: true,
     summary: "return keys to an earlier state, from history or a backup",
     parameters: ["[K]"],
-    usage: ["revert (K | --prefix P | --all) (--to WHEN | --from FILE)"],
+    usage: ["revert (K | --prefix P | --all) [--to WHEN] [--from FILE]"],
     longRunning: true,
     unavailableInRepl: "it asks for confirmation on the terminal",
     options: [

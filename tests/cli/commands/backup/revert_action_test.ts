@@ -142,6 +142,33 @@ testOnLoopback("a dropped database comes back, even if the first attempt stops h
   assertEquals(await Array.fromAsync(db.list({}), ({ data }) => data), Array(8).fill(value));
 });
 
+testOnLoopback("a revert that evicts its own history continues from the backup that it saved", async () => {
+  await using cluster = new Cluster(1, "[storage]\nquota_bytes = 2000000");
+  await using client = await cluster.open();
+  await client.history.enable();
+  const value = "x".repeat(100_000);
+  for (let i = 0; i < 12; i++) await client.put(`k${i}`, value);
+  const { revision } = (await client.history.status())!;
+  // These free space, so they evict nothing, but leave too little for the whole revert.
+  for (const half of [0, 6]) {
+    const atomic = client.atomic().set(`filler${half}`, new Uint8Array(500_000));
+    for (let i = 0; i < 6; i++) atomic.delete(`k${half + i}`);
+    await atomic.commit();
+  }
+  const line = `revert --prefix k --to ${revision} --yes`;
+  const { err } = await cluster.run(line);
+  const [, path] = /run it again with --to \d+ --from (\S+)[^]*quota/.exec(err) ?? [];
+  assert(path, err);
+  try {
+    assertMatch((await cluster.run(line)).err, /compacted.*--from FILE/);
+    await client.deleteRange({ prefix: "filler" });
+    await cluster.json(`${line} --from ${path}`);
+  } finally {
+    await Deno.remove(path);
+  }
+  assertEquals(await Array.fromAsync(client.list({}), ({ text }) => text), Array(12).fill(value));
+});
+
 testOnLoopback("a revert from an etcd snapshot changes only its range of the database etcd", async () => {
   await using cluster = new Cluster(1);
   await using client = await cluster.open();
