@@ -57,7 +57,11 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
   registerNativeCrc32((await import("node:zlib")).crc32);
   const log = options.log ?? createLineLog();
   const nodeLog: Log = (message, details) => log(`node ${options.node} ${message}`, details);
-  nodeLog(getProcessLimits().memoryMessage, { level: "info", fields: { event: "memory_limit" } });
+  const { memoryMessage, isMemoryLimitUnreadable: unreadable } = getProcessLimits();
+  nodeLog(memoryMessage, {
+    level: "info",
+    fields: { event: "memory_limit", ...(unreadable && { unreadable }) },
+  });
   const tls = await createTlsTransport(options, nodeLog);
   const platform = new DenoPlatform(tls?.dial);
   const exit = Promise.withResolvers<NodeExit>();

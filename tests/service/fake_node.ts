@@ -19,7 +19,7 @@ export class FakeNode implements LocalNode {
     versionAt: (index: number) => index,
   };
   readonly view = {
-    role: "leader" as "leader" | "follower",
+    role: "leader" as "leader" | "follower" | "rejoining",
     leader: 1,
     isOutOfSync: false,
     isCutOff: false,

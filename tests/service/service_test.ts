@@ -149,3 +149,14 @@ Deno.test("leases are listed by expiry across pages", async () => {
   for (const id of ids) await etcd.grantLease(id, 10_000 - Number(id));
   assertEquals((await etcd.leases()).ids, ids.toReversed());
 });
+
+Deno.test("a rejoining node without a leader refuses an export as soon as it is out of sync", async () => {
+  const { node, store, track, pass } = createNode();
+  Object.assign(node.view, { role: "rejoining", leader: 0, isStateComplete: false });
+  node.onBarrier = () => {};
+  const etcd = new EtcdService(store, () => []);
+  track("export", etcd.exportState(() => [].values(), new AbortController().signal, () => Promise.resolve()));
+  assertEquals(await pass(5_000), []);
+  node.view.isOutOfSync = true;
+  assertEquals(await pass(100), ["export noLeader"]);
+});

@@ -68,6 +68,8 @@ const GRPC_PATH = /^\/(etcdserverpb|v3lockpb|v3electionpb|grpc)\./;
 const MAX_AUTHENTICATE_BYTES = 2_048;
 /** Forwarded writes share a client, which would take a shorter timeout as a sign that the leader is unresponsive. */
 const MIN_TIMEOUT_MS = 1_000;
+/** etcd's request timeout. A call that requires a leader wants to fail early, also if that leader cannot commit. */
+const REQUIRE_LEADER_TIMEOUT_MS = 7_000;
 /** How long a call with a later deadline, or none, waits for memory. */
 const MAX_WAIT_MS = 60_000;
 const MONITOR_MS = 1_000;
@@ -216,7 +218,8 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
   ): Promise<HttpResponse> {
     const { resources } = this.#options;
     const wantedMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
-    const timeoutMs = Math.min(Math.max(wantedMs, MIN_TIMEOUT_MS), REQUEST_TIMEOUT_MS);
+    const maxMs = requiresLeader(request) ? REQUIRE_LEADER_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
+    const timeoutMs = Math.min(Math.max(wantedMs, MIN_TIMEOUT_MS), maxMs);
     const { store } = principal;
     const call = this.#getCall(principal, protocol);
     const permit = new ScanPermit(store, request);

@@ -41,7 +41,9 @@ export const SNAPSHOT = defineMethod({
     await etcd.exportState(encodeEtcdSnapshot, ended.signal, write, onLocal).catch((error) => {
       if (!(error instanceof NoLeaderError || error instanceof TimeoutError)) throw error;
       // etcdctl would retry `Unavailable` forever, and at the same node.
-      const reason = explainNotReady(member.report) ?? error.message;
+      const reason = error.reason === "cannotServe"
+        ? error.message
+        : explainNotReady(member.report) ?? error.message;
       throw new GrpcError("FailedPrecondition", `take the snapshot from another node: ${reason}`);
     });
     stream.end();

@@ -91,6 +91,8 @@ export interface ProcessLimits {
   readonly memoryBytes: number;
   /** For the log: which memory limit was found, or that none could be read. */
   readonly memoryMessage: string;
+  /** Whether a cgroup may impose a limit that could not be read. Only Linux has them. */
+  readonly isMemoryLimitUnreadable?: boolean;
 }
 
 /** Passes the limit to a node that may not run a shell, as the systemd unit does. */
@@ -126,6 +128,7 @@ function findMemory(): Omit<ProcessLimits, "openFiles"> {
   })`;
   return {
     memoryBytes: ramBytes,
+    isMemoryLimitUnreadable: limits.length === 0 && Deno.build.os === "linux",
     memoryMessage: limits.length > 0
       ? `has no memory limit below ${ram}`
       : `could read no memory limit, and assumes ${ram}; if it has one, set ${MEMORY_VARIABLE}`,

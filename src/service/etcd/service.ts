@@ -23,6 +23,7 @@ import {
   historyError,
   isRejection,
   MAX_TTL_SECONDS,
+  NoLeaderError,
   OutcomeUnknownError,
   type RangeRequest,
   type RangeResponse,
@@ -30,7 +31,7 @@ import {
   retryIfCompacted,
 } from "../../client/mod.ts";
 import { Heap, type RevisionView } from "../../kv/mod.ts";
-import { cannotServeError } from "../local_replica.ts";
+import { cannotServeError, REQUEST_TIMEOUT_MS } from "../local_replica.ts";
 import type { StoreService } from "../store_service.ts";
 import type {
   DeleteRangeRequest,
@@ -229,6 +230,11 @@ export class EtcdService<Kv> {
   ): Promise<void> {
     const { replica } = this.#store;
     this.#store.authorize("aliasedLeases", { database, alias: 0n, ranges: [] });
+    if (replica.node.view.role === "rejoining") {
+      // It has no state to fall back on, so it need not wait for the timeout.
+      await replica.whenLeaderKnown(REQUEST_TIMEOUT_MS);
+      if (replica.node.view.leader === 0) throw new NoLeaderError("this node is rejoining and has no leader");
+    }
     signal.throwIfAborted();
     await new Promise<void>((resolve, reject) => {
       // No pool is charged for a cancelled call, so it must not stay in the queue.

@@ -335,7 +335,9 @@ slowTest("a node that is behind because it cannot write sends clients to the oth
       ["lock/lock", { name: btoa("rejected") }],
     ] as const
   ) assertFails(await client.grpc(path, request, { hasleader: "true" }), "cannotServe");
-  assertEquals((await client.grpc("maintenance/snapshot")).code, 9);
+  const snapshot = await client.grpc("maintenance/snapshot");
+  assertEquals(snapshot.code, 9);
+  assertMatch(snapshot.message, /another node: .*disk is full or hung/);
   assertEquals((await cluster.get(1, "/v1/kv/any")).status, 503);
   assert((await client.grpc("kv/put", { key }, { hasleader: "true" })).header);
   assertEquals((await other.grpc("kv/range", ALL_KEYS)).count, "1");

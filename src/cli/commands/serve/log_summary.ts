@@ -28,7 +28,6 @@ const PEER_START_GRACE_MS = 15_000;
 /** Covered by the banner or by other lines, or part of any election. */
 const ROUTINE_EVENTS: ReadonlySet<unknown> = new Set([
   "starting",
-  "memory_limit",
   "log_loaded",
   "storage_quota",
   "capacity",
@@ -102,6 +101,8 @@ export class LogSummary {
         return true;
       case "role":
         return this.#summarizeRole(fields);
+      case "memory_limit":
+        return fields.unreadable !== true;
       case "admin_action":
         return fields.action === "leases"; // only a read, which an open dashboard repeats every two seconds
       case "link":

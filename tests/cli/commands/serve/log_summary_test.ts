@@ -106,3 +106,10 @@ Deno.test("administrative actions are shown, except for the dashboard's polling 
   }
   assertEquals(lines, ["info: dropDatabase"]);
 });
+
+Deno.test("the memory limit is shown only if it is unreadable", () => {
+  const { lines, summary } = createTerminal();
+  summary.write("has a limit", { level: "info", fields: { event: "memory_limit" } });
+  summary.write("could read none", { level: "info", fields: { event: "memory_limit", unreadable: true } });
+  assertEquals(lines, ["info: could read none"]);
+});
