@@ -13,6 +13,8 @@ const HTTP_BYTES = 80 * MB;
 /** Allocator slack, and a second copy of data that is overwritten or deleted but not yet freed. */
 const BYTES_PER_USED_BYTE = 2.5;
 
+/** What a stalled watcher and a lagging follower hold. A small host has no other room for them. */
+const SLOW_READER_BYTES = 70 * MB;
 /** Leaves the rest to connections, the page cache and other processes. */
 const MAX_MEMORY_FRACTION = 1 / 4;
 const MIN_DEFAULT_BYTES = 16 * MB;
@@ -29,7 +31,8 @@ export function estimateNodeMemoryBytes(usedBytes: number, hasHttp: boolean): nu
 /** @param memoryBytes the memory available to the process, or 0 if unknown */
 export function computeDefaultQuotaBytes(memoryBytes: number): number {
   if (memoryBytes === 0) return FALLBACK_BYTES;
-  const fittingBytes = (memoryBytes - estimateNodeMemoryBytes(0, true)) / BYTES_PER_USED_BYTE;
+  const fittingBytes = (memoryBytes - estimateNodeMemoryBytes(0, true) - SLOW_READER_BYTES) /
+    BYTES_PER_USED_BYTE;
   const bytes = Math.min(fittingBytes, memoryBytes * MAX_MEMORY_FRACTION, MAX_DEFAULT_BYTES);
   return Math.max(MIN_DEFAULT_BYTES, Math.floor(bytes / MB) * MB);
 }
