@@ -57,11 +57,7 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
   registerNativeCrc32((await import("node:zlib")).crc32);
   const log = options.log ?? createLineLog();
   const nodeLog: Log = (message, details) => log(`node ${options.node} ${message}`, details);
-  const { memoryMessage, isMemoryLimitUnreadable: unreadable } = getProcessLimits();
-  nodeLog(memoryMessage, {
-    level: "info",
-    fields: { event: "memory_limit", ...(unreadable && { unreadable }) },
-  });
+  logMemoryLimit(nodeLog);
   const tls = await createTlsTransport(options, nodeLog);
   const platform = new DenoPlatform(tls?.dial);
   const exit = Promise.withResolvers<NodeExit>();
@@ -172,6 +168,14 @@ function readStatus({ replica }: Node["internals"]) {
 /** The other pools fill up briefly in any burst. */
 function getPoolWarnings(node: Node | undefined): (string | undefined)[] {
   return [node?.capacity.connections.warning, node?.capacity.watches.warning];
+}
+
+function logMemoryLimit(log: Log): void {
+  const { memoryMessage, isMemoryLimitUnreadable: unreadable } = getProcessLimits();
+  log(memoryMessage, {
+    level: "info",
+    fields: { event: "memory_limit", ...(unreadable && { unreadable }) },
+  });
 }
 
 function describeCapacity({ limits, pools }: BareNode["capacity"]): string {
