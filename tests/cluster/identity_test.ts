@@ -175,7 +175,7 @@ async function runNode(config: string, data: string): Promise<ProcessResult> {
 
 function assertStartupError({ code, output }: ProcessResult, exitCode: number, reason: string): void {
   // The startup banner, then a one-line error.
-  assertMatch(output, new RegExp(`^.+\ndrafty: .*${reason}.*\n$`));
+  assertMatch(output, new RegExp(`^.+ starting .+\n(.+ memory limit.+\n)?drafty: .*${reason}.*\n$`));
   assertEquals(code, exitCode);
 }
 

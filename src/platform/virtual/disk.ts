@@ -416,6 +416,8 @@ export class SimDisk implements FileSystem {
       count = freeBytes;
     }
     if (count > 1 && this.#shouldInject("shortWrite")) count = 1 + Math.floor(this.#random() * (count - 1));
+    // The kernel copies whole words, and only the end of the file can show that it stopped inside one.
+    if (offset + count < sizeBytes) count = Math.min(bytes.length, count + (-(offset + count) & 7));
     file.write(count < bytes.length ? bytes.subarray(0, count) : bytes, offset);
     file.changedMs = this.nowMs();
     this.#usedBytes += file.sizeBytes - sizeBytes;

@@ -53,7 +53,7 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "odd-command-crashes": { scenario: "odd-commands", violates: "no-crash" },
   "restart-commits-all": { scenario: "restart-uncommitted-tail", violates: "committed-on-quorum" },
   "read-back-unchecked": { scenario: "catch-up-from-disk", violates: "state-machine-safety" },
-  "sync-lies": { scenario: "ack-before-fsync", violates: "expectation" },
+  "sync-lies": { scenario: "ack-before-fsync", violates: "recovery-is-exact" },
   "failed-sync-trusted": { scenario: "failed-fsync", violates: "recovery-is-exact" },
   "tail-cut-too-far": { scenario: "torn-tail", violates: "recovery-is-exact" },
   "vote-lost-at-restart": { scenario: "vote-amnesia", violates: "recovery-is-exact" },

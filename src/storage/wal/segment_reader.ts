@@ -17,7 +17,7 @@
  * needs only a valid header, which has its own CRC. Every aligned offset is tried, because a damaged header's
  * length is unusable.
  *
- * (c) Otherwise X is in the last batch. If the file ends inside the record, or one of the record's sectors is
+ * (c) Otherwise X is in the last batch. If the data ends inside the record, or one of the record's sectors is
  * all zeros from X on, a sector is missing: torn. Everything from X on is discarded, including later valid
  * records, which belong to the same batch.
  *
@@ -246,6 +246,10 @@ export class SegmentReader {
         kind: "torn",
         problem: `the sector at byte ${missing} of the ${what} at byte ${offset} is missing`,
       };
+    }
+    // A write into preallocated space can be interrupted inside a sector, and leaves no end of file to show it.
+    if (partEnd > this.endBytes && partEnd < this.#sizeBytes) {
+      return { kind: "torn", problem: `the ${what} at byte ${offset} ends in unused space` };
     }
     const problem = `${what} checksum mismatch with no missing sector`;
     return { kind: "damaged", problem };

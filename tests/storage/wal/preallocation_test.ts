@@ -81,6 +81,18 @@ Deno.test("any sectors of an in-place batch may be missing, and its remains neve
   }
 });
 
+Deno.test("a write that stopped at any word of the unused space is torn, not corrupt", () => {
+  const { disk, storage } = start();
+  const from = storage.logBytes;
+  storage.append(persist(undefined, entry(2, 1, 100), entry(3, 1, 100)));
+  disk.killProcess();
+  const bytes = disk.read(PATH);
+  for (let end = storage.logBytes - 8; end >= from; end -= 8) {
+    disk.replaceFile(PATH, bytes.fill(0, end));
+    assertEquals(inspectDirectory(disk, "d").diskState, "intact", `byte ${end}`);
+  }
+});
+
 Deno.test("a changed bit in the last batch is corruption, although unused space follows it", () => {
   const { disk, storage } = start();
   disk.killProcess();
