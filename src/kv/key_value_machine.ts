@@ -242,7 +242,7 @@ export class KeyValueMachine implements StateMachine {
   }
 
   /** For reading. A snapshot install replaces them. */
-  get histories(): Pick<KeyValueState["histories"], "get" | "inUse" | "compactableBytes"> {
+  get histories(): Pick<KeyValueState["histories"], "get" | "inUse" | "compactableBytes" | "excessBytes"> {
     return this.#state.histories;
   }
 

@@ -30,9 +30,9 @@ const RETRY_MS = 5_000;
 const MIN_SAVED_BYTES = 4 * 1024 * 1024;
 /** Roughly what an item adds to the log besides its content, so that deleting many tiny keys counts too. */
 const ITEM_OVERHEAD_BYTES = 32;
-/** Replaying a command takes about as long as writing this much of a snapshot. */
-const COMMAND_REPLAY_BYTES = 2_048;
-/** Writes count as paused if an interval adds less replay than this, about 250 commands. Few clusters are ever idle. */
+/** Replaying a command, or one write of a transaction, takes about as long as writing this much of a snapshot. */
+const WRITE_REPLAY_BYTES = 2_048;
+/** Writes count as paused if an interval adds less replay than this, about 250 writes. Few clusters are ever idle. */
 const PAUSE = { intervalMs: 1_000, maxBytes: 512 * 1024 };
 
 interface Job {
@@ -110,6 +110,16 @@ export class SnapshotBuilder {
       ITEM_OVERHEAD_BYTES * readEstimate(this.#store.machine, "itemCount");
   }
 
+  /** The cost of replaying the log, as the snapshot size that takes as long to write. */
+  get #replayBytes(): number {
+    const grownBytes = this.#storage.logBytes - this.#baselineLogBytes;
+    const commandCount = this.#store.lastApplied - (this.#storage.snapshot?.index ?? 0);
+    // A transaction can write many items. Assume that they are of average size.
+    const itemCount = readEstimate(this.#store.machine, "itemCount") * grownBytes /
+      Math.max(1, this.#stateBytes);
+    return grownBytes + Math.max(commandCount, itemCount) * WRITE_REPLAY_BYTES;
+  }
+
   get #isReclaimPending(): boolean {
     return this.#reclaimIndex > (this.#storage.snapshot?.index ?? 0);
   }
@@ -128,8 +138,7 @@ export class SnapshotBuilder {
   scheduleIfPaused(): void {
     const [previous, atMs] = [this.#checked, this.#options.now()];
     if (atMs < previous.atMs + PAUSE.intervalMs) return;
-    const commandCount = this.#store.lastApplied - (this.#storage.snapshot?.index ?? 0);
-    const replayBytes = this.#storage.logBytes - this.#baselineLogBytes + commandCount * COMMAND_REPLAY_BYTES;
+    const replayBytes = this.#replayBytes;
     this.#checked = { atMs, replayBytes };
     const isPaused = Math.abs(replayBytes - previous.replayBytes) < PAUSE.maxBytes;
     if (!isPaused || this.isInProgress || this.#isReclaimPending) return;

@@ -84,7 +84,7 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "last-page-lost": { scenario: "torn-snapshot", violates: "expectation" },
   "keeps-log-after-snapshot": { scenario: "two-snapshots", violates: "no-crash" },
   "old-incarnation-counts": { scenario: "stale-directory-remounted", violates: "leader-completeness" },
-  "rejoins-without-admission": { scenario: "wiped-twice", violates: "expectation" },
+  "rejoins-without-admission": { scenario: "wiped-twice", violates: "leader-completeness" },
   "admitted-before-commit": { scenario: "wiped-twice", violates: "expectation" },
   "stale-rejoin-accepted": { scenario: "delayed-rejoin-request", violates: "expectation" },
   "uncommitted-incarnation-fences": { scenario: "uncommitted-rejoin", violates: "expectation" },
