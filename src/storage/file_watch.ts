@@ -48,13 +48,13 @@ export class FileWatch {
     this.#checkedMs = -Infinity;
     // A batch since then may have been written after the hole that an overwrite left.
     const earlier = this.#checked?.segment === segment ? [this.#checked.end] : [];
-    function* require(check: DiskTask<boolean>): DiskTask {
+    function* requireTrue(check: DiskTask<boolean>): DiskTask {
       if ((yield* checkUnlessDenied(guard, check)) !== false) return;
       throw displacedError(segment.path, "removed, moved or changed");
     }
     yield* concurrently(
-      require(io(segment, "isInPlace")),
-      require(hasRecordsAt(segment, [...earlier, end])),
+      requireTrue(io(segment, "isInPlace")),
+      requireTrue(hasRecordsAt(segment, [...earlier, end])),
       // Another process may have started a segment, which would invalidate further appends to this one.
       requireOwnLock(this.#watched),
     );

@@ -53,6 +53,7 @@ const FAULT_KINDS = [
   "disk.lose_sector",
   "disk.lose_tail",
   "disk.short_write",
+  "disk.sync_error",
 ];
 
 interface Report {
