@@ -24,6 +24,7 @@ import {
   LeaseLostError,
   LockBusyError,
   ProtocolError,
+  QuotaExceededError,
   RejectedError,
   RequestError,
 } from "../errors.ts";
@@ -154,7 +155,8 @@ export class Locks {
     options: LockOptions = {},
   ): Promise<Result> {
     for (;;) {
-      const { fencingToken, lease } = await this.#acquire(name, options);
+      // A service campaigns for as long as it runs, so a full store is just another outage.
+      const { fencingToken, lease } = await this.#acquire(name, options, isTransientOrFull);
       const { signal, detach } = combineSignals([lease.signal, options.signal]);
       const lock = new Lock(name, fencingToken, lease, signal);
       try {
@@ -246,7 +248,11 @@ export class Locks {
     return position.version;
   }
 
-  async #acquire(name: string, { timeoutMs, signal, ttlMs, value = "" }: LockOptions): Promise<LockGrant> {
+  async #acquire(
+    name: string,
+    { timeoutMs, signal, ttlMs, value = "" }: LockOptions,
+    shouldRetry = isTransient,
+  ): Promise<LockGrant> {
     if (timeoutMs === 0) {
       const grant = await this.#tryAcquire(name, { signal, ttlMs, value });
       if (grant === undefined) throw new LockBusyError(`lock ${name} is held; retry later, or wait for it`);
@@ -274,6 +280,7 @@ export class Locks {
         const grant = await this.#retry(
           cancelled,
           () => this.#enqueue(request, { ttlMs, signal: cancelled }),
+          shouldRetry,
         );
         if (grant !== undefined) return grant;
         // The queue entry expired during an outage, so enqueue again.
@@ -355,13 +362,17 @@ export class Locks {
   }
 
   /** Retries transient errors until the signal is aborted. */
-  async #retry<Result>(signal: AbortSignal, call: () => Promise<Result>): Promise<Result> {
+  async #retry<Result>(
+    signal: AbortSignal,
+    call: () => Promise<Result>,
+    shouldRetry = isTransient,
+  ): Promise<Result> {
     for (;;) {
       try {
         return await call();
       } catch (error) {
         signal.throwIfAborted();
-        if (!isTransient(error)) throw error;
+        if (!shouldRetry(error)) throw error;
         await pause(this.#calls.platform, RETRY_PAUSE_MS, signal);
       }
     }
@@ -458,4 +469,8 @@ function queueKey(queue: Uint8Array, version: string): Uint8Array {
   key.set(queue);
   key.set(position, queue.length);
   return key;
+}
+
+function isTransientOrFull(error: unknown): boolean {
+  return isTransient(error) || error instanceof QuotaExceededError;
 }

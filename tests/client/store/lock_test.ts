@@ -9,6 +9,7 @@ import {
   LeaseLostError,
   type Lock,
   LockBusyError,
+  QuotaExceededError,
   RejectedError,
   RequestError,
   RpcClient,
@@ -371,6 +372,15 @@ lockTest(
     );
   },
 );
+
+lockTest("elect() waits until a full store has space, but lock() reports it", async (cluster, newClient) => {
+  const client = await newClient();
+  let rejectionsLeft = 3;
+  cluster.intercept = ({ type }) =>
+    type === "CommandRequest" && rejectionsLeft-- > 0 ? errorResponse("quotaExceeded") : undefined;
+  await assertRejects(() => client.lock("leader"), QuotaExceededError);
+  assertEquals(await client.elect("leader", () => "led"), "led");
+});
 
 lockTest("a signal that outlives elect() does not retain its locks", async (_cluster, newClient) => {
   const client = await newClient();
