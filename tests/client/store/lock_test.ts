@@ -377,7 +377,7 @@ lockTest("elect() waits until a full store has space, but lock() reports it", as
   const client = await newClient();
   let rejectionsLeft = 3;
   cluster.intercept = ({ type }) =>
-    type === "CommandRequest" && rejectionsLeft-- > 0 ? errorResponse("quotaExceeded") : undefined;
+    type === "SubmitRequest" && rejectionsLeft-- > 0 ? errorResponse("quotaExceeded") : undefined;
   await assertRejects(() => client.lock("leader"), QuotaExceededError);
   assertEquals(await client.elect("leader", () => "led"), "led");
 });
