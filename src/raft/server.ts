@@ -147,7 +147,7 @@ export class RaftServer {
         break;
       case "watched":
         state.isWatched = input.isWatched;
-        break;
+        return; // unchecked, because a node also closes its watches when it stops after a failed check
       case "changeMembers":
         handleChangeMembers(state, input.token, input.change, input.ifIndexBelow);
         break;
