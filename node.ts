@@ -16,7 +16,7 @@
 export { DraftyError, type Endpoint, type Fault } from "./packraft/mod.ts";
 export * from "./src/config/public.ts";
 export type { LogDetails, LogFields, LogLevel } from "./src/observability/console/mod.ts";
-export type { ClusterAdviser, ClusterNotice } from "./src/diagnostics/explain/advice.ts";
+export type { ClusterAdviser, ClusterNotice } from "./src/observability/diagnostics/explain/advice.ts";
 export {
   type EmbeddedNode,
   type EmbeddedNodeOptions,
@@ -24,7 +24,7 @@ export {
   type Leadership,
   startNode,
   type StartNodeOptions,
-} from "./src/server/mod.ts";
+} from "./src/node/deno/mod.ts";
 export type {
   CommandContext,
   EntryContext,
@@ -43,5 +43,5 @@ export type {
   RunningNode,
   UnregisteredNotice,
 } from "./src/node/mod.ts";
-export { recoverDirectory, type Recovery, type RecoveryOptions } from "./src/server/recover.ts";
+export { recoverDirectory, type Recovery, type RecoveryOptions } from "./src/node/deno/recover.ts";
 export type { Configuration, Member, MemberAddress, Membership } from "./src/raft/mod.ts";

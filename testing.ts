@@ -6,5 +6,5 @@
  *
  * @module
  */
-export * from "./src/state_machine/conformance/mod.ts";
+export * from "./src/testing/conformance/mod.ts";
 export * from "./src/testing/mod.ts";

@@ -14,8 +14,8 @@ import { parseArgs } from "@std/cli/parse-args";
 import { LoadClients } from "../src/cli/commands/bench/load/mod.ts";
 import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../src/client/mod.ts";
-import { freePorts } from "../src/platform/deno/net/free_ports.ts";
-import { eventually } from "../tests/chaos/waiting.ts";
+import { freePorts } from "../src/runtime/deno/net/free_ports.ts";
+import { eventually } from "../tests/support/waiting.ts";
 import { draftyCommand } from "./self_command.ts";
 
 const HOST = "127.0.0.1";

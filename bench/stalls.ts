@@ -9,9 +9,9 @@
 import { concat } from "@std/bytes";
 import { encodePacket, MAX_RESULTS_PER_MESSAGE } from "../packraft/mod.ts";
 import { connect } from "../src/client/mod.ts";
-import { encodeV8 } from "../src/encodings/mod.ts";
-import { TestCluster } from "../tests/chaos/cluster.ts";
-import { sleep } from "../tests/chaos/waiting.ts";
+import { encodeV8 } from "../src/formats/deno_kv/mod.ts";
+import { TestCluster } from "../tests/support/processes/cluster.ts";
+import { sleep } from "../tests/support/waiting.ts";
 
 /** Just below the limits on a header section, a value and a body. */
 const [HEAD, VALUE, BODY] = [65_000, 1_570_000, 1_999_000];

@@ -12,7 +12,7 @@ import { fileURLToPath } from "node:url";
 import { embedWorker } from "../src/cli/commands/playground/worker_bundle.ts";
 import { shellQuoted } from "../src/cli/formats/shell_quoting.ts";
 import { V8_FLAGS } from "../src/cli/self.ts";
-import { OLDEST_DENO } from "../src/platform/deno/deno_version.ts";
+import { OLDEST_DENO } from "../src/runtime/deno/deno_version.ts";
 import { VERSION } from "../src/version.ts";
 import { PERMISSIONS } from "./permissions.ts";
 

@@ -1,5 +1,5 @@
 /**
- * `deno task licenses`: writes `src/web/licenses.txt`, the notices of everything that a release contains.
+ * `deno task licenses`: writes `src/api/web/licenses.txt`, the notices of everything that a release contains.
  *
  * The packages come from the bundler's output, because the lock file also lists test libraries and unused dependencies.
  *
@@ -12,8 +12,8 @@ import { fileURLToPath } from "node:url";
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
 const BUNDLES = {
   "drafty.ts": "deno",
-  "src/server/test_node.ts": "deno",
-  "src/playground/worker.ts": "browser",
+  "src/node/deno/test_node.ts": "deno",
+  "sim/playground/worker.ts": "browser",
 };
 /** The bundler's comment before a module from Deno's npm cache. Captures the package's folder. */
 const PACKAGE_COMMENT = /^\/\/ (.*\/\d+\.\d+\.\d+[^/\s]*)\/\S+\.(?:[cm]?js|css|json)\b/gm;
@@ -53,7 +53,7 @@ const INLINE_LICENSES: Readonly<Record<string, (folder: string) => string>> = {
   "hpack.js": (folder) => extract(`${folder}/README.md`, /This software is licensed.*IN THE SOFTWARE\./s),
 };
 
-if (import.meta.main) await Deno.writeTextFile(`${ROOT}src/web/licenses.txt`, await generateLicenses());
+if (import.meta.main) await Deno.writeTextFile(`${ROOT}src/api/web/licenses.txt`, await generateLicenses());
 
 /** @throws if a bundled package or a `.proto` file has no known license text */
 export async function generateLicenses(): Promise<string> {

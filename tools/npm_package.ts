@@ -11,8 +11,8 @@ import { createBundle, writeScript } from "./build.ts";
 
 const ROOT = new URL("../", import.meta.url);
 /** The client, its dependencies and test clusters. */
-const FOLDERS = ["src/client", "src/encodings", "src/testing", "packraft"] as const;
-const WORKAROUNDS = "src/platform/deno/workarounds/node_sockets.ts";
+const FOLDERS = ["src/client", "src/formats/deno_kv", "src/testing", "packraft"] as const;
+const WORKAROUNDS = "src/runtime/deno/workarounds/node_sockets.ts";
 const ENTRIES = {
   ".": "src/client/public",
   "./client": "src/client/public",
@@ -79,9 +79,9 @@ async function buildServerPackage(output: string): Promise<void> {
     dependencies: { deno: DENO_VERSION },
   });
   // The client package needs no such file, because it contains no third-party code.
-  await Deno.copyFile(new URL("src/web/licenses.txt", ROOT), `${folder}/licenses.txt`);
+  await Deno.copyFile(new URL("src/api/web/licenses.txt", ROOT), `${folder}/licenses.txt`);
   await writeScript(`${folder}/drafty`, await createBundle(), FIND_DENO);
-  await writeFile(`${folder}/test_node.js`, await createBundle(`${ROOT}src/server/test_node.ts`));
+  await writeFile(`${folder}/test_node.js`, await createBundle(`${ROOT}src/node/deno/test_node.ts`));
   await writeFile(
     `${folder}/README.md`,
     `# @drafty/server\n\n${description}. Start with \`npx @drafty/server help\`. The client library is \`@drafty/drafty\`.\n`,

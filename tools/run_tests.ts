@@ -5,7 +5,7 @@
  * @module
  */
 import config from "../deno.json" with { type: "json" };
-import { DenoVersionError, requireDenoVersion } from "../src/platform/deno/deno_version.ts";
+import { DenoVersionError, requireDenoVersion } from "../src/runtime/deno/deno_version.ts";
 import { build } from "./build.ts";
 import { type Job, runJobs } from "./test_lanes.ts";
 import { TestReport } from "./test_report.ts";
@@ -16,7 +16,7 @@ const USAGE = `usage: deno task test|test:all [--verbose] [--update-golden] [PAT
   --update-golden  rewrite the golden files
   PATH             run only the tests whose path starts with this
 
-example: deno task test:all --verbose tests/cluster`;
+example: deno task test:all --verbose tests/end_to_end/cluster`;
 
 const FLAGS = Deno.args.filter((arg) => arg.startsWith("-"));
 const PREFIXES = Deno.args.filter((arg) => !arg.startsWith("-")).map((path) => path.replace(/^\.\//, ""));
@@ -144,7 +144,7 @@ function documentedJobs(): Job[] {
 }
 
 /**
- * Returns the environment that starts nodes from a bundle (`tests/chaos/program.ts`). If bundling fails, tests run
+ * Returns the environment that starts nodes from a bundle (`tests/support/processes/program.ts`). If bundling fails, tests run
  * from source and the packaging tests report the cause.
  */
 async function bundle(): Promise<Record<string, string>> {

@@ -5,7 +5,7 @@
  * @module
  */
 import { resolve } from "node:path";
-import { freePorts } from "../src/platform/deno/net/free_ports.ts";
+import { freePorts } from "../src/runtime/deno/net/free_ports.ts";
 import { VERSION } from "../src/version.ts";
 
 const TIMEOUT_MS = 90_000;

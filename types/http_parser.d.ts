@@ -1,4 +1,4 @@
-// The package's own declarations hide the members that src/http/transport/http1_parser.ts overrides.
+// The package's own declarations hide the members that src/net/http/http1_parser.ts overrides.
 
 export class HTTPParser {
   static readonly REQUEST: "REQUEST";

@@ -20,7 +20,7 @@ jobs:
       - uses: denoland/setup-deno@v2
         with:
           deno-version: 2.9.6
-      - run: deno test --allow-all tests/playground tests/browser/playground_test.ts
+      - run: deno test --allow-all tests/sim/playground tests/end_to_end/browser/playground_test.ts
       - run: deno task playground
       - uses: actions/upload-pages-artifact@v3
         with:

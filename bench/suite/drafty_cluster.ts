@@ -5,7 +5,7 @@
  */
 import { LoadClients, preload, runLoad } from "../../src/cli/commands/bench/load/mod.ts";
 import { type Client, connect, createClient } from "../../src/client/mod.ts";
-import { TestCluster, type TestClusterOptions } from "../../tests/chaos/cluster.ts";
+import { TestCluster, type TestClusterOptions } from "../../tests/support/processes/cluster.ts";
 import {
   type Cluster,
   type Load,

@@ -5,8 +5,8 @@
  * @module
  */
 import { readLines } from "../../src/cli/terminal/lines.ts";
-import { TestCluster } from "../../tests/chaos/cluster.ts";
-import { buildSlowFsync, Disk } from "../availability/faults.ts";
+import { TestCluster } from "../../tests/support/processes/cluster.ts";
+import { buildSlowFsync, Disk } from "../../tests/stress/availability/faults.ts";
 import { readCpuTimeNs, readMemoryBytes } from "../process_usage.ts";
 import { TlsFiles } from "../tls_files.ts";
 import { EtcdProcesses, type GoLoad, runGoLoad } from "./etcd_cluster.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { eventually, sleep } from "../../tests/chaos/waiting.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { eventually, sleep } from "../../tests/support/waiting.ts";
 import {
   type Cluster,
   type Load,

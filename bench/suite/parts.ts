@@ -8,7 +8,7 @@
 import { benchValue, lowerMedian } from "../../src/cli/commands/bench/load/mod.ts";
 import { fillKv, runKvLoad } from "./kv_load.ts";
 import { connect, openKv } from "../../src/client/public.ts";
-import { sleep } from "../../tests/chaos/waiting.ts";
+import { sleep } from "../../tests/support/waiting.ts";
 import { FloorCluster } from "../floor/cluster.ts";
 import { readMemoryBytes } from "../process_usage.ts";
 import { DraftyCluster } from "./drafty_cluster.ts";

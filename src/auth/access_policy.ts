@@ -5,7 +5,7 @@
  * @module
  */
 import { type ClientRequest, crc32, hasPlainKeys, MAX_TOKEN_BYTES } from "../../packraft/mod.ts";
-import { tryDecodeTupleKey } from "../encodings/mod.ts";
+import { tryDecodeTupleKey } from "../formats/deno_kv/mod.ts";
 import { haveSamePermissions, type Identity, type Scope, serializeScopes } from "./identity.ts";
 import { findMissingPermission, type MissingPermission } from "./authorization.ts";
 

@@ -27,7 +27,7 @@ import {
   type Transaction,
   type Watch,
 } from "../../packraft/mod.ts";
-import { queueKeyPrefix, tryDecodeTupleKey, tuplePrefixRange } from "../encodings/mod.ts";
+import { queueKeyPrefix, tryDecodeTupleKey, tuplePrefixRange } from "../formats/deno_kv/mod.ts";
 import { ALL_KEYS, coversKey, coversRange, hasRole, type Identity, type Role } from "./identity.ts";
 
 /** The minimum role per request. Any authenticated identity may read status and membership. */

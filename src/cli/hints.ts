@@ -16,10 +16,10 @@ import {
   type ClusterNotice,
   defaultClusterAdvice,
   formatBestDirectory,
-} from "../diagnostics/explain/advice.ts";
-import { nodeList, pluralize } from "../diagnostics/explain/phrases.ts";
+} from "../observability/diagnostics/explain/advice.ts";
+import { nodeList, pluralize } from "../observability/diagnostics/explain/phrases.ts";
 import type { NodeNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
-import type { ListenError } from "../platform/deno/mod.ts";
+import type { ListenError } from "../runtime/deno/mod.ts";
 import type { DivergedError } from "../replica/mod.ts";
 import type { CorruptLogError, DataDirectoryError, IdentityError, StorageIoError } from "../storage/mod.ts";
 import {

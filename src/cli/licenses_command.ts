@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { LICENSES } from "../web/mod.ts";
+import { LICENSES } from "../api/web/mod.ts";
 import type { Arguments } from "./arguments.ts";
 import { EXIT_CODES, UsageError } from "./errors.ts";
 import type { CliIo } from "./terminal/io.ts";

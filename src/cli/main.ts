@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { joinWithAnd } from "../diagnostics/explain/phrases.ts";
-import { requireDenoVersion } from "../platform/deno/deno_version.ts";
+import { joinWithAnd } from "../observability/diagnostics/explain/phrases.ts";
+import { requireDenoVersion } from "../runtime/deno/deno_version.ts";
 import { VERSION } from "../version.ts";
 import { applyVariables, hasOption, parseArguments } from "./arguments.ts";
 import { acceptedOptions, CLIENT_COMMANDS } from "./commands/client/client_commands.ts";

@@ -26,7 +26,7 @@ export {
   encodeV8,
   type KeyPart,
   type TupleKey,
-} from "../encodings/mod.ts";
+} from "../formats/deno_kv/mod.ts";
 export {
   ClaimLostError,
   ClientClosedError,

@@ -18,7 +18,7 @@
  */
 import { compareBytes, DEFAULT_DATABASE, hasPlainKeys } from "../../packraft/mod.ts";
 import type { EncodedValue, Entry, ExpiryOptions } from "../client/mod.ts";
-import { bytesToJson, tryDecodeUtf8 } from "../diagnostics/explain/json.ts";
+import { bytesToJson, tryDecodeUtf8 } from "../observability/diagnostics/explain/json.ts";
 import {
   checkKeySize,
   encodeJsonAsV8,
@@ -31,7 +31,7 @@ import {
   parseKeyText,
   type Sliced,
   tryDecodeTupleKey,
-} from "../encodings/mod.ts";
+} from "./deno_kv/mod.ts";
 import { jsonExcerpt, truncate, UsageError } from "./input.ts";
 
 export interface ParsedKey {

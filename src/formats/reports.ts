@@ -20,7 +20,7 @@ import {
   QueueCalls,
   type StoreCalls,
 } from "../client/mod.ts";
-import { QueueKeys, type QueueState, type Sliced } from "../encodings/mod.ts";
+import { QueueKeys, type QueueState, type Sliced } from "./deno_kv/mod.ts";
 import { formatWithValue } from "./values.ts";
 
 const UNBOUNDED: Uint8Array = new Uint8Array();

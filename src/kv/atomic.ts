@@ -24,7 +24,7 @@ import {
   type Mutation,
   VALUE,
 } from "../../packraft/mod.ts";
-import { encodeV8Number, type Sliced } from "../encodings/mod.ts";
+import { encodeV8Number, type Sliced } from "../formats/deno_kv/mod.ts";
 import { hashBytes } from "../state_machine/mod.ts";
 import { ENCODINGS, type EntryStore, type ScanRange, splitEntry } from "./engine/entry_store.ts";
 import { keyHash } from "./engine/key_index.ts";

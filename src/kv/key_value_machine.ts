@@ -47,7 +47,7 @@ import {
   type StateMachine,
   type Subscription,
 } from "../state_machine/mod.ts";
-import type { Sliced } from "../encodings/mod.ts";
+import type { Sliced } from "../formats/deno_kv/mod.ts";
 import { AtomicPlan, failedChecks, isValidMutation } from "./atomic.ts";
 import { isKey, isValidPut, OPCODE_MARKER, parseDeleteKey } from "./command.ts";
 import type { Database } from "./engine/databases.ts";

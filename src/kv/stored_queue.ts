@@ -20,7 +20,7 @@ import {
   QueueKeys,
   type QueueSection,
   type QueueState,
-} from "../encodings/mod.ts";
+} from "../formats/deno_kv/mod.ts";
 import { hashBytes } from "../state_machine/mod.ts";
 import { type EntryStore, type EntryView, splitEntry } from "./engine/entry_store.ts";
 import { ELAPSED, type ExpirySpec } from "./expiry/key_expiry.ts";

@@ -1,5 +1,5 @@
 /**
- * The platform-independent node. `src/server` runs it on Deno, and `src/sim` on the virtual platform.
+ * The platform-independent node. `src/node/deno` runs it on Deno, and `sim` on the virtual platform.
  *
  * @module
  */
@@ -11,7 +11,7 @@ export {
   FALLBACK_LIMITS,
   type MemoryPools,
   type NodeLimits,
-} from "./net/memory_pools.ts";
+} from "../runtime/memory/memory_pools.ts";
 export {
   createReplicatedState,
   hasExistingData,
@@ -32,16 +32,16 @@ export type {
   UnregisteredNotice,
 } from "./node_options.ts";
 export { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../observability/console/mod.ts";
-export { ThrottledLog } from "./throttled_log.ts";
-export { type LocalConnection, LocalPort } from "./clients/local_port.ts";
-export { createSafeLog } from "./safe_log.ts";
+export { ThrottledLog } from "../observability/log/throttled_log.ts";
+export { type LocalConnection, LocalPort } from "./local_port.ts";
+export { createSafeLog } from "../observability/log/safe_log.ts";
 export { validateNodeOptions } from "./lifecycle/option_validation.ts";
 export { toDirectoryError } from "../storage/mod.ts";
-export { isLoopback } from "./net/addresses.ts";
-export { Semaphore } from "./net/semaphore.ts";
-export { type CloseKind, type ConnectionCounts, ConnectionTable } from "./net/connection_table.ts";
-export { type Holder, Pool, Share } from "./net/pool.ts";
-export { TrackedConnection } from "./net/tracked_connection.ts";
+export { isLoopback } from "../runtime/addresses.ts";
+export { Semaphore } from "../runtime/memory/semaphore.ts";
+export { type CloseKind, type ConnectionCounts, ConnectionTable } from "../net/connection_table.ts";
+export { type Holder, Pool, Share } from "../runtime/memory/pool.ts";
+export { TrackedConnection } from "../net/tracked_connection.ts";
 export type {
   AcceptFailure,
   ByteStream,
@@ -53,22 +53,22 @@ export type {
   SocketError,
   StreamHandler,
   Timers,
-} from "./platform.ts";
-export { ReceiveBuffer } from "./net/receive_buffer.ts";
+} from "../runtime/platform.ts";
+export { ReceiveBuffer } from "../net/receive_buffer.ts";
 export {
   checkEncryption,
   checkHttpCertificate,
   type HttpCertificate,
   NO_CERTIFICATE,
   type TrustConfig,
-} from "./net/certificate_policy.ts";
+} from "../net/certificate_policy.ts";
 export { type NodeAddresses, resolveNodeAddresses } from "./lifecycle/node_addresses.ts";
-export { resolveQuota } from "./lifecycle/storage_quota.ts";
+export { resolveQuota } from "../runtime/memory/storage_quota.ts";
 export { Node } from "./node.ts";
-export { ClientRequester } from "./clients/client_listener.ts";
+export { ClientRequester } from "../api/packraft/client_listener.ts";
 export type { ReplicaFactory } from "./dependencies.ts";
-export { ResponseBuffers } from "./clients/response_buffers.ts";
-export { ClientConnection } from "./clients/client_connection.ts";
-export { GatedBudget, LoopBudget } from "./loop/loop_budget.ts";
-export { AuditLog } from "./audit_log.ts";
-export type { LocalNode, Requester } from "./clients/local_requests.ts";
+export { ResponseBuffers } from "../net/response_buffers.ts";
+export { ClientConnection } from "../api/packraft/client_connection.ts";
+export { GatedBudget, LoopBudget } from "../runtime/loop/loop_budget.ts";
+export { AuditLog } from "../net/audit_log.ts";
+export type { LocalNode, Requester } from "../api/packraft/local_requests.ts";

@@ -1,6 +1,6 @@
 /**
  * A node: wires a {@linkcode Replica} to its data directory, listeners and peer links on any
- * {@linkcode Platform}. `startNode` in `src/server` runs one on Deno; the simulator runs many in one process.
+ * {@linkcode Platform}. `startNode` in `src/node/deno` runs one on Deno; the simulator runs many in one process.
  *
  * @module
  */
@@ -52,10 +52,10 @@ import {
 } from "../replica/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import { type DataDirectory, describeDamage, type DurableStorage } from "../storage/mod.ts";
-import { AuditLog } from "./audit_log.ts";
-import { ClientAudit } from "./clients/client_audit.ts";
-import { ClientListener, type ClientRequester } from "./clients/client_listener.ts";
-import { type LocalNode, LocalRequests, type Requester } from "./clients/local_requests.ts";
+import { AuditLog } from "../net/audit_log.ts";
+import { ClientAudit } from "../api/packraft/client_audit.ts";
+import { ClientListener, type ClientRequester } from "../api/packraft/client_listener.ts";
+import { type LocalNode, LocalRequests, type Requester } from "../api/packraft/local_requests.ts";
 import type { NodeDependencies, ReplicaFactory } from "./dependencies.ts";
 import {
   createInitialConfiguration,
@@ -78,21 +78,21 @@ import {
   throwUnknownNode,
 } from "./lifecycle/node_addresses.ts";
 import { Shutdown } from "./lifecycle/shutdown.ts";
-import { resolveQuota } from "./lifecycle/storage_quota.ts";
+import { resolveQuota } from "../runtime/memory/storage_quota.ts";
 import { StartupMemory } from "./lifecycle/startup_memory.ts";
-import { EventLoop } from "./loop/event_loop.ts";
-import { LoopClock } from "./loop/loop_clock.ts";
-import { StallDetector } from "./loop/stall_detector.ts";
-import { LuidSource } from "./luids.ts";
-import { isSameHost } from "./net/addresses.ts";
-import { checkPeerIdentity } from "./net/certificate_policy.ts";
-import { type Capacity, computeMemoryPools, resolveLimits } from "./net/memory_pools.ts";
+import { EventLoop } from "../runtime/loop/event_loop.ts";
+import { LoopClock } from "../runtime/loop/loop_clock.ts";
+import { StallDetector } from "../runtime/loop/stall_detector.ts";
+import { LuidSource } from "../runtime/luids.ts";
+import { isSameHost } from "../runtime/addresses.ts";
+import { checkPeerIdentity } from "../net/certificate_policy.ts";
+import { type Capacity, computeMemoryPools, resolveLimits } from "../runtime/memory/memory_pools.ts";
 import type { BareNodeOptions, NodeOptions } from "./node_options.ts";
-import { formatMessageLoss, PeerLinks } from "./peers/peer_links.ts";
-import { PeerListener } from "./peers/peer_listener.ts";
-import { TokenComparison } from "./peers/token_comparison.ts";
-import type { Platform, Ports, Timers } from "./platform.ts";
-import { ThrottledLog } from "./throttled_log.ts";
+import { formatMessageLoss, PeerLinks } from "../net/peers/peer_links.ts";
+import { PeerListener } from "../net/peers/peer_listener.ts";
+import { TokenComparison } from "../net/peers/token_comparison.ts";
+import type { Platform, Ports, Timers } from "../runtime/platform.ts";
+import { ThrottledLog } from "../observability/log/throttled_log.ts";
 
 const MAX_PENDING_REQUESTS = 65_536;
 /**

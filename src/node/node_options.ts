@@ -10,10 +10,10 @@ import type { ClusterConfig } from "../config/mod.ts";
 import type { StateMachine } from "../state_machine/mod.ts";
 import type { MetricsProvider } from "../observability/metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
-import type { LocalConnection } from "./clients/local_port.ts";
-import type { LocalNode } from "./clients/local_requests.ts";
-import type { Capacity } from "./net/memory_pools.ts";
-import type { CertificateVerification, Platform, Port } from "./platform.ts";
+import type { LocalConnection } from "./local_port.ts";
+import type { LocalNode } from "../api/packraft/local_requests.ts";
+import type { Capacity } from "../runtime/memory/memory_pools.ts";
+import type { CertificateVerification, Platform, Port } from "../runtime/platform.ts";
 
 /** Options for running a node. */
 export interface NodeOptions {

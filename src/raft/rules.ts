@@ -4,7 +4,7 @@
  * here to learn the algorithm.
  *
  * They are behind an interface only for mutation testing: the simulator breaks one rule at a time and must
- * detect the resulting bug (`src/sim/mutants`).
+ * detect the resulting bug (`sim/mutants`).
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Runs `src/server/test_node.ts` as a child process, using only APIs that both Deno and Node have.
+ * Runs `src/node/deno/test_node.ts` as a child process, using only APIs that both Deno and Node have.
  *
  * @module
  */
@@ -80,7 +80,7 @@ export async function spawnNode(directory: string, log?: (line: string) => void)
 /** The source is next to this file, except in the npm package, where the server is installed separately. */
 async function findProgram(): Promise<[deno: string, ...args: string[]]> {
   const url: string | undefined = import.meta.url; // undefined in CommonJS
-  if (url?.endsWith(".ts")) return [Deno.execPath(), new URL("../server/test_node.ts", url).href];
+  if (url?.endsWith(".ts")) return [Deno.execPath(), new URL("../node/deno/test_node.ts", url).href];
   const { createRequire } = await import("node:module");
   try {
     const script = createRequire(url ?? `${globalThis.process.cwd()}/package.json`)

@@ -1,7 +1,7 @@
 /** Authentication and authorization in the access policy that all listeners share. */
 import { assert, assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
-import { encodeTupleKey, queueKeyPrefix, tuplePrefixRange } from "../../src/encodings/mod.ts";
+import { encodeTupleKey, queueKeyPrefix, tuplePrefixRange } from "../../src/formats/deno_kv/mod.ts";
 import {
   ByteWriter,
   type ClientRequest,
@@ -14,7 +14,7 @@ import {
   type StoreQueries,
 } from "../../packraft/mod.ts";
 import { AccessPolicy, ANONYMOUS, type Grant, IN_PROCESS, parseBearerToken } from "../../src/auth/mod.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/access_policy.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

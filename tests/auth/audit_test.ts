@@ -3,18 +3,18 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ByteWriter, STORE_COMMANDS } from "../../packraft/mod.ts";
 import { loadCredentials } from "../../src/cli/commands/client/credentials.ts";
 import { connect, ForbiddenError, RpcClient, UnauthenticatedError } from "../../src/client/mod.ts";
-import { deriveDatabaseId } from "../../src/http/kv_connect/mod.ts";
+import { deriveDatabaseId } from "../../src/api/kv_connect/mod.ts";
 import { AuditLog } from "../../src/node/mod.ts";
-import { goldenFile } from "../../tools/golden.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
-import { run } from "../cli/capture.ts";
-import { HttpCluster } from "../http/http_node.ts";
-import { fromHex, SET_A } from "../http/test_gateway.ts";
-import { type Token, writeTokens } from "../http/token_files.ts";
-import { testOnLoopback } from "../node/loopback.ts";
-import { RecordedLog } from "../node/recorded_log.ts";
+import { goldenFile } from "../support/golden.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
+import { run } from "../support/cli/capture.ts";
+import { HttpCluster } from "../support/api/http_node.ts";
+import { fromHex, SET_A } from "../support/api/test_gateway.ts";
+import { type Token, writeTokens } from "../support/api/token_files.ts";
+import { testOnLoopback } from "../support/loopback.ts";
+import { RecordedLog } from "../support/recorded_log.ts";
 import expected from "./testdata/audit.golden" with { type: "text" };
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 

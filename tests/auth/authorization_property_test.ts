@@ -10,8 +10,8 @@ import {
 } from "../../packraft/mod.ts";
 import { AccessPolicy, type Identity } from "../../src/auth/mod.ts";
 import { toHistoryRead } from "../../src/client/history/requests.ts";
-import fc from "../../tools/fast_check.ts";
-import { MUTATION_KINDS } from "../kv/sample_commands.ts";
+import fc from "../support/fast_check.ts";
+import { MUTATION_KINDS } from "../support/kv/sample_commands.ts";
 import {
   atomic,
   changeFields,
@@ -20,7 +20,7 @@ import {
   encodeStoreQuery,
   queueMessage,
   range,
-} from "../kv/store_commands.ts";
+} from "../support/kv/store_commands.ts";
 
 // Keys are hex strings, which sort like their bytes. 61 is "a", and 026100 is the tuple ["a"].
 const hex = (digits: string) => Uint8Array.fromHex(digits);

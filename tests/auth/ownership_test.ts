@@ -11,9 +11,9 @@ import {
 import { Store } from "../../src/kv/mod.ts";
 import { type Principal, Sessions, type WriteResult, writeSession } from "../../src/state_machine/mod.ts";
 import { readSessions, sessionPages } from "../../src/state_machine/snapshot_pages.ts";
-import fc from "../../tools/fast_check.ts";
-import { bytes, clientId } from "../kv/commands.ts";
-import { atomic, decodeResult, encodeStoreCommand, mutation } from "../kv/store_commands.ts";
+import fc from "../support/fast_check.ts";
+import { bytes, clientId } from "../support/kv/commands.ts";
+import { atomic, decodeResult, encodeStoreCommand, mutation } from "../support/kv/store_commands.ts";
 
 const SHOP = { name: "shop", isAdmin: false };
 const GUEST = { name: "güest", isAdmin: false };

@@ -2,9 +2,9 @@
 import { assertEquals } from "@std/assert";
 import { createHash } from "node:crypto";
 import { AccessPolicy, type Identity, parseTokenFile, ROLES } from "../../src/auth/mod.ts";
-import { HttpAuthenticator } from "../../src/http/authenticator.ts";
-import fc from "../../tools/fast_check.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { HttpAuthenticator } from "../../src/api/http/authenticator.ts";
+import fc from "../support/fast_check.ts";
+import { slowTest } from "../support/slow.ts";
 
 const sha256 = (text: string) => new Uint8Array(createHash("sha256").update(text).digest());
 

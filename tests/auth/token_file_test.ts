@@ -1,8 +1,8 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { formatTokenTable, parseTokenFile } from "../../src/auth/mod.ts";
 import { ConfigError } from "../../src/config/mod.ts";
-import { encodeTupleKey } from "../../src/encodings/mod.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { encodeTupleKey } from "../../src/formats/deno_kv/mod.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/token_file.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -3,7 +3,7 @@ import published from "../../bench/results/latest.json" with { type: "text" };
 import type { Metric } from "../../bench/suite/measurement.ts";
 import { formatForTerminal, renderFiles } from "../../bench/suite/report.ts";
 import { addSample, formatComparison, type PartResult } from "../../bench/suite/results.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/report.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

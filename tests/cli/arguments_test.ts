@@ -2,7 +2,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { parseArguments } from "../../src/cli/arguments.ts";
 import { UsageError } from "../../src/cli/errors.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/arguments.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

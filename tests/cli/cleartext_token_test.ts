@@ -3,7 +3,7 @@
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { setUpClient } from "../../src/cli/commands/client/client_targets.ts";
-import { permitted, run } from "./capture.ts";
+import { permitted, run } from "../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write", "env");
 

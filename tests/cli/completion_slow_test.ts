@@ -4,8 +4,8 @@ import { CLIENT_COMMANDS } from "../../src/cli/commands/client/client_commands.t
 import { COMMANDS } from "../../src/cli/commands.ts";
 import { completionContexts } from "../../src/cli/completion_command.ts";
 import { shellQuoted } from "../../src/cli/formats/shell_quoting.ts";
-import { permitted, run } from "./capture.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { permitted, run } from "../support/cli/capture.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/completion_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -2,12 +2,12 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../../src/client/mod.ts";
-import { PROGRAM_PATH, programCommand } from "../chaos/program.ts";
-import { failureText, permitted, withoutWaitNotices } from "./capture.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { PROGRAM_PATH, programCommand } from "../support/processes/program.ts";
+import { failureText, permitted, withoutWaitNotices } from "../support/cli/capture.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/end_to_end_slow.golden" with { type: "text" };
-import { readAll } from "../client/raw_reads.ts";
-import { eventually } from "../chaos/waiting.ts";
+import { readAll } from "../support/client/raw_reads.ts";
+import { eventually } from "../support/waiting.ts";
 
 const golden = goldenFile(import.meta, expected);
 

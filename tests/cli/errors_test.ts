@@ -21,8 +21,8 @@ import {
   StorageIoError,
 } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
-import { permitted } from "./capture.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { permitted } from "../support/cli/capture.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/errors.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

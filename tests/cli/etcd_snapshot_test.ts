@@ -1,11 +1,11 @@
 import { assertEquals } from "@std/assert";
 import { concat } from "@std/bytes";
-import { goldenFile } from "../../tools/golden.ts";
-import { createFile, readFile } from "../etcd_snapshot/files.ts";
-import { EtcdClient } from "../http/etcd/client.ts";
-import { HttpCluster } from "../http/http_node.ts";
-import { testOnLoopback } from "../node/loopback.ts";
-import { run } from "./capture.ts";
+import { goldenFile } from "../support/golden.ts";
+import { createFile, readFile } from "../support/formats/etcd_snapshot_files.ts";
+import { EtcdClient } from "../support/api/etcd_client.ts";
+import { HttpCluster } from "../support/api/http_node.ts";
+import { testOnLoopback } from "../support/loopback.ts";
+import { run } from "../support/cli/capture.ts";
 import GOLDEN from "./testdata/etcd_snapshot.golden" with { type: "text" };
 
 const assertGolden = goldenFile(import.meta, GOLDEN);

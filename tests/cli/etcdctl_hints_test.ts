@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
-import { goldenFile } from "../../tools/golden.ts";
-import { run } from "./capture.ts";
+import { goldenFile } from "../support/golden.ts";
+import { run } from "../support/cli/capture.ts";
 import expected from "./testdata/etcdctl_hints.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -3,9 +3,9 @@ import { assertEquals } from "@std/assert";
 import { readLines } from "../../src/cli/terminal/lines.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { findLiveProcesses, killAll } from "../../src/cli/commands/lock/process_tree.ts";
-import { programCommand } from "../chaos/program.ts";
-import { eventually, sleep, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
-import { permitted } from "./capture.ts";
+import { programCommand } from "../support/processes/program.ts";
+import { eventually, sleep, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
+import { permitted } from "../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 const SLEEP = "/bin/sleep 120";

@@ -8,8 +8,8 @@ import { EXIT_CODES } from "../../src/cli/errors.ts";
 import { ClosedPipe } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 import { VERSION } from "../../src/version.ts";
-import { failureText, permitted, run, runWith, SILENT_IO } from "./capture.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { failureText, permitted, run, runWith, SILENT_IO } from "../support/cli/capture.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/main.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,10 +1,10 @@
 /** A real data directory, as a fixture for the commands that inspect one. */
-import { DenoFileSystem } from "../../src/platform/deno/fs/deno_file_system.ts";
+import { DenoFileSystem } from "../../src/runtime/deno/fs/deno_file_system.ts";
 import { encodeCommand, Store } from "../../src/kv/mod.ts";
 import type { Entry } from "../../src/raft/mod.ts";
 import { DataDirectory } from "../../src/storage/data_directory.ts";
-import { permitted } from "./capture.ts";
-import { type Blocking, blocking } from "../storage/blocking.ts";
+import { permitted } from "../support/cli/capture.ts";
+import { type Blocking, blocking } from "../support/storage/blocking.ts";
 
 const { isAllowed, named } = await permitted("read", "write");
 const encoder = new TextEncoder();

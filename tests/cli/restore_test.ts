@@ -9,10 +9,10 @@ import {
 } from "../../packraft/mod.ts";
 import { createStore, createStoreCalls } from "../../src/cli/commands/client/store_access.ts";
 import { encodeTupleKey, encodeV8, openKv, RpcClient } from "../../src/client/mod.ts";
-import { HttpCluster } from "../http/http_node.ts";
-import { mutation, range } from "../kv/store_commands.ts";
-import { testOnLoopback } from "../node/loopback.ts";
-import { run, runWith } from "./capture.ts";
+import { HttpCluster } from "../support/api/http_node.ts";
+import { mutation, range } from "../support/kv/store_commands.ts";
+import { testOnLoopback } from "../support/loopback.ts";
+import { run, runWith } from "../support/cli/capture.ts";
 
 async function startCluster() {
   await using stack = new AsyncDisposableStack();

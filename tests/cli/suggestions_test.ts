@@ -4,7 +4,7 @@
 import { assert, assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { parseRequest } from "../../src/cli/commands/client/client_request.ts";
 import { suggestion, UsageError } from "../../src/cli/errors.ts";
-import { run } from "./capture.ts";
+import { run } from "../support/cli/capture.ts";
 
 const parse = (...positionals: string[]) =>
   parseRequest({ positionals, flags: new Set(), values: new Map() });

@@ -4,10 +4,10 @@ import { processIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 import { createStore } from "../../src/cli/commands/client/store_access.ts";
 import { encodeV8, RpcClient } from "../../src/client/mod.ts";
-import { formatLogLine } from "../../src/platform/deno/log_formats.ts";
-import { HttpCluster } from "../http/http_node.ts";
-import { testOnLoopback } from "../node/loopback.ts";
-import { SILENT_IO } from "./capture.ts";
+import { formatLogLine } from "../../src/runtime/deno/log_formats.ts";
+import { HttpCluster } from "../support/api/http_node.ts";
+import { testOnLoopback } from "../support/loopback.ts";
+import { SILENT_IO } from "../support/cli/capture.ts";
 
 const HOSTILE = "\x1b[2J\u009b2J\x07\x7f\rMARK";
 const CONTROL = /(?![\n\t])\p{Cc}/u;

@@ -1,9 +1,9 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { formatServerAddress } from "../../src/client/mod.ts";
 import { main } from "../../src/cli/main.ts";
-import { refusingAddress } from "../client/fake_server.ts";
-import { IdleAdvancingTime } from "../client/fake_time.ts";
-import { permitted, SILENT_IO } from "./capture.ts";
+import { refusingAddress } from "../support/client/fake_server.ts";
+import { IdleAdvancingTime } from "../support/client/fake_time.ts";
+import { permitted, SILENT_IO } from "../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "env");
 

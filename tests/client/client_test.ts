@@ -25,14 +25,14 @@ import {
   TimeoutError,
   UnreachableError,
 } from "../../src/client/mod.ts";
-import { report } from "../diagnostics/explain/node_reports.ts";
-import { errorResponse, FakeServer, type Handler, refusingAddress } from "./fake_server.ts";
-import { getStale, readAll } from "./raw_reads.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { report } from "../support/observability/node_reports.ts";
+import { errorResponse, FakeServer, type Handler, refusingAddress } from "../support/client/fake_server.ts";
+import { getStale, readAll } from "../support/client/raw_reads.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/client.golden" with { type: "text" };
-import { redact } from "../node/redact.ts";
-import { TickingTime } from "./fake_time.ts";
-import { until } from "../node/loopback.ts";
+import { redact } from "../support/redact.ts";
+import { TickingTime } from "../support/client/fake_time.ts";
+import { until } from "../support/loopback.ts";
 import { withConnect } from "../../src/client/transport/platform.ts";
 
 const golden = goldenFile(import.meta, expected);

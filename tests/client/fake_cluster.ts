@@ -19,10 +19,10 @@ import type {
 } from "../../src/client/transport/event_platform.ts";
 import type { CallOptions } from "../../src/client/options.ts";
 import { PageQueue } from "../../src/client/transport/page_queue.ts";
-import { EventQueue } from "../../src/platform/virtual/event_queue.ts";
-import { Random } from "../../src/platform/virtual/random.ts";
-import { decodePackets } from "../../src/sim/workload/raw_client.ts";
-import { errorResponse } from "./fake_server.ts";
+import { EventQueue } from "../../sim/platform/event_queue.ts";
+import { Random } from "../../sim/platform/random.ts";
+import { decodePackets } from "../../sim/workload/raw_client.ts";
+import { errorResponse } from "../support/client/fake_server.ts";
 
 const KEY = new Uint8Array([1]);
 export const GET = { type: "GetRequest", key: KEY, mode: "leader" } as const;

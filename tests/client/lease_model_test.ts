@@ -1,10 +1,10 @@
 /**
- * Model-based tests of the lease deadline as the holder computes it. `tests/mutants/client.ts` lists bugs that they must catch.
+ * Model-based tests of the lease deadline as the holder computes it. `tests/stress/mutants/client.ts` lists bugs that they must catch.
  */
 import { assert } from "@std/assert";
 import { type Lease, StoreCalls } from "../../src/client/mod.ts";
-import fc from "../../tools/fast_check.ts";
-import { VirtualHost, VirtualStore } from "./virtual_store.ts";
+import fc from "../support/fast_check.ts";
+import { VirtualHost, VirtualStore } from "../support/client/virtual_store.ts";
 
 const TTL_MS = 2_000;
 /** The holder's clock may run 10% slower or faster than the cluster's. */

@@ -1,11 +1,11 @@
 /**
- * Model-based tests of the lock queue. `tests/mutants/client.ts` lists bugs that they must catch.
+ * Model-based tests of the lock queue. `tests/stress/mutants/client.ts` lists bugs that they must catch.
  */
 import { assert, assertEquals } from "@std/assert";
 import type { Lock } from "../../src/client/mod.ts";
-import fc from "../../tools/fast_check.ts";
-import { VirtualHost, VirtualStore } from "./virtual_store.ts";
-import { slowTest } from "../../tools/slow.ts";
+import fc from "../support/fast_check.ts";
+import { VirtualHost, VirtualStore } from "../support/client/virtual_store.ts";
+import { slowTest } from "../support/slow.ts";
 
 const STEP_MS = 1_000;
 /** Renewed every 600 ms, so a dead client's lease expires 1,200 to 1,800 ms later: always during the second step. */

@@ -3,7 +3,7 @@
  */
 import { assertEquals, assertInstanceOf } from "@std/assert";
 import * as api from "../../src/client/public.ts";
-import { VirtualHost, VirtualStore } from "./virtual_store.ts";
+import { VirtualHost, VirtualStore } from "../support/client/virtual_store.ts";
 
 Deno.test("a watch event is an entry, and an entry can be written back", async () => {
   const store = new VirtualStore();

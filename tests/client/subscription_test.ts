@@ -2,10 +2,10 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import type { ClientResponse } from "../../packraft/mod.ts";
 import { ClientClosedError, RpcClient, SlowConsumerError, TimeoutError } from "../../src/client/mod.ts";
-import { FakeServer, type Reply } from "./fake_server.ts";
-import { SocketTime } from "./fake_time.ts";
-import { redact } from "../node/redact.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { FakeServer, type Reply } from "../support/client/fake_server.ts";
+import { SocketTime } from "../support/client/fake_time.ts";
+import { redact } from "../support/redact.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/subscription.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

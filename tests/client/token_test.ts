@@ -10,9 +10,9 @@ import {
 } from "../../src/client/mod.ts";
 import { withConnect } from "../../src/client/transport/platform.ts";
 import { runtimePlatform } from "../../src/client/transport/runtimes.ts";
-import { member, report, voters } from "../diagnostics/explain/node_reports.ts";
-import { errorResponse, FakeServer, type Handler, type Reply } from "./fake_server.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { member, report, voters } from "../support/observability/node_reports.ts";
+import { errorResponse, FakeServer, type Handler, type Reply } from "../support/client/fake_server.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/token.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -4,7 +4,7 @@
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { Client, connect, Kv, openKv, RequestError, RpcClient, StoreCalls } from "../../src/client/mod.ts";
 import { suggestOption } from "../../src/client/validation.ts";
-import { FakeTime } from "./fake_time.ts";
+import { FakeTime } from "../support/client/fake_time.ts";
 
 const servers = [{ host: "localhost", port: 1 }];
 // The client is closed, so a call that passes validation fails with a different error.

@@ -4,11 +4,11 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type Client, connect, openKv, ProtocolError, TimeoutError } from "../../src/client/mod.ts";
 import { Reconnector } from "../../src/client/store/watch.ts";
 import { WriteBarriers } from "../../src/client/session/writes.ts";
-import { encodeStoreQuery } from "../kv/store_commands.ts";
-import { testOnLoopback, until } from "../node/loopback.ts";
-import { errorResponse } from "./fake_server.ts";
-import { FakeTime, SocketTime } from "./fake_time.ts";
-import { StoreCluster } from "./store_cluster.ts";
+import { encodeStoreQuery } from "../support/kv/store_commands.ts";
+import { testOnLoopback, until } from "../support/loopback.ts";
+import { errorResponse } from "../support/client/fake_server.ts";
+import { FakeTime, SocketTime } from "../support/client/fake_time.ts";
+import { StoreCluster } from "../support/client/store_cluster.ts";
 
 function watchTest(
   name: string,

@@ -6,7 +6,7 @@ import {
   loadClusterConfig,
   nodeAddress,
 } from "../../src/config/mod.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/load.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

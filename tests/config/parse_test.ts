@@ -1,6 +1,6 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { ConfigError, DEFAULT_LIMITS, parseClusterConfig } from "../../src/config/mod.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/parse.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,7 +1,7 @@
 /** Detection of secrets given where a path is expected. */
 import { assertEquals } from "@std/assert";
 import { isSecret } from "../../src/config/secrets.ts";
-import { TRUSTED_CA } from "../platform/deno/certificates.ts";
+import { TRUSTED_CA } from "../support/certificates.ts";
 
 Deno.test("isSecret() recognizes a private key in every encoding, but not a similar-looking path", () => {
   const body = TRUSTED_CA.key.replaceAll(/-----.*-----/g, "").trim();

@@ -6,9 +6,9 @@
  */
 import { assertEquals } from "@std/assert";
 import type { RpcClient } from "../../src/client/mod.ts";
-import type { TestCluster } from "../chaos/cluster.ts";
-import { stopAndVerify } from "../chaos/round.ts";
-import type { Acknowledged } from "../chaos/stored_logs.ts";
+import type { TestCluster } from "../support/processes/cluster.ts";
+import { stopAndVerify } from "../stress/chaos/round.ts";
+import type { Acknowledged } from "../support/processes/stored_logs.ts";
 
 export async function putAndRecord(
   client: RpcClient,

@@ -8,9 +8,9 @@ import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects } from "@std/assert";
 import { environmentVariable } from "../../src/cli/environment.ts";
 import { connect, RpcClient } from "../../src/client/mod.ts";
-import { programProblem, testOnProcesses } from "../chaos/registration.ts";
-import { eventually, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
-import { HttpCluster } from "../http/http_node.ts";
+import { programProblem, testOnProcesses } from "../support/registration.ts";
+import { eventually, transferLeadership, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
+import { HttpCluster } from "../support/api/http_node.ts";
 import { EVAL_TIME, INTERVAL, type Scrape, toInputSeries } from "./scrapes.ts";
 import { KeyValueMachine } from "../../src/kv/key_value_machine.ts";
 

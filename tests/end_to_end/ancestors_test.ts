@@ -1,9 +1,9 @@
 /** Runs the commands in docs/learn/ancestors.md against a three-node cluster. */
 import { assert, assertEquals } from "@std/assert";
 import DOCUMENT from "../../docs/learn/ancestors.md" with { type: "text" };
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
 import { clusterToml } from "../../src/cli/commands/demo/local_cluster.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
+import { testOnProcesses } from "../support/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 
 /** The demo is slow and tested separately; node 1 is already running. */

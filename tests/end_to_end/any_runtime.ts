@@ -10,7 +10,7 @@ import { deepStrictEqual } from "node:assert/strict";
 import process from "node:process";
 import * as v8 from "node:v8";
 import { encodeV8, openKv } from "../../src/client/mod.ts";
-import { storedValues } from "../encodings/v8_values.ts";
+import { storedValues } from "../support/formats/v8_values.ts";
 
 const [address = "", own = "", ...others] = process.argv.slice(2);
 // Compare serialized bytes, because runtimes disagree on deep equality (of invalid dates, for example).

@@ -5,9 +5,9 @@ import DOCUMENT from "../../docs/operating/backup.md" with { type: "text" };
 import { MAX_VALUE_BYTES, RESTORE_VERSION_MARGIN } from "../../packraft/mod.ts";
 import { main } from "../../src/cli/main.ts";
 import { type Client, connect } from "../../src/client/public.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
-import { SILENT_IO } from "../cli/capture.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { testOnProcesses } from "../support/registration.ts";
+import { SILENT_IO } from "../support/cli/capture.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 
 const PORT_PREFIXES = ["800", "900", "910"];

@@ -1,6 +1,6 @@
 /** A reduced `deno task acceptance:capacity`, on one node. */
-import { APIS, CapacityCluster } from "../../bench/capacity.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
+import { APIS, CapacityCluster } from "../stress/capacity.ts";
+import { testOnProcesses } from "../support/registration.ts";
 
 testOnProcesses(
   "one token's watches get their events and resume on every API, with the default limits",

@@ -1,7 +1,7 @@
 /** Runs `drafty demo --classroom` to completion. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { programCommand } from "../chaos/program.ts";
-import { permitted } from "../cli/capture.ts";
+import { programCommand } from "../support/processes/program.ts";
+import { permitted } from "../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 

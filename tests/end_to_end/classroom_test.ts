@@ -1,8 +1,8 @@
 /** Runs the lesson in docs/learn/classroom.md. A command's trailing comment must appear in its output. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import DOCUMENT from "../../docs/learn/classroom.md" with { type: "text" };
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { testOnProcesses } from "../support/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 
 const ROOT = new URL("../../", import.meta.url);

@@ -5,11 +5,11 @@
 import { assertEquals } from "@std/assert";
 import { TlsFiles } from "../../bench/tls_files.ts";
 import { clusterToml } from "../../src/cli/commands/demo/local_cluster.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { testOnProcesses } from "../support/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
-import { redact } from "../node/redact.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { redact } from "../support/redact.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/cli_tls.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -8,9 +8,9 @@
 import { fileURLToPath } from "node:url";
 import { assert, assertEquals } from "@std/assert";
 import { connect } from "../../src/client/mod.ts";
-import { withCluster } from "../chaos/cluster.ts";
-import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
-import { eventually } from "../chaos/waiting.ts";
+import { withCluster } from "../support/processes/cluster.ts";
+import { countFromEnvironment, testOnProcesses } from "../support/registration.ts";
+import { eventually } from "../support/waiting.ts";
 
 const SKEWED_CLOCK_MODULE = fileURLToPath(new URL("skewed_clock_node.ts", import.meta.url));
 const YEAR_2100_MODULE = fileURLToPath(new URL("year_2100_node.ts", import.meta.url));

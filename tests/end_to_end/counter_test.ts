@@ -1,11 +1,11 @@
 /** Runs the counter from docs/guides/state-machines.md on three nodes, with crashes and restarts. */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { connect, RequestError, RpcClient } from "../../src/client/mod.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { PROGRAM_PATH } from "../chaos/program.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
-import { eventually } from "../chaos/waiting.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { PROGRAM_PATH } from "../support/processes/program.ts";
+import { testOnProcesses } from "../support/registration.ts";
+import { eventually } from "../support/waiting.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/counter.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -4,8 +4,8 @@
  * @module
  */
 import { PERMISSIONS } from "../../tools/permissions.ts";
-import { PROGRAM_PATH, shellLine } from "../chaos/program.ts";
-import { withoutWaitNotices } from "../cli/capture.ts";
+import { PROGRAM_PATH, shellLine } from "../support/processes/program.ts";
+import { withoutWaitNotices } from "../support/cli/capture.ts";
 
 const END_MARKER = "end of command output";
 

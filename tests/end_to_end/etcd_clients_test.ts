@@ -1,9 +1,9 @@
 /** Follows the recipes in docs/guides/etcd.md with real programs, and kills drafty's leader under each. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { PROGRAM_PATH, shellLine } from "../chaos/program.ts";
-import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
-import { readCodeBlocks, Sandbox, sandboxProblem } from "../packaging/sandbox.ts";
+import { PROGRAM_PATH, shellLine } from "../support/processes/program.ts";
+import { countFromEnvironment, testOnProcesses } from "../support/registration.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
+import { readCodeBlocks, Sandbox, sandboxProblem } from "./packaging/sandbox.ts";
 
 const KILL_COUNT = await countFromEnvironment("DRAFTY_ETCD_KILLS", 1);
 const NODES = [1, 2, 3];

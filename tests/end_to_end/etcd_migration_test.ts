@@ -1,9 +1,9 @@
 /** Follows docs/guides/migrating-from-etcd.md. `deno task acceptance:migration` runs it in full. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { PROGRAM_PATH, shellLine } from "../chaos/program.ts";
-import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
-import { readCodeBlocks, Sandbox, sandboxProblem } from "../packaging/sandbox.ts";
+import { PROGRAM_PATH, shellLine } from "../support/processes/program.ts";
+import { countFromEnvironment, testOnProcesses } from "../support/registration.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
+import { readCodeBlocks, Sandbox, sandboxProblem } from "./packaging/sandbox.ts";
 
 const MEGABYTES = await countFromEnvironment("DRAFTY_MIGRATION_MEGABYTES", 2);
 const IS_ACCEPTANCE = MEGABYTES > 2;
@@ -114,7 +114,7 @@ async function kill(child: Deno.ChildProcess): Promise<void> {
 
 /** A transaction per megabyte. */
 const FILL = `
-  import { EtcdClient } from ${JSON.stringify(import.meta.resolve("../http/etcd/client.ts"))};
+  import { EtcdClient } from ${JSON.stringify(import.meta.resolve("../support/api/etcd_client.ts"))};
   using client = new EtcdClient("http://127.0.0.1:2378");
   for (let batch = 0; batch < ${MEGABYTES}; batch++) {
     const success = Array.from({ length: 125 }, (_, n) => (

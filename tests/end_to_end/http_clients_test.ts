@@ -9,14 +9,14 @@ import PROMETHEUS_CONFIG from "../../deploy/prometheus.yml" with { type: "text" 
 import GUIDE from "../../docs/guides/deno-kv.md" with { type: "text" };
 import { issue } from "../../src/cli/commands/security/certificate_authority.ts";
 import { readLines } from "../../src/cli/terminal/lines.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { browserTest, openPage } from "../browser/browser.ts";
-import { TestCluster } from "../chaos/cluster.ts";
-import { programProblem, testOnProcesses } from "../chaos/registration.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
-import { ACCESS_TOKEN, installNpmClient, resolveScript, run, runSuiteInDeno } from "../http/kv_clients.ts";
-import { writeTokens } from "../http/token_files.ts";
-import { TRUSTED_CA } from "../platform/deno/certificates.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { browserTest, openPage } from "./browser/browser.ts";
+import { TestCluster } from "../support/processes/cluster.ts";
+import { programProblem, testOnProcesses } from "../support/registration.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
+import { ACCESS_TOKEN, installNpmClient, resolveScript, run, runSuiteInDeno } from "../support/api/kv_clients.ts";
+import { writeTokens } from "../support/api/token_files.ts";
+import { TRUSTED_CA } from "../support/certificates.ts";
 
 const HOST = "127.0.0.1";
 const HEADERS = { authorization: `Bearer ${ACCESS_TOKEN}` };

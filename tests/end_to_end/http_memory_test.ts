@@ -4,16 +4,16 @@
  * @module
  */
 import { assertEquals, assertLessOrEqual } from "@std/assert";
-import { withCluster } from "../chaos/cluster.ts";
+import { withCluster } from "../support/processes/cluster.ts";
 import {
   listRequest,
   NonReadingClients,
   type RawKvRequest,
   watchRequest,
-} from "../chaos/non_reading_clients.ts";
-import type { NodeProcess } from "../chaos/node_process.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+} from "../support/processes/non_reading_clients.ts";
+import type { NodeProcess } from "../support/processes/node_process.ts";
+import { testOnProcesses } from "../support/registration.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 
 const KEYS = Array.from({ length: 20 }, (_, number) => `k${number}`).sort();
 const VALUE_BYTES = 60_000;

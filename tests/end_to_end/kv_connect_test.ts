@@ -7,9 +7,9 @@
  */
 import { assertEquals, assertGreater } from "@std/assert";
 import GUIDE from "../../docs/guides/deno-kv.md" with { type: "text" };
-import { type TestCluster, withCluster } from "../chaos/cluster.ts";
-import { countFromEnvironment, programProblem, testOnProcesses } from "../chaos/registration.ts";
-import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { type TestCluster, withCluster } from "../support/processes/cluster.ts";
+import { countFromEnvironment, programProblem, testOnProcesses } from "../support/registration.ts";
+import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import {
   installNpmClient,
   resolveScript,
@@ -17,7 +17,7 @@ import {
   runInDeno,
   runSuiteInDeno,
   runSuiteInNode,
-} from "../http/kv_clients.ts";
+} from "../support/api/kv_clients.ts";
 import { openKv } from "../../src/client/mod.ts";
 
 const KILLS = 3;

@@ -7,7 +7,7 @@ import { FEATURE_LEVELS } from "../../packraft/mod.ts";
 import { processIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { addAppendCommand } from "../kv/later_command.ts";
+import { addAppendCommand } from "../support/kv/later_command.ts";
 
 export const LATER_VERSION = "99.0.0";
 

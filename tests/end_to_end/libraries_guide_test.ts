@@ -1,9 +1,9 @@
 /** Runs the programs of docs/guides/libraries.md with the versions that it installs. */
 import { assertEquals } from "@std/assert";
-import { programProblem, testOnProcesses } from "../chaos/registration.ts";
-import { HttpCluster } from "../http/http_node.ts";
-import { installNpmClient, run } from "../http/kv_clients.ts";
-import { readCodeBlocks } from "../packaging/sandbox.ts";
+import { programProblem, testOnProcesses } from "../support/registration.ts";
+import { HttpCluster } from "../support/api/http_node.ts";
+import { installNpmClient, run } from "../support/api/kv_clients.ts";
+import { readCodeBlocks } from "./packaging/sandbox.ts";
 
 /** The clock is frozen, so that no window or TTL ends by accident. */
 const PRELUDE = `import assert from "node:assert/strict";

@@ -1,19 +1,19 @@
 /** Tests the client from outside the checkout: as an npm package in Node, Bun and Deno, and as source in Deno. */
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
 import { buildNpmPackage } from "../../tools/npm_package.ts";
-import { type TestCluster, withCluster } from "../chaos/cluster.ts";
-import { processProblem, testOnProcesses } from "../chaos/registration.ts";
+import { type TestCluster, withCluster } from "../support/processes/cluster.ts";
+import { processProblem, testOnProcesses } from "../support/registration.ts";
 import {
   CLUSTER,
   FOREIGN_CA,
   issueCertificate,
   issueServerOnlyCertificate,
   TRUSTED_CA,
-} from "../platform/deno/certificates.ts";
-import { redact } from "../node/redact.ts";
-import { goldenFile } from "../../tools/golden.ts";
+} from "../support/certificates.ts";
+import { redact } from "../support/redact.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/library.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -98,7 +98,7 @@ function firstAddress(cluster: TestCluster): string {
 
 testOnProcesses("the npm package contains only modules, declarations and metadata", async () => {
   const { folder, files: allFiles } = await exampleProject();
-  const files = allFiles.filter((path) => !path.startsWith("cjs/")); // see tests/packaging/npm_test.ts
+  const files = allFiles.filter((path) => !path.startsWith("cjs/")); // see tests/end_to_end/packaging/npm_test.ts
   const modules = files.filter((path) => path.endsWith(".js"));
   const declarations = modules.map((path) => path.replace(/\.js$/, ".d.ts"));
   const others = ["LICENSE", "README.md", "package.json"];
@@ -246,7 +246,7 @@ testOnProcesses("holding many locks emits no warning, and close() aborts them al
 
 testOnProcesses("all value types round-trip between Node, Bun and Deno", async () => {
   const { folder } = await exampleProject();
-  const sources = ["tests/end_to_end/any_runtime.ts", "tests/encodings/v8_values.ts"];
+  const sources = ["tests/end_to_end/any_runtime.ts", "tests/support/formats/v8_values.ts"];
   const transpiled = await run(
     fileURLToPath(ROOT),
     Deno.execPath(),

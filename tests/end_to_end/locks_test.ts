@@ -8,9 +8,9 @@
 import { fileURLToPath } from "node:url";
 import { assert, assertEquals } from "@std/assert";
 import { connect, type Lock } from "../../src/client/mod.ts";
-import { withCluster } from "../chaos/cluster.ts";
-import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
-import { sleep } from "../chaos/waiting.ts";
+import { withCluster } from "../support/processes/cluster.ts";
+import { countFromEnvironment, testOnProcesses } from "../support/registration.ts";
+import { sleep } from "../support/waiting.ts";
 
 const SECONDS = await countFromEnvironment("DRAFTY_LOCK_SECONDS", 10);
 const CLIENTS = 16;

@@ -4,10 +4,10 @@
  * Each bound is about twice the measured value, and half the value measured without memory limits.
  */
 import { assertLess } from "@std/assert";
-import { withCluster } from "../chaos/cluster.ts";
-import type { NodeProcess } from "../chaos/node_process.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
-import { eventually, sleep } from "../chaos/waiting.ts";
+import { withCluster } from "../support/processes/cluster.ts";
+import type { NodeProcess } from "../support/processes/node_process.ts";
+import { testOnProcesses } from "../support/registration.ts";
+import { eventually, sleep } from "../support/waiting.ts";
 import { RawConnection, requestFrame } from "./raw_connection.ts";
 
 const CLIENTS = 400;

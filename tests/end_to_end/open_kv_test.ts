@@ -5,11 +5,11 @@
  */
 import { assertEquals } from "@std/assert";
 import { openKv } from "../../src/client/mod.ts";
-import { withCluster } from "../chaos/cluster.ts";
-import { processProblem, testOnProcesses } from "../chaos/registration.ts";
-import { normalizeVersions } from "../client/deno_kv/comparison.ts";
-import { MANUAL } from "../client/deno_kv/manual.ts";
-import { denoKvTest } from "../encodings/deno_kv.ts";
+import { withCluster } from "../support/processes/cluster.ts";
+import { processProblem, testOnProcesses } from "../support/registration.ts";
+import { normalizeVersions } from "../support/client/deno_kv_comparison.ts";
+import { MANUAL } from "../support/client/deno_kv_manual.ts";
+import { denoKvTest } from "../support/formats/deno_kv.ts";
 
 denoKvTest("the Deno KV manual's examples give the same results on three nodes", async (openTheirs) => {
   await withCluster({}, async (cluster) => {

@@ -2,10 +2,10 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
 import { connect } from "../../src/client/mod.ts";
-import { programProblem, testOnProcesses } from "../chaos/registration.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
-import { failureText, runWith, successText } from "../cli/capture.ts";
-import { HttpCluster } from "../http/http_node.ts";
+import { programProblem, testOnProcesses } from "../support/registration.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
+import { failureText, runWith, successText } from "../support/cli/capture.ts";
+import { HttpCluster } from "../support/api/http_node.ts";
 
 const normalize = (text: string) => text.replaceAll(/\b0{12}\w{8}\b|\S+T\S+Z/g, "N").trim();
 const serverOptions = (

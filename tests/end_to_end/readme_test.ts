@@ -3,11 +3,11 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { VERSION } from "../../src/version.ts";
 import { build } from "../../tools/build.ts";
 import { readLines } from "../../src/cli/terminal/lines.ts";
-import { processProblem, testOnProcesses } from "../chaos/registration.ts";
-import { withoutWaitNotices } from "../cli/capture.ts";
+import { processProblem, testOnProcesses } from "../support/registration.ts";
+import { withoutWaitNotices } from "../support/cli/capture.ts";
 import CONFIG from "../../cluster.toml" with { type: "text" };
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 const NODES = [1, 2, 3].map((node) => `./drafty --node ${node}`);

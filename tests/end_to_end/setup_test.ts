@@ -2,8 +2,8 @@
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import DOCUMENT from "../../docs/operating/running.md" with { type: "text" };
 import { readLines } from "../../src/cli/terminal/lines.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { testOnProcesses } from "../support/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 
 async function startDev(folder: DraftyFolder, ...options: string[]) {

@@ -1,11 +1,11 @@
 /** Enables TLS and then rotates the CA under write load. */
 import { assertEquals } from "@std/assert";
-import { programCommand } from "../chaos/program.ts";
+import { programCommand } from "../support/processes/program.ts";
 import { TlsFiles } from "../../bench/tls_files.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient, type StatusResponse, type TlsOptions } from "../../src/client/mod.ts";
-import { eventually } from "../chaos/waiting.ts";
-import { testOnLoopback } from "../node/loopback.ts";
+import { eventually } from "../support/waiting.ts";
+import { testOnLoopback } from "../support/loopback.ts";
 
 const NODE_COUNT = 3;
 const WRITERS = 4;

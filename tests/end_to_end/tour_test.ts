@@ -2,10 +2,10 @@
 import { assertEquals } from "@std/assert";
 import { HISTORY_COMMANDS } from "../../src/cli/commands/client/history_commands.ts";
 import { KEY_COMMANDS } from "../../src/cli/commands/client/store_commands.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
+import { testOnProcesses } from "../support/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
-import { tidyTest } from "../tidy/source_files.ts";
+import { tidyTest } from "../support/source_files.ts";
 
 const GUIDE = new URL("../../docs/guides/cli.md", import.meta.url);
 

@@ -2,11 +2,11 @@
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertMatch } from "@std/assert";
 import { clusterToml } from "../../src/cli/commands/demo/local_cluster.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { withCluster } from "../chaos/cluster.ts";
-import { draftyCommand } from "../chaos/node_process.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
-import { WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { withCluster } from "../support/processes/cluster.ts";
+import { draftyCommand } from "../support/processes/node_process.ts";
+import { testOnProcesses } from "../support/registration.ts";
+import { WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { type BUGS, FLOODING_SIGNAL } from "./buggy_node.ts";
 
 const PROGRAM = fileURLToPath(new URL("buggy_node.ts", import.meta.url));

@@ -7,9 +7,9 @@
  */
 import { assertEquals } from "@std/assert";
 import { connect } from "../../src/client/mod.ts";
-import { withCluster } from "../chaos/cluster.ts";
-import { countFromEnvironment, testOnProcesses } from "../chaos/registration.ts";
-import { sleep } from "../chaos/waiting.ts";
+import { withCluster } from "../support/processes/cluster.ts";
+import { countFromEnvironment, testOnProcesses } from "../support/registration.ts";
+import { sleep } from "../support/waiting.ts";
 
 const CHANGES = await countFromEnvironment("DRAFTY_CHANGES", 5_000);
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 2);

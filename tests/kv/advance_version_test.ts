@@ -9,7 +9,7 @@ import {
   encodeStoreQuery,
   mutation,
   range,
-} from "./store_commands.ts";
+} from "../support/kv/store_commands.ts";
 
 const advance = (version: number) => encodeStoreCommand("advanceVersion", { version });
 const set = (key: string) => atomic([mutation("set", key)]);

@@ -1,6 +1,6 @@
 /** Transactions, ranges, databases, expiry and leases, checked against a sorted-array model. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import {
   type Atomic,
   formatVersionstamp,
@@ -9,10 +9,10 @@ import {
   type Range,
 } from "../../packraft/mod.ts";
 import { PAUSE } from "../../src/state_machine/mod.ts";
-import { encodeU64, encodeV8Number } from "../../src/encodings/mod.ts";
+import { encodeU64, encodeV8Number } from "../../src/formats/deno_kv/mod.ts";
 import { formatStoreCommand, KeyValueMachine } from "../../src/kv/mod.ts";
 import { type EntryContext, hashBytes } from "../../src/state_machine/mod.ts";
-import { bytes } from "./commands.ts";
+import { bytes } from "../support/kv/commands.ts";
 import {
   atomic,
   decodeReadResults,
@@ -21,12 +21,12 @@ import {
   encodeStoreQuery,
   mutation,
   range,
-} from "./store_commands.ts";
-import { decodeOutcome } from "../../src/sim/checkers/store_checker.ts";
-import { type Outcome, readRange, serializeEntry, StoreModel } from "../../src/sim/checkers/store_model.ts";
-import { goldenFile } from "../../tools/golden.ts";
+} from "../support/kv/store_commands.ts";
+import { decodeOutcome } from "../../sim/checkers/store_checker.ts";
+import { type Outcome, readRange, serializeEntry, StoreModel } from "../../sim/checkers/store_model.ts";
+import { goldenFile } from "../support/golden.ts";
 import goldenText from "./testdata/atomic.golden" with { type: "text" };
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 

@@ -1,10 +1,10 @@
 /** The store requires a later feature level for exactly the commands it does not understand. */
 import { assertEquals } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import { FEATURE_LEVELS } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { MUTATION_KINDS, SAMPLE_COMMANDS } from "./sample_commands.ts";
-import { atomic, decodeResult, encodeStoreCommand, mutation } from "./store_commands.ts";
+import { MUTATION_KINDS, SAMPLE_COMMANDS } from "../support/kv/sample_commands.ts";
+import { atomic, decodeResult, encodeStoreCommand, mutation } from "../support/kv/store_commands.ts";
 
 const SET = atomic([mutation("set", "k", "v")]);
 /** Offset of the first mutation's kind: after the command kind, database, check count and mutation count. */

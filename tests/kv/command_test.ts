@@ -1,9 +1,9 @@
 /** Command encoding: valid commands round-trip and invalid ones have no effect. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import { ByteWriter, PackraftError } from "../../packraft/mod.ts";
 import { type Command, decodeCommand, encodeCommand, KeyValueMachine, Store } from "../../src/kv/mod.ts";
-import { createEntry, put } from "./commands.ts";
+import { createEntry, put } from "../support/kv/commands.ts";
 
 const NO_VALUE = new Uint8Array();
 

@@ -6,9 +6,9 @@ import { findMissingPermission } from "../../src/auth/authorization.ts";
 import { formatStoreCommand } from "../../src/kv/command_text.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { writeEachKind } from "../fixtures/contents.ts";
-import { bytes } from "./commands.ts";
-import { MUTATION_KINDS, SAMPLE_COMMANDS } from "./sample_commands.ts";
-import { atomic } from "./store_commands.ts";
+import { bytes } from "../support/kv/commands.ts";
+import { MUTATION_KINDS, SAMPLE_COMMANDS } from "../support/kv/sample_commands.ts";
+import { atomic } from "../support/kv/store_commands.ts";
 
 const canRead = (await Deno.permissions.query({ name: "read" })).state === "granted";
 

@@ -3,15 +3,15 @@
  * must be indistinguishable from it, also when the wall clock moves back and after restoring a snapshot.
  */
 import { assert, assertEquals } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import type { Atomic } from "../../packraft/mod.ts";
-import { encodeU64 } from "../../src/encodings/mod.ts";
+import { encodeU64 } from "../../src/formats/deno_kv/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { EXPIRY_BATCH_SIZE } from "../../src/kv/state.ts";
 import { type EntryContext, hashBytes } from "../../src/state_machine/mod.ts";
-import { decodeOutcome } from "../../src/sim/checkers/store_checker.ts";
-import { readRange, serializeEntry, StoreModel } from "../../src/sim/checkers/store_model.ts";
-import { bytes } from "./commands.ts";
+import { decodeOutcome } from "../../sim/checkers/store_checker.ts";
+import { readRange, serializeEntry, StoreModel } from "../../sim/checkers/store_model.ts";
+import { bytes } from "../support/kv/commands.ts";
 import {
   atomic,
   decodeReadResults,
@@ -20,8 +20,8 @@ import {
   encodeStoreQuery,
   mutation,
   range,
-} from "./store_commands.ts";
-import { slowTest } from "../../tools/slow.ts";
+} from "../support/kv/store_commands.ts";
+import { slowTest } from "../support/slow.ts";
 
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 const LEASE_TTLS_MS = [15, 40, 80];

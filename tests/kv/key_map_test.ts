@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { keyHash } from "../../src/kv/engine/key_index.ts";
 import { KeyMap } from "../../src/kv/atomic.ts";
-import { bytes } from "./commands.ts";
+import { bytes } from "../support/kv/commands.ts";
 
 function collidingKeys(): [Uint8Array, Uint8Array] {
   const numbers = new Map<number, number>();

@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { slowTest } from "../../tools/slow.ts";
-import { decodeResult, encodeStoreCommand } from "./store_commands.ts";
+import { slowTest } from "../support/slow.ts";
+import { decodeResult, encodeStoreCommand } from "../support/kv/store_commands.ts";
 
 slowTest(
   "one token gets three quarters of the leases and admins keep a reserve, also after a restore",

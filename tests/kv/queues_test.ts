@@ -1,8 +1,8 @@
 /** The retention of failed queue messages, and the backpressure that they cause. */
 import { assert, assertEquals } from "@std/assert";
-import { decodeTupleKey, QueueKeys } from "../../src/encodings/mod.ts";
+import { decodeTupleKey, QueueKeys } from "../../src/formats/deno_kv/mod.ts";
 import { checkQuotaResult, KeyValueMachine } from "../../src/kv/mod.ts";
-import { bytes } from "./commands.ts";
+import { bytes } from "../support/kv/commands.ts";
 import {
   atomic,
   changeFields,
@@ -10,8 +10,8 @@ import {
   encodeStoreCommand,
   mutation,
   queueMessage,
-} from "./store_commands.ts";
-import { slowTest } from "../../tools/slow.ts";
+} from "../support/kv/store_commands.ts";
+import { slowTest } from "../support/slow.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -2,9 +2,9 @@ import { assert, assertEquals } from "@std/assert";
 import { KeyValueMachine } from "../../src/kv/key_value_machine.ts";
 import { checkQuotaResult } from "../../src/kv/mod.ts";
 import { MAX_RETAINED_BYTES } from "../../src/kv/history/retention.ts";
-import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../../src/node/lifecycle/storage_quota.ts";
+import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../../src/runtime/memory/storage_quota.ts";
 import { MemberQuotas } from "../../src/state_machine/member_quotas.ts";
-import { atomic, encodeStoreCommand, mutation } from "./store_commands.ts";
+import { atomic, encodeStoreCommand, mutation } from "../support/kv/store_commands.ts";
 
 Deno.test("a store above its quota rejects growth, and accepts everything else", () => {
   const machine = new KeyValueMachine();

@@ -1,11 +1,11 @@
 /** Store snapshots round-trip, even with concurrent writes. */
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import { type Configuration, encodeMembership, type Entry, PackraftError } from "../../packraft/mod.ts";
 import { type Command, Store } from "../../src/kv/mod.ts";
 import { Sessions, type WriteResult } from "../../src/state_machine/mod.ts";
 import { MAX_PAGE_BYTES, type RestorableState } from "../../src/storage/durable_storage.ts";
-import { bytes, createEntry, put, remove, summarizeResult } from "./commands.ts";
+import { bytes, createEntry, put, remove, summarizeResult } from "../support/kv/commands.ts";
 
 const MEMBERS: Configuration = {
   index: 0,

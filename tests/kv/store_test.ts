@@ -1,10 +1,10 @@
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import { decodeMembership, encodeMembership, type Entry, type Member } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import type { Command } from "../../src/kv/mod.ts";
-import { bytes, createEntry, put, remove, summarizeResult } from "./commands.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { bytes, createEntry, put, remove, summarizeResult } from "../support/kv/commands.ts";
+import { goldenFile } from "../support/golden.ts";
 import goldenText from "./testdata/store.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, goldenText);

@@ -1,10 +1,10 @@
 /** Watches deliver exactly the matching changes, once and in order, or report compaction. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import { ByteReader, type Watch, WATCH_EVENTS, type WatchEvents } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { hashBytes, type Subscription } from "../../src/state_machine/mod.ts";
-import { bytes } from "./commands.ts";
+import { bytes } from "../support/kv/commands.ts";
 import {
   atomic,
   decodeReadResults,
@@ -12,7 +12,7 @@ import {
   encodeStoreQuery,
   mutation,
   range,
-} from "./store_commands.ts";
+} from "../support/kv/store_commands.ts";
 
 const decoder = new TextDecoder();
 const NO_WATCH: Watch = { database: "", keys: [], ranges: [], afterVersion: 0 };

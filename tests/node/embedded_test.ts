@@ -8,10 +8,10 @@ import {
   parseClusterConfig,
   RequestError,
 } from "../../mod.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../chaos/waiting.ts";
+import { testOnProcesses } from "../support/registration.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { RpcClient } from "../../src/client/mod.ts";
-import { InProcessCluster } from "./in_process_cluster.ts";
+import { InProcessCluster } from "../support/in_process_cluster.ts";
 
 const NODE = { id: 1, host: "127.0.0.1", peerPort: 1, clientPort: 2 };
 

@@ -11,20 +11,20 @@ import {
   UnauthenticatedError,
 } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
-import { startNode, type StartNodeOptions } from "../../src/server/mod.ts";
+import { startNode, type StartNodeOptions } from "../../src/node/deno/mod.ts";
 import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
 import { stateMachineMismatchError } from "../../src/node/lifecycle/fatal_errors.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
 import { findCommittedUid } from "../../src/storage/directory_scan.ts";
 import { IdentityError } from "../../src/storage/errors.ts";
-import { eventually } from "../chaos/waiting.ts";
-import { run } from "../cli/capture.ts";
-import { run as runPatiently } from "../cli/fake_clock_capture.ts";
-import { HttpCluster } from "../http/http_node.ts";
-import { HOST, pause, testOnLoopback, until } from "./loopback.ts";
-import { redact } from "./redact.ts";
-import { RecordedLog } from "./recorded_log.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { eventually } from "../support/waiting.ts";
+import { run } from "../support/cli/capture.ts";
+import { run as runPatiently } from "../support/cli/fake_clock_capture.ts";
+import { HttpCluster } from "../support/api/http_node.ts";
+import { HOST, pause, testOnLoopback, until } from "../support/loopback.ts";
+import { redact } from "../support/redact.ts";
+import { RecordedLog } from "../support/recorded_log.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/machine_members_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

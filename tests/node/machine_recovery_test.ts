@@ -5,14 +5,14 @@ import { assert, assertEquals, assertThrows, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";
 import { DraftyError, type NodeOptions, recoverDirectory, type RecoveryOptions } from "../../node.ts";
 import { RpcClient } from "../../src/client/mod.ts";
-import { DenoFileSystem } from "../../src/platform/deno/mod.ts";
+import { DenoFileSystem } from "../../src/runtime/deno/mod.ts";
 import { ReplicatedState } from "../../src/state_machine/mod.ts";
-import { SimDisk } from "../../src/platform/virtual/disk.ts";
+import { SimDisk } from "../../sim/platform/disk.ts";
 import { readSurvivor, writeNewCluster } from "../../src/replica/force_new_cluster.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
-import { pause, testOnLoopback } from "./loopback.ts";
-import { slowTest } from "../../tools/slow.ts";
-import { InProcessCluster } from "./in_process_cluster.ts";
+import { pause, testOnLoopback } from "../support/loopback.ts";
+import { slowTest } from "../support/slow.ts";
+import { InProcessCluster } from "../support/in_process_cluster.ts";
 
 const decoder = new TextDecoder();
 

@@ -2,16 +2,16 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { OutcomeUnknownError, RequestError, RpcClient } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { startBareNode } from "../../src/server/start.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { startBareNode } from "../../src/node/deno/start.ts";
 import { type RunningNode, UnknownNodeError } from "../../src/node/mod.ts";
 import { type StateMachine, StateMachineError } from "../../src/state_machine/mod.ts";
-import { run } from "../cli/fake_clock_capture.ts";
-import { HOST, testOnLoopback, until } from "./loopback.ts";
-import { NUMBERS, redact } from "./redact.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { run } from "../support/cli/fake_clock_capture.ts";
+import { HOST, testOnLoopback, until } from "../support/loopback.ts";
+import { NUMBERS, redact } from "../support/redact.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/machine.golden" with { type: "text" };
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 

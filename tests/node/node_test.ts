@@ -7,13 +7,13 @@ import {
   PacketReader,
 } from "../../packraft/mod.ts";
 import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { startBareNode } from "../../src/server/start.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { startBareNode } from "../../src/node/deno/start.ts";
 import type { RunningNode } from "../../src/node/mod.ts";
-import { HOST, pause, readToEnd, testOnLoopback, until, untilLeader, writeAll } from "./loopback.ts";
-import { redact } from "./redact.ts";
-import { RecordedLog } from "./recorded_log.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { HOST, pause, readToEnd, testOnLoopback, until, untilLeader, writeAll } from "../support/loopback.ts";
+import { redact } from "../support/redact.ts";
+import { RecordedLog } from "../support/recorded_log.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/node.golden" with { type: "text" };
 import { concat } from "@std/bytes";
 

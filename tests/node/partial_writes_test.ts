@@ -1,17 +1,17 @@
 /** The writers of the client and peer ports, on sockets that accept a few bytes at a time. */
 import { assert, assertEquals } from "@std/assert";
 import { concat } from "@std/bytes";
-import { ClientConnection } from "../../src/node/clients/client_connection.ts";
-import { ResponseBuffers } from "../../src/node/clients/response_buffers.ts";
-import { LoopBudget } from "../../src/node/loop/loop_budget.ts";
-import { LuidSource } from "../../src/node/luids.ts";
-import { computeMemoryPools, FALLBACK_LIMITS } from "../../src/node/net/memory_pools.ts";
-import { Pool } from "../../src/node/net/pool.ts";
-import { PeerLink } from "../../src/node/peers/peer_link.ts";
-import { PeerListener } from "../../src/node/peers/peer_listener.ts";
-import type { ConnectCallbacks } from "../../src/node/platform.ts";
-import { ThrottledLog } from "../../src/node/throttled_log.ts";
-import { ManualStream, NO_TIMEOUTS, patternBytes } from "./manual_stream.ts";
+import { ClientConnection } from "../../src/api/packraft/client_connection.ts";
+import { ResponseBuffers } from "../../src/net/response_buffers.ts";
+import { LoopBudget } from "../../src/runtime/loop/loop_budget.ts";
+import { LuidSource } from "../../src/runtime/luids.ts";
+import { computeMemoryPools, FALLBACK_LIMITS } from "../../src/runtime/memory/memory_pools.ts";
+import { Pool } from "../../src/runtime/memory/pool.ts";
+import { PeerLink } from "../../src/net/peers/peer_link.ts";
+import { PeerListener } from "../../src/net/peers/peer_listener.ts";
+import type { ConnectCallbacks } from "../../src/runtime/platform.ts";
+import { ThrottledLog } from "../../src/observability/log/throttled_log.ts";
+import { ManualStream, NO_TIMEOUTS, patternBytes } from "../support/manual_stream.ts";
 
 function openClientConnection(buffers = new ResponseBuffers()) {
   const stream = new ManualStream();

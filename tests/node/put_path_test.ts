@@ -6,11 +6,11 @@ import { assert, assertEquals } from "@std/assert";
 import DOCUMENT from "../../docs/internals/ARCHITECTURE.md" with { type: "text" };
 import { connect } from "../../src/client/public.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
-import { startBareNode } from "../../src/server/start.ts";
-import { freePorts } from "../../src/platform/deno/net/free_ports.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
-import { EtcdClient } from "../http/etcd/client.ts";
-import { HttpCluster } from "../http/http_node.ts";
+import { startBareNode } from "../../src/node/deno/start.ts";
+import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
+import { testOnProcesses } from "../support/registration.ts";
+import { EtcdClient } from "../support/api/etcd_client.ts";
+import { HttpCluster } from "../support/api/http_node.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 
@@ -71,7 +71,7 @@ testOnProcesses(
       Promise.all([client.grpc("kv/txn", { success }), watch.next()])
     );
     assertEquals(sections.match(/src\/[\w/]+\.ts/g)?.filter((path) => !executed.includes(path)), []);
-    assert(!executed.includes("src/node/clients/request_reader.ts"));
+    assert(!executed.includes("src/api/packraft/request_reader.ts"));
   },
 );
 

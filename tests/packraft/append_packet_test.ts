@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { concat } from "@std/bytes";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import {
   appendPacket,
   ByteWriter,
@@ -14,8 +14,8 @@ import {
   PackraftError,
 } from "../../packraft/mod.ts";
 import { ANY_PACKET } from "./arbitraries.ts";
-import { append } from "./peer_packets.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { append } from "../support/packraft/peer_packets.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/append_packet.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import {
   CLIENT_ENVELOPE,
   CLIENT_REQUESTS,

@@ -1,8 +1,8 @@
 /** Corrupts every byte of every valid frame. */
 import { assert } from "@std/assert";
 import { readInChunks } from "./corrupt_frames.ts";
-import { VALID_VECTORS } from "./vectors.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { VALID_VECTORS } from "../support/packraft/vectors.ts";
+import { slowTest } from "../support/slow.ts";
 
 slowTest("any single-byte corruption of a valid frame is detected", () => {
   VALID_VECTORS.forEach(({ name, frame }, number) => {

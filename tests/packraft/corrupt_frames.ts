@@ -6,9 +6,9 @@
 import { assertEquals } from "@std/assert";
 import { concat } from "@std/bytes";
 import { encodePacket, type Packet, PacketReader, PackraftError } from "../../packraft/mod.ts";
-import { Random } from "../../src/platform/virtual/random.ts";
+import { Random } from "../../sim/platform/random.ts";
 import { framed } from "./framed.ts";
-import { VALID_VECTORS } from "./vectors.ts";
+import { VALID_VECTORS } from "../support/packraft/vectors.ts";
 
 /** The bytes to read and the chunk size to push them in. */
 export interface CorruptInput {

@@ -14,7 +14,7 @@ import {
   readInChunks,
   type ReadOutcome,
 } from "./corrupt_frames.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const COUNT = numberFrom("DRAFTY_FUZZ_COUNT", 20_000);
 const SEED = numberFrom("DRAFTY_FUZZ_SEED", 1);

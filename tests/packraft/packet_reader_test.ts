@@ -20,10 +20,10 @@ import {
   PEER_MESSAGES,
 } from "../../packraft/mod.ts";
 import { framed } from "./framed.ts";
-import { append, PEER_ENVELOPE } from "./peer_packets.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { append, PEER_ENVELOPE } from "../support/packraft/peer_packets.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/packet_reader.golden" with { type: "text" };
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 

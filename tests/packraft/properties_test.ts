@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { concat } from "@std/bytes";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import {
   ByteReader,
   ByteWriter,
@@ -12,7 +12,7 @@ import {
 } from "../../packraft/mod.ts";
 import { ANY_PACKET, KINDS_OF_PACKET } from "./arbitraries.ts";
 import { framed } from "./framed.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 for (const { type, packets } of KINDS_OF_PACKET) {
   Deno.test(`any ${type} round-trips`, () => {

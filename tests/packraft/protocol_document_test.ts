@@ -60,8 +60,8 @@ import {
 import { LoggedCommand, MAX_CLIENTS, MAX_RESULTS_PER_CLIENT } from "../../src/state_machine/mod.ts";
 import { MAX_PAGE_BYTES } from "../../src/storage/durable_storage.ts";
 import ERRORS_SOURCE from "../../packraft/errors.ts" with { type: "text" };
-import { DOCUMENT, rowsOf, SECTIONS } from "./protocol_document.ts";
-import { COMMAND_VECTORS, VALID_VECTORS } from "./vectors.ts";
+import { DOCUMENT, rowsOf, SECTIONS } from "../support/packraft/protocol_document.ts";
+import { COMMAND_VECTORS, VALID_VECTORS } from "../support/packraft/vectors.ts";
 
 /** The names that the document gives to records. */
 const RECORD_NAMES = new Map<Shape, string>([

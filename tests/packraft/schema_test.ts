@@ -19,7 +19,7 @@ import {
   varint,
   varintUpTo,
 } from "../../packraft/mod.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/schema.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

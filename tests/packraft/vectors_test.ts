@@ -11,10 +11,10 @@ import {
 } from "../../packraft/mod.ts";
 import { decodeCommand, encodeCommand } from "../../src/kv/mod.ts";
 import { PageCheck } from "../../src/storage/snapshot/page_check.ts";
-import { COMMAND_VECTORS, INVALID_VECTORS, VALID_VECTORS } from "./vectors.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { COMMAND_VECTORS, INVALID_VECTORS, VALID_VECTORS } from "../support/packraft/vectors.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/vectors.golden" with { type: "text" };
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 

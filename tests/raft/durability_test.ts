@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import { createLeader, HEARTBEAT_MS, TestServer } from "./harness.ts";
+import { createLeader, HEARTBEAT_MS, TestServer } from "../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -15,7 +15,7 @@ import {
   toEach,
   voteRequest,
   voteResponse,
-} from "./messages.ts";
+} from "../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];
 

@@ -13,7 +13,7 @@ import {
   initialConfiguration,
   seededRandom,
   TestServer,
-} from "./harness.ts";
+} from "../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -24,8 +24,8 @@ import {
   noop,
   toEach,
   voteRequest,
-} from "./messages.ts";
-import { goldenFile } from "../../tools/golden.ts";
+} from "../support/raft/messages.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/follower_reads.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,10 +1,10 @@
 /** Fuzzes a server with arbitrary peer messages. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import { encodeMembership, type Entry } from "../../packraft/mod.ts";
 import type { PeerMessage, Ready } from "../../src/raft/mod.ts";
-import { HEARTBEAT_MS, initialConfiguration, TestServer } from "./harness.ts";
-import { logOf } from "./messages.ts";
+import { HEARTBEAT_MS, initialConfiguration, TestServer } from "../support/raft/harness.ts";
+import { logOf } from "../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];
 const HUGE = Number.MAX_SAFE_INTEGER;

@@ -6,7 +6,7 @@
 import { assert } from "@std/assert";
 import { encodeMembership, type Entry, type Member } from "../../packraft/mod.ts";
 import type { Configuration, MemberAddress, MemberChange, NodeId } from "../../src/raft/mod.ts";
-import { initialConfiguration } from "./harness.ts";
+import { initialConfiguration } from "../support/raft/harness.ts";
 
 /** The address that {@linkcode initialConfiguration} assigns to a node. */
 export function addressOf(id: NodeId): MemberAddress {

@@ -7,7 +7,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "./cluster.ts";
-import { createLeader, ELECTION_MAX_MS, ELECTION_MIN_MS, HEARTBEAT_MS, TestServer } from "./harness.ts";
+import { createLeader, ELECTION_MAX_MS, ELECTION_MIN_MS, HEARTBEAT_MS, TestServer } from "../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -21,7 +21,7 @@ import {
   toEach,
   voteRequest,
   voteResponse,
-} from "./messages.ts";
+} from "../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];
 

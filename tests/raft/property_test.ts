@@ -1,9 +1,9 @@
 import { assert } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import { RAFT_RULES, type Rules } from "../../src/raft/mod.ts";
-import { ELECTION_MAX_MS } from "./harness.ts";
+import { ELECTION_MAX_MS } from "../support/raft/harness.ts";
 import { arbitraryActions, ScheduleRunner, WEIGHTS } from "./schedule_runner.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const ACTIONS = arbitraryActions(WEIGHTS);
 

@@ -8,7 +8,7 @@ import {
   ELECTION_MIN_MS,
   HEARTBEAT_MS,
   TestServer,
-} from "./harness.ts";
+} from "../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -17,8 +17,8 @@ import {
   findSent,
   logOf,
   toEach,
-} from "./messages.ts";
-import { goldenFile } from "../../tools/golden.ts";
+} from "../support/raft/messages.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/reads.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -2,9 +2,9 @@
 import { assertEquals } from "@std/assert";
 import type { RequestedRole } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
-import { createSettledLeader, ELECTION_MAX_MS, initialConfiguration, TestServer } from "./harness.ts";
-import { appendRequest, findEvents, findSent } from "./messages.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { createSettledLeader, ELECTION_MAX_MS, initialConfiguration, TestServer } from "../support/raft/harness.ts";
+import { appendRequest, findEvents, findSent } from "../support/raft/messages.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/role_requests.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

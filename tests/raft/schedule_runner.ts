@@ -3,10 +3,10 @@
  *
  * @module
  */
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import type { MemberChange, NodeId, RaftView, Rules } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
-import { seededRandom, type TestServer } from "./harness.ts";
+import { seededRandom, type TestServer } from "../support/raft/harness.ts";
 import { Invariants } from "./invariants.ts";
 import { addressOf, formatMemberIds } from "./members.ts";
 

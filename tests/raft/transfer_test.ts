@@ -12,7 +12,7 @@ import {
   HEARTBEAT_MS,
   initialConfiguration,
   TestServer,
-} from "./harness.ts";
+} from "../support/raft/harness.ts";
 import { deregister, formatMemberIds } from "./members.ts";
 import {
   appendRequest,
@@ -26,8 +26,8 @@ import {
   toEach,
   voteRequest,
   voteResponse,
-} from "./messages.ts";
-import { goldenFile } from "../../tools/golden.ts";
+} from "../support/raft/messages.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/transfer.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,8 +1,8 @@
 /** A slow state machine gets small batches, so that its node stays responsive to peers. */
 import { assertEquals } from "@std/assert";
 import { ApplyThrottle } from "../../src/replica/apply_throttle.ts";
-import { atomic, encodeStoreCommand, mutation } from "../kv/store_commands.ts";
-import { Fixture } from "./fixture.ts";
+import { atomic, encodeStoreCommand, mutation } from "../support/kv/store_commands.ts";
+import { Fixture } from "../support/replica/fixture.ts";
 
 /** Applies full batches and returns the batch size limit after each. */
 function countsAt(throttle: ApplyThrottle, msPerCommand: number, batchCount: number): number[] {

@@ -1,10 +1,10 @@
 /** Backpressure from a follower that applies more slowly than its leader writes. */
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { Backlog } from "../../src/replica/backlog.ts";
-import { command, preVoteRequest, voteRequest } from "../raft/messages.ts";
-import { Fixture } from "./fixture.ts";
-import { appendRequest } from "./options.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { command, preVoteRequest, voteRequest } from "../support/raft/messages.ts";
+import { Fixture } from "../support/replica/fixture.ts";
+import { appendRequest } from "../support/replica/options.ts";
+import { slowTest } from "../support/slow.ts";
 
 const MEBIBYTE = new Uint8Array(1024 * 1024);
 const WINDOW = 16;

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
-import { Fixture } from "./fixture.ts";
-import { appendRequest, votesFor } from "./options.ts";
+import { Fixture } from "../support/replica/fixture.ts";
+import { appendRequest, votesFor } from "../support/replica/options.ts";
 
 /** The indexes that were appended to the log, batch by batch. */
 function appended(fixture: Fixture): string[] {

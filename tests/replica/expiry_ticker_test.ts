@@ -8,9 +8,9 @@ import {
 } from "../../src/state_machine/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
 import { type ClockJump, ClockJumpDetector, formatClockJump } from "../../src/replica/clock_jumps.ts";
-import { createStubStorage } from "./stub_storage.ts";
-import { createRaftOptions } from "./options.ts";
-import { INSTANT_DISK } from "../storage/blocking.ts";
+import { createStubStorage } from "../support/replica/stub_storage.ts";
+import { createRaftOptions } from "../support/replica/options.ts";
+import { INSTANT_DISK } from "../support/storage/blocking.ts";
 
 const NOON_MS = Date.UTC(2026, 0, 1, 12);
 const DAY_MS = 86_400_000;

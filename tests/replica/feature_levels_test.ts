@@ -3,11 +3,11 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { type ClientResponse, encodeMembership } from "../../packraft/mod.ts";
 import { ReplicatedState, type StateMachine } from "../../src/state_machine/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
-import { appendRequest } from "../raft/messages.ts";
-import { createStubStorage } from "./stub_storage.ts";
-import { acknowledgement, advanceTime, createRaftOptions, votesFor } from "./options.ts";
-import { goldenFile } from "../../tools/golden.ts";
-import { INSTANT_DISK } from "../storage/blocking.ts";
+import { appendRequest } from "../support/raft/messages.ts";
+import { createStubStorage } from "../support/replica/stub_storage.ts";
+import { acknowledgement, advanceTime, createRaftOptions, votesFor } from "../support/replica/options.ts";
+import { goldenFile } from "../support/golden.ts";
+import { INSTANT_DISK } from "../support/storage/blocking.ts";
 import expected from "./testdata/feature_levels.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,11 +1,11 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { Store } from "../../src/kv/mod.ts";
-import { SimDisk } from "../../src/platform/virtual/mod.ts";
+import { SimDisk } from "../../sim/platform/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
-import { initializeDirectory } from "../../src/sim/bootstrap.ts";
+import { initializeDirectory } from "../../sim/bootstrap.ts";
 import { DataDirectory, FileSystemError, StorageIoError } from "../../src/storage/mod.ts";
-import { advanceTime, createRaftOptions } from "./options.ts";
-import { INSTANT_DISK } from "../storage/blocking.ts";
+import { advanceTime, createRaftOptions } from "../support/replica/options.ts";
+import { INSTANT_DISK } from "../support/storage/blocking.ts";
 
 const AFTER_BYTES = 16 * 1024 * 1024;
 

@@ -1,9 +1,9 @@
 /** Client requests for member lists, membership changes and leadership transfers. */
 import { assert, assertEquals } from "@std/assert";
 import { type ClientRequestOf, encodeMembership } from "../../packraft/mod.ts";
-import { Fixture } from "./fixture.ts";
-import { acknowledgement, appendRequest, createConfiguration, votesFor } from "./options.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { Fixture } from "../support/replica/fixture.ts";
+import { acknowledgement, appendRequest, createConfiguration, votesFor } from "../support/replica/options.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/members.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,7 +1,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { type ClientRequest, type ClientResponse, NO_METADATA } from "../../packraft/mod.ts";
-import { Fixture } from "./fixture.ts";
-import { appendRequest } from "./options.ts";
+import { Fixture } from "../support/replica/fixture.ts";
+import { appendRequest } from "../support/replica/options.ts";
 
 const encoder = new TextEncoder();
 

@@ -9,8 +9,8 @@ import { KeyValueRequests } from "../../src/kv/key_value_requests.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { hashBytes, Sessions } from "../../src/state_machine/mod.ts";
 import { respondToQuery } from "../../src/replica/requests/query_responses.ts";
-import { bytes, clientId } from "../kv/commands.ts";
-import { atomic, encodeStoreQuery, mutation, range } from "../kv/store_commands.ts";
+import { bytes, clientId } from "../support/kv/commands.ts";
+import { atomic, encodeStoreQuery, mutation, range } from "../support/kv/store_commands.ts";
 
 const readInfo = () => ({ appliedIndex: 1, isAgeKnown: true, ageMs: 0 });
 

@@ -1,6 +1,6 @@
 /** Memory accounting treats these objects as small or free, so verify that they are. */
 import { assert, assertEquals } from "@std/assert";
-import { testOnProcesses } from "../chaos/registration.ts";
+import { testOnProcesses } from "../support/registration.ts";
 
 testOnProcesses(
   "slow readers, cached results and emptied databases retain no more memory than is accounted for",

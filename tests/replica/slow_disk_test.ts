@@ -1,10 +1,10 @@
 /** A replica whose disk is slow or hangs. */
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { DurableBatches, MAX_UNWRITTEN_BYTES } from "../../src/replica/durable_batches.ts";
-import { appendRequest, command } from "../raft/messages.ts";
+import { appendRequest, command } from "../support/raft/messages.ts";
 import { runSync } from "../../src/storage/mod.ts";
-import { createStubStorage, task } from "./stub_storage.ts";
-import { Fixture } from "./fixture.ts";
+import { createStubStorage, task } from "../support/replica/stub_storage.ts";
+import { Fixture } from "../support/replica/fixture.ts";
 
 function leaderWithPausedDisk(voters = [1, 2, 3]): Fixture {
   const fixture = new Fixture(voters);

@@ -1,7 +1,7 @@
 /** A local process stall must not be mistaken for a peer failure. */
 import { assertEquals } from "@std/assert";
-import { Fixture } from "./fixture.ts";
-import { acknowledgement, appendRequest } from "./options.ts";
+import { Fixture } from "../support/replica/fixture.ts";
+import { acknowledgement, appendRequest } from "../support/replica/options.ts";
 
 const VOTERS = [1, 2, 3];
 /** Longer than any election timeout of the fixture. */

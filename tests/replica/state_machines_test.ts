@@ -3,8 +3,8 @@ import { assert, assertEquals } from "@std/assert";
 import type { ClientRequestOf, ClientResponse } from "../../packraft/mod.ts";
 import { OpaqueState } from "../../src/state_machine/mod.ts";
 import { respondToQuery } from "../../src/replica/requests/query_responses.ts";
-import { Fixture } from "./fixture.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { Fixture } from "../support/replica/fixture.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/state_machines.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
-import { Fixture } from "./fixture.ts";
-import { acknowledgement } from "./options.ts";
+import { Fixture } from "../support/replica/fixture.ts";
+import { acknowledgement } from "../support/replica/options.ts";
 
 /** The transfer targets chosen within `ms` by a leader whose full disk blocks a replicated write. */
 function transferTargets(reachable: readonly number[], ms: number, caughtUp?: number): number[] {

@@ -1,9 +1,9 @@
 /** Races and outages in the Lock and Election services. The comparison with etcd covers their ordinary behavior. */
 import { assertEquals } from "@std/assert";
 import { copyEntries, Elections, EtcdService } from "../../src/service/mod.ts";
-import { FakeTime } from "../client/fake_time.ts";
-import { ALL } from "../kv/history/harness.ts";
-import { FakeNode } from "./fake_node.ts";
+import { FakeTime } from "../support/client/fake_time.ts";
+import { ALL } from "../support/kv/history_harness.ts";
+import { FakeNode } from "../support/service/fake_node.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);

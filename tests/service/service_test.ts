@@ -2,10 +2,10 @@
 import { assertEquals } from "@std/assert";
 import { setImmediate } from "node:timers/promises";
 import { EtcdService, EventCache, ScanPermit, WatchSession } from "../../src/service/mod.ts";
-import { FakeTime } from "../client/fake_time.ts";
-import { bytes } from "../kv/commands.ts";
-import { atomic, mutation } from "../kv/store_commands.ts";
-import { FakeNode } from "./fake_node.ts";
+import { FakeTime } from "../support/client/fake_time.ts";
+import { bytes } from "../support/kv/commands.ts";
+import { atomic, mutation } from "../support/kv/store_commands.ts";
+import { FakeNode } from "../support/service/fake_node.ts";
 
 function createNode() {
   const time = new FakeTime();

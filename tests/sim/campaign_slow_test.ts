@@ -1,8 +1,8 @@
 /** Multi-seed campaigns: totals and determinism checks. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { campaign, CampaignTotals, runUntilKilled } from "../../src/sim/campaign.ts";
-import { type RunResult, runSeed } from "../../src/sim/run.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { campaign, CampaignTotals, runUntilKilled } from "../../sim/campaign.ts";
+import { type RunResult, runSeed } from "../../sim/run.ts";
+import { slowTest } from "../support/slow.ts";
 
 const SHORT = { safetyMs: 2_000, nodes: 3 } as const;
 const template = await runSeed({ seed: 1, override: SHORT });

@@ -1,9 +1,9 @@
-/** The public client's watches, leases and locks in the simulator. These must catch `tests/mutants/coordination.ts`. */
+/** The public client's watches, leases and locks in the simulator. These must catch `tests/stress/mutants/coordination.ts`. */
 import { assert, assertEquals } from "@std/assert";
-import { HEALTHY_NETWORK } from "../../src/platform/virtual/mod.ts";
-import { NO_FAULTS, type SettingsOverride } from "../../src/sim/settings.ts";
-import { runWithLibrary } from "../../src/sim/workload/library_run.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { HEALTHY_NETWORK } from "../../sim/platform/mod.ts";
+import { NO_FAULTS, type SettingsOverride } from "../../sim/settings.ts";
+import { runWithLibrary } from "../../sim/workload/library_run.ts";
+import { slowTest } from "../support/slow.ts";
 
 /** A cluster that is mostly available, so that the clients get much done between their own faults. */
 const SETTINGS: SettingsOverride = {

@@ -1,10 +1,10 @@
-/** Runs the scenario that corrupts numbers in peer messages (src/sim/scenarios/numbers.ts) on extra seeds. */
+/** Runs the scenario that corrupts numbers in peer messages (sim/scenarios/numbers.ts) on extra seeds. */
 import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../packraft/mod.ts";
-import { withDamagedNumber } from "../../src/sim/scenarios/numbers.ts";
-import { Random } from "../../src/platform/virtual/random.ts";
-import { findScenario, runScenario } from "../../src/sim/scenarios/mod.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { withDamagedNumber } from "../../sim/scenarios/numbers.ts";
+import { Random } from "../../sim/platform/random.ts";
+import { findScenario, runScenario } from "../../sim/scenarios/mod.ts";
+import { slowTest } from "../support/slow.ts";
 
 const SEEDS = 150;
 

@@ -1,10 +1,10 @@
 /** A seed reproduces its run byte for byte, within and across processes. */
 import { assertEquals, assertNotEquals } from "@std/assert";
-import { runSeed } from "../../src/sim/run.ts";
-import { runScenario, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
-import { PROGRAM_PATH } from "../chaos/program.ts";
-import { permitted } from "../cli/capture.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { runSeed } from "../../sim/run.ts";
+import { runScenario, SCENARIOS } from "../../sim/scenarios/mod.ts";
+import { PROGRAM_PATH } from "../support/processes/program.ts";
+import { permitted } from "../support/cli/capture.ts";
+import { slowTest } from "../support/slow.ts";
 
 const { isAllowed, named } = await permitted("run", "read", "write");
 

@@ -1,9 +1,9 @@
 /** The etcd workload reaches the cases that it is meant to check, and its checker rejects wrong histories. */
 import { assertEquals } from "@std/assert";
-import type { Mutant } from "../../src/sim/mutant.ts";
-import { runSeed } from "../../src/sim/run.ts";
-import type { World } from "../../src/sim/world.ts";
-import { slowTest } from "../../tools/slow.ts";
+import type { Mutant } from "../../sim/mutant.ts";
+import { runSeed } from "../../sim/run.ts";
+import type { World } from "../../sim/world.ts";
+import { slowTest } from "../support/slow.ts";
 
 const BUSY = {
   etcdClients: 3,

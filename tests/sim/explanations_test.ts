@@ -5,13 +5,13 @@
  * @module
  */
 import { assert, assertGreater } from "@std/assert";
-import type { ClusterReports, NodeReport } from "../../src/diagnostics/explain/cluster_reports.ts";
-import { explainCluster, explainNode } from "../../src/diagnostics/explain/explanation.ts";
-import { generatePlan } from "../../src/sim/faults/actions.ts";
-import { addressAt } from "../../src/sim/bootstrap.ts";
-import { generateSettings } from "../../src/sim/settings.ts";
-import { World } from "../../src/sim/world.ts";
-import { slowTest } from "../../tools/slow.ts";
+import type { ClusterReports, NodeReport } from "../../src/observability/diagnostics/explain/cluster_reports.ts";
+import { explainCluster, explainNode } from "../../src/observability/diagnostics/explain/explanation.ts";
+import { generatePlan } from "../../sim/faults/actions.ts";
+import { addressAt } from "../../sim/bootstrap.ts";
+import { generateSettings } from "../../sim/settings.ts";
+import { World } from "../../sim/world.ts";
+import { slowTest } from "../support/slow.ts";
 
 const SEED_COUNT = 8;
 const SAMPLE_INTERVAL_MS = 170;

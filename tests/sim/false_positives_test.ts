@@ -5,14 +5,14 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { Random } from "../../src/platform/virtual/random.ts";
-import { addressAt } from "../../src/sim/bootstrap.ts";
-import { livenessPhase } from "../../src/sim/run.ts";
-import { SETTINGS } from "../../src/sim/dsl/scenario.ts";
-import type { Settings } from "../../src/sim/settings.ts";
-import { ScenarioContext } from "../../src/sim/dsl/context.ts";
-import { World } from "../../src/sim/world.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { Random } from "../../sim/platform/random.ts";
+import { addressAt } from "../../sim/bootstrap.ts";
+import { livenessPhase } from "../../sim/run.ts";
+import { SETTINGS } from "../../sim/dsl/scenario.ts";
+import type { Settings } from "../../sim/settings.ts";
+import { ScenarioContext } from "../../sim/dsl/context.ts";
+import { World } from "../../sim/world.ts";
+import { slowTest } from "../support/slow.ts";
 
 /** Creates a world with fixed scenario settings, and its scenario context. */
 function createScenario(

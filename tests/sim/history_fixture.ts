@@ -1,5 +1,5 @@
-import type { Operation } from "../../src/sim/linearizability/history.ts";
-import { Random } from "../../src/platform/virtual/random.ts";
+import type { Operation } from "../../sim/linearizability/history.ts";
+import { Random } from "../../sim/platform/random.ts";
 
 type CallOptions = { readonly client?: number; readonly key?: string };
 

@@ -1,8 +1,8 @@
 /** Runs the real client library in the simulator, so its retries, redirects and results are checked too. */
 import { assert, assertEquals } from "@std/assert";
-import type { SettingsOverride } from "../../src/sim/settings.ts";
-import { runWithLibrary } from "../../src/sim/workload/library_run.ts";
-import { slowTest } from "../../tools/slow.ts";
+import type { SettingsOverride } from "../../sim/settings.ts";
+import { runWithLibrary } from "../../sim/workload/library_run.ts";
+import { slowTest } from "../support/slow.ts";
 
 /** Enough for some calls to have an unknown outcome. */
 const SEEDS = { from: 6, upTo: 13 };

@@ -8,11 +8,11 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import { HEALTHY_NETWORK } from "../../src/platform/virtual/network.ts";
-import { generateSettings, NO_FAULTS } from "../../src/sim/settings.ts";
-import { World } from "../../src/sim/world.ts";
-import { slowTest } from "../../tools/slow.ts";
-import { countFromEnvironment } from "../chaos/registration.ts";
+import { HEALTHY_NETWORK } from "../../sim/platform/network.ts";
+import { generateSettings, NO_FAULTS } from "../../sim/settings.ts";
+import { World } from "../../sim/world.ts";
+import { slowTest } from "../support/slow.ts";
+import { countFromEnvironment } from "../support/registration.ts";
 
 const TIMES = { heartbeatMs: 30, electionTimeoutMs: { min: 180, max: 360 } };
 const FIRST_SEED = await countFromEnvironment("DRAFTY_GRAPH_SEED", 0);

@@ -1,10 +1,10 @@
 /** Mutation testing: the simulator must detect every known bug. */
 import { assert, assertEquals, assertGreaterOrEqual } from "@std/assert";
-import { runUntilKilled } from "../../src/sim/campaign.ts";
-import { findMutant, MUTANTS } from "../../src/sim/mutants/mod.ts";
-import { runMutant } from "../../src/sim/mutants/run.ts";
-import { runSeed } from "../../src/sim/run.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { runUntilKilled } from "../../sim/campaign.ts";
+import { findMutant, MUTANTS } from "../../sim/mutants/mod.ts";
+import { runMutant } from "../../sim/mutants/run.ts";
+import { runSeed } from "../../sim/run.ts";
+import { slowTest } from "../support/slow.ts";
 
 const MAX_SEEDS = 200;
 /**

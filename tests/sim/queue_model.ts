@@ -13,13 +13,13 @@ import {
   RpcClient,
   StoreCalls,
 } from "../../src/client/mod.ts";
-import { Random } from "../../src/platform/virtual/mod.ts";
-import { HEALTHY_NETWORK } from "../../src/platform/virtual/network.ts";
-import { addressAt } from "../../src/sim/bootstrap.ts";
-import { advanceAsync, prepareRun } from "../../src/sim/run.ts";
-import { NO_FAULTS } from "../../src/sim/settings.ts";
-import { VirtualClientPlatform } from "../../src/sim/workload/library_platform.ts";
-import type { World } from "../../src/sim/world.ts";
+import { Random } from "../../sim/platform/mod.ts";
+import { HEALTHY_NETWORK } from "../../sim/platform/network.ts";
+import { addressAt } from "../../sim/bootstrap.ts";
+import { advanceAsync, prepareRun } from "../../sim/run.ts";
+import { NO_FAULTS } from "../../sim/settings.ts";
+import { VirtualClientPlatform } from "../../sim/workload/library_platform.ts";
+import type { World } from "../../sim/world.ts";
 
 export type Faults = "none" | "workers" | "all";
 

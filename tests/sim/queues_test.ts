@@ -1,6 +1,6 @@
 /** The real queue consumer in the simulator. See `queue_model.ts`. */
 import { assert } from "@std/assert";
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 import { runQueueModel } from "./queue_model.ts";
 
 const SEEDS = [1, 2, 3];

@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { DATABASE_OVERHEAD_BYTES } from "../../src/kv/mod.ts";
-import { runSeed } from "../../src/sim/run.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { runSeed } from "../../sim/run.ts";
+import { slowTest } from "../support/slow.ts";
 
 slowTest("a nearly full store matches the model under random faults", async () => {
   for (let seed = 1; seed <= 4; seed++) {

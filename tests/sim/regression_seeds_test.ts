@@ -8,9 +8,9 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import { runSeed } from "../../src/sim/run.ts";
-import { generateStorm } from "../../src/sim/faults/storm.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { runSeed } from "../../sim/run.ts";
+import { generateStorm } from "../../sim/faults/storm.ts";
+import { slowTest } from "../support/slow.ts";
 
 /** These seeds predate the etcd workload. */
 const ORIGINAL_WORKLOAD = { etcdClients: 0 };

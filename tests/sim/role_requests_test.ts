@@ -1,7 +1,7 @@
 /** Frequent role changes requested from the console are safe under load and faults. */
 import { assert, assertEquals } from "@std/assert";
-import { runSeed } from "../../src/sim/run.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { runSeed } from "../../sim/run.ts";
+import { slowTest } from "../support/slow.ts";
 
 const SEEDS = 12;
 const REQUESTS = 1_000;

@@ -1,11 +1,11 @@
 /** Each scenario that targets a bug fails when that bug is injected. */
 import { assert, assertNotEquals } from "@std/assert";
-import type { Mutant } from "../../src/sim/mutant.ts";
-import { KNOWN_BUGS } from "../../src/sim/mutants/known_bugs.ts";
-import { findMutant } from "../../src/sim/mutants/mod.ts";
-import { findScenario, runScenario } from "../../src/sim/scenarios/mod.ts";
+import type { Mutant } from "../../sim/mutant.ts";
+import { KNOWN_BUGS } from "../../sim/mutants/known_bugs.ts";
+import { findMutant } from "../../sim/mutants/mod.ts";
+import { findScenario, runScenario } from "../../sim/scenarios/mod.ts";
 import { SECTOR_BYTES } from "../../src/storage/file_header.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const SEEDS = [1, 2, 3];
 

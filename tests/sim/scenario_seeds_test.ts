@@ -1,7 +1,7 @@
 /** Runs the named scenarios on more seeds than `scenarios_test.ts` does. */
 import { assertEquals } from "@std/assert";
-import { runScenario, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { runScenario, SCENARIOS } from "../../sim/scenarios/mod.ts";
+import { slowTest } from "../support/slow.ts";
 
 for (const seed of [2, 3]) {
   slowTest(`all scenarios pass on seed ${seed}`, () => {

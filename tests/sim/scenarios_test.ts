@@ -5,14 +5,14 @@
  * @module
  */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { INVARIANTS } from "../../src/sim/checkers/invariants.ts";
-import { KNOWN_BUGS } from "../../src/sim/mutants/known_bugs.ts";
-import { MUTANTS } from "../../src/sim/mutants/mod.ts";
-import { scenario, type ScenarioResult } from "../../src/sim/dsl/scenario.ts";
-import { findScenario, runScenario, SCENARIOS } from "../../src/sim/scenarios/mod.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { INVARIANTS } from "../../sim/checkers/invariants.ts";
+import { KNOWN_BUGS } from "../../sim/mutants/known_bugs.ts";
+import { MUTANTS } from "../../sim/mutants/mod.ts";
+import { scenario, type ScenarioResult } from "../../sim/dsl/scenario.ts";
+import { findScenario, runScenario, SCENARIOS } from "../../sim/scenarios/mod.ts";
+import { goldenFile } from "../support/golden.ts";
 import goldenText from "./testdata/scenarios.golden" with { type: "text" };
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 

@@ -1,7 +1,7 @@
 /** The main campaign: many seeds with all faults enabled. `DRAFTY_SEEDS` sets the number of seeds. */
 import { assert, assertEquals } from "@std/assert";
-import { PROGRAM_PATH } from "../chaos/program.ts";
-import { type Captured, permitted, run } from "../cli/capture.ts";
+import { PROGRAM_PATH } from "../support/processes/program.ts";
+import { type Captured, permitted, run } from "../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("run", "read");
 const DEFAULT_SEEDS = 300;

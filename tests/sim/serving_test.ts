@@ -1,7 +1,7 @@
 /** Which nodes serve reads and watches while a disk is stuck or the quorum is lost. */
 import { assertEquals } from "@std/assert";
-import type { ScenarioContext } from "../../src/sim/dsl/context.ts";
-import { runScenario, scenario, type ScenarioOptions } from "../../src/sim/dsl/scenario.ts";
+import type { ScenarioContext } from "../../sim/dsl/context.ts";
+import { runScenario, scenario, type ScenarioOptions } from "../../sim/dsl/scenario.ts";
 
 function simulate(
   name: string,

@@ -2,12 +2,12 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ClosedPipe } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
-import { KNOWN_BUGS } from "../../src/sim/mutants/known_bugs.ts";
-import { MUTANTS } from "../../src/sim/mutants/mod.ts";
-import { SCENARIOS } from "../../src/sim/scenarios/mod.ts";
-import { invariantTitle } from "../../src/sim/report/report.ts";
-import { assertSnakeCase, permitted, run, runWith, SILENT_IO } from "../cli/capture.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { KNOWN_BUGS } from "../../sim/mutants/known_bugs.ts";
+import { MUTANTS } from "../../sim/mutants/mod.ts";
+import { SCENARIOS } from "../../sim/scenarios/mod.ts";
+import { invariantTitle } from "../../sim/report/report.ts";
+import { assertSnakeCase, permitted, run, runWith, SILENT_IO } from "../support/cli/capture.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/sim_command_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,8 +1,8 @@
 /** Mutants that are not in the built-in list, so the simulator's reports are not tuned for them. */
-import type { InvariantName } from "../../src/sim/checkers/invariants.ts";
-import type { Mutant } from "../../src/sim/mutant.ts";
-import { type RunOptions, type RunResult, runSeed } from "../../src/sim/run.ts";
-import { shrink, type ShrinkResult } from "../../src/sim/report/shrink.ts";
+import type { InvariantName } from "../../sim/checkers/invariants.ts";
+import type { Mutant } from "../../sim/mutant.ts";
+import { type RunOptions, type RunResult, runSeed } from "../../sim/run.ts";
+import { shrink, type ShrinkResult } from "../../sim/report/shrink.ts";
 
 interface TestMutant extends Mutant {
   /** The violation to search for. A bug can violate several invariants, depending on the history. */

@@ -5,11 +5,11 @@
  */
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { NO_METADATA } from "../../packraft/mod.ts";
-import type { Settings } from "../../src/sim/settings.ts";
-import { generateSettings, NO_FAULTS } from "../../src/sim/settings.ts";
-import { HEALTHY_NETWORK } from "../../src/platform/virtual/network.ts";
-import { interceptMessages } from "../../src/sim/dsl/message_interceptor.ts";
-import { World } from "../../src/sim/world.ts";
+import type { Settings } from "../../sim/settings.ts";
+import { generateSettings, NO_FAULTS } from "../../sim/settings.ts";
+import { HEALTHY_NETWORK } from "../../sim/platform/network.ts";
+import { interceptMessages } from "../../sim/dsl/message_interceptor.ts";
+import { World } from "../../sim/world.ts";
 
 function newWorld(override: Partial<Settings> = {}, seed = 1): World {
   const settings = generateSettings(seed, {

@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { ByteArena } from "../../packraft/mod.ts";
 import { MAX_CLIENTS, MAX_RESULTS_PER_CLIENT, NO_RESULT, Sessions } from "../../src/state_machine/mod.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 function clientIdOf(number: number): Uint8Array {
   const id = new Uint8Array(16);

@@ -2,7 +2,7 @@
  * ReplicatedState, which wraps every state machine with sessions, time, feature levels and error handling.
  */
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import {
   BatchWriter,
   ByteArena,
@@ -25,10 +25,10 @@ import {
   UpgradeRequiredError,
   writeSession,
 } from "../../src/state_machine/mod.ts";
-import { clientId } from "../kv/commands.ts";
-import { goldenFile } from "../../tools/golden.ts";
+import { clientId } from "../support/kv/commands.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/replicated_state.golden" with { type: "text" };
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import { ResultCache } from "../../src/state_machine/result_cache.ts";
 
 function entriesOf(results: ResultCache<string>): [number, string][] {

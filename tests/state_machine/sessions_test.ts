@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { NO_RESULT, type SessionLimits, Sessions, type WriteResult } from "../../src/state_machine/mod.ts";
 import { readSessions, sessionPages } from "../../src/state_machine/snapshot_pages.ts";
-import { clientId } from "../kv/commands.ts";
+import { clientId } from "../support/kv/commands.ts";
 
 /** Reduces a successful result to its index. */
 function summarize(result: WriteResult): unknown {

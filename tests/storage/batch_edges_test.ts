@@ -10,8 +10,8 @@ import {
   entry,
   open,
   persist,
-} from "./log_fixture.ts";
-import { slowTest } from "../../tools/slow.ts";
+} from "../support/storage/log_fixture.ts";
+import { slowTest } from "../support/slow.ts";
 
 const LONGEST_BYTES = 1024 * 1024;
 const RECORD_OVERHEAD_BYTES = 48;

@@ -1,6 +1,6 @@
 /** Recovery from corrupt, missing and misplaced files. */
 import { assert, assertEquals } from "@std/assert";
-import type { SimDisk } from "../../src/platform/virtual/disk.ts";
+import type { SimDisk } from "../../sim/platform/disk.ts";
 import { CorruptLogError, type Damage, describeDamage, StorageError } from "../../src/storage/errors.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { decodeLockText, encodeLockText } from "../../src/storage/lock_file.ts";
@@ -21,10 +21,10 @@ import {
   persist,
   type PersistentState,
   takeSnapshot,
-} from "./log_fixture.ts";
-import { goldenFile } from "../../tools/golden.ts";
+} from "../support/storage/log_fixture.ts";
+import { goldenFile } from "../support/golden.ts";
 import goldenText from "./testdata/damage.golden" with { type: "text" };
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 

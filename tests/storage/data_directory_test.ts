@@ -1,8 +1,8 @@
 import { assert, assertEquals, assertInstanceOf, assertMatch, assertThrows } from "@std/assert";
-import { copyDirectory, restoreFiles, saveDirectory } from "../../src/sim/faults/directories.ts";
+import { copyDirectory, restoreFiles, saveDirectory } from "../../sim/faults/directories.ts";
 import { crc32 } from "../../packraft/bytes/crc32.ts";
 import type { Entry } from "../../src/raft/types.ts";
-import type { SimDisk } from "../../src/platform/virtual/disk.ts";
+import type { SimDisk } from "../../sim/platform/disk.ts";
 import { adoptDirectory } from "../../src/storage/adoption.ts";
 import { DataDirectory, type OpenOptions } from "../../src/storage/data_directory.ts";
 import { DataDirectoryError, IdentityError, StorageError, StorageIoError } from "../../src/storage/errors.ts";
@@ -24,9 +24,9 @@ import {
   PagesState,
   persist,
   takeSnapshot,
-} from "./log_fixture.ts";
-import { goldenFile } from "../../tools/golden.ts";
-import { type Blocking, blocking } from "./blocking.ts";
+} from "../support/storage/log_fixture.ts";
+import { goldenFile } from "../support/golden.ts";
+import { type Blocking, blocking } from "../support/storage/blocking.ts";
 import expected from "./testdata/data_directory.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { StorageIoError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
-import { createDisk, entry, open, persist } from "./log_fixture.ts";
+import { createDisk, entry, open, persist } from "../support/storage/log_fixture.ts";
 
 Deno.test("no file leaks when any operation fails while recovering from a torn tail", () => {
   for (let failing = 1;; failing++) {

@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { copyDirectory } from "../../src/sim/faults/directories.ts";
-import type { SimDisk } from "../../src/platform/virtual/disk.ts";
+import { copyDirectory } from "../../sim/faults/directories.ts";
+import type { SimDisk } from "../../sim/platform/disk.ts";
 import { DataDirectory } from "../../src/storage/data_directory.ts";
 import { DataDirectoryError, IdentityError } from "../../src/storage/errors.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
@@ -17,9 +17,9 @@ import {
   PagesState,
   persist,
   takeSnapshot,
-} from "./log_fixture.ts";
-import { goldenFile } from "../../tools/golden.ts";
-import { blocking } from "./blocking.ts";
+} from "../support/storage/log_fixture.ts";
+import { goldenFile } from "../support/golden.ts";
+import { blocking } from "../support/storage/blocking.ts";
 import expected from "./testdata/inspect.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

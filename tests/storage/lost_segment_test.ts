@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { CRASH_FAULTS, type SimDisk } from "../../src/platform/virtual/disk.ts";
+import { CRASH_FAULTS, type SimDisk } from "../../sim/platform/disk.ts";
 import { appendAll } from "../../src/storage/disk_guard.ts";
 import { StorageBlockedError, StorageIoError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
@@ -15,9 +15,9 @@ import {
   install,
   open,
   persist,
-} from "./log_fixture.ts";
-import { checkLostSegment } from "./lost_segment.ts";
-import { goldenFile } from "../../tools/golden.ts";
+} from "../support/storage/log_fixture.ts";
+import { checkLostSegment } from "../support/storage/lost_segment.ts";
+import { goldenFile } from "../support/golden.ts";
 import { runSync } from "../../src/storage/disk_task.ts";
 import expected from "./testdata/lost_segment.golden" with { type: "text" };
 

@@ -1,8 +1,8 @@
 /** Model-based test of a data directory. The model lists every state that recovery may produce. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "../../tools/fast_check.ts";
+import fc from "../support/fast_check.ts";
 import type { Entry } from "../../src/raft/types.ts";
-import { CRASH_FAULTS } from "../../src/platform/virtual/disk.ts";
+import { CRASH_FAULTS } from "../../sim/platform/disk.ts";
 import { StorageIoError } from "../../src/storage/errors.ts";
 import { SECTOR_BYTES } from "../../src/storage/file_header.ts";
 import {
@@ -20,8 +20,8 @@ import {
   type PersistentState,
   positionOf,
   statesAfterEachRecord,
-} from "./log_fixture.ts";
-import { slowTest } from "../../tools/slow.ts";
+} from "../support/storage/log_fixture.ts";
+import { slowTest } from "../support/slow.ts";
 
 type Step =
   | {

@@ -1,11 +1,11 @@
 import { assert, assertEquals, assertThrows, fail } from "@std/assert";
-import type { SimDisk } from "../../src/platform/virtual/disk.ts";
-import { restoreFiles, saveDirectory } from "../../src/sim/faults/directories.ts";
+import type { SimDisk } from "../../sim/platform/disk.ts";
+import { restoreFiles, saveDirectory } from "../../sim/faults/directories.ts";
 import { type CallDisk, invoke, runInBackground } from "../../src/storage/disk_task.ts";
 import { StorageBlockedError } from "../../src/storage/errors.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
-import { appendAndSync, Crash, createDisk, entry, open, persist } from "./log_fixture.ts";
-import { slowTest } from "../../tools/slow.ts";
+import { appendAndSync, Crash, createDisk, entry, open, persist } from "../support/storage/log_fixture.ts";
+import { slowTest } from "../support/slow.ts";
 
 const VOTE = { currentTerm: 3, votedFor: 1 };
 const STALL_MS = 2_000;

@@ -1,6 +1,6 @@
 /** Writing, receiving and reading snapshot files, including crashes and full disks. */
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
-import { CRASH_FAULTS, type SimDisk } from "../../src/platform/virtual/disk.ts";
+import { CRASH_FAULTS, type SimDisk } from "../../sim/platform/disk.ts";
 import { MAX_PAGE_BYTES } from "../../src/storage/durable_storage.ts";
 import { BadSnapshotError, StorageBlockedError, StorageIoError } from "../../src/storage/errors.ts";
 import { FileSystemError } from "../../src/storage/file_system.ts";
@@ -25,10 +25,10 @@ import {
   type PersistentState,
   positionOf,
   takeSnapshot,
-} from "./log_fixture.ts";
-import { goldenFile } from "../../tools/golden.ts";
+} from "../support/storage/log_fixture.ts";
+import { goldenFile } from "../support/golden.ts";
 import goldenText from "./testdata/snapshot.golden" with { type: "text" };
-import { slowTest } from "../../tools/slow.ts";
+import { slowTest } from "../support/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 

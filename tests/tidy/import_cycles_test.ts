@@ -1,6 +1,6 @@
 /** Files in an import cycle cannot be read, tested or changed independently. */
 import { assertEquals } from "@std/assert";
-import { findRelativeImports, sourceFiles, tidyTest } from "./source_files.ts";
+import { findRelativeImports, sourceFiles, tidyTest } from "../support/source_files.ts";
 
 tidyTest("there are no import cycles, including type-only ones", () => {
   const files = sourceFiles(["packraft", "src", "tests", "tools", "bench"]);

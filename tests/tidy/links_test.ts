@@ -1,7 +1,7 @@
 /** Catches references that a moved file or a reworded heading has broken. */
 import { existsSync } from "node:fs";
 import { assertEquals } from "@std/assert";
-import { FOLDERS, ROOT, type SourceFile, textFiles, tidyTest } from "./source_files.ts";
+import { FOLDERS, ROOT, type SourceFile, textFiles, tidyTest } from "../support/source_files.ts";
 
 const LINK = /\]\(([^)\s]+)|^\[[^\]]+\]: (\S+)/gm;
 const REPOSITORY_PATH = new RegExp(`\`((?:${FOLDERS.join("|")})/[\\w./#-]*)\``, "g");

@@ -1,6 +1,6 @@
 /** Keeps nonstandard vocabulary out of file names, identifiers, comments, messages and docs. */
 import { assertEquals } from "@std/assert";
-import { textFiles, tidyTest } from "./source_files.ts";
+import { textFiles, tidyTest } from "../support/source_files.ts";
 
 /** Patterns and their replacements. Only list words that are almost never right in this project. */
 const BANNED_WORDS: Readonly<Record<string, string>> = {

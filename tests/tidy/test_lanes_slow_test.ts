@@ -1,7 +1,7 @@
 /** A hung test must not block the test run. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { runJobs } from "../../tools/test_lanes.ts";
-import { testOnProcesses } from "../chaos/registration.ts";
+import { testOnProcesses } from "../support/registration.ts";
 import { TestReport } from "../../tools/test_report.ts";
 
 testOnProcesses("a job that times out is killed and fails, and later jobs still run", async () => {

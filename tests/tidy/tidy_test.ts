@@ -13,7 +13,7 @@ import {
   sourceFiles,
   tidyTest,
   withoutComments,
-} from "./source_files.ts";
+} from "../support/source_files.ts";
 
 /** The layers that each layer may import. */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
@@ -21,12 +21,12 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "src/version.ts": [],
   "src/raft": ["packraft"],
   "src/state_machine": ["packraft"],
-  "src/encodings": ["packraft"],
-  "src/kv": ["packraft", "src/encodings", "src/state_machine"],
+  "src/formats/deno_kv": ["packraft"],
+  "src/kv": ["packraft", "src/formats/deno_kv", "src/state_machine"],
   "src/storage": ["packraft", "src/raft"],
-  "src/etcd_snapshot": ["packraft", "src/kv", "src/storage"],
+  "src/formats/etcd_snapshot": ["packraft", "src/kv", "src/storage"],
   "src/config": ["packraft", "src/raft"],
-  "src/auth": ["packraft", "src/encodings", "src/config"],
+  "src/auth": ["packraft", "src/formats/deno_kv", "src/config"],
   "src/replica": ["packraft", "src/config", "src/raft", "src/state_machine", "src/storage"],
   "src/observability": ["packraft", "src/raft", "src/state_machine", "src/kv", "src/storage", "src/replica"],
   "src/node": [
@@ -51,11 +51,11 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/node",
     "src/version.ts",
   ],
-  "src/client": ["packraft", "src/encodings", "src/platform/deno/workarounds/node_sockets.ts"],
+  "src/client": ["packraft", "src/formats/deno_kv", "src/runtime/deno/workarounds/node_sockets.ts"],
   "src/testing": ["packraft", "src/client"],
-  "src/diagnostics": ["packraft", "src/client", "src/raft/role_reasons.ts"],
-  "src/web": [],
-  "src/formats": ["packraft", "src/encodings", "src/client", "src/diagnostics"],
+  "src/observability/diagnostics": ["packraft", "src/client", "src/raft/role_reasons.ts"],
+  "src/api/web": [],
+  "src/formats": ["packraft", "src/formats/deno_kv", "src/client", "src/observability/diagnostics"],
   "src/service": [
     "packraft",
     "src/auth",
@@ -65,22 +65,22 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/replica",
     "src/node",
   ],
-  "src/http": [
-    "src/etcd_snapshot",
+  "src/api/http": [
+    "src/formats/etcd_snapshot",
     "src/service",
     "src/formats",
     "packraft",
-    "src/web",
-    "src/encodings",
+    "src/api/web",
+    "src/formats/deno_kv",
     "src/auth",
     "src/config",
     "src/client",
-    "src/diagnostics",
+    "src/observability/diagnostics",
     "src/observability",
     "src/platform",
     "src/node",
   ],
-  "src/server": [
+  "src/node/deno": [
     "packraft",
     "src/auth",
     "src/config",
@@ -88,14 +88,14 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/storage",
     "src/replica",
     "src/client",
-    "src/diagnostics",
+    "src/observability/diagnostics",
     "src/observability",
     "src/node",
     "src/platform",
-    "src/http",
+    "src/api/http",
     "src/version.ts",
   ],
-  "src/sim": [
+  "sim": [
     "src/auth",
     "src/service",
     "packraft",
@@ -110,22 +110,22 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/node",
     "src/platform",
   ],
-  "src/playground": [
+  "sim/playground": [
     "packraft",
     "src/raft",
     "src/kv",
     "src/observability",
     "src/platform",
-    "src/sim",
-    "src/web",
+    "sim",
+    "src/api/web",
   ],
   "src/cli": [
-    "src/etcd_snapshot",
+    "src/formats/etcd_snapshot",
     "src/formats",
     "packraft",
-    "src/playground",
-    "src/web",
-    "src/encodings",
+    "sim/playground",
+    "src/api/web",
+    "src/formats/deno_kv",
     "src/state_machine",
     "src/kv",
     "src/storage",
@@ -134,12 +134,12 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/config",
     "src/auth",
     "src/client",
-    "src/diagnostics",
+    "src/observability/diagnostics",
     "src/node",
-    "src/http",
-    "src/server",
+    "src/api/http",
+    "src/node/deno",
     "src/platform",
-    "src/sim",
+    "sim",
     "src/version.ts",
   ],
 };
@@ -160,7 +160,7 @@ const BANS: readonly {
       "src/auth",
       "src/node",
       "src/service",
-      "src/sim",
+      "sim",
       "packraft",
       "src/storage",
     ],
@@ -205,7 +205,7 @@ const BANS: readonly {
     reason: "addresses are opaque to Raft; see src/config/addresses",
   },
   {
-    folders: ["src/cli", "src/config", "src/sim"],
+    folders: ["src/cli", "src/config", "sim"],
     pattern: /Deno\.(connect|listen)\b/,
     reason: "only the platform and the client open sockets",
   },
@@ -239,7 +239,7 @@ const EXCEPTIONS: readonly { readonly path: string; readonly pattern: RegExp }[]
   { path: "src/client/store/queue_consumer.ts", pattern: /console\.error\("Exception in queue handler"/ },
   { path: "tests/tidy/tidy_test.ts", pattern: /./ },
   // It replaces the clock and the random source, to detect state machines that use them.
-  { path: "src/state_machine/conformance/altered_environment.ts", pattern: /Date|performance|Math\.random/ },
+  { path: "src/testing/conformance/altered_environment.ts", pattern: /Date|performance|Math\.random/ },
   // It measures a raw loopback round trip.
   { path: "src/cli/commands/bench/load/limits.ts", pattern: /Deno\.(connect|listen)/ },
 ];
@@ -263,28 +263,28 @@ tidyTest("imports point downwards only", () => {
 /** Imports that may bypass `mod.ts`, as path prefixes. */
 const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly string[] }[] = [
   // The npm package ships this file without the rest of the platform.
-  { from: "src/client/", to: ["src/platform/deno/workarounds/node_sockets.ts"] },
+  { from: "src/client/", to: ["src/runtime/deno/workarounds/node_sockets.ts"] },
   // The declarations of client/mod.ts need Deno's types, which npm users lack.
   { from: "src/testing/", to: ["src/client/public.ts"] },
   // Imported as text, to be displayed.
-  { from: "src/playground/rule_source.ts", to: ["src/raft/rules.ts", "src/sim/mutants/"] },
+  { from: "sim/playground/rule_source.ts", to: ["src/raft/rules.ts", "sim/mutants/"] },
   // A node without an HTTP port does not load the HTTP server.
-  { from: "src/server/", to: ["src/http/local_clients.ts"] },
+  { from: "src/node/deno/", to: ["src/node/deno/local_clients.ts"] },
   // Mutants patch internals.
-  { from: "src/sim/mutants/", to: ["src/"] },
+  { from: "sim/mutants/", to: ["src/"] },
   // Low-level byte helpers that packraft/mod.ts omits.
   { from: "src/", to: ["packraft/bytes/byte_order.ts", "packraft/bytes/byte_reader.ts"] },
   // These load node:crypto and node:tls when imported, which only TLS users should pay for.
-  { from: "src/", to: ["src/platform/deno/tls/credentials.ts", "src/platform/deno/tls/tls_transport.ts"] },
+  { from: "src/", to: ["src/runtime/deno/tls/credentials.ts", "src/runtime/deno/tls/tls_transport.ts"] },
   // Client commands use diagnostics and should not load Raft for it.
-  { from: "src/diagnostics/", to: ["src/raft/role_reasons.ts"] },
+  { from: "src/observability/diagnostics/", to: ["src/raft/role_reasons.ts"] },
   // Even `drafty help` loads these two files, and it needs no codecs.
   { from: "src/storage/file_system.ts", to: ["packraft/drafty_error.ts"] },
-  { from: "src/platform/deno/deno_version.ts", to: ["packraft/drafty_error.ts"] },
+  { from: "src/runtime/deno/deno_version.ts", to: ["packraft/drafty_error.ts"] },
   // The CLI loads commands lazily. Going through mod.ts for these would load most of the server at startup.
   {
     from: "src/formats/",
-    to: ["packraft/drafty_error.ts", "src/diagnostics/explain/json.ts", "src/encodings/excerpts.ts"],
+    to: ["packraft/drafty_error.ts", "src/observability/diagnostics/explain/json.ts", "src/formats/deno_kv/excerpts.ts"],
   },
   {
     from: "src/cli/",
@@ -293,13 +293,13 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
       "packraft/limits.ts",
       "src/config/secrets.ts",
       "src/formats/input.ts",
-      "src/diagnostics/explain/advice.ts",
-      "src/diagnostics/explain/json.ts",
-      "src/diagnostics/explain/phrases.ts",
+      "src/observability/diagnostics/explain/advice.ts",
+      "src/observability/diagnostics/explain/json.ts",
+      "src/observability/diagnostics/explain/phrases.ts",
       "src/observability/log/courtesy.ts",
-      "src/platform/deno/deno_version.ts",
+      "src/runtime/deno/deno_version.ts",
       "src/replica/foreign_nodes.ts",
-      "src/server/recover.ts",
+      "src/node/deno/recover.ts",
       "src/storage/file_system.ts",
     ],
   },
@@ -318,7 +318,7 @@ tidyTest("top-level folders import each other only through mod.ts", () => {
 
 tidyTest("the HTTP APIs are imported only by the server that assembles them", () => {
   const apiOf = (path: string) => /^src\/http\/(api|etcd|kv_connect)\//.exec(path)?.[1];
-  const violations = sourceFiles(["src/http"]).filter(({ path }) => path !== "src/http/server.ts").flatMap((
+  const violations = sourceFiles(["src/api/http"]).filter(({ path }) => path !== "src/node/deno/http_server.ts").flatMap((
     file,
   ) =>
     findRelativeImports(file).filter((target) => apiOf(target) && apiOf(target) !== apiOf(file.path))
@@ -373,7 +373,7 @@ tidyTest("no code matches a banned pattern", () => {
 const COMMANDS =
   /\bdrafty (client|console|log|check|recover|adopt|explain|db|help|-)|\bclient (move|register|data|get)\b/;
 const OPTIONS = /--(?!allow-)[a-z]{3}/;
-const CLI_LAYERS = ["src/cli", "src/sim"];
+const CLI_LAYERS = ["src/cli", "sim"];
 /**
  * The default configuration file is written for CLI users, test clusters pass options to Deno, and the etcd
  * gateway names the commands that replace unsupported methods.
@@ -381,7 +381,7 @@ const CLI_LAYERS = ["src/cli", "src/sim"];
 const CLI_FACING_FILES = [
   "src/config/default_cluster.ts",
   "src/testing/node_process.ts",
-  "src/http/etcd/cluster.ts",
+  "src/api/etcd/cluster.ts",
 ];
 
 tidyTest("layers below the CLI do not mention its commands or options", () => {
@@ -401,7 +401,7 @@ tidyTest("layers below the CLI do not mention its commands or options", () => {
 tidyTest(
   "errors that cross layers extend DraftyError",
   () => {
-    const violations = sourceFiles(["packraft", "src"]).filter(({ path }) => layerOf(path) !== "src/sim")
+    const violations = sourceFiles(["packraft", "src"]).filter(({ path }) => layerOf(path) !== "sim")
       .flatMap((
         { path, text },
       ) =>
@@ -413,7 +413,7 @@ tidyTest(
       "packraft/drafty_error.ts: DraftyError", // the base class
       "src/cli/terminal/io.ts: ClosedPipe", // exits a command silently
       "src/client/transport/node_socket.ts: HandshakeError", // the rest are caught in their own layer
-      "src/http/etcd/errors.ts: GrpcError",
+      "src/api/etcd/errors.ts: GrpcError",
       "src/observability/console/commands.ts: ConsoleError",
       "src/raft/integrity/assertions.ts: InvariantError", // the node wraps it in an InternalError
       "src/storage/snapshot/snapshot_reader.ts: SnapshotDamage",
@@ -426,7 +426,7 @@ tidyTest("Deno internals are used only in the workarounds folder", () => {
   const paths = sourceFiles(["packraft", "src"]).filter(({ text }) => internals.test(text)).map(({ path }) =>
     path
   );
-  assertEquals(paths.filter((path) => !path.startsWith("src/platform/deno/workarounds/")), []);
+  assertEquals(paths.filter((path) => !path.startsWith("src/runtime/deno/workarounds/")), []);
 });
 
 tidyTest("file names are snake_case", () => {
@@ -459,18 +459,18 @@ tidyTest(
         visit(next);
       }
     };
-    for (const path of ["drafty.ts", "mod.ts", "testing.ts", "src/playground/worker.ts"]) {
+    for (const path of ["drafty.ts", "mod.ts", "testing.ts", "sim/playground/worker.ts"]) {
       reached.add(path);
       visit({ path, text: Deno.readTextFileSync(new URL(path, ROOT)) });
     }
     const entryPoints = [
       "packraft/public.ts",
       "src/raft/mod.ts",
-      "src/encodings/mod.ts",
+      "src/formats/deno_kv/mod.ts",
       "src/state_machine/mod.ts",
       "src/kv/mod.ts",
-      "src/server/test_node.ts",
-      "src/http/ui/api_types.ts", // imported in JSDoc
+      "src/node/deno/test_node.ts",
+      "src/api/dashboard/api_types.ts", // imported in JSDoc
       "src/replica/mod.ts",
     ];
     assertEquals([...files.keys()].filter((path) => !reached.has(path) && !entryPoints.includes(path)), []);
@@ -503,7 +503,7 @@ tidyTest("dependencies are pinned to exact versions", () => {
   );
 });
 
-tidyTest("tests import fast-check through tools/fast_check.ts", () => {
+tidyTest("tests import fast-check through tests/support/fast_check.ts", () => {
   const direct = sourceFiles(["tests"]).filter(({ text }) => /from "fast-check";$/m.test(text));
   assertEquals(direct.map(({ path }) => path), []);
 });

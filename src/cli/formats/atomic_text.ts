@@ -25,7 +25,7 @@ import {
   requirePrefix,
   type Step,
 } from "../../formats/mod.ts";
-import { runToEnd } from "../../encodings/mod.ts";
+import { runToEnd } from "../../formats/deno_kv/mod.ts";
 import { type Arguments, type Option, parseArguments } from "../arguments.ts";
 import { UsageError } from "../errors.ts";
 import { parseKey } from "./key_syntax.ts";

@@ -6,7 +6,7 @@
  */
 import { hasPlainKeys } from "../../../packraft/mod.ts";
 import type { EncodedValue, Entry } from "../../client/mod.ts";
-import { formatV8AsJson, previewV8, runToEnd } from "../../encodings/mod.ts";
+import { formatV8AsJson, previewV8, runToEnd } from "../../formats/deno_kv/mod.ts";
 import { encodeValueAs, keyToJson, metadataToJson } from "../../formats/mod.ts";
 import type { Arguments } from "../arguments.ts";
 import { bytesToJson } from "./json.ts";

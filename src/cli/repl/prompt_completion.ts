@@ -5,7 +5,7 @@
  * @module
  */
 import type { RpcClient } from "../../client/mod.ts";
-import { tryDecodeUtf8 } from "../../diagnostics/explain/json.ts";
+import { tryDecodeUtf8 } from "../../observability/diagnostics/explain/json.ts";
 import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "../commands/client/client_commands.ts";
 import { findCommand, nextWords } from "../command.ts";
 import type { Completion } from "./line_editor.ts";

@@ -18,7 +18,7 @@ import { collectOptions } from "../command.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import type { CliIo } from "../terminal/io.ts";
 import { LeaderWatch } from "./leader_watch.ts";
-import { nodeList } from "../../diagnostics/explain/phrases.ts";
+import { nodeList } from "../../observability/diagnostics/explain/phrases.ts";
 import { createWaitNotice } from "../wait_notice.ts";
 
 /** Time for an interrupted request to report its outcome, which it normally does immediately. */

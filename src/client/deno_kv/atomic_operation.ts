@@ -10,7 +10,7 @@ import {
   formatVersionstamp,
   type Mutation,
 } from "../../../packraft/mod.ts";
-import { decodeV8Number } from "../../encodings/mod.ts";
+import { decodeV8Number } from "../../formats/deno_kv/mod.ts";
 import { versionToCheck } from "../store/atomic_operation.ts";
 import type { WriteResult } from "../store/calls.ts";
 import { encodeKey, encodeValue } from "./entries.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { tuplePrefixRange } from "../../encodings/mod.ts";
+import { tuplePrefixRange } from "../../formats/deno_kv/mod.ts";
 import { compareBytes } from "../../../packraft/mod.ts";
 import { nextKey } from "../store/keys.ts";
 import { encodeKey } from "./entries.ts";

@@ -15,7 +15,7 @@ import {
   MUTATION_DEFAULTS,
   parseVersionstamp,
 } from "../../../packraft/mod.ts";
-import { decodeV8Number, encodeU64, encodeV8Number } from "../../encodings/mod.ts";
+import { decodeV8Number, encodeU64, encodeV8Number } from "../../formats/deno_kv/mod.ts";
 import { ProtocolError, RequestError } from "../errors.ts";
 import { CALL_OPTIONS, type CallOptions, pickCallOptions } from "../options.ts";
 import { describeType, type OptionSchema, validateOptions } from "../validation.ts";

@@ -18,7 +18,7 @@ import {
   type KeyPart,
   previewV8,
   tryDecodeTupleKey,
-} from "../../encodings/mod.ts";
+} from "../../formats/deno_kv/mod.ts";
 import { RequestError } from "../errors.ts";
 
 const PREVIEW_LENGTH = 1_000;

@@ -22,7 +22,7 @@ import {
   parseKeyText,
   type TupleKey,
   tuplePrefixRange,
-} from "../../encodings/mod.ts";
+} from "../../formats/deno_kv/mod.ts";
 import { formatCause, RequestError } from "../errors.ts";
 import { checkedBytes } from "../inputs.ts";
 import { describeKind } from "../options.ts";

@@ -17,7 +17,7 @@ import {
   type StoredEntry,
   type Watch,
 } from "../../../packraft/mod.ts";
-import { encodeTupleKey, tryDecodeTupleKey, tuplePrefixRange } from "../../encodings/mod.ts";
+import { encodeTupleKey, tryDecodeTupleKey, tuplePrefixRange } from "../../formats/deno_kv/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import {
   CompactedError,

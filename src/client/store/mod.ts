@@ -13,7 +13,7 @@ export { EntryList, type ListOptions } from "./list.ts";
 export { Lock, type LockHolder, type LockOptions } from "./lock.ts";
 export { type EnqueueOptions, Queue, type QueuedMessage } from "./queue.ts";
 export type { QueueStats } from "./queue_calls.ts";
-export type { QueueState } from "../../encodings/mod.ts";
+export type { QueueState } from "../../formats/deno_kv/mod.ts";
 export type { Job, ListenOptions } from "./queue_consumer.ts";
 export {
   Client,

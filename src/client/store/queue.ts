@@ -17,7 +17,7 @@ import {
   MUTATION_DEFAULTS,
   type QueueMessage,
 } from "../../../packraft/mod.ts";
-import { encodeQueueName, encodeV8, QueueKeys, type QueueState } from "../../encodings/mod.ts";
+import { encodeQueueName, encodeV8, QueueKeys, type QueueState } from "../../formats/deno_kv/mod.ts";
 import { RequestError } from "../errors.ts";
 import { CALL_OPTIONS, type CallOptions, checkInteger, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
 import { describeType, type OptionSchema, validateOptions } from "../validation.ts";

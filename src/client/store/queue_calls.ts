@@ -26,7 +26,7 @@ import {
   type StoreCommands,
   type StoredEntry,
 } from "../../../packraft/mod.ts";
-import { QUEUE_STATES, QueueKeys, type QueueState } from "../../encodings/mod.ts";
+import { QUEUE_STATES, QueueKeys, type QueueState } from "../../formats/deno_kv/mod.ts";
 import { RequestError } from "../errors.ts";
 import type { CallOptions } from "../options.ts";
 import { describeType } from "../validation.ts";

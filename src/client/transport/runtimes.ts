@@ -4,7 +4,7 @@
  * @module
  */
 import { registerNativeCrc32 } from "../../../packraft/mod.ts";
-import { openConnection } from "../../platform/deno/workarounds/node_sockets.ts";
+import { openConnection } from "../../runtime/deno/workarounds/node_sockets.ts";
 import { PermissionError } from "../errors.ts";
 import { type ClientPlatform, formatServerAddress } from "./platform.ts";
 

@@ -1,5 +1,5 @@
 /**
- * Formats messages and events for logs, consoles and simulator reports. `src/sim/report` matches on this
+ * Formats messages and events for logs, consoles and simulator reports. `sim/report` matches on this
  * text.
  *
  * @module

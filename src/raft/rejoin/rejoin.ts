@@ -23,7 +23,7 @@
  * because an older log may have an uncommitted incarnation of this server at the same index. A vote names the
  * candidate's incarnation, so a superseded directory cannot use one that was meant for its successor.
  *
- * `tests/spec/rejoin.pml` specifies this part of the protocol. Change them together.
+ * `tests/stress/spec/rejoin.pml` specifies this part of the protocol. Change them together.
  *
  * Admission requires a quorum without this server. In two cases there is none, and the server needs a response
  * from every voter instead:

@@ -1,8 +1,8 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { parseSteps } from "../../../src/cli/formats/atomic_text.ts";
 import { UsageError } from "../../../src/cli/errors.ts";
-import { runWith } from "../capture.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { runWith } from "../../support/cli/capture.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/atomic_text.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,6 +1,6 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { runToEnd } from "../../../src/encodings/mod.ts";
-import fc from "../../../tools/fast_check.ts";
+import { runToEnd } from "../../../src/formats/deno_kv/mod.ts";
+import fc from "../../support/fast_check.ts";
 import { type EncodedValue, encodeTupleKey, encodeV8, Entry } from "../../../src/client/mod.ts";
 import { UsageError } from "../../../src/cli/errors.ts";
 import {
@@ -16,7 +16,7 @@ import {
   parseValue,
   valueToJson,
 } from "../../../src/cli/formats/value_syntax.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/entry_json.golden" with { type: "text" };
 import { NO_REVISIONS } from "../../../packraft/mod.ts";
 

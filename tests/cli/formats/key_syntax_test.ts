@@ -1,11 +1,11 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { encodeTupleKey, type KeyPart } from "../../../src/client/mod.ts";
 import { UsageError } from "../../../src/cli/errors.ts";
 import { formatKey, parseKey, parseKeys } from "../../../src/cli/formats/key_syntax.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/key_syntax.golden" with { type: "text" };
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 

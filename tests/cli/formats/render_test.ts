@@ -1,8 +1,8 @@
 import { assert, assertEquals } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { bytesToJson } from "../../../src/cli/formats/json.ts";
 import { escapeBytes, unescapeBytes } from "../../../src/cli/formats/render.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 slowTest("escapeBytes() returns one printable line that unescapeBytes() reverses", () => {
   const anyBytes = fc.oneof(

@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { HISTORY_SIZE } from "../../../src/cli/repl/line_editor.ts";
 import { historyPath, PromptHistory } from "../../../src/cli/repl/prompt_history.ts";
-import { permitted } from "../capture.ts";
+import { permitted } from "../../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write");
 

@@ -5,14 +5,14 @@ import { CLIENT_COMMANDS } from "../../../src/cli/commands/client/client_command
 import { ClosedPipe } from "../../../src/cli/terminal/io.ts";
 import { main } from "../../../src/cli/main.ts";
 import { formatServerAddress } from "../../../src/client/mod.ts";
-import { errorResponse, FakeServer, type Handler } from "../../client/fake_server.ts";
-import { type Captured, permitted, runWith, SILENT_IO } from "../capture.ts";
-import { report } from "../../diagnostics/explain/node_reports.ts";
+import { errorResponse, FakeServer, type Handler } from "../../support/client/fake_server.ts";
+import { type Captured, permitted, runWith, SILENT_IO } from "../../support/cli/capture.ts";
+import { report } from "../../support/observability/node_reports.ts";
 import { FakeTerminal } from "../fake_terminal.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/prompt.golden" with { type: "text" };
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
-import { atomic, mutation } from "../../kv/store_commands.ts";
+import { atomic, mutation } from "../../support/kv/store_commands.ts";
 
 const golden = goldenFile(import.meta, expected);
 

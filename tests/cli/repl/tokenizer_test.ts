@@ -1,8 +1,8 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { UsageError } from "../../../src/cli/errors.ts";
 import { quoted, splitWords } from "../../../src/cli/repl/tokenizer.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/tokenizer.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

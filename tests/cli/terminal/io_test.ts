@@ -1,7 +1,7 @@
 import { fileURLToPath } from "node:url";
 import { assertEquals } from "@std/assert";
 import { writeAllSync } from "../../../src/cli/terminal/io.ts";
-import { testOnProcesses } from "../../chaos/registration.ts";
+import { testOnProcesses } from "../../support/registration.ts";
 import { TEXTS } from "../long_output.ts";
 
 Deno.test("writeAllSync() retries short writes and EAGAIN", () => {

@@ -1,7 +1,7 @@
 /** Tests the spinner and the progress bar. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { Progress, showWaiting } from "../../../src/cli/terminal/progress.ts";
-import { SILENT_IO } from "../capture.ts";
+import { SILENT_IO } from "../../support/cli/capture.ts";
 import { FakeTerminal } from "../fake_terminal.ts";
 
 Deno.test("a spinner shows the elapsed time until there is output", async () => {

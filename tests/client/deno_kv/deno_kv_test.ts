@@ -1,13 +1,13 @@
 /** Differential tests of `openKv` against `Deno.openKv`: results and errors must match. */
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { connect, ForbiddenError, type Kv, KvU64, openKv, RequestError } from "../../../src/client/mod.ts";
-import { denoKvTest } from "../../encodings/deno_kv.ts";
-import { errorResponse } from "../fake_server.ts";
-import { StoreCluster } from "../store_cluster.ts";
-import { normalizeVersions } from "./comparison.ts";
-import { MANUAL } from "./manual.ts";
+import { denoKvTest } from "../../support/formats/deno_kv.ts";
+import { errorResponse } from "../../support/client/fake_server.ts";
+import { StoreCluster } from "../../support/client/store_cluster.ts";
+import { normalizeVersions } from "../../support/client/deno_kv_comparison.ts";
+import { MANUAL } from "../../support/client/deno_kv_manual.ts";
 import { INVALID_CALLS, prepare } from "./invalid_calls.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/deno_kv.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

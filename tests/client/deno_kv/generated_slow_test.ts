@@ -4,10 +4,10 @@
  */
 import { assert, assertEquals, assertInstanceOf, assertRejects, assertThrows } from "@std/assert";
 import { connect, openKv, UnreadableValueError } from "../../../src/client/mod.ts";
-import fc from "../../../tools/fast_check.ts";
-import { denoKvTest } from "../../encodings/deno_kv.ts";
-import { StoreCluster } from "../store_cluster.ts";
-import { normalizeVersions } from "./comparison.ts";
+import fc from "../../support/fast_check.ts";
+import { denoKvTest } from "../../support/formats/deno_kv.ts";
+import { StoreCluster } from "../../support/client/store_cluster.ts";
+import { normalizeVersions } from "../../support/client/deno_kv_comparison.ts";
 
 // deno-lint-ignore no-explicit-any
 type Untyped = any;

@@ -3,10 +3,10 @@ import { type ClientResponse, encodePacket, PacketReader } from "../../../packra
 import { Caller } from "../../../src/client/routing/caller.ts";
 import { toEventPlatform } from "../../../src/client/transport/event_platform.ts";
 import { type ByteStream, NoLeaderError, NoSpaceError, TimeoutError } from "../../../src/client/mod.ts";
-import { errorResponse } from "../fake_server.ts";
-import { FakeTime } from "../fake_time.ts";
-import { slowTest } from "../../../tools/slow.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { errorResponse } from "../../support/client/fake_server.ts";
+import { FakeTime } from "../../support/client/fake_time.ts";
+import { slowTest } from "../../support/slow.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/caller.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

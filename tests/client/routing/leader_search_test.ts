@@ -1,7 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { toEventPlatform } from "../../../src/client/transport/event_platform.ts";
 import { type LeaderRequest, LeaderSearch } from "../../../src/client/routing/leader_search.ts";
-import { FakeTime } from "../fake_time.ts";
+import { FakeTime } from "../../support/client/fake_time.ts";
 
 const SERVER = { host: "a", port: 1 };
 

@@ -1,7 +1,7 @@
 /** Tests request routing and retry rates during partial outages, on virtual time. */
 import { assert, assertEquals } from "@std/assert";
 import { FakeCluster, GET, GET_ANY, GET_STALE, SHORT_TIMEOUT } from "../fake_cluster.ts";
-import { errorResponse } from "../fake_server.ts";
+import { errorResponse } from "../../support/client/fake_server.ts";
 
 const SESSION = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
 const DELETE = { type: "DeleteRequest", ...SESSION, key: GET.key } as const;

@@ -13,7 +13,7 @@ import {
   RequestError,
   SessionLostError,
 } from "../../../src/client/errors.ts";
-import { errorResponse } from "../fake_server.ts";
+import { errorResponse } from "../../support/client/fake_server.ts";
 
 const [A, B, C] = ["a", "b", "c"].map((host) => ({ host, port: 1 })) as [Server, Server, Server];
 type Server = { host: string; port: number };

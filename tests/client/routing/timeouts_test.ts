@@ -16,9 +16,9 @@ import {
   RpcClient,
   type ServerAddress,
 } from "../../../src/client/mod.ts";
-import { errorResponse } from "../fake_server.ts";
-import { streamAll } from "../raw_reads.ts";
-import { ManualClock } from "../../platform/manual_clock.ts";
+import { errorResponse } from "../../support/client/fake_server.ts";
+import { streamAll } from "../../support/client/raw_reads.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 
 const ROUND_TRIP_MS = 2;
 const NOT_FOUND: ClientResponse = {

@@ -9,8 +9,8 @@ import {
   RequestError,
   RpcClient,
 } from "../../../src/client/mod.ts";
-import { permitted } from "../../cli/capture.ts";
-import { errorResponse, FakeServer, type Handler, type Reply } from "../fake_server.ts";
+import { permitted } from "../../support/cli/capture.ts";
+import { errorResponse, FakeServer, type Handler, type Reply } from "../../support/client/fake_server.ts";
 
 const { isAllowed, named } = await permitted("net");
 

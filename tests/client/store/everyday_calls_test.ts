@@ -9,7 +9,7 @@ import {
   RequestError,
   StoreCalls,
 } from "../../../src/client/mod.ts";
-import { VirtualHost, VirtualStore } from "../virtual_store.ts";
+import { VirtualHost, VirtualStore } from "../../support/client/virtual_store.ts";
 import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
 import { authenticate, logIn } from "../../../examples/recipes/login_sessions.ts";
 

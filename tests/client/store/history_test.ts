@@ -8,9 +8,9 @@ import {
   RejectedError,
   RequestError,
 } from "../../../src/client/mod.ts";
-import { goldenFile } from "../../../tools/golden.ts";
-import { permitted, run, runWith } from "../../cli/capture.ts";
-import { HttpCluster } from "../../http/http_node.ts";
+import { goldenFile } from "../../support/golden.ts";
+import { permitted, run, runWith } from "../../support/cli/capture.ts";
+import { HttpCluster } from "../../support/api/http_node.ts";
 import expected from "./testdata/history.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

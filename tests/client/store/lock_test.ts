@@ -16,10 +16,10 @@ import {
   StoreCalls,
 } from "../../../src/client/mod.ts";
 import { parseAddresses } from "../../../src/client/store/connect.ts";
-import { errorResponse } from "../fake_server.ts";
-import { SocketTime, TickingTime } from "../fake_time.ts";
-import { StoreCluster } from "../store_cluster.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { errorResponse } from "../../support/client/fake_server.ts";
+import { SocketTime, TickingTime } from "../../support/client/fake_time.ts";
+import { StoreCluster } from "../../support/client/store_cluster.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/lock.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -16,10 +16,10 @@ import {
   RequestError,
   StoreCalls,
 } from "../../../src/client/mod.ts";
-import { encodeQueueName, QueueKeys } from "../../../src/encodings/mod.ts";
+import { encodeQueueName, QueueKeys } from "../../../src/formats/deno_kv/mod.ts";
 import { checkQuotaResult, KeyValueMachine } from "../../../src/kv/mod.ts";
-import { atomic, mutation, queueMessage } from "../../kv/store_commands.ts";
-import { VirtualHost, VirtualStore } from "../virtual_store.ts";
+import { atomic, mutation, queueMessage } from "../../support/kv/store_commands.ts";
+import { VirtualHost, VirtualStore } from "../../support/client/virtual_store.ts";
 
 interface Context {
   readonly store: VirtualStore;

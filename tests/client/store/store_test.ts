@@ -10,9 +10,9 @@ import {
   RpcClient,
   type Selector,
 } from "../../../src/client/mod.ts";
-import { SocketTime } from "../fake_time.ts";
-import { StoreCluster } from "../store_cluster.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { SocketTime } from "../../support/client/fake_time.ts";
+import { StoreCluster } from "../../support/client/store_cluster.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/store.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,12 +1,12 @@
 /** Tests that a watch delivers each change exactly once and in order across node failures. */
 import { assertEquals, assertRejects } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { NO_REVISIONS, type Watch, type WatchEvents } from "../../../packraft/mod.ts";
 import { CompactedError, TimeoutError, Watcher } from "../../../src/client/mod.ts";
 import type { WatchResponse } from "../../../src/client/store/calls.ts";
 import { ResumableWatch, type WatchSource } from "../../../src/client/store/watch.ts";
-import { FakeTime } from "../fake_time.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { FakeTime } from "../../support/client/fake_time.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/watch.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,7 +1,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { openConnection } from "../../../src/platform/deno/workarounds/node_sockets.ts";
-import { dialPlaintext } from "../../../src/platform/deno/net/connecting.ts";
-import { HOST, testOnLoopback } from "../../node/loopback.ts";
+import { openConnection } from "../../../src/runtime/deno/workarounds/node_sockets.ts";
+import { dialPlaintext } from "../../../src/runtime/deno/net/connecting.ts";
+import { HOST, testOnLoopback } from "../../support/loopback.ts";
 
 const OPENERS = {
   client: openConnection,

@@ -2,9 +2,9 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { connectSocket } from "../../../src/client/transport/node_socket.ts";
-import { testOnProcesses } from "../../chaos/registration.ts";
-import { run } from "../../http/kv_clients.ts";
-import { HOST, testOnLoopback } from "../../node/loopback.ts";
+import { testOnProcesses } from "../../support/registration.ts";
+import { run } from "../../support/api/kv_clients.ts";
+import { HOST, testOnLoopback } from "../../support/loopback.ts";
 
 testOnProcesses(
   "with --allow-net limited to a host name, connecting falls back to its second address",

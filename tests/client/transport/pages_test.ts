@@ -2,9 +2,9 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
 import { readAge, RpcClient, TimeoutError } from "../../../src/client/mod.ts";
-import { FakeServer, type Handler } from "../fake_server.ts";
-import { SocketTime } from "../fake_time.ts";
-import { streamAll } from "../raw_reads.ts";
+import { FakeServer, type Handler } from "../../support/client/fake_server.ts";
+import { SocketTime } from "../../support/client/fake_time.ts";
+import { streamAll } from "../../support/client/raw_reads.ts";
 
 const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "granted";
 const encoder = new TextEncoder();

@@ -6,8 +6,8 @@ import { Connection } from "../../../src/client/transport/connection.ts";
 import { toEventPlatform } from "../../../src/client/transport/event_platform.ts";
 import { connectSocket } from "../../../src/client/transport/node_socket.ts";
 import { type ByteStream, type ServerAddress, writeAll } from "../../../src/client/transport/platform.ts";
-import { HOST, readToEnd, testOnLoopback } from "../../node/loopback.ts";
-import { ManualStream, NO_TIMEOUTS, patternBytes } from "../../node/manual_stream.ts";
+import { HOST, readToEnd, testOnLoopback } from "../../support/loopback.ts";
+import { ManualStream, NO_TIMEOUTS, patternBytes } from "../../support/manual_stream.ts";
 
 const ADDRESS = { host: "node", port: 1 };
 const STEP_BYTES = 19;

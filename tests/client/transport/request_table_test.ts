@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { RequestTable } from "../../../src/client/transport/connection.ts";
 
 Deno.test("RequestTable behaves like a Map, including for long-lived requests", () => {

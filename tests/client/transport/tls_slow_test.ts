@@ -7,7 +7,7 @@ import {
   PacketReader,
 } from "../../../packraft/mod.ts";
 import { withConnect } from "../../../src/client/transport/platform.ts";
-import { fetchClusterReports } from "../../../src/diagnostics/explain/cluster_reports.ts";
+import { fetchClusterReports } from "../../../src/observability/diagnostics/explain/cluster_reports.ts";
 import { formatTokenTable } from "../../../src/auth/mod.ts";
 import {
   ClientError,
@@ -20,21 +20,21 @@ import {
   tlsPlatform,
   UnauthenticatedError,
 } from "../../../src/client/mod.ts";
-import { diagnoseUnreachable } from "../../../src/diagnostics/explain/unreachable_reason.ts";
-import { testOnProcesses } from "../../chaos/registration.ts";
-import { HOST, testOnLoopback, until } from "../../node/loopback.ts";
+import { diagnoseUnreachable } from "../../../src/observability/diagnostics/explain/unreachable_reason.ts";
+import { testOnProcesses } from "../../support/registration.ts";
+import { HOST, testOnLoopback, until } from "../../support/loopback.ts";
 import {
   type CertificateOptions,
   CLUSTER,
   FOREIGN_CA,
   issueCertificate,
   TRUSTED_CA,
-} from "../../platform/deno/certificates.ts";
-import { redact } from "../../node/redact.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+} from "../../support/certificates.ts";
+import { redact } from "../../support/redact.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/tls_slow.golden" with { type: "text" };
-import { transferLeadership } from "../../chaos/waiting.ts";
-import { HttpCluster } from "../../http/http_node.ts";
+import { transferLeadership } from "../../support/waiting.ts";
+import { HttpCluster } from "../../support/api/http_node.ts";
 
 const golden = goldenFile(import.meta, expected);
 

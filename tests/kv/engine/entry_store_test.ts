@@ -1,12 +1,12 @@
 /** EntryStore: lookups, key order, read views and memory use. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
 import { RetainedData } from "../../../src/kv/engine/retained_data.ts";
 import { EntryStore, type EntryView } from "../../../src/kv/engine/entry_store.ts";
-import { bytes } from "../commands.ts";
+import { bytes } from "../../support/kv/commands.ts";
 import { encodeKeyValue, NOW, put, putAll, remove } from "./entry_writes.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 function hex(entries: Iterable<EntryView>): string[] {
   return Array.from(entries, ({ bytes }) => bytes.toHex());

@@ -6,7 +6,7 @@
 import { ByteWriter, KEY_VALUE_PAIR } from "../../../packraft/mod.ts";
 import type { EntryStore } from "../../../src/kv/engine/entry_store.ts";
 import { hashBytes } from "../../../src/state_machine/mod.ts";
-import { bytes } from "../commands.ts";
+import { bytes } from "../../support/kv/commands.ts";
 
 export const NOW = { timeMs: 0, elapsedMs: 0, index: 0, cutoffs: [] };
 

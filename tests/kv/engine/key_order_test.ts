@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { EntryStore, splitEntry } from "../../../src/kv/engine/entry_store.ts";
 import { NO_BYTES, putEntry } from "../../../src/kv/history/undo_log.ts";
 import { NOW } from "./entry_writes.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 slowTest("the keys added since a version are found while leaves split and merge", () => {
   const count = 2_000;

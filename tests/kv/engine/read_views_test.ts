@@ -4,9 +4,9 @@ import { KeyOrder } from "../../../src/kv/engine/key_order.ts";
 import { RetainedData } from "../../../src/kv/engine/retained_data.ts";
 import { EntryRecords } from "../../../src/kv/engine/entry_records.ts";
 import { EntryStore, type EntryView } from "../../../src/kv/engine/entry_store.ts";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { encodeKeyValue, put, putAll, remove } from "./entry_writes.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 const KEYS = 600;
 const STEP = fc.record({

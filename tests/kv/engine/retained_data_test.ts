@@ -9,7 +9,7 @@ import {
   encodeStoreQuery,
   mutation,
   range,
-} from "../store_commands.ts";
+} from "../../support/kv/store_commands.ts";
 
 const KEYS = [..."abcdefghij"];
 const VALUE = new Uint8Array(100_000);

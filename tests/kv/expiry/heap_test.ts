@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { Heap } from "../../../src/kv/expiry/heap.ts";
 
 Deno.test("Heap yields its items in order after arbitrary updates and removals", () => {

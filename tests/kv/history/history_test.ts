@@ -17,11 +17,11 @@ import { HOLD_MS, REVERT_WINDOW_MS } from "../../../src/kv/history/history.ts";
 import { KeyValueMachine, Store } from "../../../src/kv/mod.ts";
 import { copyEntries, EtcdService, type RequestOp } from "../../../src/service/mod.ts";
 import { hashBytes } from "../../../src/state_machine/mod.ts";
-import { VirtualHost, VirtualStore } from "../../client/virtual_store.ts";
-import { bytes } from "../commands.ts";
-import { atomic, encodeStoreCommand, encodeStoreQuery, mutation } from "../store_commands.ts";
-import { ALL, drain, Harness, outcome } from "./harness.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { VirtualHost, VirtualStore } from "../../support/client/virtual_store.ts";
+import { bytes } from "../../support/kv/commands.ts";
+import { atomic, encodeStoreCommand, encodeStoreQuery, mutation } from "../../support/kv/store_commands.ts";
+import { ALL, drain, Harness, outcome } from "../../support/kv/history_harness.ts";
+import { slowTest } from "../../support/slow.ts";
 
 const key = bytes("k");
 const database = "etcd";

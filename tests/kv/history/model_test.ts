@@ -1,12 +1,12 @@
 /** Compares a database with history against the simulator's model, without a cluster. */
 import { assertEquals } from "@std/assert";
 import type { KeySpan, RangeResponse } from "../../../src/client/history/requests.ts";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { nextKey } from "../../../packraft/mod.ts";
-import { Random } from "../../../src/platform/virtual/mod.ts";
-import { type Call, CallGenerator, KEYS, rangeCall, runCall } from "../../../src/sim/etcd/calls.ts";
-import { HistoryModel } from "../../../src/sim/etcd/model.ts";
-import { ALL, Harness } from "./harness.ts";
+import { Random } from "../../../sim/platform/mod.ts";
+import { type Call, CallGenerator, KEYS, rangeCall, runCall } from "../../../sim/etcd/calls.ts";
+import { HistoryModel } from "../../../sim/etcd/model.ts";
+import { ALL, Harness } from "../../support/kv/history_harness.ts";
 
 const step = fc.record({
   action: fc.constantFrom(

@@ -3,12 +3,12 @@ import { assert, assertEquals, assertLess } from "@std/assert";
 import { ByteReader, DEFAULT_RETENTION, type Watch, WATCH_EVENTS } from "../../../packraft/mod.ts";
 import { MAX_RETAINED_BYTES, MAX_UNREAD_MS } from "../../../src/kv/history/retention.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
-import { Random } from "../../../src/platform/virtual/mod.ts";
-import { format } from "../../../src/sim/etcd/checker.ts";
-import { bytes } from "../commands.ts";
-import { atomic, encodeStoreCommand, encodeStoreQuery, mutation } from "../store_commands.ts";
-import { ALL, drain, Harness, outcome } from "./harness.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { Random } from "../../../sim/platform/mod.ts";
+import { format } from "../../../sim/etcd/checker.ts";
+import { bytes } from "../../support/kv/commands.ts";
+import { atomic, encodeStoreCommand, encodeStoreQuery, mutation } from "../../support/kv/store_commands.ts";
+import { ALL, drain, Harness, outcome } from "../../support/kv/history_harness.ts";
+import { slowTest } from "../../support/slow.ts";
 
 const database = "etcd";
 const name = (n: number) => `${n}`.padStart(5, "0");

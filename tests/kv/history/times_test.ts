@@ -2,7 +2,7 @@ import { assertEquals } from "@std/assert";
 import { DEFAULT_RETENTION, HISTORY_PAGE } from "../../../packraft/mod.ts";
 import { decodeResult } from "../../../src/client/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
-import { encodeStoreCommand, encodeStoreQuery } from "../store_commands.ts";
+import { encodeStoreCommand, encodeStoreQuery } from "../../support/kv/store_commands.ts";
 
 Deno.test("a time finds its revision across downtime, compaction and snapshots", () => {
   const machine = new KeyValueMachine();

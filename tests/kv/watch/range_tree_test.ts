@@ -1,6 +1,6 @@
 /** RangeTree matches a plain list and stays balanced for any insertion order. */
 import { assert, assertEquals } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { isBetween } from "../../../packraft/bytes/byte_order.ts";
 import { disjoint, type KeyRange, type RangeNode, RangeTree } from "../../../src/kv/watch/range_tree.ts";
 

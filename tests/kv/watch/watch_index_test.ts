@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { KeyFilter, WatchIndex } from "../../../src/kv/watch/watch_index.ts";
-import { bytes } from "../commands.ts";
+import { bytes } from "../../support/kv/commands.ts";
 import { encodeKeyValue } from "../engine/entry_writes.ts";
 
 const HASH = 7;

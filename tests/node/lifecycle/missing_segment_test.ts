@@ -3,14 +3,14 @@ import { assertEquals } from "@std/assert";
 import { parseClusterConfig, type RunningNode, startNode } from "../../../node.ts";
 import { errorHint } from "../../../src/cli/hints.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
-import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
+import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import type { Log } from "../../../src/observability/log/log.ts";
-import { HOST } from "../loopback.ts";
-import { readAll } from "../../client/raw_reads.ts";
-import { redact } from "../redact.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { HOST } from "../../support/loopback.ts";
+import { readAll } from "../../support/client/raw_reads.ts";
+import { redact } from "../../support/redact.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/missing_segment.golden" with { type: "text" };
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 

@@ -7,12 +7,12 @@ import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { DraftyError, PacketReader } from "../../../packraft/mod.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
-import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
-import { startBareNode } from "../../../src/server/start.ts";
+import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
+import { startBareNode } from "../../../src/node/deno/start.ts";
 import type { NodeOptions } from "../../../src/node/mod.ts";
-import { HOST, testOnLoopback } from "../loopback.ts";
-import { RecordedLog } from "../recorded_log.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { HOST, testOnLoopback } from "../../support/loopback.ts";
+import { RecordedLog } from "../../support/recorded_log.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/node_addresses.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,9 +1,9 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { parseClusterConfig, startNode } from "../../../node.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
-import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
+import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import { DataDirectoryError } from "../../../src/storage/mod.ts";
-import { HOST, testOnLoopback } from "../loopback.ts";
+import { HOST, testOnLoopback } from "../../support/loopback.ts";
 
 const canQueryMemory =
   Deno.permissions.querySync({ name: "sys", kind: "systemMemoryInfo" }).state === "granted";

@@ -4,7 +4,7 @@ import { Shutdown } from "../../../src/node/lifecycle/shutdown.ts";
 import type { NodeOptions } from "../../../src/node/node_options.ts";
 import type { NodeDependencies } from "../../../src/node/dependencies.ts";
 import type { ReplicaEvent } from "../../../src/replica/mod.ts";
-import { initialConfiguration } from "../../raft/harness.ts";
+import { initialConfiguration } from "../../support/raft/harness.ts";
 
 /** Whether node 4, removed by entry 7, still stops if `event` occurs during the grace period. */
 function stopsAfter(event: ReplicaEvent): boolean {

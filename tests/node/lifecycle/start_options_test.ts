@@ -3,15 +3,15 @@ import { fileURLToPath } from "node:url";
 import { assertEquals, assertMatch, assertRejects, fail } from "@std/assert";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../../src/config/mod.ts";
-import { startNode, type StartNodeOptions } from "../../../src/server/mod.ts";
-import { freePorts } from "../../../src/platform/deno/net/free_ports.ts";
+import { startNode, type StartNodeOptions } from "../../../src/node/deno/mod.ts";
+import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import { StorageError } from "../../../src/storage/errors.ts";
 import { Counter } from "../../../examples/counter/counter.ts";
-import { HOST, testOnLoopback } from "../loopback.ts";
-import { RecordedLog } from "../recorded_log.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { HOST, testOnLoopback } from "../../support/loopback.ts";
+import { RecordedLog } from "../../support/recorded_log.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/start_options.golden" with { type: "text" };
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 

@@ -2,8 +2,8 @@
 import { assert, assertEquals, assertLess, assertMatch } from "@std/assert";
 import { MAX_CONSOLE_TEXT_BYTES } from "../../../packraft/mod.ts";
 import { Consoles, MessageLogger } from "../../../src/observability/console/mod.ts";
-import { Fixture } from "../../replica/fixture.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { Fixture } from "../../support/replica/fixture.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/consoles.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

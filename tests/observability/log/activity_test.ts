@@ -3,8 +3,8 @@ import { assertEquals } from "@std/assert";
 import { MAX_EVENTS, MAX_MEMBERS } from "../../../packraft/mod.ts";
 import { ActivityTracker } from "../../../src/observability/log/activity.ts";
 import type { ReplicaEvent } from "../../../src/replica/mod.ts";
-import { appendRequest, command, voteRequest } from "../../raft/messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { appendRequest, command, voteRequest } from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/activity.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

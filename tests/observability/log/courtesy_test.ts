@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../packraft/mod.ts";
 import { politePeerMessage, politeRequest, politeResponse } from "../../../src/observability/log/courtesy.ts";
-import { VALID_VECTORS } from "../../packraft/vectors.ts";
+import { VALID_VECTORS } from "../../support/packraft/vectors.ts";
 
 for (const { name, packet } of VALID_VECTORS) {
   Deno.test(`there is a courteous phrase for ${name}`, () => {

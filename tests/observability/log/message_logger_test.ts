@@ -3,8 +3,8 @@ import { assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../packraft/mod.ts";
 import { MessageLogger } from "../../../src/observability/log/message_logger.ts";
 import type { Listener, ServerMessages } from "../../../src/observability/log/message_logger.ts";
-import { appendRequest, appendResponse } from "../../raft/messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { appendRequest, appendResponse } from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/message_logger.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

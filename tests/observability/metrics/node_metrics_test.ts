@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import { createRoleReason, type RoleReason } from "../../../src/raft/role_reasons.ts";
 import { quantileMs } from "../../../src/observability/metrics/histogram.ts";
 import { NodeMetrics } from "../../../src/observability/metrics/mod.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/node_metrics.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

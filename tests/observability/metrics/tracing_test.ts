@@ -3,9 +3,9 @@ import { assertEquals } from "@std/assert";
 import { decodeTraceParent, type PeerMessage } from "../../../packraft/mod.ts";
 import { Store } from "../../../src/kv/mod.ts";
 import { NodeMetrics, type Outgoing, TracedReplica } from "../../../src/observability/metrics/mod.ts";
-import { createStubStorage } from "../../replica/stub_storage.ts";
-import { acknowledgement, advanceTime, createRaftOptions, votesFor } from "../../replica/options.ts";
-import { INSTANT_DISK } from "../../storage/blocking.ts";
+import { createStubStorage } from "../../support/replica/stub_storage.ts";
+import { acknowledgement, advanceTime, createRaftOptions, votesFor } from "../../support/replica/options.ts";
+import { INSTANT_DISK } from "../../support/storage/blocking.ts";
 
 Deno.test("a lagging follower receives the trace context along with the write", () => {
   const outgoing: Outgoing = { headers: undefined };

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { ByteWriter } from "../../../packraft/mod.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 /** Larger buffers are discarded instead of recycled. */
 const KEPT_BYTES = 1024 * 1024;

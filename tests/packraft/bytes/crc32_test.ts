@@ -1,8 +1,8 @@
 import { assertEquals } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { crc32 as zlibCrc32 } from "node:zlib";
 import { crc32, registerNativeCrc32 } from "../../../packraft/mod.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 Deno.test("crc32() produces the standard check value", () => {
   assertEquals(crc32(new TextEncoder().encode("123456789")), 0xcbf43926);

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { Fifo } from "../../../packraft/mod.ts";
 
 Deno.test("Fifo matches an array under random pushes and shifts", () => {

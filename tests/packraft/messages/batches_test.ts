@@ -1,6 +1,6 @@
 /** Batched commands round-trip, and splitting a malformed batch never throws. */
 import { assertEquals } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { BatchWriter, ByteArena, type Entry, splitBatch, splitBatches } from "../../../packraft/mod.ts";
 
 const HEADERS = Uint8Array.of(1, 2, 3);

@@ -1,6 +1,6 @@
 /** The handwritten fast codecs match the generic schema codecs for all values, bytes and errors. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import {
   FAST_CLIENT_ENVELOPE,
   FAST_MESSAGES,
@@ -43,9 +43,9 @@ import {
 } from "../../../packraft/mod.ts";
 import { arbitraryValues } from "../arbitraries.ts";
 import { framed } from "../framed.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { goldenFile } from "../../support/golden.ts";
 import goldenText from "./testdata/fast_codecs.golden" with { type: "text" };
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 

@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { concat } from "@std/bytes";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import {
   ByteReader,
   decodeMembership,
@@ -17,8 +17,8 @@ import {
   type PackraftErrorCode,
 } from "../../../packraft/mod.ts";
 import { arbitraryValues } from "../arbitraries.ts";
-import { MEMBERSHIP_VECTORS, VALID_VECTORS } from "../vectors.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { MEMBERSHIP_VECTORS, VALID_VECTORS } from "../../support/packraft/vectors.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/member_list.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

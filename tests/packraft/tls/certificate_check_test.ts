@@ -8,7 +8,7 @@ import {
   forgeCertificate,
   issueCertificate,
   TRUSTED_CA,
-} from "../../platform/deno/certificates.ts";
+} from "../../support/certificates.ts";
 
 const NAME = { cluster: CLUSTER, node: 1 };
 const read = (text: string) => splitPemCertificates(text).map((pem) => new X509Certificate(pem));

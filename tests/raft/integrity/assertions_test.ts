@@ -3,10 +3,10 @@ import { EXIT_CODES, toErrorReport } from "../../../src/cli/errors.ts";
 import { toNodeExit } from "../../../src/node/lifecycle/fatal_errors.ts";
 import { InvariantChecker, InvariantError } from "../../../src/raft/integrity/assertions.ts";
 import { ServerState } from "../../../src/raft/state.ts";
-import { findScenario, runScenario } from "../../../src/sim/scenarios/mod.ts";
-import { goldenFile } from "../../../tools/golden.ts";
-import { createRaftOptions } from "../../replica/options.ts";
-import { logOf } from "../messages.ts";
+import { findScenario, runScenario } from "../../../sim/scenarios/mod.ts";
+import { goldenFile } from "../../support/golden.ts";
+import { createRaftOptions } from "../../support/replica/options.ts";
+import { logOf } from "../../support/raft/messages.ts";
 import expected from "./testdata/assertions.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -9,10 +9,10 @@ import {
   HEARTBEAT_MS,
   initialConfiguration,
   TestServer,
-} from "../harness.ts";
+} from "../../support/raft/harness.ts";
 import { formatMemberIds, register } from "../members.ts";
-import { appendRequest, appendResponse, findEvents, findSent, logOf } from "../messages.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { appendRequest, appendResponse, findEvents, findSent, logOf } from "../../support/raft/messages.ts";
+import { slowTest } from "../../support/slow.ts";
 
 function correctHash(index: number): number {
   return 1_000 + index;

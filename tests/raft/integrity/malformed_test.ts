@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../src/raft/mod.ts";
-import { createLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../harness.ts";
+import { createLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -14,8 +14,8 @@ import {
   preVoteResponse,
   voteRequest,
   voteResponse,
-} from "../messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+} from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/malformed.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

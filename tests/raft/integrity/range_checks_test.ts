@@ -5,7 +5,7 @@ import { isPlausible, MAX_COUNTER } from "../../../src/raft/integrity/range_chec
 import { formatReplicaEvent } from "../../../src/observability/log/message_format.ts";
 import { TestCluster } from "../cluster.ts";
 import { RejoinFixture } from "../rejoin/fixture.ts";
-import { createLeader, ELECTION_MAX_MS, initialConfiguration, TestServer } from "../harness.ts";
+import { createLeader, ELECTION_MAX_MS, initialConfiguration, TestServer } from "../../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -17,8 +17,8 @@ import {
   preVoteResponse,
   voteRequest,
   voteResponse,
-} from "../messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+} from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/range_checks.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

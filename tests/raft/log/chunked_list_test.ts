@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { ChunkedList } from "../../../src/raft/log/entry_list.ts";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 
 Deno.test("ChunkedList behaves like an array, including at chunk boundaries", () => {
   const step = fc.tuple(

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 import { ENTRY_OVERHEAD_BYTES, EntryList } from "../../../src/raft/log/entry_list.ts";
 import { type Entry, lastIndexAfter, lastIndexOf } from "../../../src/raft/mod.ts";
 

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { RaftLog } from "../../../src/raft/log/log.ts";
-import fc from "../../../tools/fast_check.ts";
+import fc from "../../support/fast_check.ts";
 
 Deno.test("term boundary lookups match a linear scan", () => {
   const batches = fc.array(fc.record({ rise: fc.nat(2), count: fc.integer({ min: 1, max: 3 }) }));

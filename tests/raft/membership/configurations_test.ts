@@ -3,10 +3,10 @@ import { assertEquals } from "@std/assert";
 import { decodeMembership, encodeMembership } from "../../../packraft/mod.ts";
 import { Configurations, isNewer } from "../../../src/raft/membership/configurations.ts";
 import type { Entry } from "../../../src/raft/mod.ts";
-import { initialConfiguration, TestServer } from "../harness.ts";
+import { initialConfiguration, TestServer } from "../../support/raft/harness.ts";
 import { addressOf, configurationAt, configurationEntry, formatMemberIds } from "../members.ts";
-import { appendRequest, command, findEvents, logOf, noop } from "../messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { appendRequest, command, findEvents, logOf, noop } from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/configurations.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -9,9 +9,9 @@ import {
   ELECTION_MAX_MS,
   HEARTBEAT_MS,
   TestServer,
-} from "../harness.ts";
+} from "../../support/raft/harness.ts";
 import { addressOf, deregister, move, register } from "../members.ts";
-import { appendResponse, preVoteResponse, rejoinRequest, voteResponse } from "../messages.ts";
+import { appendResponse, preVoteResponse, rejoinRequest, voteResponse } from "../../support/raft/messages.ts";
 
 const LEVELS = ["0.2.0", "0.3.0"];
 

@@ -10,7 +10,7 @@ import {
   HEARTBEAT_MS,
   initialConfiguration,
   TestServer,
-} from "../harness.ts";
+} from "../../support/raft/harness.ts";
 import { addressOf, deregister, formatMemberIds, move, register } from "../members.ts";
 import {
   appendRequest,
@@ -24,8 +24,8 @@ import {
   preVoteResponse,
   voteRequest,
   voteResponse,
-} from "../messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+} from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/learners.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -11,7 +11,7 @@ import {
   HEARTBEAT_MS,
   initialConfiguration,
   TestServer,
-} from "../harness.ts";
+} from "../../support/raft/harness.ts";
 import {
   addressOf,
   configurationAt,
@@ -21,8 +21,8 @@ import {
   move,
   register,
 } from "../members.ts";
-import { appendRequest, appendResponse, assertOnlyIgnored, findEvents, findSent, noop } from "../messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { appendRequest, appendResponse, assertOnlyIgnored, findEvents, findSent, noop } from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/membership.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -11,7 +11,7 @@ import {
   HEARTBEAT_MS,
   initialConfiguration,
   TestServer,
-} from "../harness.ts";
+} from "../../support/raft/harness.ts";
 import { configurationEntry, deregister, formatMemberIds, register } from "../members.ts";
 import {
   appendRequest,
@@ -25,8 +25,8 @@ import {
   preVoteResponse,
   voteRequest,
   voteResponse,
-} from "../messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+} from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/removal.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { createRoleReason } from "../../../src/raft/role_reasons.ts";
 import { type Packet, TestCluster } from "../cluster.ts";
-import { createLeader, ELECTION_MAX_MS, ELECTION_MIN_MS, TestServer } from "../harness.ts";
+import { createLeader, ELECTION_MAX_MS, ELECTION_MIN_MS, TestServer } from "../../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -15,7 +15,7 @@ import {
   toEach,
   voteRequest,
   voteResponse,
-} from "../messages.ts";
+} from "../../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];
 const FIVE = [1, 2, 3, 4, 5];

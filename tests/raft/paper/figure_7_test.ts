@@ -1,7 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
-import { createLeader } from "../harness.ts";
-import { appendResponse, findSent, logOf, termsOf } from "../messages.ts";
+import { createLeader } from "../../support/raft/harness.ts";
+import { appendResponse, findSent, logOf, termsOf } from "../../support/raft/messages.ts";
 
 /** Figure 7: the log of the leader of term 8 when it comes to power. */
 const LEADER = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];

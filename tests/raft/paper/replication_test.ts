@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
-import { createLeader, ELECTION_MIN_MS, HEARTBEAT_MS, TestServer } from "../harness.ts";
+import { createLeader, ELECTION_MIN_MS, HEARTBEAT_MS, TestServer } from "../../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -12,8 +12,8 @@ import {
   logOf,
   noop,
   toEach,
-} from "../messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+} from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/replication.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../src/raft/mod.ts";
-import { createLeader, TestServer } from "../harness.ts";
+import { createLeader, TestServer } from "../../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -11,7 +11,7 @@ import {
   toEach,
   voteRequest,
   voteResponse,
-} from "../messages.ts";
+} from "../../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];
 

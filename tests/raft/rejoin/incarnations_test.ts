@@ -9,7 +9,7 @@ import {
   ELECTION_MAX_MS,
   HEARTBEAT_MS,
   TestServer,
-} from "../harness.ts";
+} from "../../support/raft/harness.ts";
 import { configurationAt, configurationEntry, deregister, formatMemberIds, register } from "../members.ts";
 import {
   appendRequest,
@@ -21,8 +21,8 @@ import {
   rejoinRequest,
   rejoinResponse,
   voteResponse,
-} from "../messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+} from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/incarnations.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -5,9 +5,9 @@
 import { assertEquals } from "@std/assert";
 import type { DiskState } from "../../../src/raft/mod.ts";
 import { collectEvents, POPULATED_DISK, RejoinFixture } from "./fixture.ts";
-import { ELECTION_MAX_MS, initialConfiguration } from "../harness.ts";
+import { ELECTION_MAX_MS, initialConfiguration } from "../../support/raft/harness.ts";
 import { configurationAt } from "../members.ts";
-import { logOf, rejoinRequest } from "../messages.ts";
+import { logOf, rejoinRequest } from "../../support/raft/messages.ts";
 
 Deno.test("a node that lost its whole log neither bootstraps a cluster nor lets its peers do so", () => {
   for (const isNewCluster of [false, true]) {

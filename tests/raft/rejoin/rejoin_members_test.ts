@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import type { Configuration, DiskState } from "../../../src/raft/mod.ts";
 import { TestCluster } from "../cluster.ts";
 import { RejoinFixture, withIncarnation } from "./fixture.ts";
-import { ELECTION_MAX_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../harness.ts";
+import { ELECTION_MAX_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../../support/raft/harness.ts";
 import { configurationAt, configurationEntry, deregister, formatMemberIds, register } from "../members.ts";
 import {
   appendRequest,
@@ -13,7 +13,7 @@ import {
   rejoinRequest,
   rejoinResponse,
   voteRequest,
-} from "../messages.ts";
+} from "../../support/raft/messages.ts";
 
 Deno.test("a rejoin response carries the committed and the latest configuration, with addresses", () => {
   const server = new TestServer(1, [1, 2, 3], {

@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import type { Entry, PeerMessage } from "../../../src/raft/mod.ts";
 import { collectEvents, POPULATED_DISK, RejoinFixture, withIncarnation } from "./fixture.ts";
-import { ELECTION_MAX_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../harness.ts";
+import { ELECTION_MAX_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../../support/raft/harness.ts";
 import {
   appendRequest,
   findSent,
@@ -12,7 +12,7 @@ import {
   rejoinRequest,
   rejoinResponse,
   voteRequest,
-} from "../messages.ts";
+} from "../../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];
 

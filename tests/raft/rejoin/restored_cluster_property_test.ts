@@ -5,9 +5,9 @@
 import { assertEquals } from "@std/assert";
 import type { NodeId } from "../../../src/raft/mod.ts";
 import { TestCluster } from "../cluster.ts";
-import { ELECTION_MAX_MS, seededRandom, type TestServer } from "../harness.ts";
+import { ELECTION_MAX_MS, seededRandom, type TestServer } from "../../support/raft/harness.ts";
 import { register } from "../members.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 type Disk = TestServer["disk"];
 

@@ -1,7 +1,7 @@
 /** A fully restored cluster keeps the writes that any of its directories contains. */
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
-import { ELECTION_MAX_MS, type TestServer } from "../harness.ts";
+import { ELECTION_MAX_MS, type TestServer } from "../../support/raft/harness.ts";
 
 type Disk = TestServer["disk"];
 

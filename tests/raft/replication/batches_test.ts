@@ -4,9 +4,9 @@ import { ByteArena } from "../../../packraft/mod.ts";
 import { BatchWriter } from "../../../packraft/messages/batches.ts";
 import type { Entry } from "../../../src/raft/mod.ts";
 import { TestCluster } from "../cluster.ts";
-import { TestServer } from "../harness.ts";
-import { appendRequest, appendResponse, command, findEvents, findSent } from "../messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { TestServer } from "../../support/raft/harness.ts";
+import { appendRequest, appendResponse, command, findEvents, findSent } from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/batches.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

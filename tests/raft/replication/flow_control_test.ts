@@ -1,8 +1,8 @@
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
 import type { Ready } from "../../../src/raft/mod.ts";
 import { type Packet, TestCluster } from "../cluster.ts";
-import { acknowledge, createLeader, HEARTBEAT_MS, type TestServer } from "../harness.ts";
-import { appendResponse, assertReady, findSent, logOf } from "../messages.ts";
+import { acknowledge, createLeader, HEARTBEAT_MS, type TestServer } from "../../support/raft/harness.ts";
+import { appendResponse, assertReady, findSent, logOf } from "../../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];
 

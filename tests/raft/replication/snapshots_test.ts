@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import type { InstallSnapshotRequest, InstallSnapshotResponse } from "../../../packraft/mod.ts";
 import { type Input, NOTHING_RECOVERED, RaftServer } from "../../../src/raft/mod.ts";
-import { createLeader, ELECTION_MIN_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../harness.ts";
+import { createLeader, ELECTION_MIN_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,
@@ -13,8 +13,8 @@ import {
   logOf,
   noop,
   termsOf,
-} from "../messages.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+} from "../../support/raft/messages.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/snapshots.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

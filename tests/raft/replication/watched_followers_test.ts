@@ -1,8 +1,8 @@
 /** Eager commit notifications for followers that have watchers (src/raft/replication/appends.ts). */
 import { assertEquals } from "@std/assert";
 import type { Ready } from "../../../src/raft/mod.ts";
-import { createSettledLeader, HEARTBEAT_MS, type TestServer } from "../harness.ts";
-import { appendResponse, findSent } from "../messages.ts";
+import { createSettledLeader, HEARTBEAT_MS, type TestServer } from "../../support/raft/harness.ts";
+import { appendResponse, findSent } from "../../support/raft/messages.ts";
 
 /** A leader of three; clients watch node 3. */
 function watchedLeader(): TestServer {

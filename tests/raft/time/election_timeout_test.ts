@@ -1,8 +1,8 @@
 /** The adaptive election timeout (src/raft/time/election_timeout.ts). */
 import { assert, assertEquals } from "@std/assert";
 import { ElectionTimeout } from "../../../src/raft/time/election_timeout.ts";
-import { acknowledge, createSettledLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../harness.ts";
-import { appendRequest, findEvents, findSent } from "../messages.ts";
+import { acknowledge, createSettledLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../../support/raft/harness.ts";
+import { appendRequest, findEvents, findSent } from "../../support/raft/messages.ts";
 import { RejoinFixture } from "../rejoin/fixture.ts";
 
 const VOTERS = [1, 2, 3];

@@ -1,8 +1,8 @@
 /** The staleness bound that a server reports for its state. */
 import { assertEquals } from "@std/assert";
 import type { AppendEntriesRequest } from "../../../packraft/mod.ts";
-import { acknowledge, createLeader, createSettledLeader, HEARTBEAT_MS, TestServer } from "../harness.ts";
-import { appendRequest, appendResponse, command, findSent } from "../messages.ts";
+import { acknowledge, createLeader, createSettledLeader, HEARTBEAT_MS, TestServer } from "../../support/raft/harness.ts";
+import { appendRequest, appendResponse, command, findSent } from "../../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];
 const FIVE = [1, 2, 3, 4, 5];

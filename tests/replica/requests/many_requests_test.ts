@@ -1,7 +1,7 @@
 /** PutMany requests, and more reads than one flush serves. */
 import { assert, assertEquals } from "@std/assert";
 import { MAX_PUT_BYTES_PER_MESSAGE, type PutManyRequest } from "../../../packraft/mod.ts";
-import { Fixture } from "../fixture.ts";
+import { Fixture } from "../../support/replica/fixture.ts";
 
 const KEY = new TextEncoder().encode("k");
 

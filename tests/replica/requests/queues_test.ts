@@ -5,8 +5,8 @@
 import { assertEquals } from "@std/assert";
 import type { ClientResponse } from "../../../packraft/mod.ts";
 import { paginate } from "../../../src/state_machine/mod.ts";
-import { Fixture } from "../fixture.ts";
-import { acknowledgement, appendRequest } from "../options.ts";
+import { Fixture } from "../../support/replica/fixture.ts";
+import { acknowledgement, appendRequest } from "../../support/replica/options.ts";
 
 const encoder = new TextEncoder();
 /** The most entries applied per iteration; a quarter of the per-message limit. */

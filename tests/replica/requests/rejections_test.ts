@@ -1,10 +1,10 @@
 /** Reproduces each rejection and sequence number rule in docs/reference/protocol.md. */
 import { assertEquals } from "@std/assert";
 import type { ClientRequestOf } from "../../../packraft/mod.ts";
-import { rowsOf } from "../../packraft/protocol_document.ts";
-import { Fixture } from "../fixture.ts";
-import { appendRequest } from "../options.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { rowsOf } from "../../support/packraft/protocol_document.ts";
+import { Fixture } from "../../support/replica/fixture.ts";
+import { appendRequest } from "../../support/replica/options.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/rejections.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -153,7 +153,7 @@ Deno.test("docs/reference/protocol.md lists every rejection with its outcome", (
   const documented = rowsOf("Error handling").map(([code = "", outcome = ""]) =>
     `${code} ${outcome}`.replaceAll("`", "")
   );
-  // These come from the listener; see tests/node/clients/client_listener_test.ts.
+  // These come from the listener; see tests/api/packraft/client_listener_test.ts.
   const fromListener = ["unauthenticated notDone", "forbidden notDone", "clusterMismatch notDone"];
   assertEquals(new Set(documented), new Set([...CASES.map(([rejection]) => rejection), ...fromListener]));
 });

@@ -4,9 +4,9 @@ import { type ClientResponse, FEATURE_LEVELS } from "../../../packraft/mod.ts";
 import { encodeCommand } from "../../../src/kv/mod.ts";
 import type { Entry } from "../../../src/raft/mod.ts";
 import { DivergedError } from "../../../src/replica/mod.ts";
-import { Fixture } from "../fixture.ts";
-import { acknowledgement, appendRequest } from "../options.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { Fixture } from "../../support/replica/fixture.ts";
+import { acknowledgement, appendRequest } from "../../support/replica/options.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/stale_reads.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

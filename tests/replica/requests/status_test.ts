@@ -5,8 +5,8 @@ import { createRoleReason } from "../../../src/raft/role_reasons.ts";
 import { REJOIN_REASONS } from "../../../src/raft/rejoin/rejoin.ts";
 import { buildStatus } from "../../../src/replica/requests/status.ts";
 import { NO_HOST } from "../../../src/replica/requests/responses.ts";
-import { Fixture } from "../fixture.ts";
-import { acknowledgement, appendRequest, createConfiguration, createRaftOptions } from "../options.ts";
+import { Fixture } from "../../support/replica/fixture.ts";
+import { acknowledgement, appendRequest, createConfiguration, createRaftOptions } from "../../support/replica/options.ts";
 
 const VOTERS = [1, 2, 3];
 const CONTEXT = {

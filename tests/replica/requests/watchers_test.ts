@@ -1,8 +1,8 @@
 /** Watch subscriptions on a replica. */
 import { assertEquals } from "@std/assert";
-import { encodeStoreQuery } from "../../kv/store_commands.ts";
-import { Fixture } from "../fixture.ts";
-import { appendRequest } from "../options.ts";
+import { encodeStoreQuery } from "../../support/kv/store_commands.ts";
+import { Fixture } from "../../support/replica/fixture.ts";
+import { appendRequest } from "../../support/replica/options.ts";
 
 Deno.test("a follower reports isWatched while it has an open subscription", () => {
   const fixture = new Fixture([1, 2, 3]);

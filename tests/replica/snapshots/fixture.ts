@@ -6,7 +6,7 @@ import {
   SnapshotSender,
   type SnapshotSenderOptions,
 } from "../../../src/replica/snapshots/snapshot_transfer.ts";
-import { INSTANT_DISK } from "../../storage/blocking.ts";
+import { INSTANT_DISK } from "../../support/storage/blocking.ts";
 
 /** Call `disk.deliverResults()` in place of a flush. */
 export function snapshotOptions() {

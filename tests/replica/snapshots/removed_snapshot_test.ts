@@ -6,7 +6,7 @@ import type { ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { readChunk, snapshotOptions } from "./fixture.ts";
 import { SnapshotScheduler } from "../../../src/replica/snapshots/snapshot_scheduler.ts";
 import { snapshotName } from "../../../src/storage/snapshot/snapshot_format.ts";
-import { appendAndSync, createDisk, entry, open, persist } from "../../storage/log_fixture.ts";
+import { appendAndSync, createDisk, entry, open, persist } from "../../support/storage/log_fixture.ts";
 
 const PATH = `d/${snapshotName(1)}`;
 

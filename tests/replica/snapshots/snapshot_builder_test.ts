@@ -1,7 +1,7 @@
 import { assertEquals, fail } from "@std/assert";
 import type { ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { SnapshotBuilder } from "../../../src/replica/snapshots/snapshot_builder.ts";
-import { createStubStorage, task } from "../stub_storage.ts";
+import { createStubStorage, task } from "../../support/replica/stub_storage.ts";
 import { snapshotOptions } from "./fixture.ts";
 
 Deno.test("a long iteration ends a snapshot slice after one page, and no page is lost", () => {

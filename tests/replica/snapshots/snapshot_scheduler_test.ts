@@ -5,8 +5,8 @@ import type { ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { SnapshotScheduler } from "../../../src/replica/snapshots/snapshot_scheduler.ts";
 import { StorageBlockedError } from "../../../src/storage/errors.ts";
 import { FileSystemError } from "../../../src/storage/file_system.ts";
-import { createStubStorage } from "../stub_storage.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { createStubStorage } from "../../support/replica/stub_storage.ts";
+import { goldenFile } from "../../support/golden.ts";
 import { snapshotOptions } from "./fixture.ts";
 import expected from "./testdata/snapshot_scheduler.golden" with { type: "text" };
 

@@ -4,15 +4,15 @@ import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packra
 import { Store } from "../../../src/kv/mod.ts";
 import { MembersError, Replica, type ReplicaEvent } from "../../../src/replica/mod.ts";
 import { readChunk } from "./fixture.ts";
-import { SimDisk } from "../../../src/platform/virtual/disk.ts";
+import { SimDisk } from "../../../sim/platform/disk.ts";
 import { DataDirectory } from "../../../src/storage/data_directory.ts";
-import { appendRequest, noop } from "../../raft/messages.ts";
-import { createStubStorage, task } from "../stub_storage.ts";
-import { createConfiguration, createRaftOptions } from "../options.ts";
-import { goldenFile } from "../../../tools/golden.ts";
-import { blocking, INSTANT_DISK } from "../../storage/blocking.ts";
+import { appendRequest, noop } from "../../support/raft/messages.ts";
+import { createStubStorage, task } from "../../support/replica/stub_storage.ts";
+import { createConfiguration, createRaftOptions } from "../../support/replica/options.ts";
+import { goldenFile } from "../../support/golden.ts";
+import { blocking, INSTANT_DISK } from "../../support/storage/blocking.ts";
 import goldenText from "./testdata/snapshots.golden" with { type: "text" };
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 

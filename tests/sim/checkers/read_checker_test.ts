@@ -1,9 +1,9 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { NO_METADATA } from "../../../packraft/mod.ts";
 import type { Command } from "../../../src/kv/mod.ts";
-import { ReadChecker } from "../../../src/sim/checkers/read_checker.ts";
-import { Violation } from "../../../src/sim/checkers/violation.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { ReadChecker } from "../../../sim/checkers/read_checker.ts";
+import { Violation } from "../../../sim/checkers/violation.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/read_checker.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,9 +1,9 @@
 import { assertThrows } from "@std/assert";
-import { ResponseChecker } from "../../../src/sim/checkers/response_checker.ts";
-import { Violation } from "../../../src/sim/checkers/violation.ts";
-import { command } from "../../raft/messages.ts";
-import { appendRequest } from "../../replica/options.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { ResponseChecker } from "../../../sim/checkers/response_checker.ts";
+import { Violation } from "../../../sim/checkers/violation.ts";
+import { command } from "../../support/raft/messages.ts";
+import { appendRequest } from "../../support/replica/options.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/response_checker.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,11 +1,11 @@
 /** The fault that removes segments or the snapshot of a stopped node. */
 import { assert, assertEquals } from "@std/assert";
-import { HEALTHY_NETWORK } from "../../../src/platform/virtual/network.ts";
-import { generatePlan, type LostFiles } from "../../../src/sim/faults/actions.ts";
-import { DATA_PATH } from "../../../src/sim/host.ts";
-import { generateSettings, NO_FAULTS, type SettingsOverride } from "../../../src/sim/settings.ts";
-import { World } from "../../../src/sim/world.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { HEALTHY_NETWORK } from "../../../sim/platform/network.ts";
+import { generatePlan, type LostFiles } from "../../../sim/faults/actions.ts";
+import { DATA_PATH } from "../../../sim/host.ts";
+import { generateSettings, NO_FAULTS, type SettingsOverride } from "../../../sim/settings.ts";
+import { World } from "../../../sim/world.ts";
+import { slowTest } from "../../support/slow.ts";
 
 const NEVER = 1_000_000_000;
 

@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { EventList } from "../../../src/sim/linearizability/event_list.ts";
+import { EventList } from "../../../sim/linearizability/event_list.ts";
 
 function beforeAnyReturn(list: EventList): number[] {
   const operations = [];

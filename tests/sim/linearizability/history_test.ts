@@ -1,6 +1,6 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { OperationRecorder } from "../../../src/sim/linearizability/history.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { OperationRecorder } from "../../../sim/linearizability/history.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/history.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

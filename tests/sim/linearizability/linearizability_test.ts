@@ -1,12 +1,12 @@
 import { assert, assertEquals } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
-import type { Operation } from "../../../src/sim/linearizability/history.ts";
+import fc from "../../support/fast_check.ts";
+import type { Operation } from "../../../sim/linearizability/history.ts";
 import {
   checkLinearizability,
   describeViolation,
   type Verdict,
-} from "../../../src/sim/linearizability/linearizability.ts";
-import { searchOrder } from "../../../src/sim/linearizability/register_search.ts";
+} from "../../../sim/linearizability/linearizability.ts";
+import { searchOrder } from "../../../sim/linearizability/register_search.ts";
 import {
   del,
   generateHistory,
@@ -15,7 +15,7 @@ import {
   isValidOrder,
   put,
 } from "../history_fixture.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/linearizability.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,8 +1,8 @@
 import { assert, assertEquals, assertLess, assertThrows } from "@std/assert";
-import fc from "../../../tools/fast_check.ts";
-import type { Operation } from "../../../src/sim/linearizability/history.ts";
-import { checkLinearizability } from "../../../src/sim/linearizability/linearizability.ts";
-import { searchOrder } from "../../../src/sim/linearizability/register_search.ts";
+import fc from "../../support/fast_check.ts";
+import type { Operation } from "../../../sim/linearizability/history.ts";
+import { checkLinearizability } from "../../../sim/linearizability/linearizability.ts";
+import { searchOrder } from "../../../sim/linearizability/register_search.ts";
 import {
   del,
   generateHistory,
@@ -11,7 +11,7 @@ import {
   isValidOrder,
   put,
 } from "../history_fixture.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/register_search.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

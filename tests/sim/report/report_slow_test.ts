@@ -1,13 +1,13 @@
 /** The human-readable report of a failing run. */
 import { assert, assertEquals } from "@std/assert";
-import { formatFault } from "../../../src/sim/faults/actions.ts";
-import { formatColumns } from "../../../src/sim/report/columns.ts";
-import { type Failure, type RunResult, runSeed } from "../../../src/sim/run.ts";
-import { formatReport, formatTrace } from "../../../src/sim/report/report.ts";
-import { groupLines } from "../../../src/sim/report/line_groups.ts";
-import type { TraceKind, TraceLine } from "../../../src/sim/report/trace.ts";
+import { formatFault } from "../../../sim/faults/actions.ts";
+import { formatColumns } from "../../../sim/report/columns.ts";
+import { type Failure, type RunResult, runSeed } from "../../../sim/run.ts";
+import { formatReport, formatTrace } from "../../../sim/report/report.ts";
+import { groupLines } from "../../../sim/report/line_groups.ts";
+import type { TraceKind, TraceLine } from "../../../sim/report/trace.ts";
 import { LENIENT_VOTERS, shrunkFailure, SMALL_QUORUM } from "../test_mutants.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/report_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,9 +1,9 @@
 /** Shrinking of failing runs. */
 import { assert, assertEquals, assertLess } from "@std/assert";
-import { runSeed } from "../../../src/sim/run.ts";
-import { shrink, shrinkSteps } from "../../../src/sim/report/shrink.ts";
+import { runSeed } from "../../../sim/run.ts";
+import { shrink, shrinkSteps } from "../../../sim/report/shrink.ts";
 import { firstFailure, LENIENT_VOTERS, shrunkFailure, SMALL_QUORUM } from "../test_mutants.ts";
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 slowTest("shrink() removes all faults if the bug needs none", async () => {
   assertEquals((await firstFailure(SMALL_QUORUM)).result.failure?.invariant, "committed-on-quorum");

@@ -1,12 +1,12 @@
 /** Restarts after a failed write or fsync, whose data stays readable until the next power failure. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { CRASH_FAULTS, type SimDisk } from "../../../src/platform/virtual/disk.ts";
+import { CRASH_FAULTS, type SimDisk } from "../../../sim/platform/disk.ts";
 import { RaftServer } from "../../../src/raft/mod.ts";
 import { StorageBlockedError, StorageIoError } from "../../../src/storage/errors.ts";
 import { FileSystemError } from "../../../src/storage/file_system.ts";
-import { slowTest } from "../../../tools/slow.ts";
-import { appendRequest } from "../../raft/messages.ts";
-import { createRaftOptions } from "../../replica/options.ts";
+import { slowTest } from "../../support/slow.ts";
+import { appendRequest } from "../../support/raft/messages.ts";
+import { createRaftOptions } from "../../support/replica/options.ts";
 import {
   appendAndSync,
   createDisk,
@@ -15,7 +15,7 @@ import {
   open,
   persist,
   takeSnapshot,
-} from "../log_fixture.ts";
+} from "../../support/storage/log_fixture.ts";
 
 const VOTE = { currentTerm: 1, votedFor: 1 };
 const LAST_VOTE = { currentTerm: 2, votedFor: 3 };

@@ -17,8 +17,8 @@ import {
   OWNER,
   persist,
   seededRandom,
-} from "../log_fixture.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+} from "../../support/storage/log_fixture.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/log_format.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

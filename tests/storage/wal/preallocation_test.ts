@@ -3,7 +3,7 @@ import { assertEquals, assertLessOrEqual } from "@std/assert";
 import { SECTOR_BYTES } from "../../../src/storage/file_header.ts";
 import { inspectDirectory } from "../../../src/storage/inspect.ts";
 import { segmentName } from "../../../src/storage/wal/segment_format.ts";
-import { appendAndSync, createDisk, entry, open, persist } from "../log_fixture.ts";
+import { appendAndSync, createDisk, entry, open, persist } from "../../support/storage/log_fixture.ts";
 
 const PATH = `d/${segmentName(1)}`;
 const LARGE = { segmentBytes: 64 * 1024 * 1024 };

@@ -16,10 +16,10 @@ import {
   type PersistentState,
   seededRandom,
   statesAfterEachRecord,
-} from "../log_fixture.ts";
-import { goldenFile } from "../../../tools/golden.ts";
+} from "../../support/storage/log_fixture.ts";
+import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/segment_reader.golden" with { type: "text" };
-import { slowTest } from "../../../tools/slow.ts";
+import { slowTest } from "../../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
 

@@ -1,8 +1,8 @@
 /** Appending, segment rotation and sealing, including on failing and full disks. */
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import type { Persist } from "../../../src/raft/types.ts";
-import { CRASH_FAULTS, type SimDisk } from "../../../src/platform/virtual/disk.ts";
-import { restoreFiles, saveDirectory } from "../../../src/sim/faults/directories.ts";
+import { CRASH_FAULTS, type SimDisk } from "../../../sim/platform/disk.ts";
+import { restoreFiles, saveDirectory } from "../../../sim/faults/directories.ts";
 import type { DataDirectory } from "../../../src/storage/data_directory.ts";
 import { StorageBlockedError, StorageIoError } from "../../../src/storage/errors.ts";
 import { segmentName } from "../../../src/storage/wal/segment_format.ts";
@@ -21,10 +21,10 @@ import {
   seededRandom,
   statesAfterEachRecord,
   takeSnapshot,
-} from "../log_fixture.ts";
-import { slowTest } from "../../../tools/slow.ts";
-import { goldenFile } from "../../../tools/golden.ts";
-import type { Blocking } from "../blocking.ts";
+} from "../../support/storage/log_fixture.ts";
+import { slowTest } from "../../support/slow.ts";
+import { goldenFile } from "../../support/golden.ts";
+import type { Blocking } from "../../support/storage/blocking.ts";
 import expected from "./testdata/write_ahead_log.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

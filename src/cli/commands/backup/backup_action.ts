@@ -5,7 +5,7 @@
  */
 import { formatVersionstamp } from "../../../../packraft/mod.ts";
 import { ClientError, readAge, runtimePlatform } from "../../../client/mod.ts";
-import { formatDuration } from "../../../diagnostics/explain/phrases.ts";
+import { formatDuration } from "../../../observability/diagnostics/explain/phrases.ts";
 import { decodeHeaderPage } from "../../../state_machine/mod.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";

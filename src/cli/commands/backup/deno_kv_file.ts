@@ -9,7 +9,7 @@ import {
   type ExpiryOptions,
   MAX_DATE_MS,
 } from "../../../client/mod.ts";
-import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../../../encodings/mod.ts";
+import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../../../formats/deno_kv/mod.ts";
 import { UsageError } from "../../errors.ts";
 import { IoError } from "../../terminal/io.ts";
 

@@ -7,8 +7,8 @@
  */
 import { formatVersionstamp, QUEUE_DATABASE, type Range } from "../../../../packraft/mod.ts";
 import { Entry } from "../../../client/mod.ts";
-import { formatCount } from "../../../diagnostics/explain/phrases.ts";
-import { queueKeyPrefix, tuplePrefixRange } from "../../../encodings/mod.ts";
+import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
+import { queueKeyPrefix, tuplePrefixRange } from "../../../formats/deno_kv/mod.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { EXIT_CODES, suggestion, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";

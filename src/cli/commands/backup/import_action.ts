@@ -16,7 +16,7 @@ import {
   parseVersionstamp,
   RESTORE_VERSION_MARGIN,
 } from "../../../../packraft/mod.ts";
-import { runToEnd } from "../../../encodings/mod.ts";
+import { runToEnd } from "../../../formats/deno_kv/mod.ts";
 import {
   checkedDatabase,
   ClientError,
@@ -26,7 +26,7 @@ import {
   RequestError,
   toRejectedError,
 } from "../../../client/mod.ts";
-import { formatCount } from "../../../diagnostics/explain/phrases.ts";
+import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import {
   type ImportedEntry,

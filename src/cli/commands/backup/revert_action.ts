@@ -15,7 +15,7 @@ import {
   type StoredEntry,
 } from "../../../../packraft/mod.ts";
 import { keyBounds, keyBytes, MAX_DATE_MS, selectorBounds, toRejectedError } from "../../../client/mod.ts";
-import { formatCount } from "../../../diagnostics/explain/phrases.ts";
+import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import { keyToJson, previewValue } from "../../../formats/mod.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";

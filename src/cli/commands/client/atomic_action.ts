@@ -4,7 +4,7 @@
  * @module
  */
 import { MAX_COMMAND_BYTES, parseVersionstamp } from "../../../../packraft/mod.ts";
-import { tryDecodeUtf8 } from "../../../diagnostics/explain/json.ts";
+import { tryDecodeUtf8 } from "../../../observability/diagnostics/explain/json.ts";
 import { addStep, keyToJson } from "../../../formats/mod.ts";
 import { parseSteps } from "../../formats/atomic_text.ts";
 import type { ActionContext } from "./client_context.ts";

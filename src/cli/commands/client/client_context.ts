@@ -7,7 +7,7 @@ import type { ClientOptions, RpcClient } from "../../../client/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import type { Command, CommandText } from "../../command.ts";
 import type { Credentials } from "./credentials.ts";
-import type { Target } from "../../../diagnostics/mod.ts";
+import type { Target } from "../../../observability/diagnostics/mod.ts";
 import type { CliIo } from "../../terminal/io.ts";
 
 export interface ActionContext {

@@ -16,7 +16,7 @@ import type { Arguments } from "../../arguments.ts";
 import { loadConfig } from "../../settings.ts";
 import type { ActionContext } from "./client_context.ts";
 import { addressPlatform, clientPlatform } from "./client_tls.ts";
-import type { Target } from "../../../diagnostics/mod.ts";
+import type { Target } from "../../../observability/diagnostics/mod.ts";
 import { loadCredentials } from "./credentials.ts";
 import { UsageError } from "../../errors.ts";
 import { parseDurationMs, parseGuid, parseServerAddress } from "../../values.ts";

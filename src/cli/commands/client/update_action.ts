@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { encodeV8, formatV8AsJson } from "../../../encodings/mod.ts";
+import { encodeV8, formatV8AsJson } from "../../../formats/deno_kv/mod.ts";
 import { MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { formatCount, formatDuration } from "../../../diagnostics/explain/phrases.ts";
-import type { LoadSample, NodeOverview, Overview } from "../../../diagnostics/overview/mod.ts";
+import { formatCount, formatDuration } from "../../../observability/diagnostics/explain/phrases.ts";
+import type { LoadSample, NodeOverview, Overview } from "../../../observability/diagnostics/overview/mod.ts";
 import { wrapLine } from "../../terminal/word_wrap.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { formatSize } from "../../formats/render.ts";

@@ -12,7 +12,7 @@ import {
   isRejection,
   MAX_WAIT_MS,
   toNodeStatuses,
-} from "../../../diagnostics/mod.ts";
+} from "../../../observability/diagnostics/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { resolveTargets } from "../client/client_targets.ts";

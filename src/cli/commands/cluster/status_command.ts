@@ -16,8 +16,8 @@ import {
   REJECTION_LABELS,
   UNREACHABLE_MESSAGES,
   WRITE_BLOCK_MESSAGES,
-} from "../../../diagnostics/mod.ts";
-import { formatDuration } from "../../../diagnostics/explain/phrases.ts";
+} from "../../../observability/diagnostics/mod.ts";
+import { formatDuration } from "../../../observability/diagnostics/explain/phrases.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { pause, runtimePlatform } from "../../../client/mod.ts";
-import { ClusterWatcher, type Overview } from "../../../diagnostics/overview/mod.ts";
+import { ClusterWatcher, type Overview } from "../../../observability/diagnostics/overview/mod.ts";
 import { type NodeOrder, renderDiagram } from "./cluster_diagram.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import { EXIT_CODES } from "../../errors.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DenoFileSystem } from "../../../platform/deno/mod.ts";
+import { DenoFileSystem } from "../../../runtime/deno/mod.ts";
 import { Store } from "../../../kv/mod.ts";
 import { OpaqueState, type ReplicatedState } from "../../../state_machine/mod.ts";
 import { readSurvivor } from "../../../replica/mod.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { formatCount } from "../../../diagnostics/explain/phrases.ts";
+import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import { describeDamage, inspectDirectory, type Inspection } from "../../../storage/mod.ts";
 import { formatBackup, readBackup } from "./backup_reader.ts";
 import { directoryCommand } from "./data_directory_argument.ts";

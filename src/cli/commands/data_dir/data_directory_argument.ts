@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { normalizeDirectoryPath } from "../../../server/recover.ts";
+import { normalizeDirectoryPath } from "../../../node/deno/recover.ts";
 import { FileSystemError, SHORTAGE_REMEDIES } from "../../../storage/file_system.ts";
 import type { Arguments } from "../../arguments.ts";
 import type { Run } from "../../command.ts";

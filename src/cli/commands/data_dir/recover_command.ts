@@ -4,13 +4,13 @@
  * @module
  */
 import { Store } from "../../../kv/mod.ts";
-import { DenoFileSystem } from "../../../platform/deno/mod.ts";
+import { DenoFileSystem } from "../../../runtime/deno/mod.ts";
 import {
   findBackupPath,
   lockForRecovery,
   type Recovery,
   writeRecoveredDirectory,
-} from "../../../server/recover.ts";
+} from "../../../node/deno/recover.ts";
 import {
   type ClusterSource,
   finishReplacing,

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { formatCount } from "../../../diagnostics/explain/phrases.ts";
+import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import { Store } from "../../../kv/mod.ts";
 import { resolveQuota } from "../../../node/mod.ts";
-import { DenoFileSystem, getProcessLimits } from "../../../platform/deno/mod.ts";
+import { DenoFileSystem, getProcessLimits } from "../../../runtime/deno/mod.ts";
 import { type ClusterSource, installDirectory } from "../../../replica/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import type { Run } from "../../command.ts";
@@ -19,7 +19,7 @@ import { isNodeId, parseNodeId } from "../../values.ts";
 import { formatBackup, readBackup } from "./backup_reader.ts";
 import { translateDirectoryErrors } from "./data_directory_argument.ts";
 import { formatEtcdSnapshot, withEtcdSnapshot } from "./etcd_snapshot_file.ts";
-import { normalizeDirectoryPath } from "../../../server/recover.ts";
+import { normalizeDirectoryPath } from "../../../node/deno/recover.ts";
 import { writeWithProgress } from "./recover_command.ts";
 
 export const runRestore: Run = (args, io) => {

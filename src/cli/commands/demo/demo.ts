@@ -12,7 +12,7 @@ import { CommandError, UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { type LocalCluster, withLocalCluster } from "./local_cluster.ts";
 import { displayCommand } from "../../self.ts";
-import { fetchNodeStatus, type NodeStatus } from "../../../diagnostics/mod.ts";
+import { fetchNodeStatus, type NodeStatus } from "../../../observability/diagnostics/mod.ts";
 import { statusTable } from "../cluster/status_command.ts";
 
 export class DemoFailure extends CommandError {

@@ -5,7 +5,7 @@
  */
 import { ETCD_DATABASE, type LeaseReport, LOCK_DATABASE } from "../../../../packraft/mod.ts";
 import { checkedDatabase, type StoreCalls, toRejectedError } from "../../../client/mod.ts";
-import { formatCount, formatDuration } from "../../../diagnostics/explain/phrases.ts";
+import { formatCount, formatDuration } from "../../../observability/diagnostics/explain/phrases.ts";
 import { leaseToJson, locksToJson, readEtcdLocks } from "../../../formats/mod.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";

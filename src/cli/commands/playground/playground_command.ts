@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { createPlaygroundSite } from "../../../playground/mod.ts";
-import { serveFile, type Site } from "../../../web/mod.ts";
+import { createPlaygroundSite } from "../../../../sim/playground/mod.ts";
+import { serveFile, type Site } from "../../../api/web/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
@@ -58,7 +58,7 @@ function listen(site: Site, hostname: string, port: number | undefined): Deno.Ht
 /** The URL fragment for the run that `drafty sim` performs with the same options. */
 async function createFragment(args: Arguments): Promise<string> {
   if (!SIM_OPTIONS.some((name) => args.values.has(name) || args.flags.has(name))) return "";
-  const { parseSimOptions } = await import("../sim/sim_options.ts");
+  const { parseSimOptions } = await import("../../../../sim/cli/sim_options.ts");
   const options = await parseSimOptions(args, () => 1);
   const fields = Object.entries({
     seed: options.firstSeed,

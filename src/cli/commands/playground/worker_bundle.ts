@@ -23,7 +23,7 @@ export async function embedWorker(program: string): Promise<string> {
 
 async function bundleWorker(): Promise<string> {
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["bundle", "--quiet", "--platform=browser", "--minify", "src/playground/worker.ts"],
+    args: ["bundle", "--quiet", "--platform=browser", "--minify", "sim/playground/worker.ts"],
     cwd: new URL("../../../../", import.meta.url),
     env: { NO_COLOR: "1" },
   }).output();

@@ -19,8 +19,8 @@ import {
   parseMessageId,
   type QueueCalls,
 } from "../../../client/mod.ts";
-import { formatDuration } from "../../../diagnostics/explain/phrases.ts";
-import { QUEUE_STATES, type QueueState, runToEnd } from "../../../encodings/mod.ts";
+import { formatDuration } from "../../../observability/diagnostics/explain/phrases.ts";
+import { QUEUE_STATES, type QueueState, runToEnd } from "../../../formats/deno_kv/mod.ts";
 import {
   durationToMs,
   encodeValueAs,

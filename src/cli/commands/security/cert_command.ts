@@ -6,7 +6,7 @@
 import { type CertificateIdentity, parseCertificateIdentity } from "../../../../packraft/mod.ts";
 import { type ClusterConfig, configDirectory } from "../../../config/mod.ts";
 import { redactTokens } from "../../../config/secrets.ts";
-import { isIpAddress } from "../../../platform/deno/mod.ts";
+import { isIpAddress } from "../../../runtime/deno/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { loadConfig } from "../../settings.ts";
 import { createCa, issue, isUsableKey } from "./certificate_authority.ts";

@@ -15,7 +15,7 @@ import {
 } from "../../../auth/mod.ts";
 import { type ClusterConfig, DEFAULT_CLUSTER_TOML, DEFAULT_CONFIG_PATH } from "../../../config/mod.ts";
 import { TOKEN_PREFIX } from "../../../config/secrets.ts";
-import { readPrivateText, replacePrivateText, resolveSymlinks } from "../../../platform/deno/mod.ts";
+import { readPrivateText, replacePrivateText, resolveSymlinks } from "../../../runtime/deno/mod.ts";
 import { DEFAULT_DATABASE, hasPlainKeys } from "../../../../packraft/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { loadConfig } from "../../settings.ts";
@@ -27,7 +27,7 @@ import { jsonLine } from "../../formats/json.ts";
 import { table } from "../../terminal/table.ts";
 import { encodeKeyText, keyToJson } from "../../../formats/mod.ts";
 import { formatKey } from "../../formats/key_syntax.ts";
-import { parseKeyText } from "../../../encodings/mod.ts";
+import { parseKeyText } from "../../../formats/deno_kv/mod.ts";
 
 /** With this much entropy, the hash needs no salt or key stretching. */
 const TOKEN_BYTES = 32;

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { ListenError } from "../../../platform/deno/mod.ts";
-import { type EmbeddedNode, startConfiguredNode, type StartNodeOptions } from "../../../server/mod.ts";
+import { ListenError } from "../../../runtime/deno/mod.ts";
+import { type EmbeddedNode, startConfiguredNode, type StartNodeOptions } from "../../../node/deno/mod.ts";
 import { toErrorReport } from "../../errors.ts";
 import type { StopSignals } from "./stop_signals.ts";
 

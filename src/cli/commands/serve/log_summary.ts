@@ -6,7 +6,7 @@
  * @module
  */
 import type { ClientResponseOf } from "../../../../packraft/mod.ts";
-import { formatCount, formatDuration, nodeList } from "../../../diagnostics/explain/phrases.ts";
+import { formatCount, formatDuration, nodeList } from "../../../observability/diagnostics/explain/phrases.ts";
 import type { Log, LogLevel } from "../../../node/mod.ts";
 import type { LogFields } from "../../../observability/mod.ts";
 import { formatSize } from "../../formats/render.ts";

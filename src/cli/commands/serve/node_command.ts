@@ -12,8 +12,8 @@ import {
   getProcessLimits,
   type LineLog,
   type LogFormat,
-} from "../../../platform/deno/mod.ts";
-import type { EmbeddedNode, StartNodeOptions } from "../../../server/mod.ts";
+} from "../../../runtime/deno/mod.ts";
+import type { EmbeddedNode, StartNodeOptions } from "../../../node/deno/mod.ts";
 import { VERSION } from "../../../version.ts";
 import type { Arguments } from "../../arguments.ts";
 import { loadConfig } from "../../settings.ts";

@@ -5,8 +5,8 @@
  */
 import { formatServerAddress } from "../../../client/mod.ts";
 import type { Log } from "../../../node/mod.ts";
-import type { LineLog } from "../../../platform/deno/mod.ts";
-import type { EmbeddedNode, StartNodeOptions } from "../../../server/mod.ts";
+import type { LineLog } from "../../../runtime/deno/mod.ts";
+import type { EmbeddedNode, StartNodeOptions } from "../../../node/deno/mod.ts";
 import { VERSION } from "../../../version.ts";
 import type { Arguments } from "../../arguments.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";

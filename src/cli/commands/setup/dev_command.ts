@@ -7,8 +7,8 @@
 import { formatServerAddress, RpcClient } from "../../../client/mod.ts";
 import { type ClusterConfig, MAX_NODES, parseOverrides } from "../../../config/mod.ts";
 import type { RunningNode } from "../../../node/mod.ts";
-import { freePorts } from "../../../platform/deno/mod.ts";
-import { startConfiguredNode } from "../../../server/mod.ts";
+import { freePorts } from "../../../runtime/deno/mod.ts";
+import { startConfiguredNode } from "../../../node/deno/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";

@@ -6,7 +6,7 @@
  */
 import { formatTokenTable } from "../../../auth/mod.ts";
 import { type ClusterConfig, parseOverrides } from "../../../config/mod.ts";
-import { isIpAddress } from "../../../platform/deno/mod.ts";
+import { isIpAddress } from "../../../runtime/deno/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";

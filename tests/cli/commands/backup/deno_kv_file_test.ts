@@ -2,7 +2,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { readDenoKvEntries } from "../../../../src/cli/commands/backup/deno_kv_file.ts";
 import { UsageError } from "../../../../src/cli/errors.ts";
 import { IoError } from "../../../../src/cli/terminal/io.ts";
-import { permitted } from "../../capture.ts";
+import { permitted } from "../../../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write");
 

@@ -1,5 +1,5 @@
 import { formatVersions } from "../../../../src/cli/commands/backup/export_action.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/export_action.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,10 +1,10 @@
 import { assertEquals } from "@std/assert";
 import { RpcClient } from "../../../../src/client/mod.ts";
-import { HttpCluster } from "../../../http/http_node.ts";
-import { testOnLoopback } from "../../../node/loopback.ts";
-import { runWith } from "../../capture.ts";
-import { readAll } from "../../../client/raw_reads.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { HttpCluster } from "../../../support/api/http_node.ts";
+import { testOnLoopback } from "../../../support/loopback.ts";
+import { runWith } from "../../../support/cli/capture.ts";
+import { readAll } from "../../../support/client/raw_reads.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/import_action.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -6,10 +6,10 @@ import {
   formatSummary,
   resultToJson,
 } from "../../../../src/cli/commands/bench/bench_report.ts";
-import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
-import { programCommand } from "../../../chaos/program.ts";
-import { failureText, permitted, run, withoutWaitNotices } from "../../capture.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { freePorts } from "../../../../src/runtime/deno/net/free_ports.ts";
+import { programCommand } from "../../../support/processes/program.ts";
+import { failureText, permitted, run, withoutWaitNotices } from "../../../support/cli/capture.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/bench_command_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -8,7 +8,7 @@ import {
   READ_RESULT,
 } from "../../../../packraft/mod.ts";
 import { formatServerAddress } from "../../../../src/client/mod.ts";
-import { errorResponse, FakeServer, type Handler, refusingAddress } from "../../../client/fake_server.ts";
+import { errorResponse, FakeServer, type Handler, refusingAddress } from "../../../support/client/fake_server.ts";
 import { main } from "../../../../src/cli/main.ts";
 import {
   type Captured,
@@ -18,10 +18,10 @@ import {
   runWith,
   SILENT_IO,
   successText,
-} from "../../capture.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+} from "../../../support/cli/capture.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/client_command.golden" with { type: "text" };
-import { IdleAdvancingTime, TickingTime } from "../../../client/fake_time.ts";
+import { IdleAdvancingTime, TickingTime } from "../../../support/client/fake_time.ts";
 import { encodeRecord } from "../../../../src/kv/results.ts";
 
 const golden = goldenFile(import.meta, expected);

@@ -6,11 +6,11 @@ import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts
 import { readLines } from "../../../../src/cli/terminal/lines.ts";
 import { createStore } from "../../../../src/cli/commands/client/store_access.ts";
 import { encodeV8, RpcClient, runtimePlatform, StoreCalls } from "../../../../src/client/mod.ts";
-import { encodeTupleKey, tuplePrefixRange } from "../../../../src/encodings/mod.ts";
-import { programCommand } from "../../../chaos/program.ts";
-import { eventually } from "../../../chaos/waiting.ts";
-import { permitted, run, withoutWaitNotices } from "../../capture.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { encodeTupleKey, tuplePrefixRange } from "../../../../src/formats/deno_kv/mod.ts";
+import { programCommand } from "../../../support/processes/program.ts";
+import { eventually } from "../../../support/waiting.ts";
+import { permitted, run, withoutWaitNotices } from "../../../support/cli/capture.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/store_commands_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -1,18 +1,18 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { Member } from "../../../../packraft/mod.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
-import type { NodeReport } from "../../../../src/diagnostics/explain/cluster_reports.ts";
+import type { NodeReport } from "../../../../src/observability/diagnostics/explain/cluster_reports.ts";
 import { denoPlatform, formatServerAddress, type ServerAddress } from "../../../../src/client/mod.ts";
 import { nodePlatform } from "../../../../src/client/transport/runtimes.ts";
-import { diagnoseUnreachable } from "../../../../src/diagnostics/explain/unreachable_reason.ts";
-import { programCommand } from "../../../chaos/program.ts";
-import { FakeServer, refusingAddress } from "../../../client/fake_server.ts";
-import { SocketTime } from "../../../client/fake_time.ts";
-import { assertSnakeCase, failureText, permitted } from "../../capture.ts";
-import { run } from "../../fake_clock_capture.ts";
-import { follower, leader, member, report, voters } from "../../../diagnostics/explain/node_reports.ts";
-import { pause } from "../../../node/loopback.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { diagnoseUnreachable } from "../../../../src/observability/diagnostics/explain/unreachable_reason.ts";
+import { programCommand } from "../../../support/processes/program.ts";
+import { FakeServer, refusingAddress } from "../../../support/client/fake_server.ts";
+import { SocketTime } from "../../../support/client/fake_time.ts";
+import { assertSnakeCase, failureText, permitted } from "../../../support/cli/capture.ts";
+import { run } from "../../../support/cli/fake_clock_capture.ts";
+import { follower, leader, member, report, voters } from "../../../support/observability/node_reports.ts";
+import { pause } from "../../../support/loopback.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/explain_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

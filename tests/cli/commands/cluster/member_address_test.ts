@@ -1,7 +1,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { UsageError } from "../../../../src/cli/errors.ts";
 import { parseMemberAddress } from "../../../../src/cli/values.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/member_address.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -3,15 +3,15 @@ import { setUpClient } from "../../../../src/cli/commands/client/client_targets.
 import { formatErrorReport, toErrorReport } from "../../../../src/cli/errors.ts";
 import { status } from "../../../../src/cli/commands/cluster/status_command.ts";
 import { formatServerAddress } from "../../../../src/client/mod.ts";
-import type { NodeReport } from "../../../../src/diagnostics/explain/cluster_reports.ts";
-import { fetchClusterStatuses } from "../../../../src/diagnostics/explain/node_status.ts";
-import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
-import { FakeServer, refusingAddress } from "../../../client/fake_server.ts";
-import { SocketTime } from "../../../client/fake_time.ts";
-import { type Captured, failureText, permitted, SILENT_IO } from "../../capture.ts";
-import { run, runWith } from "../../fake_clock_capture.ts";
-import { follower, leader, member, report, voters } from "../../../diagnostics/explain/node_reports.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import type { NodeReport } from "../../../../src/observability/diagnostics/explain/cluster_reports.ts";
+import { fetchClusterStatuses } from "../../../../src/observability/diagnostics/explain/node_status.ts";
+import { freePorts } from "../../../../src/runtime/deno/net/free_ports.ts";
+import { FakeServer, refusingAddress } from "../../../support/client/fake_server.ts";
+import { SocketTime } from "../../../support/client/fake_time.ts";
+import { type Captured, failureText, permitted, SILENT_IO } from "../../../support/cli/capture.ts";
+import { run, runWith } from "../../../support/cli/fake_clock_capture.ts";
+import { follower, leader, member, report, voters } from "../../../support/observability/node_reports.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/status.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

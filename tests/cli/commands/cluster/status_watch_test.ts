@@ -1,17 +1,17 @@
 /** Tests the live cluster diagram of `status --watch`. */
 import { assertEquals } from "@std/assert";
 import { renderDiagram } from "../../../../src/cli/commands/cluster/cluster_diagram.ts";
-import { fakeOverview } from "../../../diagnostics/overview/fake_overview.ts";
-import { follower, leader, report } from "../../../diagnostics/explain/node_reports.ts";
-import { HttpNode } from "../../../http/http_node.ts";
-import { testOnLoopback } from "../../../node/loopback.ts";
-import { runWith } from "../../capture.ts";
+import { fakeOverview } from "../../../support/observability/fake_overview.ts";
+import { follower, leader, report } from "../../../support/observability/node_reports.ts";
+import { HttpNode } from "../../../support/api/http_node.ts";
+import { testOnLoopback } from "../../../support/loopback.ts";
+import { runWith } from "../../../support/cli/capture.ts";
 import { FakeTerminal } from "../../fake_terminal.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/status_watch.golden" with { type: "text" };
-import { eventually, WAIT_TIMEOUT_MS } from "../../../chaos/waiting.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../../../support/waiting.ts";
 import { RpcClient } from "../../../../src/client/mod.ts";
-import { findSlowDisk } from "../../../../src/diagnostics/explain/slowness.ts";
+import { findSlowDisk } from "../../../../src/observability/diagnostics/explain/slowness.ts";
 
 const golden = goldenFile(import.meta, expected);
 

@@ -4,9 +4,9 @@ import { encodeMembership } from "../../../../packraft/mod.ts";
 import { directoryCommand } from "../../../../src/cli/commands/data_dir/data_directory_argument.ts";
 import { CommandError, toErrorReport } from "../../../../src/cli/errors.ts";
 import { FileSystemError } from "../../../../src/storage/file_system.ts";
-import { assertSnakeCase, run, SILENT_IO } from "../../capture.ts";
+import { assertSnakeCase, run, SILENT_IO } from "../../../support/cli/capture.ts";
 import { append, directoryTest, flipBit, normalize, readFiles } from "../../node_directory.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/directory_commands.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

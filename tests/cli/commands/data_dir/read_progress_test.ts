@@ -1,8 +1,8 @@
 import { fileURLToPath } from "node:url";
 import { assertEquals } from "@std/assert";
 import { withReadProgress } from "../../../../src/cli/commands/data_dir/read_progress.ts";
-import { permitted } from "../../capture.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { permitted } from "../../../support/cli/capture.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/read_progress.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

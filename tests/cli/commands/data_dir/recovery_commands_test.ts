@@ -2,14 +2,14 @@
 import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { main } from "../../../../src/cli/main.ts";
 import { defaultClusterConfig } from "../../../../src/config/mod.ts";
-import { DenoFileSystem } from "../../../../src/platform/deno/fs/deno_file_system.ts";
-import { DenoPlatform } from "../../../../src/platform/deno/deno_platform.ts";
+import { DenoFileSystem } from "../../../../src/runtime/deno/fs/deno_file_system.ts";
+import { DenoPlatform } from "../../../../src/runtime/deno/deno_platform.ts";
 import { openDirectory } from "../../../../src/node/lifecycle/bootstrap.ts";
 import { Store } from "../../../../src/kv/mod.ts";
 import { DataDirectoryError } from "../../../../src/storage/errors.ts";
-import { permitted, run, runWith, SILENT_IO } from "../../capture.ts";
+import { permitted, run, runWith, SILENT_IO } from "../../../support/cli/capture.ts";
 import { copyInPlace, directoryTest, flipBit, normalize, readFiles } from "../../node_directory.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/recovery_commands.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -4,9 +4,9 @@
  */
 import { assertStringIncludes } from "@std/assert";
 import { killAll, processTree } from "../../../../src/cli/commands/lock/process_tree.ts";
-import { PROGRAM_PATH, shellLine } from "../../../chaos/program.ts";
-import { eventually } from "../../../chaos/waiting.ts";
-import { permitted } from "../../capture.ts";
+import { PROGRAM_PATH, shellLine } from "../../../support/processes/program.ts";
+import { eventually } from "../../../support/waiting.ts";
+import { permitted } from "../../../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 const hasScript = isAllowed && await isInstalled("script");

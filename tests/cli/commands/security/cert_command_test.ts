@@ -6,10 +6,10 @@ import { assertEquals, assertMatch, assertNotEquals, assertStringIncludes, asser
 import { DraftyError } from "../../../../packraft/mod.ts";
 import { createCa } from "../../../../src/cli/commands/security/certificate_authority.ts";
 import { parseClusterConfig } from "../../../../src/config/mod.ts";
-import { readCredentials } from "../../../../src/platform/deno/tls/credentials.ts";
-import { CLUSTER, issueModifiedCertificate, TRUSTED_CA } from "../../../platform/deno/certificates.ts";
-import { assertSnakeCase, permitted, run } from "../../capture.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { readCredentials } from "../../../../src/runtime/deno/tls/credentials.ts";
+import { CLUSTER, issueModifiedCertificate, TRUSTED_CA } from "../../../support/certificates.ts";
+import { assertSnakeCase, permitted, run } from "../../../support/cli/capture.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/cert_command.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

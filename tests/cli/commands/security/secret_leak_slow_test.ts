@@ -4,10 +4,10 @@ import { createPrivateKey } from "node:crypto";
 import { TlsFiles } from "../../../../bench/tls_files.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../../../../src/client/mod.ts";
-import { programCommand } from "../../../chaos/program.ts";
-import { pause } from "../../../node/loopback.ts";
-import { permitted, run } from "../../capture.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { programCommand } from "../../../support/processes/program.ts";
+import { pause } from "../../../support/loopback.ts";
+import { permitted, run } from "../../../support/cli/capture.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/secret_leak_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -3,9 +3,9 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { parseTokenFile } from "../../../../src/auth/mod.ts";
 import { main } from "../../../../src/cli/main.ts";
 import { DEFAULT_CLUSTER_TOML, loadClusterConfig } from "../../../../src/config/mod.ts";
-import { eventually } from "../../../chaos/waiting.ts";
-import { assertSnakeCase, permitted, run, SILENT_IO } from "../../capture.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { eventually } from "../../../support/waiting.ts";
+import { assertSnakeCase, permitted, run, SILENT_IO } from "../../../support/cli/capture.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/token_command.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -2,11 +2,11 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { LogSummary, POLL_MS } from "../../../../src/cli/commands/serve/log_summary.ts";
 import { eventLogDetails } from "../../../../src/observability/console/mod.ts";
 import { formatReplicaEvent } from "../../../../src/observability/mod.ts";
-import { formatLogLine } from "../../../../src/platform/deno/mod.ts";
+import { formatLogLine } from "../../../../src/runtime/deno/mod.ts";
 import { createRoleReason } from "../../../../src/raft/mod.ts";
 import type { ReplicaEvent } from "../../../../src/replica/mod.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
-import { leader, report } from "../../../diagnostics/explain/node_reports.ts";
+import { goldenFile } from "../../../support/golden.ts";
+import { leader, report } from "../../../support/observability/node_reports.ts";
 import expected from "./testdata/log_summary.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

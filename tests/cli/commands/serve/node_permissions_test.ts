@@ -1,9 +1,9 @@
 import { assertEquals } from "@std/assert";
 import { parseClusterConfig } from "../../../../src/config/mod.ts";
 import { permissionFlags } from "../../../../src/cli/commands/serve/node_permissions.ts";
-import { run } from "../../capture.ts";
+import { run } from "../../../support/cli/capture.ts";
 import { directoryTest } from "../../node_directory.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
+import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/node_permissions.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

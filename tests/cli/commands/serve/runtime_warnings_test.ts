@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { findRuntimeWarnings } from "../../../../src/cli/commands/serve/runtime_warnings.ts";
-import { getProcessLimits } from "../../../../src/platform/deno/mod.ts";
-import { testOnProcesses } from "../../../chaos/registration.ts";
+import { getProcessLimits } from "../../../../src/runtime/deno/mod.ts";
+import { testOnProcesses } from "../../../support/registration.ts";
 
 Deno.test("a node warns about a low open file limit, and a compiled one about V8 flags", () => {
   assertEquals(findRuntimeWarnings(1024, false).length, 1);

@@ -1,11 +1,11 @@
 /** Tests signal handling in real processes, including during startup and as PID 1 in a container. */
 import { assertEquals, assertExists, assertMatch, assertRejects } from "@std/assert";
 import { clusterToml } from "../../../../src/cli/commands/demo/local_cluster.ts";
-import { freePorts } from "../../../../src/platform/deno/net/free_ports.ts";
+import { freePorts } from "../../../../src/runtime/deno/net/free_ports.ts";
 import { OutcomeUnknownError, RpcClient, type ServerAddress } from "../../../../src/client/mod.ts";
-import { programCommand } from "../../../chaos/program.ts";
-import { eventually, sleep, WAIT_TIMEOUT_MS } from "../../../chaos/waiting.ts";
-import { permitted } from "../../capture.ts";
+import { programCommand } from "../../../support/processes/program.ts";
+import { eventually, sleep, WAIT_TIMEOUT_MS } from "../../../support/waiting.ts";
+import { permitted } from "../../../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write", "run");
 /** Runs a command as PID 1 of a new namespace, where signals without a handler are ignored. */

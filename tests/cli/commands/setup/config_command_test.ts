@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { loadClusterConfig, readSetting, SETTING_NAMES } from "../../../../src/config/mod.ts";
-import { goldenFile } from "../../../../tools/golden.ts";
-import { failureText, permitted, run, successText } from "../../capture.ts";
+import { goldenFile } from "../../../support/golden.ts";
+import { failureText, permitted, run, successText } from "../../../support/cli/capture.ts";
 import expected from "./testdata/config_command.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

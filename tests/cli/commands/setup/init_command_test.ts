@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
-import { goldenFile } from "../../../../tools/golden.ts";
-import { failureText, run, successText } from "../../capture.ts";
+import { goldenFile } from "../../../support/golden.ts";
+import { failureText, run, successText } from "../../../support/cli/capture.ts";
 import { directoryTest } from "../../node_directory.ts";
 import expected from "./testdata/init_command.golden" with { type: "text" };
 

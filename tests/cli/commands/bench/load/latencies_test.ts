@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import fc from "../../../../../tools/fast_check.ts";
+import fc from "../../../../support/fast_check.ts";
 import { LatencyHistogram, lowerMedian } from "../../../../../src/cli/commands/bench/load/mod.ts";
 
 const latency = fc.double({ min: 0.002, max: 60_000, noNaN: true });

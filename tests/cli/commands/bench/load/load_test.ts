@@ -21,8 +21,8 @@ import {
   preload,
   runLoad,
 } from "../../../../../src/cli/commands/bench/load/mod.ts";
-import { permitted } from "../../../capture.ts";
-import { combineReplies, splitBatch } from "../../../../client/fake_server.ts";
+import { permitted } from "../../../../support/cli/capture.ts";
+import { combineReplies, splitBatch } from "../../../../support/client/fake_server.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "write");
 

@@ -1,0 +1,119 @@
+/**
+ * Tracks which nodes still have all the state they acknowledged. The nodes have no access to this
+ * information.
+ *
+ * A cluster cannot elect a leader once a majority has lost state, and that is not a bug. The simulator
+ * therefore damages a disk only if an intact majority remains. A damaged node needs that majority to rejoin,
+ * and counts as intact again once its new incarnation participates.
+ *
+ * @module
+ */
+import { type Configuration, isNewer, type NodeId } from "../../src/raft/mod.ts";
+import type { Checker } from "./checker.ts";
+import type { Host } from "../host.ts";
+
+export interface DiskIntegrityWorld {
+  readonly nodes: readonly NodeId[];
+  readonly checker: Checker;
+  host(node: NodeId): Host;
+  activeConfigurations(): readonly Configuration[];
+}
+
+/** Conditions for a damaged node to count as intact again. */
+interface RecoveryTarget {
+  /** The log index it must reach again. */
+  readonly lastIndex: number;
+  /** Until this time, a delayed notice of its data loss may still arrive. */
+  readonly untilMs: number;
+}
+
+const NO_TARGET: RecoveryTarget = { lastIndex: 0, untilMs: 0 };
+
+export class DiskIntegrity {
+  readonly #world: DiskIntegrityWorld;
+  readonly #nowMs: () => number;
+  readonly #damaged = new Map<NodeId, RecoveryTarget>();
+
+  constructor(world: DiskIntegrityWorld, nowMs: () => number) {
+    this.#world = world;
+    this.#nowMs = nowMs;
+  }
+
+  /** Nodes that have all their acknowledged state, or will recover it on restart. */
+  get intact(): NodeId[] {
+    this.#refresh();
+    const { checker } = this.#world;
+    return this.#world.nodes.filter((node) => {
+      const { status, flags } = this.#world.host(node);
+      // The cluster bootstrapped without this node, so it must rejoin as if it had lost its disk.
+      const isLate = checker.committedUpTo > 0 && this.needsRejoin(node);
+      return !this.#damaged.has(node) && !isLate && !flags.rejoin &&
+        (status === "up" || status === "down");
+    });
+  }
+
+  /** Nodes with an empty log, which cannot know that the cluster has bootstrapped. */
+  get notBootstrapped(): NodeId[] {
+    return this.#world.nodes.filter((node) => this.#world.checker.diskOf(node).durable.length === 0);
+  }
+
+  /**
+   * Whether its disk state forces the node to rejoin, at the latest when it learns of an existing cluster.
+   */
+  needsRejoin(node: NodeId): boolean {
+    const { isBlank, hardState, durable } = this.#world.checker.diskOf(node);
+    const suspicion = hardState.suspicion?.kind;
+    return isBlank || suspicion === "rolledBack" || (suspicion === "forcedBootstrap" && durable.length === 0);
+  }
+
+  /** Whether a node has durably recorded its cluster uid. */
+  knowsCluster(node: NodeId): boolean {
+    const { replica } = this.#world.host(node);
+    const view = replica?.view();
+    return view !== undefined && replica?.clusterUid !== "" &&
+      view.log.durableIndex >= view.committedConfiguration.index;
+  }
+
+  /** Records that a node may have lost state. */
+  markDamaged(node: NodeId, target = NO_TARGET): void {
+    this.#damaged.set(node, target);
+  }
+
+  /**
+   * Clears the mark on registration: the node joins as a new incarnation and counts toward no quorum until
+   * then.
+   */
+  markIntact(node: NodeId): void {
+    this.#damaged.delete(node);
+  }
+
+  #refresh(): void {
+    const configurations = this.#world.activeConfigurations();
+    for (const node of this.#world.nodes) {
+      const isSuperseded = (ownIncarnation: number) =>
+        configurations.some(({ members }) =>
+          members.some(({ id, incarnation }) => id === node && incarnation > ownIncarnation)
+        );
+      // An intact node can be superseded too, if a rejoin request from its first start arrives late while it
+      // is unreachable.
+      const { incarnation = 0 } = this.#world.checker.diskOf(node).hardState;
+      if (isSuperseded(incarnation) && !this.#damaged.has(node)) this.markDamaged(node);
+      const view = this.#world.host(node).view();
+      if (view === undefined || view.role === "rejoining") continue;
+      const { hardState: { requiredLogEnd, currentTerm } } = this.#world.checker.diskOf(node);
+      // The rejoin is not durable yet (the disk may be full), so a crash would restart it.
+      if (currentTerm < view.currentTerm) continue;
+      const end = { index: view.lastLogIndex, term: view.log.termAt(view.lastLogIndex) ?? 0 };
+      // It is not yet allowed to campaign.
+      if (end.index < view.incarnation || (requiredLogEnd !== undefined && isNewer(requiredLogEnd, end))) {
+        continue;
+      }
+      const target = this.#damaged.get(node);
+      if (target === undefined || target.untilMs > this.#nowMs() || target.lastIndex > view.lastLogIndex) {
+        continue;
+      }
+      // A stale directory participates until it learns of the later incarnation.
+      if (!isSuperseded(view.incarnation)) this.#damaged.delete(node);
+    }
+  }
+}

@@ -1,0 +1,242 @@
+/**
+ * A replica that reports its inputs and outputs to the checker and lets a mutant alter them. The rest of the
+ * simulated node is unmodified production code.
+ *
+ * @module
+ */
+import {
+  ByteArena,
+  type ClientRequest,
+  type ClientResponse,
+  type Entry,
+  type PeerMessage,
+  splitBatch,
+} from "../../packraft/mod.ts";
+import type { Store } from "../../src/kv/mod.ts";
+import type { Requester } from "../../src/node/mod.ts";
+import type { NodeId, RaftView, SenderInfo } from "../../src/raft/mod.ts";
+import { Replica, type ReplicaEvent, type ReplicaOptions, type ReplicaOutput } from "../../src/replica/mod.ts";
+import { ResponseChecker } from "./response_checker.ts";
+import { Violation } from "./violation.ts";
+import type { HostWorld } from "../host_world.ts";
+import type { MutantHooks } from "../mutant.ts";
+import { checkStaleRead, STALE_READ_REQUEST, STALE_READER } from "../workload/stale_reader.ts";
+
+export interface Instrumentation {
+  readonly node: NodeId;
+  readonly world: HostWorld;
+  readonly hooks: MutantHooks;
+  /** True simulated time, including the time the process has spent in the current step. */
+  readonly trueMs: () => number;
+  readonly onApplied: () => void;
+  readonly onApplyStep: () => void;
+  readonly onEvent: (event: ReplicaEvent) => void;
+}
+
+interface PendingRequest {
+  readonly request: ClientRequest;
+  readonly requestedMs: number;
+}
+
+/** Tolerance for rounding errors when comparing times. */
+const TIME_EPSILON_MS = 0.001;
+
+export class InstrumentedReplica extends Replica<Requester, Store> {
+  /** False once the node is shutting down and has closed its connections. */
+  isServing = true;
+  readonly #instrumentation: Instrumentation;
+  readonly #output: ReplicaOutput<Requester>;
+  readonly #responseChecker = new ResponseChecker();
+  readonly #pending = new Map<Requester, PendingRequest>();
+  /**
+   * Last result of the stale reader: the applied index, and the true time at which that state was current.
+   */
+  #probedIndex = -1;
+  #probedSinceMs = -Infinity;
+  #wasRejoining = false;
+
+  constructor(
+    options: ReplicaOptions<Store>,
+    output: ReplicaOutput<Requester>,
+    nowMs: number,
+    monotonicMs: number,
+    instrumentation: Instrumentation,
+  ) {
+    const { node, world: { checker } } = instrumentation;
+    let singles: readonly Entry[] = [];
+    const instrumented: ReplicaOutput<Requester> = {
+      ...output,
+      send: (to, message) => this.#send(to, message),
+      respond: (requester, responses) => this.#checkAndRespond(requester, responses),
+      emit: (event) => {
+        this.#onEvent(event);
+        output.emit(event);
+      },
+      applied: (entry, index, result) => {
+        if (index === entry.index) singles = splitBatch(entry);
+        const single = singles[index - entry.index] ?? entry;
+        checker.onApplied(node, single, result, this.store.digest);
+        checker.etcd.onApplied(single, result, this.store);
+        instrumentation.onApplied();
+      },
+      installed: (position) => checker.onInstalled(node, position, this.store.digest, this.view()),
+    };
+    super(options, instrumented, nowMs, monotonicMs);
+    this.#instrumentation = instrumentation;
+    this.#output = output;
+  }
+
+  // --------------------------------------------------------------------------------------------- inputs
+
+  /** Starts an event loop iteration. */
+  override advance(nowMs: number, monotonicMs?: number, wallMs?: number): void {
+    this.#responseChecker.check(this.#instrumentation.node);
+    super.advance(nowMs, monotonicMs, wallMs);
+  }
+
+  override receive(from: NodeId, message: PeerMessage, sender: SenderInfo = {}): void {
+    this.#responseChecker.received(from, message);
+    const { node, world, hooks: { receive, incarnationOf } } = this.#instrumentation;
+    const delivered = receive === undefined ? message : receive(message, from, this.view());
+    const effectiveSender = incarnationOf === undefined
+      ? sender
+      : { ...sender, incarnation: incarnationOf(sender.incarnation ?? 0, from, this.view()) };
+    if (delivered !== undefined) {
+      super.receive(from, world.checker.corruptedStates.asSeenBy(node, delivered), effectiveSender);
+    }
+  }
+
+  override request(requester: Requester, request: ClientRequest): void {
+    const { node, world } = this.#instrumentation;
+    this.#pending.set(requester, { request: copyRequest(request), requestedMs: world.queue.nowMs });
+    world.onRequest(node, nameOf(requester), request);
+    this.#dispatch(requester, request);
+  }
+
+  override drainDisk(onIdle: (error: unknown) => void): void {
+    this.isServing = false;
+    super.drainDisk(onIdle);
+  }
+
+  override flush(): void {
+    super.flush();
+    const view = this.view();
+    this.#maybeProbe(view);
+    // A node that starts to rejoin withdraws the responses that were waiting for its disk.
+    if (this.isBlocked || (view.role === "rejoining" && !this.#wasRejoining)) this.#responseChecker.clear();
+    this.#wasRejoining = view.role === "rejoining";
+    this.#responseChecker.isDiskBusy = !this.isDiskIdle;
+    this.#responseChecker.isHardStateDurable = view.isHardStateDurable;
+    const { durableIndex, lastIndex } = view.log;
+    this.#responseChecker.isApplyingFirst = view.role === "follower" &&
+      view.lastApplied < Math.min(view.commitIndex, durableIndex) &&
+      durableIndex < lastIndex;
+    this.#responseChecker.check(this.#instrumentation.node);
+    const { node, world: { checker, queue } } = this.#instrumentation;
+    checker.afterStep(node, view);
+    const { isPaused, violationCount } = this.store.slicer;
+    if (violationCount > 0) throw new Violation("atomic-apply", `node ${node} read a partly applied command`);
+    if (!isPaused) checker.guard(() => checker.times.check(node, this.store, queue.nowMs));
+  }
+
+  protected override isSliceOver(): boolean {
+    this.#instrumentation.onApplyStep();
+    return super.isSliceOver();
+  }
+
+  /**
+   * Issues a stale read unless the result would repeat the last one. Writes acknowledged since then are newer
+   * than the reported bound, so they cannot violate it.
+   */
+  #maybeProbe({ lastApplied, ageMs = Infinity }: RaftView): void {
+    const { hooks, world } = this.#instrumentation;
+    const sinceMs = world.queue.nowMs - ageMs;
+    const isKnown = lastApplied === this.#probedIndex && sinceMs < this.#probedSinceMs + TIME_EPSILON_MS;
+    if (this.store.slicer.isPaused) return; // a probe that waits would affect the run
+    if (isKnown && hooks.serveLocally === undefined) return;
+    this.#probedIndex = lastApplied;
+    this.#probedSinceMs = sinceMs;
+    this.#dispatch(STALE_READER, STALE_READ_REQUEST);
+  }
+
+  #dispatch(requester: Requester, request: ClientRequest): void {
+    const response = this.store.slicer.isPaused
+      ? undefined
+      : this.#instrumentation.hooks.serveLocally?.(request, this);
+    if (response === undefined) super.request(requester, request);
+    else this.#checkAndRespond(requester, [response]);
+  }
+
+  // -------------------------------------------------------------------------------------------- outputs
+
+  #send(to: NodeId, message: PeerMessage): void {
+    const { node, world, hooks: { send }, trueMs } = this.#instrumentation;
+    const sent = send === undefined ? message : send(message, to, this.view());
+    if (sent === undefined) return;
+    this.#responseChecker.sent(to, sent);
+    world.checker.onSend(node, to, sent);
+    world.onMessage(node, to, sent, trueMs());
+    this.#output.send(to, world.checker.corruptedStates.asSeenBy(node, sent));
+  }
+
+  #checkAndRespond(requester: Requester, responses: Iterable<ClientResponse>): void {
+    const { node, world, hooks: { respond }, trueMs } = this.#instrumentation;
+    if (requester === STALE_READER) return checkStaleRead(node, world, [...responses]);
+    const pending = this.#pending.get(requester);
+    this.#pending.delete(requester);
+    if (!Array.isArray(responses) || pending === undefined) return this.#output.respond(requester, responses);
+    const outgoing: readonly ClientResponse[] = respond?.(responses) ?? responses;
+    const [first] = outgoing;
+    if (first !== undefined) {
+      world.onResponse(node, nameOf(requester), pending.request, first, {
+        requestedMs: pending.requestedMs,
+        departMs: trueMs(),
+      });
+    }
+    this.#output.respond(requester, outgoing);
+  }
+
+  #onEvent(event: ReplicaEvent): void {
+    const { node, world: { checker }, onEvent } = this.#instrumentation;
+    if (event.kind === "truncated") checker.onTruncated(node, event.after, this.view());
+    if (event.kind === "leader") checker.onLeader(node, event.term, event.leader);
+    if (event.kind === "ignored") this.#responseChecker.ignored(event.from, event.type);
+    if (event.kind === "snapshotRejected") {
+      this.#responseChecker.ignored(event.from, "InstallSnapshotRequest");
+    }
+    onEvent(event);
+  }
+}
+
+function nameOf(requester: Requester): string {
+  return "client" in requester ? requester.client.stream.remoteHost : "its service";
+}
+
+const REQUEST_BYTES = new ByteArena();
+const copy = (bytes: Uint8Array) => REQUEST_BYTES.copy(bytes);
+
+/** Copies a request's bytes, because the receive buffer is reused. */
+function copyRequest(request: ClientRequest): ClientRequest {
+  switch (request.type) {
+    case "PutRequest": {
+      const { clientId, key, value } = request;
+      return { ...request, clientId: copy(clientId), key: copy(key), value: copy(value) };
+    }
+    case "SubmitRequest":
+      return { ...request, clientId: copy(request.clientId), command: copy(request.command) };
+    case "QueryRequest":
+      return { ...request, query: copy(request.query) };
+    case "DeleteRequest":
+      return { ...request, clientId: copy(request.clientId), key: copy(request.key) };
+    case "PutManyRequest":
+      return {
+        ...request,
+        clientId: copy(request.clientId),
+        entries: request.entries.map(({ key, value }) => ({ key: copy(key), value: copy(value) })),
+      };
+    case "GetRequest":
+      return { ...request, key: copy(request.key) };
+    default:
+      return request;
+  }
+}

@@ -1,0 +1,82 @@
+/**
+ * A storage wrapper that reports durable writes to the checker and lets a mutant alter them.
+ *
+ * @module
+ */
+import type { LogPosition, NodeId, Persist, Recovered } from "../../src/raft/mod.ts";
+import {
+  type DiskTask,
+  type DurableStorage,
+  type EntriesRead,
+  ForwardingStorage,
+  type SnapshotWriter,
+} from "../../src/storage/mod.ts";
+import type { Checker } from "./checker.ts";
+import type { MutantHooks } from "../mutant.ts";
+
+export class InstrumentedStorage extends ForwardingStorage {
+  readonly #node: NodeId;
+  readonly #recovered: Recovered;
+  readonly #checker: Checker;
+  readonly #hooks: MutantHooks;
+  /** Batches appended since the last fsync. */
+  #written: Persist[] = [];
+
+  /** @param recovered the recovered state to give the node, possibly altered by a mutant */
+  constructor(
+    node: NodeId,
+    storage: DurableStorage,
+    recovered: Recovered,
+    checker: Checker,
+    hooks: MutantHooks,
+  ) {
+    super(storage);
+    this.#node = node;
+    this.#recovered = recovered;
+    this.#checker = checker;
+    this.#hooks = hooks;
+  }
+
+  override takeRecovered(): Recovered {
+    return this.#recovered;
+  }
+
+  override *append(persist: Persist): DiskTask {
+    const changed = this.#hooks.persist?.(persist) ?? persist;
+    yield* super.append(changed);
+    this.#written.push(changed);
+  }
+
+  override *sync(): DiskTask {
+    if (this.#written.some((persist) => this.#hooks.skipsSync?.(persist) ?? false)) return;
+    yield* super.sync();
+    for (const persist of this.#written) this.#checker.onDurable(this.#node, persist);
+    this.#written = [];
+  }
+
+  override *readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
+    const read = yield* super.readEntries(after, upTo);
+    const { readBack } = this.#hooks;
+    return "entries" in read && readBack !== undefined ? { entries: readBack(read.entries) } : read;
+  }
+
+  override *beginSnapshot(position: LogPosition): DiskTask<SnapshotWriter> {
+    const writer = yield* super.beginSnapshot(position);
+    const onSnapshot = (index: number) => this.#checker.onSnapshot(this.#node, index);
+    return {
+      position,
+      get writtenBytes() {
+        return writer.writtenBytes;
+      },
+      write: (key) => writer.write(key),
+      sync: () => writer.sync(),
+      abort: () => writer.abort(),
+      flush: () => writer.flush(),
+      *finish(retainAfter) {
+        const info = yield* writer.finish(retainAfter);
+        onSnapshot(info.index);
+        return info;
+      },
+    };
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * Compares what applications believe about their leases and one lock with the committed state.
+ *
+ * @module
+ */
+import { formatVersionstamp, LOCK_DATABASE } from "../../packraft/mod.ts";
+import type { Lease, Lock } from "../../src/client/mod.ts";
+import type { StoreModel } from "./store_model.ts";
+import { Violation } from "./violation.ts";
+
+type Claim = Pick<Lease, "id" | "isAlive"> | Pick<Lock, "fencingToken" | "isHeld">;
+
+export class LeaseChecker {
+  readonly #model: StoreModel;
+  /** With the id of each claim's client. */
+  readonly #claims = new Map<Claim, number>();
+
+  constructor(model: StoreModel) {
+    this.#model = model;
+  }
+
+  /** Checks a claim now and for the rest of the run, so also during and after its release. */
+  add(client: number, claim: Claim): void {
+    this.#claims.set(claim, client);
+    this.check();
+  }
+
+  /** Called after each log entry. */
+  check(): void {
+    for (const [claim, client] of this.#claims) {
+      if ("isHeld" in claim) {
+        if (claim.isHeld) this.#checkHolder(client, claim.fencingToken);
+      } else if (claim.isAlive && !this.#model.leases.has(claim.id)) {
+        throw new Violation(
+          "lease-safety",
+          `client ${client} relies on lease ${claim.id}, which no longer exists`,
+        );
+      }
+    }
+  }
+
+  /** The queue is ordered by version, so this implies a single holder and increasing fencing tokens. */
+  #checkHolder(client: number, fencingToken: string): void {
+    const first = this.#model.entries.find(({ database }) => database === LOCK_DATABASE);
+    const expected = first && formatVersionstamp(first.version);
+    if (fencingToken === expected) return;
+    throw new Violation(
+      "mutual-exclusion",
+      `client ${client} holds the lock with fencing token ${fencingToken}, but ` +
+        (expected === undefined ? "the lock is free" : `it belongs to ${expected}`),
+    );
+  }
+}

@@ -1,0 +1,142 @@
+/**
+ * Parses the options of `drafty sim`.
+ *
+ * @module
+ */
+import { findKnownBug, type Mutant, type Scenario, type Variant } from "../mod.ts";
+import { MUTANTS } from "../mutants/mod.ts";
+import { findScenario, SCENARIOS } from "../scenarios/mod.ts";
+import type { Arguments } from "../../src/cli/arguments.ts";
+import { suggestion, UsageError } from "../../src/cli/errors.ts";
+import { parseIntegerOption } from "../../src/cli/values.ts";
+
+const DEFAULT_SEEDS = 100;
+/** Seeds to try before a mutant counts as a survivor. */
+export const MUTANT_SEARCH_SEEDS = 1_000;
+const MAX_SEEDS = 10_000_000;
+const MAX_NODES = 7;
+const MAX_JOBS = 256;
+
+export interface SimOptions extends Variant {
+  readonly firstSeed: number;
+  readonly seeds: number;
+  /** The number of parallel processes. */
+  readonly jobs: number;
+  /** The scenario to report in full. It runs on the first seed, before any search. */
+  readonly reportedScenario: Scenario | undefined;
+  readonly tracePath: string | undefined;
+  readonly useColumns: boolean;
+  readonly isJson: boolean;
+  /** Print one line of JSON per seed instead of a summary. */
+  readonly printEach: boolean;
+}
+
+/** `drawSeed` supplies the first seed if `--seed` is absent. */
+export async function parseSimOptions(args: Arguments, drawSeed: () => number): Promise<SimOptions> {
+  const bug = args.values.get("bug");
+  const name = args.values.get("scenario");
+  const nodes = parseIntegerOption(args, "nodes", 1, MAX_NODES);
+  if (name !== undefined && nodes !== undefined) {
+    throw new UsageError("--nodes cannot be used with --scenario, which sets the cluster size");
+  }
+  const hasLibrary = args.flags.has("library");
+  if (hasLibrary && (name ?? bug) !== undefined) {
+    throw new UsageError(
+      "--library cannot be used with --scenario or --bug, which define their own clients",
+    );
+  }
+  const hasStorm = args.flags.has("storm");
+  if (hasStorm && (name ?? bug) !== undefined) {
+    throw new UsageError(
+      "--storm cannot be used with --scenario or --bug, which define their own faults",
+    );
+  }
+  const mutant = bug === undefined ? undefined : await requireMutant(bug);
+  // Some bugs are triggered only by a specific scenario.
+  const scenarioName = name ?? mutant?.scenario;
+  const scenario = scenarioName === undefined ? undefined : await requireScenario(scenarioName);
+  const printEach = args.flags.has("each");
+  const conflict = ["trace", "jobs", "columns"].find((name) => args.values.has(name) || args.flags.has(name));
+  if (printEach && conflict !== undefined) {
+    throw new UsageError(`--${conflict} cannot be used with --each`);
+  }
+  const requestedSeeds = parseIntegerOption(args, "seeds", 1, MAX_SEEDS);
+  const seed = parseIntegerOption(args, "seed", 0, Number.MAX_SAFE_INTEGER - (requestedSeeds ?? 1));
+  const seeds = requestedSeeds ??
+    (mutant !== undefined && name === undefined && seed === undefined
+      ? MUTANT_SEARCH_SEEDS
+      : seed === undefined
+      ? DEFAULT_SEEDS
+      : 1);
+  const reportedScenario = args.values.has("seeds") || printEach || nodes !== undefined
+    ? undefined
+    : name !== undefined
+    ? scenario
+    : mutant !== undefined && seed === undefined
+    ? findScenario(findKnownBug(mutant).scenario)
+    : undefined;
+  const tracePath = args.values.get("trace");
+  if (tracePath !== undefined && seeds > 1 && mutant === undefined && reportedScenario === undefined) {
+    throw new UsageError("--trace requires a single run; use --seed without --seeds");
+  }
+  if (tracePath === "-" && args.flags.has("json")) {
+    throw new UsageError(
+      "--trace - and --json both write to standard output; omit --json or trace to a file",
+    );
+  }
+  const jobs = parseIntegerOption(args, "jobs", 1, MAX_JOBS);
+  if (jobs !== undefined && mutant !== undefined) {
+    throw new UsageError(
+      "--jobs cannot be used with --bug, which stops at the first failing seed",
+    );
+  }
+  if (jobs !== undefined && (reportedScenario !== undefined || tracePath !== undefined)) {
+    throw new UsageError(
+      "--jobs requires multiple seeds; omit it or specify --seeds",
+    );
+  }
+  // Known bugs and scenario reports default to a fixed seed for reproducible output.
+  const firstSeed = seed ?? (mutant === undefined && reportedScenario === undefined ? drawSeed() : 1);
+  return {
+    firstSeed,
+    seeds,
+    jobs: Math.min(jobs ?? 1, seeds),
+    nodes,
+    hasLibrary,
+    hasStorm,
+    scenario,
+    mutant,
+    reportedScenario,
+    tracePath,
+    useColumns: args.flags.has("columns"),
+    isJson: args.flags.has("json"),
+    printEach,
+  };
+}
+
+/** The arguments, other than the seed, that reproduce a run. */
+export function replayArguments({ nodes, mutant, scenario, hasStorm, hasLibrary }: SimOptions): string[] {
+  return [
+    ...(nodes === undefined ? [] : ["--nodes", `${nodes}`]),
+    ...(scenario === undefined ? [] : ["--scenario", scenario.name]),
+    ...(mutant === undefined ? [] : ["--bug", mutant.name]),
+    ...(hasStorm ? ["--storm"] : []),
+    ...(hasLibrary ? ["--library"] : []),
+  ];
+}
+
+async function requireMutant(name: string): Promise<Mutant> {
+  const mutant = MUTANTS.find((mutant) => mutant.name === name);
+  if (mutant !== undefined) return mutant;
+  const match = await suggestion(name, MUTANTS.map((mutant) => mutant.name));
+  throw new UsageError(`unknown bug ${name}${match || "; --bug list shows all"}`);
+}
+
+async function requireScenario(name: string): Promise<Scenario> {
+  const scenario = SCENARIOS.find((scenario) => scenario.name === name);
+  if (scenario === undefined) {
+    const match = await suggestion(name, SCENARIOS.map((scenario) => scenario.name));
+    throw new UsageError(`unknown scenario ${name}${match || "; --scenario list shows all"}`);
+  }
+  return scenario;
+}

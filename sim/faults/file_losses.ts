@@ -1,0 +1,59 @@
+/**
+ * Deletes some of a stopped node's files, as an operator might to free disk space.
+ *
+ * @module
+ */
+import type { SimDisk } from "../platform/mod.ts";
+import { LOCK_FILE_NAME, recoverLog, scanDirectory } from "../../src/storage/mod.ts";
+import type { Fault, LostFiles } from "./actions.ts";
+import { DATA_PATH } from "../host.ts";
+import { type DirectoriesWorld, recordSilentRollback } from "./directories.ts";
+
+const LOCK_PATH = `${DATA_PATH}/${LOCK_FILE_NAME}`;
+
+type FileLoss = Extract<Fault, { readonly kind: "fileLoss" }>;
+
+export function canLose(world: DirectoriesWorld, { node, files }: FileLoss): boolean {
+  return pathsToLose(world.host(node).disk, files).length > 0;
+}
+
+/** Empty if the disk has no such files. */
+function pathsToLose(disk: SimDisk, files: LostFiles): string[] {
+  if (disk.kindOf(LOCK_PATH) !== "file") return [];
+  const survey = scanDirectory(disk, DATA_PATH);
+  if (files === "snapshot") return survey.snapshots.map(({ path }) => path);
+  const segments = survey.segments.map(({ path }) => path);
+  const inner = segments.slice(1, -1);
+  return {
+    firstSegment: segments.slice(0, 1),
+    middleSegment: inner.slice(inner.length >>> 1).slice(0, 1),
+    lastSegment: segments.slice(-1),
+    allSegments: segments,
+  }[files];
+}
+
+/**
+ * Until it is reset after a snapshot install, the log looks like a complete older log with no sign of the
+ * snapshot.
+ */
+function reachesSnapshot(disk: SimDisk): boolean {
+  const { segments, snapshots } = scanDirectory(disk, DATA_PATH);
+  const position = snapshots.at(-1)?.header?.position;
+  return position !== undefined && recoverLog(disk, DATA_PATH, segments, position, true).end !== undefined;
+}
+
+/** Kills a node and durably deletes the files. */
+export function loseFiles(world: DirectoriesWorld, { node, files }: FileLoss): void {
+  const host = world.host(node);
+  const { disk } = host;
+  host.kill();
+  world.diskIntegrity.markDamaged(node);
+  if (files === "snapshot") {
+    if (reachesSnapshot(disk)) world.checker.onSnapshotLost(node);
+    else recordSilentRollback(world, node);
+  }
+  disk.withoutFaults(() => {
+    for (const path of pathsToLose(disk, files)) disk.remove(path);
+    disk.syncDirectory(DATA_PATH);
+  });
+}

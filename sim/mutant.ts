@@ -1,0 +1,84 @@
+/**
+ * A mutant is a deliberately injected bug that the simulator must detect. It replaces a Raft rule or hooks
+ * one of the node's interfaces, so production code contains no mutant logic.
+ *
+ * @module
+ */
+import type { ClientRequest, ClientResponse, Entry, PeerMessage } from "../packraft/mod.ts";
+import type { EventPlatform, RetryPolicy } from "../src/client/mod.ts";
+import type { Store } from "../src/kv/mod.ts";
+import type { ByteStream, LocalNode, Platform, Requester } from "../src/node/mod.ts";
+import type { NodeId, Persist, RaftView, Recovered, Rules } from "../src/raft/mod.ts";
+import type { Replica } from "../src/replica/mod.ts";
+import type { SimDisk } from "./platform/mod.ts";
+import type { WatchSession } from "../src/service/mod.ts";
+import type { SettingsOverride } from "./settings.ts";
+
+/** A simulated cluster runs the key-value store. */
+export type StoreReplica = Replica<Requester, Store>;
+
+/** Anything a mutant does not override behaves correctly. */
+export interface Mutant {
+  readonly name: string;
+  /** One-line description of the bug. */
+  readonly summary: string;
+  /** Where the bug was found: an ancestor of drafty, another system, a textbook. */
+  readonly origin: string;
+  /** Faulty replacements for Raft rules. */
+  readonly rules?: Partial<Rules>;
+  /** Called once per node and run, so hooks can keep state. */
+  readonly hooks?: (node: NodeId) => MutantHooks;
+  readonly client?: ClientHooks;
+  /** Whether fsync returns without making anything durable. */
+  readonly lyingSync?: boolean;
+  /** Whether staleness is measured with the election clock, which can stop, drift and jump. */
+  readonly hasOneClock?: boolean;
+  /** Whether a restarted node reuses the clock origin of its previous process. */
+  readonly reusesClockOrigin?: boolean;
+  /** A scenario that triggers the bug, if random seeds do not. */
+  readonly scenario?: string;
+  /** Overrides that make the bug more likely to trigger. */
+  readonly settings?: SettingsOverride;
+}
+
+export interface ClientHooks {
+  /** Replaces the client's retry policy. */
+  readonly Policy?: typeof RetryPolicy;
+  /** Wraps each client's platform. */
+  readonly platform?: (platform: EventPlatform) => EventPlatform;
+}
+
+export interface MutantHooks {
+  /** Modifies the node's disk before first use. */
+  readonly disk?: (disk: SimDisk) => void;
+  /** Wraps the platform of each of the node's processes. */
+  readonly platform?: (platform: Platform) => Platform;
+  /** Wraps each client connection. */
+  readonly clientStream?: (stream: ByteStream) => ByteStream;
+  /** Wraps the way in which the node's service reaches its replica. */
+  readonly localRequest?: (request: LocalNode["request"]) => LocalNode["request"];
+  /** Modifies each of the service's etcd watch streams. */
+  readonly watchSession?: (session: Pick<WatchSession<{ length: number }>, "take">) => void;
+  /** Creates a faulty state machine. */
+  readonly createStore?: () => Store;
+  /** Rewrites a batch before it is written. */
+  readonly persist?: (persist: Persist) => Persist;
+  /** Whether to report this batch as durable without an fsync. */
+  readonly skipsSync?: (persist: Persist) => boolean;
+  /** Rewrites entries read back from the log. */
+  readonly readBack?: (entries: readonly Entry[]) => readonly Entry[];
+  /** Rewrites the state recovered at startup. */
+  readonly recover?: (recovered: Recovered) => Recovered;
+  /** Runs right after each start. */
+  readonly afterStart?: (replica: StoreReplica, recovered: Recovered) => void;
+  /** Rewrites an outgoing message; undefined drops it. */
+  readonly send?: (message: PeerMessage, to: NodeId, view: RaftView) => PeerMessage | undefined;
+  /** Rewrites an incoming message; undefined drops it. */
+  readonly receive?: (message: PeerMessage, from: NodeId, view: RaftView) => PeerMessage | undefined;
+  /** Rewrites the sender's incarnation on an incoming message. */
+  readonly incarnationOf?: (incarnation: number, from: NodeId, view: RaftView) => number;
+  /** Serves a request locally, bypassing Raft; undefined falls through to normal handling. */
+  readonly serveLocally?: (request: ClientRequest, replica: StoreReplica) => ClientResponse | undefined;
+  /** Rewrites outgoing responses; undefined leaves them unchanged. */
+  readonly respond?: (responses: readonly ClientResponse[]) => readonly ClientResponse[] | undefined;
+}

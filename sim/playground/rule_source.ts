@@ -1,0 +1,37 @@
+/**
+ * Cuts a rule, and the line with which a mutant replaces it, out of the source files. These are embedded as text,
+ * because a build has only minified code.
+ *
+ * @module
+ */
+import RULES from "../../src/raft/rules.ts" with { type: "text" };
+import REPLICATION_MUTANTS from "../mutants/replication.ts" with { type: "text" };
+import SERVICE_MUTANTS from "../mutants/service.ts" with { type: "text" };
+import VOTE_MUTANTS from "../mutants/votes.ts" with { type: "text" };
+import type { RuleSource } from "./recording.ts";
+
+/** @throws Error unless the mutant replaces one rule, on one line */
+export function findRuleSource(mutant: string): RuleSource {
+  const [, replacement = "", name] = search(
+    REPLICATION_MUTANTS + SERVICE_MUTANTS + VOTE_MUTANTS,
+    `name: "${mutant}",[^]*?rules: \\{ ((\\w+): .*) \\},`,
+  );
+  // A rule and its comment extend from one blank line to the next.
+  const rule = search(RULES, `^(?:.+\\n)*  ${name}: (.*)(?:\\n.+)*`);
+  const helper = /^(\w+),$/.exec(rule[1] ?? "")?.[1];
+  const blocks = helper ? [rule, search(RULES, `^(?:.+\\n)*function ${helper}\\([^]*?^\\}`)] : [rule];
+  return {
+    path: "src/raft/rules.ts",
+    excerpts: blocks.map(({ 0: text, index }) => ({
+      firstLine: RULES.slice(0, index).split("\n").length,
+      lines: text.split("\n").map((line) => line.slice(text.search(/\S/))),
+    })),
+    replacement,
+  };
+}
+
+function search(source: string, pattern: string): RegExpExecArray {
+  const match = new RegExp(pattern, "m").exec(source);
+  if (match === null) throw new Error(`the embedded source has no match for /${pattern}/`);
+  return match;
+}

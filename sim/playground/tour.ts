@@ -1,0 +1,330 @@
+/**
+ * The sandbox and the guided tour. Every caption comes with the condition that makes it true.
+ *
+ * @module
+ */
+import { FIGURE_7_LOGS } from "../mod.ts";
+import { DELAY_MS, type Lesson, type LessonContext, SLOW_SYNC_MS } from "./context.ts";
+
+export const SANDBOX: Lesson = {
+  name: "sandbox",
+  title: "Sandbox",
+  nodes: 5,
+  run(c) {
+    c.clear();
+    c.advance(400);
+    c.explain(
+      "Raft keeps copies of data in agreement while nodes and links fail. These are real drafty nodes on a simulated network: once they have a leader, press “Isolate the leader”. New to Raft? Start with the tour.",
+      () => c.nodes.some((node) => c.isUp(node)),
+    );
+  },
+};
+
+const FIVE = [1, 2, 3, 4, 5];
+
+/** What node 1, as the leader, knows of a follower. */
+function progress(c: LessonContext, node: number) {
+  return c.view(1)?.progress?.get(node);
+}
+
+function whyRaft(c: LessonContext): void {
+  const allHave = (value: string) => [1, 2, 3].every((node) => c.x(node) === value);
+  c.prepare(2);
+  c.explain(
+    "Data on one server is out of reach when that server fails, so these three nodes each keep a copy: x=old. The problem is to keep the copies in agreement while nodes crash and messages get lost.",
+    () => allHave("old"),
+  );
+  c.startPut("x", "cat", { at: 1 });
+  c.advance(DELAY_MS / 2);
+  c.startPut("x", "dog", { at: 1 });
+  c.explain(
+    "Two writes are on their way: x=cat and x=dog. If one copy applied x=cat last and another x=dog, they would disagree from then on. Agreeing on one order, despite failures, is called consensus.",
+    () => allHave("old"),
+  );
+  c.explain(
+    "In Raft, one node is the leader. It numbers the writes in a log, which the others copy. The same writes in the same order give the same result: x=dog everywhere. But what if the leader fails?",
+    () => allHave("dog"),
+  );
+  c.crash(1);
+  c.until("node 2 leads", () => c.leader === 2);
+  const read = c.startGet("x", { at: 2 });
+  c.explain(
+    "The other two elected a new leader, and the client still reads x=dog. As long as a majority can communicate, the cluster acts like one server that does not fail. The next lessons show how.",
+    () => read.value === "dog",
+  );
+}
+
+function election(c: LessonContext): void {
+  c.advance(300);
+  c.explain(
+    "Every node starts as a follower. The ring around it is its election timer, set to a random length. Node 1 has the shortest.",
+    () => FIVE.every((node) => c.role(node) === "follower"),
+  );
+  c.explain(
+    "Node 1 timed out. It first checks whether the others would vote for it. This pre-vote changes no term, so a node that cannot win disrupts nothing.",
+    () => c.role(1) === "preCandidate" && c.term(1) === 0,
+  );
+  c.explain(
+    "A majority agreed. Node 1 becomes a candidate: it starts term 1, votes for itself and sends RequestVote. Click a message to see its fields, or to drop it.",
+    () => c.role(1) === "candidate" && c.term(1) === 1,
+  );
+  c.explain(
+    "Each node has one vote per term. It writes that vote to disk, resets its timer and replies.",
+    () => FIVE.every((node) => c.view(node)?.votedFor === 1),
+  );
+  c.explain(
+    "Three votes out of five are enough: node 1 is the leader. It appends a no-op entry and, as the first leader, the cluster's configuration.",
+    () => c.role(1) === "leader" && c.terms(1).length === 2,
+  );
+  c.advance(250);
+  c.explain(
+    "Heartbeats keep resetting the followers' timers, so there is no further election. Your turn: crash node 1 and press Play.",
+    () => FIVE.every((node) => c.view(node)?.leader === 1 && c.term(node) === 1),
+  );
+}
+
+function replication(c: LessonContext): void {
+  c.prepare(2);
+  c.crash(4, 5);
+  const index = c.terms(1).length + 1;
+  const write = c.startPut("x", "new", { at: 1 });
+  c.explain("Two of the five nodes are down. The client sends x=new to the leader.", () => c.leader === 1);
+  c.explain(
+    `The leader appends entry ${index} and sends it in AppendEntries. The cell is dashed because the entry is not committed.`,
+    () => c.terms(1).length === index && c.commitIndex(1) < index,
+  );
+  c.explain(
+    "Nodes 2 and 3 write the entry to disk and acknowledge it. Every state machine still has x=old.",
+    () => [1, 2, 3].every((node) => c.terms(node).length === index && c.x(node) === "old"),
+  );
+  c.explain(
+    `The leader's matchIndex for both, the line under their logs, reaches ${index}. Three copies are a majority, so it commits the entry, applies it and responds to the client.`,
+    () =>
+      [2, 3].every((node) => progress(c, node)?.matchIndex === index) && c.commitIndex(1) === index &&
+      c.x(1) === "new",
+  );
+  c.explain(
+    "The followers learn of the commit from leaderCommit in the next heartbeat, and apply the entry too. Next, nodes 4 and 5 restart.",
+    () => write.isDone && c.x(2) === "new" && c.x(3) === "new",
+  );
+  c.restart(4, 5);
+  c.explain(
+    "The leader retried until both had caught up. Your turn: crash three followers and put another value.",
+    () => FIVE.every((node) => c.x(node) === "new"),
+  );
+}
+
+function slowDisk(c: LessonContext): void {
+  c.prepare(2);
+  const index = c.terms(1).length + 1;
+  c.perform("slow-disk 3");
+  const first = c.startPut("x", "1", { at: 1 });
+  c.explain(
+    `A node acknowledges an entry only after an fsync, so that a power cut cannot erase it. On node 3, that now takes ${SLOW_SYNC_MS} ms. Entry ${index} is striped while it is not yet on disk.`,
+    () => c.terms(3).length === index && !c.isDurable(3) && c.isDurable(2),
+  );
+  c.explain(
+    "The client already has its response, because nodes 1 and 2 are a majority. One slow disk delays no write. Next, the disk of node 2 slows down too.",
+    () => first.isDone && !c.isDurable(3),
+  );
+  c.settle();
+  c.perform("slow-disk 2");
+  const second = c.startPut("x", "2", { at: 1 });
+  c.advance(SLOW_SYNC_MS);
+  c.explain(
+    `Both followers have entry ${
+      index + 1
+    }, and nextIndex (▲) has moved on. But matchIndex (the line) waits for their disks, and so does the client.`,
+    () =>
+      !second.isDone &&
+      [2, 3].every((node) =>
+        progress(c, node)?.matchIndex === index && progress(c, node)?.nextIndex === index + 2
+      ),
+  );
+  c.explain(
+    "The write took as long as the fastest majority. Heartbeats do not wait for the disk, so there was no election. Your turn: make only the leader's disk slow, and put a value.",
+    () => second.isDone && c.leader === 1 && c.term(1) === 1,
+  );
+}
+
+function retry(c: LessonContext): void {
+  c.prepare(2);
+  const index = c.terms(1).length + 1;
+  const write = c.startPut("x", "cat", { at: 1 });
+  c.explain(
+    `The leader has committed x=cat as entry ${index}. Its reply to the client is about to be dropped.`,
+    () => c.x(1) === "cat" && c.findMessage("Put reply") !== undefined,
+  );
+  c.advance(DELAY_MS / 2);
+  c.perform(`drop ${c.findMessage("Put reply")?.id}`);
+  const other = c.startPut("x", "dog", { at: 1 });
+  c.explain(
+    "The client cannot tell whether its request or the reply was lost, so it must retry. Meanwhile, another client has written x=dog.",
+    () => other.isDone && !write.isDone,
+  );
+  c.retry(write, { at: 1 });
+  c.explain(
+    `The leader appends the retry like any other write, so x=cat is in the log twice. Will entry ${
+      index + 2
+    } undo x=dog?`,
+    () => c.terms(1).length === index + 2,
+  );
+  c.explain(
+    `No, it is still x=dog. Every node recognized the retry and skipped it, and the client got the saved result of entry ${index}. Your turn: put a value, click a message and drop it.`,
+    () => write.isDone && [1, 2, 3].every((node) => c.hasCaughtUp(node) && c.x(node) === "dog"),
+  );
+}
+
+function splitVote(c: LessonContext): void {
+  for (const command of ["cut 1 3", "slow 1 4", "slow 2 3"]) c.perform(command);
+  c.advance(100);
+  for (const node of [1, 3]) c.perform(`timeout ${node}`);
+  const areBoth = (role: string) => c.role(1) === role && c.role(3) === role;
+  c.explain(
+    "Nodes 1 and 3 time out together and cannot reach each other. Each has one fast link and one slow one.",
+    () => areBoth("preCandidate"),
+  );
+  c.explain(
+    "A pre-vote is not binding, so both passed it. Now there are two candidates in term 1.",
+    () => areBoth("candidate") && c.term(3) === 1,
+  );
+  c.explain(
+    "Votes are first come, first served: node 2 votes for node 1, and node 4 for node 3.",
+    () => c.view(2)?.votedFor === 1 && c.view(4)?.votedFor === 3,
+  );
+  c.advance(8 * DELAY_MS);
+  c.explain(
+    "Each candidate has two votes and needs three, so term 1 has no leader. But their new timeouts differ. The links are about to recover.",
+    () => areBoth("candidate"),
+  );
+  c.heal();
+  c.explain(
+    "Node 1 timed out first and won term 2. Random timeouts make a second split vote unlikely.",
+    () => c.leader === 1 && c.term(1) === 2,
+  );
+}
+
+function partition(c: LessonContext): void {
+  c.prepare(4);
+  c.perform("partition 1 2");
+  const index = c.terms(1).length + 1;
+  const lost = c.startPut("x", "lost", { at: 1 });
+  c.explain(
+    "A partition leaves the leader with only node 2. The client, which can reach every node, sends it x=lost.",
+    () => c.role(1) === "leader",
+  );
+  c.advance(4 * DELAY_MS);
+  c.explain(
+    `Entry ${index} is on two of five nodes, so the leader cannot commit it and the client waits. On the other side, the timers are running out.`,
+    () => c.terms(2).length === index && c.commitIndex(1) < index && !lost.isDone,
+  );
+  c.explain(
+    "The majority elects node 4. There are two leaders, but in different terms, and only one of them can commit.",
+    () => c.role(1) === "leader" && c.role(4) === "leader" && c.term(4) > c.term(1),
+  );
+  const kept = c.startPut("x", "new", { at: 4 });
+  c.explain(
+    "Node 4 has committed x=new. Node 1 has stepped down for lack of a quorum. Watch its log when the partition heals.",
+    () => kept.isDone && c.role(1) !== "leader",
+  );
+  c.heal();
+  c.explain(
+    "Nodes 1 and 2 replaced x=lost with the new leader's entries. That is safe, because the write was never acknowledged.",
+    () => !lost.isDone && FIVE.every((node) => c.x(node) === "new" && c.terms(node)[index - 1] === c.term(4)),
+  );
+}
+
+function logRepair(c: LessonContext): void {
+  c.directories.writeLogs(FIGURE_7_LOGS, 7);
+  c.advance(400);
+  const matches = (node: number) => c.terms(node).join() === c.terms(1).join();
+  c.explain(
+    "These are the logs of Figure 7, after a series of crashes. Compared with node 1, the others lack entries, have extra ones, or both.",
+    () => c.nodes.filter(matches).length === 1,
+  );
+  c.explain(
+    "Node 1 wins term 8, although nodes 4 and 5 have newer logs and reject it. It starts every nextIndex (▲) at 11, so its AppendEntries names the preceding entry: index 10, term 6.",
+    () =>
+      progress(c, 2)?.nextIndex === 11 && c.role(1) === "leader" && c.term(1) === 8 &&
+      c.view(4)?.votedFor === 0 && c.view(5)?.votedFor === 0,
+  );
+  c.explain(
+    "Nodes 4 and 5 have that entry, so they replace what follows it. The others fail the consistency check, and the leader will retry further back.",
+    () => c.nodes.filter(matches).join() === "1,4,5",
+  );
+  c.explain(
+    "Each rejection moved that node's nextIndex (▲) back. It is only a guess, whereas matchIndex (the line) is what a node has confirmed. So far, only nodes 4 and 5 have confirmed anything.",
+    () =>
+      [2, 3, 6, 7].every((node) => (progress(c, node)?.nextIndex ?? 11) < 11) &&
+      c.nodes.filter((node) => progress(c, node)?.matchIndex).join() === "4,5",
+  );
+  c.explain(
+    "The leader found where each log agrees with its own and overwrote the rest. It never removed an entry from its own log.",
+    () => c.nodes.every((node) => matches(node) && c.hasCaughtUp(node)),
+  );
+}
+
+/** Also shows the bug that the figure warns of. One entry per request keeps the no-op apart from older entries. */
+export const FIGURE_8: Lesson = {
+  name: "figure-8",
+  title: "Figure 8",
+  section: "§5.4.2",
+  nodes: 5,
+  settings: { maxAppendBytes: 1, maxInflightAppends: 1 },
+  run(c, hasBug) {
+    c.prepare(5);
+    const index = c.terms(1).length + 1;
+    const termAt = (node: number) => c.terms(node)[index - 1];
+    c.perform("partition 1 2");
+    c.startPut("x", "new", { at: 1 });
+    c.explain(
+      `Is an entry safe once a majority has it? (a) Node 1 has replicated entry ${index} only to node 2, and is about to crash.`,
+      () => termAt(2) === 1 && termAt(3) === undefined,
+    );
+    c.crash(1);
+    c.until("node 5 leads", () => c.role(5) === "leader");
+    c.perform("partition 5");
+    c.explain(
+      `(b) Nodes 3 and 4 elect node 5. It appends a different entry ${index}, in term 2, and will crash without replicating it.`,
+      () => termAt(5) === 2,
+    );
+    c.crash(5);
+    c.restart(1);
+    c.campaign(1);
+    c.explain(
+      `(c) Node 1 leads again and has copied its old entry ${index} to a majority. ` +
+        (hasBug
+          ? "With the bug, it commits the entry and applies x=new."
+          : "It does not commit it, because no entry of its current term is on a majority yet."),
+      () => progress(c, 3)?.matchIndex === index && c.x(1) === (hasBug ? "new" : "old"),
+    );
+    c.perform("partition 1");
+    c.restart(5);
+    c.campaign(5);
+    c.explain(
+      "(d) Node 1 is cut off and node 5 returns. Its last entry is from term 2, which beats term 1, so nodes 3 and 4 elect it.",
+      () => c.role(5) === "leader" && c.terms(3).at(-1) === 1,
+    );
+    c.explain(
+      `Node 5 has overwritten entry ${index}, although a majority had it. ` +
+        (hasBug
+          ? "A committed entry is lost: node 1 has x=new and all others have x=old."
+          : "No node had applied it. This is why a leader counts replicas only for entries of its own term."),
+      () =>
+        [2, 3, 4].every((node) => termAt(node) === 2 && c.hasCaughtUp(node) && c.x(node) === "old") &&
+        c.x(1) === (hasBug ? "new" : "old"),
+    );
+  },
+};
+
+export const TOUR: readonly Lesson[] = [
+  { name: "why-raft", title: "Why Raft?", section: "§2", nodes: 3, run: whyRaft },
+  { name: "election", title: "Election", section: "§5.2", nodes: 5, run: election },
+  { name: "replication", title: "Replication", section: "§5.3", nodes: 5, run: replication },
+  { name: "slow-disk", title: "Slow disk", section: "§5.3", nodes: 3, run: slowDisk },
+  { name: "split-vote", title: "Split vote", section: "§5.2", nodes: 4, run: splitVote },
+  { name: "partition", title: "Partition", section: "§5.1 to §5.3", nodes: 5, run: partition },
+  { name: "log-repair", title: "Log repair", section: "§5.3", nodes: 7, run: logRepair },
+  FIGURE_8,
+  { name: "retry", title: "Retry", section: "§8", nodes: 3, run: retry },
+];

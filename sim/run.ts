@@ -1,0 +1,319 @@
+/**
+ * One simulation run: a safety phase with faults, a liveness phase in which a healed majority (the core) must
+ * serve requests and converge while the other nodes stay down, and a final linearizability check.
+ *
+ * @module
+ */
+import type { NodeId } from "../src/raft/mod.ts";
+import { type Action, generatePlan } from "./faults/actions.ts";
+import type { InvariantName } from "./checkers/invariants.ts";
+import { checkLinearizability, describeViolation } from "./linearizability/linearizability.ts";
+import { isMajority } from "./faults/membership.ts";
+import type { Mutant } from "./mutant.ts";
+import { collectLogs, type NodeLog } from "./report/node_logs.ts";
+import { Random } from "./platform/mod.ts";
+import { generateSettings, type Settings, type SettingsOverride } from "./settings.ts";
+import type { TraceLine } from "./report/trace.ts";
+import { Violation } from "./checkers/violation.ts";
+import { EtcdClient } from "./etcd/client.ts";
+import type { VirtualClientPlatform } from "./workload/library_platform.ts";
+import { World, type WorldOptions } from "./world.ts";
+
+/** Time allowed for a healed majority to serve a write and converge. */
+const LIVENESS_LIMIT_MS = 60_000;
+const LIVENESS_STEP_MS = 200;
+/** Lower ids belong to the other workloads. */
+const FIRST_ETCD_CLIENT = 201;
+
+/** A client that uses promises. It makes progress only in `advanceAsync`. */
+interface AsyncClient {
+  readonly platform: VirtualClientPlatform;
+  readonly counts: { readonly ok: number; readonly unknown: number; readonly retries?: number };
+}
+
+export interface RunOptions extends Pick<WorldOptions, "onCreate"> {
+  readonly seed: number;
+  /** Overrides for the settings generated from the seed. */
+  readonly override?: SettingsOverride;
+  /** Replaces the fault plan generated from the seed. */
+  readonly plan?: readonly Action[];
+  readonly mutant?: Mutant;
+  readonly recordTrace?: boolean;
+}
+
+export interface Failure {
+  readonly invariant: InvariantName;
+  readonly detail: string;
+  readonly atMs: number;
+}
+
+export interface RunResult {
+  readonly seed: number;
+  readonly settings: Settings;
+  readonly plan: readonly Action[];
+  readonly failure: Failure | undefined;
+  readonly traceHash: string;
+  /** Empty unless recorded. */
+  readonly lines: readonly TraceLine[];
+  /** Each node's final log. Empty unless recorded. */
+  readonly logs: readonly NodeLog[];
+  readonly simulatedMs: number;
+  readonly events: number;
+  readonly faults: Readonly<Record<string, number>>;
+  readonly operations: { readonly ok: number; readonly unknown: number; readonly retries: number };
+}
+
+/** Runs one seed deterministically. */
+export async function runSeed(options: RunOptions): Promise<RunResult> {
+  const { seed } = options;
+  const { world, plan } = prepareRun(options);
+  const etcdClients = Array.from(
+    { length: world.settings.etcdClients },
+    (_, i) => new EtcdClient(FIRST_ETCD_CLIENT + i, seed, world),
+  );
+  let failure: Failure | undefined;
+  try {
+    await safetyPhase(world, etcdClients);
+    livenessPhase(world, new Random(seed, "liveness"));
+    const areClientsDone = () => etcdClients.every(({ isDone }) => isDone);
+    if (!await advanceAsync(world, etcdClients, LIVENESS_LIMIT_MS, areClientsDone)) {
+      throw new Violation("availability", `an etcd client did not catch up within ${LIVENESS_LIMIT_MS} ms`);
+    }
+    checkOperations(world);
+  } catch (error) {
+    failure = toFailure(error, world);
+  }
+  return buildResult(world, seed, plan, failure, etcdClients);
+}
+
+/** Like `World.advanceUntil`, but drains microtasks after each event that reaches one of `clients` or a service. */
+export async function advanceAsync(
+  world: World,
+  clients: readonly AsyncClient[],
+  forMs: number,
+  isReached = () => false,
+): Promise<boolean> {
+  const untilMs = world.queue.nowMs + forMs;
+  do {
+    for (const { platform } of clients) if (platform.hasPendingEvents) await platform.settle();
+    for (const { service } of world.hosts) {
+      if (service?.platform.hasPendingEvents) await service.platform.settle();
+    }
+  } while (!isReached() && world.step(untilMs));
+  return isReached();
+}
+
+/** Creates the world for a seed and schedules its faults. */
+export function prepareRun(options: RunOptions): { world: World; plan: readonly Action[] } {
+  const { seed, mutant } = options;
+  // The etcd workload would only slow down the search for a bug that does not need it.
+  const mutantSettings = mutant && { etcdClients: 0, ...mutant.settings };
+  const settings = generateSettings(seed, { ...mutantSettings, ...options.override });
+  const plan = options.plan ?? generatePlan(seed, settings);
+  const world = new World({
+    seed,
+    settings,
+    ...(mutant === undefined ? {} : { mutant }),
+    recordTrace: options.recordTrace ?? false,
+    onCreate(world) {
+      world.checker.etcd.isEnabled = settings.etcdClients > 0;
+      options.onCreate?.(world);
+    },
+  });
+  for (const { atMs, fault } of plan) {
+    // Faults that outlast the safety phase are cleared when the core is healed.
+    if (atMs < settings.safetyMs) world.queue.at(atMs, () => world.apply(fault));
+  }
+  return { world, plan };
+}
+
+export function buildResult(
+  world: World,
+  seed: number,
+  plan: readonly Action[],
+  failure: Failure | undefined,
+  asyncClients: readonly AsyncClient[],
+): RunResult {
+  return {
+    seed,
+    settings: world.settings,
+    plan,
+    failure,
+    traceHash: world.trace.hash,
+    lines: world.trace.lines,
+    logs: world.trace.isRecording ? collectLogs(world) : [],
+    simulatedMs: world.queue.nowMs,
+    events: world.events,
+    faults: countFaults(world),
+    operations: countOperations(world, asyncClients),
+  };
+}
+
+/** Runs `phases` and catches the first violation. */
+export function catchFailure(world: World, phases: () => void): Failure | undefined {
+  try {
+    phases();
+    return undefined;
+  } catch (error) {
+    return toFailure(error, world);
+  }
+}
+
+/** Rethrows any error that is not a violation. */
+export function toFailure(error: unknown, world: World): Failure {
+  if (!(error instanceof Violation)) throw error;
+  return { invariant: error.invariant, detail: error.message, atMs: world.queue.nowMs };
+}
+
+async function safetyPhase(world: World, etcdClients: readonly EtcdClient[]): Promise<void> {
+  for (let i = 0; i < world.settings.clients; i++) world.addClient({ hasTcp: i % 2 === 1 }).start();
+  for (let i = 0; i < world.settings.storeClients; i++) world.addStoreClient().start();
+  for (const client of etcdClients) client.start();
+  await advanceAsync(world, etcdClients, world.settings.safetyMs);
+  for (const client of etcdClients) client.isStopping = true;
+  for (const client of [...world.clients, ...world.storeClients]) client.stop();
+}
+
+/** Heals a majority and requires it to serve requests and converge. */
+export function livenessPhase(world: World, random: Random): void {
+  const core = chooseCore(world, random);
+  world.healCore(core);
+  const probe = world.addClient();
+  let isServed = false;
+  // A full store rejects puts, but must still commit deletes.
+  const operation = world.settings.quotaBytes === undefined ? "put" : "delete";
+  const write = () =>
+    probe[operation]("probe", (outcome) => {
+      if (outcome === "unknown") write();
+      else isServed = true;
+    });
+  write();
+  let startMs = world.queue.nowMs;
+  while (!world.advanceUntil(() => isServed, LIVENESS_LIMIT_MS)) {
+    startMs = world.queue.nowMs;
+    if (world.membership.maybeMoveBack() || world.membership.maybeStartRemoved()) continue;
+    throw new Violation(
+      "availability",
+      `nodes ${core.join(", ")} served no write within ${LIVENESS_LIMIT_MS} ms`,
+    );
+  }
+  while (!isConverged(world, core)) {
+    if (world.queue.nowMs - startMs > LIVENESS_LIMIT_MS) {
+      throw new Violation(
+        "convergence",
+        `nodes ${core.join(", ")} did not converge within ${LIVENESS_LIMIT_MS} ms`,
+      );
+    }
+    world.advance(LIVENESS_STEP_MS);
+  }
+  // Check before time advances: a delayed write could otherwise be in the middle of replication.
+  checkDurability(world, core);
+  readAll(world);
+}
+
+/**
+ * Chooses the nodes to heal: either all members (a moved cluster needs them all), or an intact majority of
+ * every configuration possibly in use, plus some damaged nodes that must rejoin through that majority.
+ */
+function chooseCore(world: World, random: Random): NodeId[] {
+  const configurations = world.activeConfigurations();
+  const members = world.nodes.filter((node) =>
+    configurations.some((one) => one.members.some(({ id }) => id === node))
+  );
+  // A pending membership change may need any member.
+  const healsAll = random.chance(0.3) || world.membership.isChanging;
+  const isEnough = (nodes: readonly NodeId[]) => isMajority(nodes, configurations);
+  // This applies even before the first commit: a node cannot distinguish a new disk from a wiped one.
+  const intact = world.diskIntegrity.intact.filter((node) => !world.diskIntegrity.needsRejoin(node));
+  // Copied files may not record that a removal is committed, in which case the removed node must respond too.
+  if (!isEnough(intact)) {
+    return world.nodes.filter((node) => members.includes(node) || world.host(node).isUp);
+  }
+  if (healsAll) return members;
+  let core = intact.filter((node) => members.includes(node) && node !== world.membership.moving);
+  for (const node of random.shuffled(core)) {
+    const without = core.filter((other) => other !== node);
+    if (isEnough(without) && random.chance(0.7)) core = without;
+  }
+  if (!isEnough(core)) return members;
+  const damaged = members.filter((node) => !intact.includes(node) && random.chance(0.5));
+  return [...core, ...damaged].sort((a, b) => a - b);
+}
+
+/** Core nodes that are still members, since a pending change may have removed some. */
+function membersAmong(world: World, core: readonly NodeId[]): NodeId[] {
+  const [committed] = world.checker.activeConfigurations();
+  return core.filter((node) => committed?.members.some(({ id }) => id === node));
+}
+
+function isConverged(world: World, core: readonly NodeId[]): boolean {
+  const views = membersAmong(world, core).map((node) => world.host(node).view());
+  const first = views[0];
+  return first !== undefined && world.clients.every((client) => client.isIdle) &&
+    world.storeClients.every((client) => client.isUpToDate) &&
+    views.every((view) =>
+      view?.lastApplied === first.lastLogIndex && view.lastLogIndex === first.lastLogIndex
+    ) &&
+    new Set(membersAmong(world, core).map((node) => world.host(node).replica?.store.digest)).size === 1;
+}
+
+/** Adds the final value of every key to the history. */
+function readAll(world: World): void {
+  const reader = world.addClient();
+  let left = 0;
+  for (let i = 0; i < world.settings.keys; i++) {
+    left++;
+    reader.get(`k${i}`, () => left--);
+  }
+  if (!world.advanceUntil(() => left === 0, LIVENESS_LIMIT_MS)) {
+    throw new Violation("availability", `reads did not complete within ${LIVENESS_LIMIT_MS} ms`);
+  }
+}
+
+/** Every applied entry, and so every acknowledged write, must be in each core node's log or snapshot. */
+function checkDurability(world: World, core: readonly NodeId[]): void {
+  for (const node of membersAmong(world, core)) {
+    const view = world.host(node).view();
+    // The checker verifies snapshots when they are restored or installed.
+    for (let index = (view?.snapshot.index ?? 0) + 1; index <= world.checker.committedUpTo; index++) {
+      const applied = world.checker.appliedAt(index);
+      if (applied === undefined || view?.log.termAt(index) === applied.term) continue;
+      throw new Violation(
+        "durability",
+        `node ${node} lacks entry ${index} of term ${applied.term}, which was applied`,
+      );
+    }
+  }
+}
+
+/** Throws unless the client history is linearizable. */
+export function checkOperations(world: World): void {
+  const verdict = checkLinearizability(world.history.operations());
+  if (verdict.outcome === "linearizable") return;
+  throw new Violation("linearizability", describeViolation(verdict));
+}
+
+export function countFaults(world: World): Record<string, number> {
+  const counts: Record<string, number> = { ...world.faultCounts };
+  const { lost, duplicated, straggled, cut, clogged } = world.network.counts;
+  Object.assign(counts, { lost, duplicated, straggled, cutOff: cut, clogged });
+  for (const host of world.hosts) {
+    for (const [name, count] of Object.entries(host.disk.counts)) {
+      counts[`disk ${name}`] = (counts[`disk ${name}`] ?? 0) + count;
+    }
+  }
+  return counts;
+}
+
+export function countOperations(
+  world: World,
+  asyncClients: readonly AsyncClient[] = [],
+): RunResult["operations"] {
+  const sum = { ok: 0, unknown: 0, retries: 0 };
+  for (const { counts } of [...world.clients, ...asyncClients]) {
+    sum.ok += counts.ok;
+    sum.unknown += counts.unknown;
+    sum.retries += counts.retries ?? 0;
+  }
+  return sum;
+}

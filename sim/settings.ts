@@ -1,0 +1,244 @@
+/**
+ * The settings of a run: cluster size, workload and fault rates. Generated from the seed unless overridden.
+ *
+ * @module
+ */
+import { type NetworkConditions, Random } from "./platform/mod.ts";
+
+/** Cluster-wide occurrences of each fault per simulated minute. */
+export interface FaultRates {
+  readonly partition: number;
+  readonly oneWay: number;
+  readonly clog: number;
+  readonly kill: number;
+  readonly powerCut: number;
+  /** Power is cut in the middle of a disk operation. */
+  readonly cutInOperation: number;
+  readonly pause: number;
+  readonly clockStep: number;
+  readonly clockDrift: number;
+  readonly diskStall: number;
+  readonly diskError: number;
+  /** Some fsyncs fail for a while. */
+  readonly syncErrors: number;
+  readonly diskFull: number;
+  readonly bitFlip: number;
+  readonly wipe: number;
+  readonly addMember: number;
+  readonly removeMember: number;
+  /** A member changes its address. */
+  readonly moveMember: number;
+  readonly transfer: number;
+  /** A data directory is restored from a backup. */
+  readonly restore: number;
+  /** A node starts with another directory for a while. */
+  readonly otherDirectory: number;
+  readonly moveCluster: number;
+  /** A one-time flag is left in the unit file. */
+  readonly flagLeft: number;
+  /** A node of another cluster takes over a member's address. */
+  readonly impostor: number;
+  /** A node starts with another node's directory. */
+  readonly wrongDirectory: number;
+  /** The console command `new-state`. */
+  readonly newState: number;
+  /** A node is stopped cleanly, as by SIGTERM. */
+  readonly stop: number;
+  /** Status requests, which must be harmless in every node state. */
+  readonly inquiry: number;
+  /** A slow state machine, so committed entries queue up over many event loop iterations. */
+  readonly slowApply: number;
+}
+
+export interface Settings {
+  /** Number of initial members. */
+  readonly nodes: number;
+  /** Number of additional hosts that can become members. */
+  readonly spares: number;
+  readonly heartbeatMs: number;
+  readonly electionTimeoutMs: { readonly min: number; readonly max: number };
+  readonly clients: number;
+  /** Number of clients that use transactions, ranges, leases and watches. */
+  readonly storeClients: number;
+  /** Number of clients that run the etcd workload. Its model does not support `quotaBytes`. */
+  readonly etcdClients: number;
+  readonly keys: number;
+  /** Mean pause between a client's operations. */
+  readonly thinkMs: number;
+  /** Maximum concurrent operations per client. */
+  readonly inFlight: number;
+  /** Duration of the safety phase. */
+  readonly safetyMs: number;
+  readonly network: NetworkConditions;
+  readonly faults: FaultRates;
+  /** Fraction of `bitFlip` faults that delete files instead. */
+  readonly fileLossRatio: number;
+  /** Probability that a new leader is isolated right after its election or first commit. */
+  readonly leaderIsolation: number;
+  /** Whether peers authenticate with certificates. */
+  readonly hasTls: boolean;
+  /** How long nodes keep a connection after its last message. */
+  readonly lingerMs: number;
+  /** Small windows and batches, so that runs reach the limits. */
+  readonly maxAppendBytes: number;
+  readonly maxInflightAppends: number;
+  readonly maxBatchCommands: number;
+  /** How long each key of a long command takes. Nodes multiply it by 1 to 3, so their slices differ. */
+  readonly applyStepMs: number;
+  readonly shortWrite: number;
+  /** How long an fsync takes. The longer, the more faults find one in flight. */
+  readonly syncMs: number;
+  /** Small segments and frequent snapshots. */
+  readonly segmentBytes: number;
+  readonly snapshotAfterBytes: number;
+  readonly snapshotChunkBytes: number;
+  readonly keptLogBytes: number;
+  /** How much of the log stays in memory; the rest is read from the disk. */
+  readonly loadedLogBytes: number;
+  /** If false, nodes start with empty directories and run the bootstrap protocol. */
+  readonly isBootstrapped: boolean;
+  /** The size of each node's watch buffer. By default, it never fills. */
+  readonly changeLogBytes?: number;
+  /** The storage quotas of nodes 1, 2 and so on. By default there are none. */
+  readonly quotaBytes?: readonly number[];
+}
+
+export type SettingsOverride = {
+  readonly [Name in keyof Settings]?: Settings[Name] | Partial<Settings[Name]>;
+};
+
+/** The duration of an fsync on a fast disk. */
+export const SYNC_MS = 0.3;
+
+export const NO_FAULTS: FaultRates = {
+  partition: 0,
+  oneWay: 0,
+  clog: 0,
+  kill: 0,
+  powerCut: 0,
+  cutInOperation: 0,
+  pause: 0,
+  clockStep: 0,
+  clockDrift: 0,
+  diskStall: 0,
+  diskError: 0,
+  syncErrors: 0,
+  diskFull: 0,
+  bitFlip: 0,
+  wipe: 0,
+  addMember: 0,
+  removeMember: 0,
+  moveMember: 0,
+  transfer: 0,
+  restore: 0,
+  otherDirectory: 0,
+  moveCluster: 0,
+  flagLeft: 0,
+  impostor: 0,
+  wrongDirectory: 0,
+  newState: 0,
+  stop: 0,
+  inquiry: 0,
+  slowApply: 0,
+};
+
+export function generateSettings(seed: number, override: SettingsOverride = {}): Settings {
+  const random = new Random(seed, "settings");
+  /** Skewed toward zero, because a run in which everything fails makes no progress. */
+  const randomRate = (max: number) => random.chance(0.4) ? 0 : max * random.next() ** 3;
+  const heartbeatMs = random.pick([50, 100, 200]);
+  const generated: Omit<Settings, "spares" | "storeClients"> = {
+    nodes: random.pick([3, 3, 5]),
+    heartbeatMs,
+    electionTimeoutMs: { min: heartbeatMs * 6, max: heartbeatMs * 12 },
+    clients: 2 + random.below(4),
+    keys: 1 + random.below(5),
+    thinkMs: random.between(100, 1_500),
+    inFlight: random.pick([1, 1, 3]),
+    safetyMs: random.between(15_000, 60_000),
+    network: {
+      minDelayMs: 0.2,
+      meanDelayMs: random.between(0.2, 3) * random.pick([1, 1, 10]),
+      loss: randomRate(0.3),
+      duplicate: randomRate(0.5),
+      replayUpToMs: random.pick([5, 500, 5_000]),
+      straggle: randomRate(0.3),
+      straggleUpToMs: random.pick([20, 500, 3_000]),
+    },
+    faults: {
+      ...NO_FAULTS,
+      partition: randomRate(20),
+      oneWay: randomRate(20),
+      clog: randomRate(15),
+      kill: randomRate(20),
+      powerCut: randomRate(20),
+      cutInOperation: randomRate(20),
+      pause: randomRate(15),
+      clockStep: randomRate(10),
+      clockDrift: randomRate(10),
+      diskStall: randomRate(15),
+      diskError: randomRate(6),
+      diskFull: randomRate(4),
+      bitFlip: randomRate(3),
+      wipe: randomRate(2),
+      slowApply: new Random(seed, "slow").pick([0, 0, 0, 10, 60]),
+      syncErrors: new Random(seed, "fsync errors").pick([0, 0, 3, 10]),
+    },
+    fileLossRatio: 0.5,
+    // Separate random streams, so the seed's other settings are unaffected.
+    etcdClients: new Random(seed, "etcd").pick([0, 0, 0, 2]),
+    hasTls: new Random(seed, "tls").chance(0.3),
+    leaderIsolation: new Random(seed, "ambushes").pick([0, 0, 0, 0, 0, 0, 0.5, 0.9]),
+    loadedLogBytes: new Random(seed, "loaded").pick([0, 1_000, 1_000_000]),
+    maxBatchCommands: new Random(seed, "at once").pick([1, 3, 512, 512]),
+    applyStepMs: new Random(seed, "slices").pick([0, 0, 3, 10]),
+    syncMs: new Random(seed, "fsync").pick([SYNC_MS, SYNC_MS, 5, 50]),
+    lingerMs: random.chance(0.05) ? 0 : 10_000,
+    maxAppendBytes: random.pick([64, 1_000, 1_000_000]),
+    maxInflightAppends: random.pick([1, 4, 64]),
+    shortWrite: randomRate(0.2),
+    segmentBytes: random.pick([1_024, 8_192, 65_536]),
+    snapshotAfterBytes: random.pick([500, 4_000, 30_000]),
+    snapshotChunkBytes: random.pick([50, 500, 100_000]),
+    keptLogBytes: random.pick([0, 1_000, 100_000]),
+    isBootstrapped: random.chance(0.7),
+  };
+  const spares = random.pick([0, 1, 2]);
+  const churn = random.chance(0.5) ? 1 : 0;
+  const members = {
+    addMember: churn * random.between(2, 20),
+    removeMember: churn * random.between(1, 15),
+    moveMember: churn * randomRate(5),
+    transfer: randomRate(15),
+  };
+  const restored = random.chance(0.5) ? 1 : 0;
+  const directories = {
+    restore: restored * random.between(1, 10),
+    otherDirectory: restored * randomRate(8),
+    moveCluster: restored * randomRate(4),
+    flagLeft: restored * randomRate(6),
+    impostor: restored * randomRate(6),
+    wrongDirectory: restored * randomRate(6),
+  };
+  const newState = random.chance(0.3) ? random.between(1, 30) : 0;
+  const storeClients = random.pick([0, 0, 1, 3]);
+  const operator = { newState, stop: randomRate(20), inquiry: randomRate(60) };
+  return mergeSettings(
+    {
+      ...generated,
+      spares,
+      storeClients,
+      faults: { ...generated.faults, ...members, ...directories, ...operator },
+    },
+    override,
+  );
+}
+
+function mergeSettings(settings: Settings, override: SettingsOverride): Settings {
+  const result: Record<string, unknown> = { ...settings };
+  for (const [name, value] of Object.entries(override)) {
+    const old = result[name];
+    result[name] = typeof value === "object" && typeof old === "object" ? { ...old, ...value } : value;
+  }
+  return result as unknown as Settings;
+}

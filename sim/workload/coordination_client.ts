@@ -1,0 +1,318 @@
+/**
+ * A simulated application that uses the public client's watches, leases and locks. Its process is paused, killed and
+ * cut off from nodes.
+ *
+ * @module
+ */
+import { NO_REVISIONS } from "../../packraft/mod.ts";
+import {
+  type Client,
+  ClientError,
+  CompactedError,
+  createClient,
+  type Lease,
+  type Lock,
+  parsePoint,
+  pause,
+  ProtocolError,
+  RequestError,
+} from "../../src/client/mod.ts";
+import { Random, type Stream } from "../platform/mod.ts";
+import { WatchChecker } from "../checkers/store_checker.ts";
+import { Violation } from "../checkers/violation.ts";
+import type { World } from "../world.ts";
+import { VirtualClientPlatform } from "./library_platform.ts";
+
+const CLOSED_PORT = 0;
+const LOCK = "lock";
+/** Disjoint from the keys of the other workloads. */
+const PREFIX = "w";
+const PREFIX_HEX = new TextEncoder().encode(PREFIX).toHex();
+const KEY_COUNT = 4;
+const TTL_MS = { min: 1_000, max: 4_000 };
+const MAX_THINK_MS = 2_000;
+const MAX_FAULT_INTERVAL_MS = 12_000;
+const CONFIGURATION_POLL_MS = 500;
+/** Longer than any TTL. */
+const MAX_FAULT_MS = 5_000;
+/** Longer than a virtual timer can be late. */
+const SIGNAL_DELAY_MS = 50;
+
+export class CoordinationClient {
+  readonly counts = { ok: 0, unknown: 0 };
+  /** That of the current process. */
+  platform: VirtualClientPlatform;
+  readonly #id: number;
+  readonly #world: World;
+  readonly #random: Random;
+  /** The connection settings that the current process started with, as JSON. */
+  #configuration = "";
+  #isStopping = false;
+  #offlineUntilMs = 0;
+  readonly #streams: Stream[] = [];
+  /** What must still succeed after the faults have ended. */
+  readonly #goals = new Set(["acquire the lock", "keep a lease beyond its TTL"]);
+  #watchChecker: WatchChecker | undefined;
+  /** Survives restarts, as if the application had persisted it. */
+  #resumeAfter: string | undefined;
+
+  constructor(id: number, seed: number, world: World) {
+    this.#id = id;
+    this.#world = world;
+    this.#random = new Random(seed, `coordination client ${id}`);
+    this.platform = this.#createPlatform();
+  }
+
+  start(): void {
+    this.#followConfiguration();
+    this.#scheduleFault();
+  }
+
+  /** Ends this client's faults. It keeps working until it has no `unmetGoal`. */
+  stop(): void {
+    this.#isStopping = true;
+  }
+
+  get unmetGoal(): string | undefined {
+    const [goal] = this.#goals;
+    return goal ?? (this.#watchChecker?.isUpToDate ? undefined : "receive all watch events");
+  }
+
+  // ------------------------------------------------------------------------------------------ process
+
+  #createPlatform(): VirtualClientPlatform {
+    const { queue, streams } = this.#world;
+    const connect: typeof streams.connect = (process, port, { onConnect, onError }) =>
+      streams.connect(process, queue.nowMs < this.#offlineUntilMs ? CLOSED_PORT : port, {
+        onConnect: (stream) => {
+          this.#streams.push(stream as Stream);
+          onConnect(stream);
+        },
+        onError,
+      });
+    return new VirtualClientPlatform(
+      this.#world.process(`client ${this.#id}`, { connect, random: this.#random }),
+    );
+  }
+
+  /** Restarts the process once the cluster has a uid, and when a node has moved. */
+  #followConfiguration(): void {
+    if (this.#configuration !== JSON.stringify(this.#world.clientConfiguration())) this.#restart();
+    this.#world.queue.after(CONFIGURATION_POLL_MS, () => this.#followConfiguration());
+  }
+
+  #scheduleFault(): void {
+    this.#world.queue.after(this.#random.next() * MAX_FAULT_INTERVAL_MS, () => {
+      if (this.#isStopping) return;
+      this.#injectFault();
+      this.#scheduleFault();
+    });
+  }
+
+  #injectFault(): void {
+    const { network, queue, nodes } = this.#world;
+    const forMs = this.#random.below(MAX_FAULT_MS);
+    const roll = this.#random.next();
+    if (roll < 0.2) return this.#restart();
+    if (roll < 0.5) {
+      this.#log(`goes offline for ${forMs} ms`);
+      this.#offlineUntilMs = queue.nowMs + forMs;
+      for (const stream of this.#streams.splice(0)) {
+        stream.process.handle(() => stream.fail(new Error("offline")));
+      }
+      return;
+    }
+    if (roll < 0.85) {
+      this.#log(`pauses for ${forMs} ms`);
+      return this.platform.process.pause(forMs);
+    }
+    // All clients share host 0. Without the leader's responses, they have their connections forwarded.
+    const node = this.#world.leader() || this.#random.pick(nodes);
+    this.#log(`receives nothing from node ${node} for ${forMs} ms`);
+    network.clog(node, 0, queue.nowMs + forMs);
+  }
+
+  /** The promises of the killed process never settle. */
+  #restart(): void {
+    this.platform.process.kill();
+    this.platform = this.#createPlatform();
+    const configuration = this.#world.clientConfiguration();
+    this.#configuration = JSON.stringify(configuration);
+    // Without the uid, a node of another cluster could serve the watch.
+    if (configuration.clusterUid === "") return;
+    this.#log("starts a new process");
+    const client = createClient({
+      servers: this.#random.shuffled(configuration.servers),
+      cluster: { uid: configuration.clusterUid },
+      clientId: this.platform.process.randomBytes(16),
+      readFrom: this.#random.pick(["leader", "any"] as const),
+      timeoutMs: 4_000,
+      attemptTimeoutMs: 400,
+      platform: this.platform,
+    });
+    const tasks = [this.#lock, this.#lease, this.#write, this.#watch];
+    if (this.#random.chance(0.3)) tasks.push(this.#observe);
+    // Only an event can end the run.
+    Promise.all(tasks.map((task) => this.#repeat(() => task.call(this, client)))).catch((error) =>
+      this.#world.queue.after(0, () => {
+        throw error instanceof Violation
+          ? error
+          : new Violation("no-crash", `client ${this.#id} failed with ${error}`);
+      })
+    );
+  }
+
+  async #repeat(task: () => Promise<void>): Promise<void> {
+    for (;;) {
+      await this.#think();
+      await task().catch((error) => {
+        if (
+          !(error instanceof ClientError) || error instanceof ProtocolError || error instanceof RequestError
+        ) throw error;
+        this.counts.unknown++;
+      });
+    }
+  }
+
+  #think(): Promise<void> {
+    return pause(this.platform, this.#random.next() * MAX_THINK_MS);
+  }
+
+  #log(text: string): void {
+    this.#world.trace.log(this.#world.queue.nowMs, () => `client ${this.#id} ${text}`, "client");
+  }
+
+  // --------------------------------------------------------------------------------- leases and locks
+
+  async #lock(client: Client): Promise<void> {
+    if (!this.#goals.has("acquire the lock")) return;
+    const ttlMs = this.#randomTtlMs();
+    const work = async (lock: Lock) => {
+      this.#log(`acquires the lock with fencing token ${lock.fencingToken}`);
+      if (this.#isStopping) this.#goals.delete("acquire the lock");
+      await this.#hold(lock, this.#isStopping ? 0 : this.#random.next() * ttlMs);
+    };
+    if (this.#random.chance(0.2)) return await client.elect(LOCK, work, { ttlMs });
+    await using lock = this.#random.chance(0.3)
+      ? await client.tryLock(LOCK, { ttlMs })
+      : await client.lock(LOCK, {
+        ttlMs,
+        ...this.#random.pick([{}, {}, { timeoutMs: 500 }, { timeoutMs: 3_000 }]),
+      });
+    if (lock !== undefined) await work(lock);
+  }
+
+  async #lease(client: Client): Promise<void> {
+    if (!this.#goals.has("keep a lease beyond its TTL")) return;
+    await using lease = await client.lease({ ttlMs: this.#isStopping ? TTL_MS.min : this.#randomTtlMs() });
+    this.#log(`is granted lease ${lease.id} with a TTL of ${lease.ttlMs} ms`);
+    await client.put(this.#randomKey(), "leased", { lease });
+    await this.#hold(lease, this.#random.between(1, 2) * lease.ttlMs);
+    if (this.#isStopping && lease.isAlive) this.#goals.delete("keep a lease beyond its TTL");
+  }
+
+  async #hold(claim: Lease | Lock, forMs: number): Promise<void> {
+    this.#world.checker.store.leases.add(this.#id, claim);
+    this.counts.ok++;
+    await pause(this.platform, forMs, claim.signal);
+    const isLostSilently = () => !claim.signal.aborted && !("isHeld" in claim ? claim.isHeld : claim.isAlive);
+    if (!isLostSilently()) return;
+    await pause(this.platform, SIGNAL_DELAY_MS);
+    if (isLostSilently()) {
+      throw new Violation(
+        "lease-safety",
+        `client ${this.#id} has an overdue lease whose signal is not aborted`,
+      );
+    }
+  }
+
+  async #observe(client: Client): Promise<void> {
+    let previous = "";
+    for await (const holder of client.observe(LOCK)) {
+      if (holder === undefined) continue;
+      if (holder.fencingToken <= previous) {
+        throw new Violation(
+          "mutual-exclusion",
+          `client ${this.#id} observed fencing token ${holder.fencingToken} after ${previous}`,
+        );
+      }
+      previous = holder.fencingToken;
+    }
+  }
+
+  #randomTtlMs(): number {
+    return Math.ceil(this.#random.between(TTL_MS.min, TTL_MS.max));
+  }
+
+  // ------------------------------------------------------------------------------------------ watches
+
+  #randomKey(): string {
+    return PREFIX + this.#random.below(KEY_COUNT);
+  }
+
+  /** Sometimes checks that a new watch sees a write that is issued right after it. */
+  async #write(client: Client): Promise<void> {
+    if (this.#isStopping) return;
+    const key = this.#randomKey();
+    using watcher = this.#random.chance(0.2) ? client.watch({ keys: [key] }) : undefined;
+    const result = await client.atomic().delete(this.#randomKey()).set(key, `${this.counts.ok}`).commit();
+    this.counts.ok++;
+    if (watcher === undefined || !result.ok) return;
+    for await (const { version } of watcher) {
+      if (version === result.version) return;
+      if (version < result.version) continue;
+      throw new Violation(
+        "watch-completeness",
+        `a new watch of client ${this.#id} missed its own write, entry ${toIndex(result.version)}`,
+      );
+    }
+  }
+
+  /** Either resumes the previous watch, or mirrors the keys from their current contents. */
+  async #watch(client: Client): Promise<void> {
+    const { store } = this.#world.checker;
+    const after = this.#random.chance(0.5) ? this.#resumeAfter : undefined;
+    const checkAfter = (version: string) => new WatchChecker(store, this.#id, isWatched, toIndex(version));
+    const mirror = new Map<string, string>();
+    using watcher = client.watch({ prefix: PREFIX }, after === undefined ? { initial: true } : { after });
+    this.#watchChecker = after === undefined ? undefined : checkAfter(after);
+    try {
+      for await (const { initial, version, events } of watcher.batches()) {
+        // Meanwhile the watch prefetches, which must not move `resumeAfter` past this batch.
+        if (!this.#isStopping && this.#random.chance(0.1)) await this.#think();
+        for (const { kind, key, value } of events) {
+          if (kind === "set") mirror.set(key.toHex(), value.toHex());
+          else mirror.delete(key.toHex());
+        }
+        if (initial) {
+          this.#watchChecker = checkAfter(version);
+          this.#watchChecker.onContents(mirror);
+          continue;
+        }
+        this.#resumeAfter = watcher.resumeAfter;
+        this.#watchChecker?.onProgress(toIndex(this.#resumeAfter));
+        const changes = events.map(({ kind, key, value, encoding }) => ({
+          ...NO_REVISIONS,
+          kind,
+          key,
+          value,
+          encoding,
+        }));
+        this.#watchChecker?.onEvent({ version: toIndex(version), changes, more: false, compactedVersion: 0 });
+      }
+    } catch (error) {
+      if (error instanceof CompactedError && after !== undefined) return this.#resumeAfter = undefined;
+      if (!(error instanceof ClientError)) throw error;
+      throw new Violation("watch-completeness", `the watch of client ${this.#id} failed with ${error}`);
+    }
+    throw new Violation("watch-completeness", `the watch of client ${this.#id} ended without an error`);
+  }
+}
+
+function isWatched({ database, key }: { readonly database: string; readonly key: string }): boolean {
+  return database === "" && key.startsWith(PREFIX_HEX);
+}
+
+function toIndex(version: string): number {
+  return parsePoint("after", version).version ?? 0;
+}

@@ -1,0 +1,72 @@
+/**
+ * The JSON API's responses, for type-checking the dashboard.
+ *
+ * @module
+ */
+import type * as model from "../../observability/diagnostics/overview/mod.ts";
+import type { leaseToJson, locksToJson, readQueueJson } from "../../formats/mod.ts";
+
+type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
+  ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
+  : Name;
+
+/** The result of `toJsonValue`. */
+type Json<T> = T extends readonly (infer Item)[] ? Json<Item>[]
+  : T extends object
+    ? { [Name in keyof T as Name extends "id" ? "node" : SnakeCase<Name>]: JsonField<Name, T[Name]> }
+  : T;
+type JsonField<Name, T> = Name extends "leader" ? T | null
+  : Name extends "role" | "kind" ? SnakeCase<T>
+  : Json<T>;
+
+export type Overview = Json<model.Overview>;
+export type NodeOverview = Json<model.NodeOverview>;
+export type NodeDetails = Json<model.NodeDetails>;
+export type LogOverview = Json<model.LogOverview>;
+export type LoadSample = Json<model.LoadSample>;
+export type Lease = ReturnType<typeof leaseToJson>;
+export type Lock = ReturnType<typeof locksToJson>[number];
+export type Queue = Awaited<ReturnType<typeof readQueueJson>>;
+
+/** Text, a tuple, or the stored bytes in hex. */
+export type Key = string | unknown[] | { hex?: string; tuple?: string; invalid_tuple?: string };
+
+export interface Identity {
+  name: string;
+  role: "read" | "write" | "admin";
+  scopes: { db: string | null; prefix: Key }[] | null;
+  authenticated: boolean;
+  node: number;
+}
+
+export interface Database {
+  db: string | null;
+  keys: number | null;
+  bytes: number | null;
+  history: { revision: number; compacted_revision: number } | null;
+}
+
+export interface Entry {
+  key: Key;
+  version: string;
+  value?: string | { hex: string };
+  json?: unknown;
+  u64?: string;
+  v8?: string;
+  preview?: string;
+  ttl_ms: number | null;
+  expires_at: string | null;
+  lease: number | null;
+  mod_revision: number | null;
+  deleted?: boolean;
+  leased?: boolean;
+  time?: string | null;
+}
+
+export interface QueuedMessage {
+  id: string;
+  attempts: number;
+  error: string | null;
+  time: string | null;
+  preview: string;
+}

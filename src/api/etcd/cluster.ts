@@ -1,0 +1,164 @@
+/**
+ * The Cluster and Maintenance services, `/version`, `/livez` and `/health`.
+ *
+ * @module
+ */
+import { formatServerAddress } from "../../client/mod.ts";
+import { explainNotReady, type NodeReport } from "../../observability/diagnostics/mod.ts";
+import { withHttpUrls } from "../http/members.ts";
+import { jsonResponse, textResponse } from "../../net/http/message.ts";
+import type { Route } from "../http/route.ts";
+import { etcdError, GrpcError } from "./errors.ts";
+import * as pb from "./etcd_pb.ts";
+import type { LocalMember } from "./local_member.ts";
+import { defineMethod } from "./method.ts";
+import { SNAPSHOT } from "./snapshot.ts";
+
+/** Usage stays just below the quota, because a write that would exceed it is rejected. */
+const ALARM_QUOTA_FRACTION = 0.99;
+const UNDISCLOSED_ID = 2n ** 64n - 1n;
+
+/** Matched against gRPC and JSON paths. */
+const ALTERNATIVES: readonly [RegExp, string][] = [
+  [/member\/?add/i, "use drafty member add"],
+  [/member\/?remove/i, "use drafty member remove"],
+  [/member\/?update/i, "use drafty member update"],
+  [/member\/?promote/i, "learners are promoted automatically; see drafty member list"],
+  [/hash/i, "nodes compare their state automatically; see drafty explain"],
+  [/auth/i, "use drafty token"],
+];
+
+export const MEMBER_LIST = defineMethod({
+  name: "Cluster/MemberList",
+  paths: ["cluster/member/list"],
+  input: pb.MemberListRequestSchema,
+  output: pb.MemberListResponseSchema,
+  async handle({ linearizable }, { principal, member }, { timeoutMs }) {
+    const { members } = linearizable
+      ? await principal.store.client.members({ timeoutMs })
+      : member.report.configuration;
+    return {
+      header: member.createHeader(),
+      members: withHttpUrls(members, member.config).map(({ id, role, host, peerPort, httpUrl }) => ({
+        ID: id,
+        name: `node-${id}`,
+        peerURLs: [`packraft://${formatServerAddress({ host, port: peerPort })}`],
+        clientURLs: httpUrl === undefined ? [] : [httpUrl],
+        isLearner: role !== "voter",
+      })),
+    };
+  },
+});
+
+export const MAINTENANCE_METHODS = [
+  SNAPSHOT,
+  defineMethod({
+    name: "Maintenance/Status",
+    paths: ["maintenance/status"],
+    input: pb.EmptyRequestSchema,
+    output: pb.StatusResponseSchema,
+    handle(_, { etcd, member }) {
+      const header = member.createHeader(etcd.localRevision);
+      const { report } = member;
+      const dbSize = report.usedBytes || 1; // clients divide by it
+      return {
+        header,
+        version: member.config.etcdVersion,
+        dbSize,
+        dbSizeInUse: dbSize,
+        leader: report.leader,
+        raftIndex: report.commitIndex,
+        raftTerm: report.term,
+        raftAppliedIndex: report.lastApplied,
+        errors: [
+          ...report.leader === 0 ? [etcdError("noLeader").message] : [],
+          ...isOutOfSpace(report) ? [`memberID:${report.node} alarm:NOSPACE`] : [],
+        ],
+        isLearner: report.configuration.members.some(({ id, role }) =>
+          id === report.node && role !== "voter"
+        ),
+      };
+    },
+  }),
+  defineMethod({
+    name: "Maintenance/Alarm",
+    paths: ["maintenance/alarm"],
+    input: pb.AlarmRequestSchema,
+    output: pb.AlarmResponseSchema,
+    handle({ action, alarm }, { etcd, member }) {
+      if (action === pb.AlarmRequest_Action.ACTIVATE) {
+        throw new GrpcError(
+          "Unimplemented",
+          "alarms are raised and cleared automatically; see drafty explain",
+        );
+      }
+      const header = member.createHeader(etcd.localRevision);
+      const isListed = action === pb.AlarmRequest_Action.GET && alarm !== pb.Alarm_Type.CORRUPT &&
+        isOutOfSpace(member.report);
+      return {
+        header,
+        alarms: isListed ? [{ memberID: header.memberId, alarm: pb.Alarm_Type.NOSPACE }] : [],
+      };
+    },
+  }),
+  defineMethod({
+    name: "Maintenance/Defragment",
+    paths: ["maintenance/defragment"],
+    input: pb.EmptyRequestSchema,
+    output: pb.EmptyResponseSchema,
+    handle: () => ({}), // space is reclaimed automatically
+  }),
+  defineMethod({
+    name: "Maintenance/MoveLeader",
+    paths: ["maintenance/transfer-leadership"],
+    input: pb.MoveLeaderRequestSchema,
+    output: pb.EmptyResponseSchema,
+    async handle({ targetID }, { principal, member }, { timeoutMs }) {
+      const target = member.report.configuration.members.find(({ id }) => BigInt(id) === targetID);
+      if (target?.role !== "voter") throw etcdError("badTransferee");
+      await principal.store.client.transfer(target.id, { timeoutMs });
+      return {};
+    },
+  }),
+];
+
+/** Erlang's client checks for a leader before it authenticates. It learns no more than `/version` and `/health` show. */
+export function createAnonymousStatus({ config, hasLeader }: LocalMember) {
+  const errors = [etcdError("noCredentials").message];
+  return {
+    header: {},
+    version: config.etcdVersion,
+    dbSize: 1,
+    leader: hasLeader ? UNDISCLOSED_ID : 0,
+    errors,
+  };
+}
+
+function isOutOfSpace({ writeBlock, usedBytes = 0, quotaBytes = Infinity }: NodeReport): boolean {
+  return writeBlock === "noSpace" || usedBytes >= quotaBytes * ALARM_QUOTA_FRACTION;
+}
+
+export function createProbes(member: LocalMember): Route[] {
+  const etcdserver = member.config.etcdVersion;
+  const versions = { etcdserver, etcdcluster: etcdserver.replace(/\d+$/, "0") };
+  return [{ path: "/version", method: "GET", role: "none", handle: () => jsonResponse(versions) }, {
+    path: "/livez",
+    method: "GET",
+    role: "none",
+    handle: () => textResponse(200, "ok"),
+  }, {
+    path: "/health",
+    method: "GET",
+    role: "none",
+    handle({ query }) {
+      const isLiveness = new URLSearchParams(query).get("serializable") === "true";
+      const reason = isLiveness ? "" : explainNotReady(member.report) ?? "";
+      return { ...jsonResponse({ health: `${reason === ""}`, reason }), status: reason === "" ? 200 : 503 };
+    },
+  }];
+}
+
+export function unimplemented(path: string): GrpcError {
+  const advice = ALTERNATIVES.find(([pattern]) => pattern.test(path))?.[1] ?? "see docs/guides/etcd.md";
+  return new GrpcError("Unimplemented", `this etcd method is not supported; ${advice}`);
+}

@@ -1,0 +1,341 @@
+/**
+ * Routes and authenticates etcd calls, and runs them under the gateways' shared limits.
+ *
+ * @module
+ */
+import type { DescMessage } from "@bufbuild/protobuf";
+import { NoLeaderError } from "../../client/mod.ts";
+import { Elections, EtcdService, EventCache, REQUEST_TIMEOUT_MS, ScanPermit } from "../../service/mod.ts";
+import type { DatabaseMetrics } from "../http/admin/metrics.ts";
+import type { HttpAudit } from "../http/audit.ts";
+import { ETCD_JSON_PATH, getCredentials, type HttpAuthenticator, mayBeForged } from "../http/authenticator.ts";
+import type { Principal } from "../http/gateway/principals.ts";
+import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../http/gateway/resources.ts";
+import { HttpError } from "../../net/http/http_error.ts";
+import { readBody } from "../http/limits/bodies.ts";
+import { getHttpScheme } from "../http/members.ts";
+import { type ByteParts, type HttpRequest, type HttpResponse, textResponse } from "../../net/http/message.ts";
+import type { Route } from "../http/route.ts";
+import type { Gateway } from "../http/router.ts";
+import { AUTH_METHODS } from "./auth.ts";
+import {
+  createAnonymousStatus,
+  createProbes,
+  MAINTENANCE_METHODS,
+  MEMBER_LIST,
+  unimplemented,
+} from "./cluster.ts";
+import { ELECTION_METHODS } from "./elections.ts";
+import { etcdError, GrpcError, toGrpcError } from "./errors.ts";
+import * as pb from "./etcd_pb.ts";
+import { GRPC, parseTimeoutMs } from "./grpc.ts";
+import { HEALTH_PATH, serveHealth } from "./health.ts";
+import { JSON_GATEWAY } from "./json.ts";
+import { createEntryEncoder, KeyValueStreamer, KV_METHODS } from "./kv.ts";
+import { LEASE_METHODS } from "./lease.ts";
+import { LocalMember, type MemberOptions } from "./local_member.ts";
+import { type Call, type Method, type StreamMethod, toGrpcPath, type UnaryMethod } from "./method.ts";
+import { decodeRequest, type Encoded, type Protocol } from "./protocol.ts";
+import { runInBudget } from "../http/limits/slicing.ts";
+import { MessageStream } from "./stream.ts";
+import { StreamedResponse } from "./streaming.ts";
+import { WATCH } from "./watch.ts";
+
+/** The gateway serves it itself, since it has no principal. */
+const AUTHENTICATE = { name: "Auth/Authenticate", paths: ["auth/authenticate"] };
+const METHODS = new Map(
+  [
+    ...KV_METHODS,
+    WATCH,
+    ...LEASE_METHODS,
+    ...MAINTENANCE_METHODS,
+    MEMBER_LIST,
+    ...ELECTION_METHODS,
+    ...AUTH_METHODS,
+    AUTHENTICATE,
+  ].flatMap(
+    (method) => {
+      const jsonPaths = method.paths.flatMap((path) => [`/v3/${path}`, `/v3beta/${path}`]);
+      return [toGrpcPath(method.name), ...jsonPaths].map((
+        path,
+      ): [string, Method | typeof AUTHENTICATE] => [path, method]);
+    },
+  ),
+);
+const GRPC_PATH = /^\/(etcdserverpb|v3lockpb|v3electionpb|grpc)\./;
+
+/** Unauthenticated bodies are not charged to the request pool. */
+const MAX_AUTHENTICATE_BYTES = 2_048;
+/** Forwarded writes share a client, which would take a shorter timeout as a sign that the leader is unresponsive. */
+const MIN_TIMEOUT_MS = 1_000;
+/** etcd's request timeout. A call that requires a leader wants to fail early, also if that leader cannot commit. */
+const REQUIRE_LEADER_TIMEOUT_MS = 7_000;
+/** How long a call with a later deadline, or none, waits for memory. */
+const MAX_WAIT_MS = 60_000;
+const MONITOR_MS = 1_000;
+
+export interface EtcdGatewayOptions extends MemberOptions {
+  readonly resources: GatewayResources;
+  readonly authenticator: HttpAuthenticator;
+  readonly audit: HttpAudit;
+  readonly metrics: DatabaseMetrics;
+  readonly onOverload: (reason: string) => void;
+}
+
+export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject"> {
+  /** `/version`, `/livez` and `/health`. */
+  readonly probes: readonly Route[];
+  readonly #options: EtcdGatewayOptions;
+  readonly #member: LocalMember;
+  /** Called regularly while this node has no leader or cannot serve, to end the calls that must not wait for that. */
+  readonly #monitors = new Set<() => void>();
+  #cancelMonitoring: (() => void) | undefined;
+  readonly #contexts = new Map([GRPC, JSON_GATEWAY].map((protocol) => [
+    protocol,
+    {
+      events: new EventCache<Encoded>(() => this.#options.clock.nowMs()),
+      calls: new WeakMap<Principal, Call>(),
+    },
+  ]));
+
+  constructor(options: EtcdGatewayOptions) {
+    this.#options = options;
+    this.#member = new LocalMember(options);
+    this.probes = createProbes(this.#member);
+  }
+
+  hasPath(path: string): boolean {
+    return METHODS.has(path) || GRPC_PATH.test(path) || ETCD_JSON_PATH.test(path);
+  }
+
+  async handle(request: HttpRequest): Promise<HttpResponse> {
+    if (request.method !== "POST") {
+      return textResponse(405, "etcd's API accepts only POST", { allow: "POST" });
+    }
+    const { clock, metrics } = this.#options;
+    const protocol = selectProtocol(request);
+    const startMs = clock.nowMs();
+    try {
+      const response = await this.#dispatch(request, protocol);
+      metrics.record(clock.nowMs() - startMs, response.status);
+      return response;
+    } catch (error) {
+      const failure = this.#report(request, error);
+      metrics.record(clock.nowMs() - startMs, failure.httpStatus);
+      return protocol.reject(failure, isStream(request));
+    }
+  }
+
+  reject(request: HttpRequest, error: HttpError): HttpResponse {
+    return selectProtocol(request).reject(toGrpcError(error));
+  }
+
+  #dispatch(request: HttpRequest, protocol: Protocol): HttpResponse | Promise<HttpResponse> {
+    const method = METHODS.get(request.path);
+    if (method === undefined && HEALTH_PATH.test(request.path)) return serveHealth(request);
+    if (method === undefined) throw unimplemented(request.path);
+    if (mayBeForged((name) => request.headers.get(name))) {
+      throw new GrpcError(
+        "PermissionDenied",
+        'possible cross-site request; add the header "X-Requested-With: drafty"',
+      );
+    }
+    if (!("input" in method)) return this.#authenticate(request, protocol);
+    const principal = this.#options.resources.principals.find(request);
+    if (principal === undefined) return this.#handleUnauthenticated(request, protocol, method);
+    const start = () =>
+      "serve" in method
+        ? this.#openStream(request, protocol, method, principal)
+        : this.#callUnary(request, protocol, method, principal);
+    return requiresLeader(request) ? this.#startWithLeader(request, method, start) : start();
+  }
+
+  /** "no leader" promises that a write was not proposed, so the call waits for an election before it starts. */
+  async #startWithLeader(
+    request: HttpRequest,
+    method: Method,
+    start: () => Promise<HttpResponse>,
+  ): Promise<HttpResponse> {
+    const { replica } = this.#options;
+    if (replica.node.view.leader === 0) await replica.whenLeaderKnown(REQUEST_TIMEOUT_MS);
+    if (!this.#member.hasLeader) throw etcdError("noLeader");
+    if ("serve" in method) return await start();
+    return await new Promise((resolve, reject) => {
+      start().then(resolve, reject);
+      this.#monitor(request, () => {
+        if (!this.#member.hasLeader) reject(etcdError(method.readOnly ? "noLeader" : "timeout"));
+      });
+    });
+  }
+
+  /** The token is the secret itself, so it works on every node and ends with its grant. */
+  async #authenticate(request: HttpRequest, protocol: Protocol): Promise<HttpResponse> {
+    const { authenticator: { access }, audit } = this.#options;
+    const { connection, authority } = request;
+    const body = await readBody(request, MAX_AUTHENTICATE_BYTES);
+    if (access.isOpen) throw etcdError("authenticationOff");
+    return await runInBudget(connection, () => {
+      const { name, password: token } = decodeRequest(protocol, pb.AuthenticateRequestSchema, body);
+      if (access.identify({ token })?.name !== name) {
+        audit.onResponse(
+          { connection, authority, headers: new Map([["token", token]]) },
+          formatAction(request),
+          401,
+        );
+        throw etcdError("wrongPassword");
+      }
+      const header = this.#member.createHeader();
+      return toResponse(protocol, protocol.encode(pb.AuthenticateResponseSchema, { header, token }, false));
+    });
+  }
+
+  #handleUnauthenticated(request: HttpRequest, protocol: Protocol, method: Method): HttpResponse {
+    const { authenticator, audit, config } = this.#options;
+    if (authenticator.access.isOpen) {
+      throw new GrpcError(
+        "PermissionDenied",
+        "remote access is disabled because this cluster has no tokens; use localhost",
+      );
+    }
+    if (getCredentials(request).token !== undefined) throw etcdError("unauthenticated");
+    if (method === MEMBER_LIST && protocol === JSON_GATEWAY) {
+      // Patroni lists the members before it authenticates. It gets only the URL that it already knows.
+      const members = [{ clientURLs: [`${getHttpScheme(config)}://${request.authority}`] }];
+      return toResponse(protocol, protocol.encode(method.output, { members }, false));
+    }
+    audit.onResponse(request, formatAction(request), 401);
+    if (method.name === "Maintenance/Status" && protocol === GRPC) {
+      return toResponse(protocol, protocol.encode(method.output, createAnonymousStatus(this.#member), false));
+    }
+    throw etcdError("noCredentials");
+  }
+
+  async #callUnary(
+    request: HttpRequest,
+    protocol: Protocol,
+    method: UnaryMethod,
+    principal: Principal,
+  ): Promise<HttpResponse> {
+    const { resources } = this.#options;
+    const wantedMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
+    const maxMs = requiresLeader(request) ? REQUIRE_LEADER_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
+    const timeoutMs = Math.min(Math.max(wantedMs, MIN_TIMEOUT_MS), maxMs);
+    const { store } = principal;
+    const call = this.#getCall(principal, protocol);
+    const permit = new ScanPermit(store, request);
+    const options = { timeoutMs, permit, streamer: new KeyValueStreamer(protocol, request) };
+    // A write's error must not suggest that it had no effect.
+    const report = (error: unknown) => method.readOnly ? toGrpcError(error) : etcdError("timeout");
+    const handle = async (bytes: Uint8Array, chargeBytes: (byteCount: number) => void) => {
+      const message = decodeRequest(protocol, method.input, bytes);
+      chargeBytes(bytes.length + (method.estimateBytes?.(message) ?? 0)); // the command is a copy
+      const encoded = protocol.encode(method.output, await method.handle(message, call, options), false);
+      const body = encoded.isComplete ? encoded : new StreamedResponse(protocol, encoded, report);
+      if (body.length <= SMALL_RESPONSE_BYTES) return body;
+      // It need not be built again: a response that waits for the pool holds little, or has a permit.
+      return await resources.limitRead(request, () => Promise.resolve(body))
+        .catch((error) => Promise.reject(method.readOnly ? error : report(error)));
+    };
+    try {
+      const body = await resources.bodies.withBody(request, handle, {
+        readOnly: method.readOnly,
+        maxBytes: protocol.maxBodyBytes,
+        maxWaitMs: protocol === GRPC ? Math.min(wantedMs, MAX_WAIT_MS) : undefined,
+      });
+      return body instanceof StreamedResponse ? body : toResponse(protocol, body);
+    } finally {
+      permit.release?.();
+    }
+  }
+
+  #openStream(
+    request: HttpRequest,
+    protocol: Protocol,
+    method: StreamMethod,
+    principal: Principal,
+  ): Promise<HttpResponse> {
+    const { node } = this.#options.replica;
+    if (method.isWatch && node.cannotServe) throw etcdError("cannotServe");
+    const report = (error: unknown) => this.#report(request, error);
+    const account = principal.streams.open(request, () => stream.end(etcdError("clientClosed")));
+    const stream: MessageStream<DescMessage> = new MessageStream({
+      input: method.input,
+      output: method.output,
+      isUnary: method.isUnary,
+      request,
+      protocol,
+      account,
+      responses: this.#options.resources.responses,
+      report,
+    });
+    this.#monitor(request, () => {
+      // A Lock or Campaign may have written its key.
+      const end = (reason: "cannotServe" | "noLeader") =>
+        stream.end(etcdError(method.isUnary ? "timeout" : reason));
+      if (method.isWatch && node.cannotServe) end("cannotServe");
+      else if (requiresLeader(request) && !this.#member.hasLeader) end("noLeader");
+    });
+    method.serve(stream, this.#getCall(principal, protocol)).catch((error) => {
+      // Go clients close all their watches after "no leader", and reconnect after a timeout.
+      const shouldRetry = error instanceof NoLeaderError && (!requiresLeader(request) || node.cannotServe);
+      stream.end(shouldRetry ? etcdError("timeout") : error);
+    });
+    return stream.respond();
+  }
+
+  #monitor(request: HttpRequest, check: () => void): void {
+    if (this.#monitors.add(check).size === 1) this.#scheduleMonitors();
+    request.onClose(() => {
+      this.#monitors.delete(check);
+      if (this.#monitors.size === 0) this.#cancelMonitoring?.();
+    });
+  }
+
+  #scheduleMonitors(): void {
+    this.#cancelMonitoring = this.#options.clock.after(MONITOR_MS, () => {
+      this.#scheduleMonitors();
+      if (this.#member.hasLeader && !this.#options.replica.node.cannotServe) return;
+      for (const check of this.#monitors) check();
+    });
+  }
+
+  #getCall(principal: Principal, protocol: Protocol): Call {
+    const { events, calls } = this.#contexts.get(protocol)!;
+    let call = calls.get(principal);
+    if (call === undefined) {
+      const etcd = new EtcdService(principal.store, createEntryEncoder(protocol));
+      const elections = new Elections(principal.store, etcd);
+      calls.set(principal, call = { principal, protocol, etcd, elections, events, member: this.#member });
+    }
+    return call;
+  }
+
+  #report(request: HttpRequest, error: unknown): GrpcError {
+    const { audit, onOverload } = this.#options;
+    if (error instanceof HttpError && error.code === "overloaded") onOverload(error.message);
+    const failure = toGrpcError(error);
+    audit.onResponse(request, formatAction(request), failure.httpStatus);
+    return failure;
+  }
+}
+
+function isStream({ path }: HttpRequest): boolean {
+  const method = METHODS.get(path);
+  return method !== undefined && "serve" in method && !method.isUnary;
+}
+
+function selectProtocol({ path }: HttpRequest): Protocol {
+  return ETCD_JSON_PATH.test(path) ? JSON_GATEWAY : GRPC;
+}
+
+function requiresLeader({ headers }: HttpRequest): boolean {
+  return (headers.get("hasleader") ?? headers.get("grpc-metadata-hasleader")) === "true";
+}
+
+function formatAction({ path }: HttpRequest): string {
+  return `etcd ${METHODS.get(path)?.name}`;
+}
+
+function toResponse({ headers, trailers }: Protocol, body: ByteParts): HttpResponse {
+  return { status: 200, headers, body, trailers };
+}

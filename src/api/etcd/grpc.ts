@@ -1,0 +1,174 @@
+/**
+ * gRPC. A message is a compression flag (1 byte), its length (4 bytes, big-endian) and its protobuf encoding. The status
+ * of a call is in its trailers.
+ *
+ * @module
+ */
+import { type DescMessage, fromBinary } from "@bufbuild/protobuf";
+import { WireType } from "@bufbuild/protobuf/wire";
+import { ByteWriter, MAX_COMMAND_BYTES } from "../../../packraft/mod.ts";
+import { countFields } from "../http/limits/protobuf.ts";
+import type { Fields } from "../../net/http/message.ts";
+import { readU32 } from "../../net/http/http2_frames.ts";
+import { GrpcError } from "./errors.ts";
+import {
+  Deferred,
+  Encoded,
+  type Init,
+  MAX_COPIED_BYTES,
+  MAX_DEPTH,
+  MAX_FIELDS,
+  OUTPUT,
+  type Protocol,
+  tooComplex,
+} from "./protocol.ts";
+
+const PREFIX_BYTES = 5;
+const PADDING_FIELD = 15;
+const HEADERS = Object.freeze({ "content-type": "application/grpc" });
+const READ_OPTIONS = { readUnknownFields: false, recursionLimit: MAX_DEPTH };
+/** A message of this size is cheap to decode whatever it contains. */
+const UNCHECKED_BYTES = 1_024;
+const TIMEOUT_UNITS_MS: Record<string, number> = {
+  H: 3_600_000,
+  M: 60_000,
+  S: 1_000,
+  m: 1,
+  u: 1e-3,
+  n: 1e-6,
+};
+
+const encoder = new TextEncoder();
+
+export const GRPC: Protocol = {
+  headers: HEADERS,
+  trailers: Object.freeze({ "grpc-status": "0" }),
+  maxBodyBytes: MAX_COMMAND_BYTES,
+  findEnd(bytes) {
+    const end = bytes.length < PREFIX_BYTES ? Infinity : PREFIX_BYTES + readU32(bytes, 1);
+    return end <= bytes.length ? end : undefined;
+  },
+  decode(schema, bytes) {
+    if (this.findEnd(bytes) !== bytes.length) throw new Error("the body must be exactly one gRPC message");
+    if (bytes[0] !== 0) {
+      throw new GrpcError("Unimplemented", "gRPC compression is not supported; turn it off");
+    }
+    const message = bytes.subarray(PREFIX_BYTES);
+    if (
+      message.length > UNCHECKED_BYTES && countFields(schema, message, MAX_FIELDS, MAX_DEPTH) > MAX_FIELDS
+    ) throw tooComplex();
+    return fromBinary(schema, message, READ_OPTIONS);
+  },
+  encode(schema, messages) {
+    for (const message of Array.isArray(messages) ? messages : [messages]) {
+      OUTPUT.writer.u8(0);
+      OUTPUT.writer.u32(addMessage(schema, message));
+      writeTokens(OUTPUT.writer);
+    }
+    return OUTPUT.finish();
+  },
+  separatorBytes: 0,
+  measureItems(field, items) {
+    const sizeBytes = addField(field.number, field.message, items);
+    tokens.fill(0, 0, tokenCount);
+    tokenCount = 0;
+    return sizeBytes;
+  },
+  pad(sizeBytes) {
+    // A field that no response has, with a length of five bytes. Any entry is longer than that.
+    const length = sizeBytes - 6;
+    const digits = [0, 7, 14, 21].map((shift) => length >>> shift & 0x7f | 0x80);
+    const parts = [Uint8Array.of(PADDING_FIELD << 3 | WireType.LengthDelimited, ...digits, length >>> 28)];
+    const zeros = new Uint8Array(Math.min(length, MAX_COPIED_BYTES));
+    for (let left = length; left > 0; left -= zeros.length) {
+      parts.push(left < zeros.length ? zeros.subarray(0, left) : zeros);
+    }
+    return parts;
+  },
+  encodeItems(field, items, buffer) {
+    const sizeBytes = addField(field.number, field.message, items);
+    const writer = buffer || sizeBytes > MAX_COPIED_BYTES ? new ByteWriter(sizeBytes) : OUTPUT.writer;
+    if (buffer && sizeBytes <= buffer.length) writer.recycle(buffer);
+    writeTokens(writer);
+    return new Encoded(writer === OUTPUT.writer ? OUTPUT.take() : writer.view());
+  },
+  reject: (error) => ({ status: 200, headers: { ...HEADERS, ...formatStatus(error) } }),
+  interrupt: (error) => ({ trailers: formatStatus(error) }),
+};
+
+/** Parses a `grpc-timeout` field. Infinity if it is missing or malformed. */
+export function parseTimeoutMs(text = ""): number {
+  const unitMs = TIMEOUT_UNITS_MS[text.slice(-1)] ?? NaN;
+  return Math.ceil(Number(text.slice(0, -1)) * unitMs) || Infinity;
+}
+
+function formatStatus({ code, message }: GrpcError): Fields {
+  return {
+    "grpc-status": `${code}`,
+    "grpc-message": message.trim().replace(/[^ -~]+|%/g, encodeURIComponent),
+  };
+}
+
+// The library cannot embed encoded items, and copies a value once per level of nesting. This encoder knows only the
+// types in etcd.proto. A length precedes its message, so the first pass lists the varints and byte strings to write.
+const tokens: (number | Uint8Array | Encoded | Deferred)[] = [];
+let tokenCount = 0;
+
+/** Like the other `add` functions, returns the encoded size. */
+function addMessage(schema: DescMessage, message: Init): number {
+  let sizeBytes = 0;
+  for (const field of schema.fields) {
+    const value = message[field.localName];
+    if (value && !(value instanceof Uint8Array && value.length === 0)) {
+      sizeBytes += addField(field.number, field.message, value);
+    }
+  }
+  return sizeBytes;
+}
+
+function addField(number: number, schema: DescMessage | undefined, value: unknown): number {
+  if (typeof value === "string") value = encoder.encode(value);
+  if (typeof value !== "object") {
+    const integer = Number(value);
+    const isSafe = integer >= 0 && integer <= Number.MAX_SAFE_INTEGER;
+    return addVarint(number << 3) + (isSafe ? addVarint(integer) : addBytes(encodeInt64(value as bigint)));
+  }
+  if (value instanceof Encoded || value instanceof Deferred) return addBytes(value);
+  if (Array.isArray(value)) return value.reduce((sum, item) => sum + addField(number, schema, item), 0);
+  const tagBytes = addVarint(number << 3 | WireType.LengthDelimited);
+  const lengthAt = tokenCount;
+  addVarint(0);
+  const length = schema ? addMessage(schema, value as Init) : addBytes(value as Uint8Array);
+  return tagBytes + addVarint(length, lengthAt) + length;
+}
+
+function addBytes(bytes: Uint8Array | Encoded | Deferred): number {
+  tokens[tokenCount++] = bytes;
+  return bytes.length;
+}
+
+function addVarint(value: number, at = tokenCount++): number {
+  tokens[at] = value;
+  let count = 1;
+  for (let bound = 128; value >= bound; bound *= 128) count++;
+  return count;
+}
+
+function writeTokens(writer: ByteWriter): void {
+  for (let at = 0; at < tokenCount; at++) {
+    const token = tokens[at]!;
+    tokens[at] = 0; // so that it retains no bytes
+    if (typeof token === "number") writer.varint(token);
+    else if (token instanceof Uint8Array) writer.raw(token);
+    else OUTPUT.append(token instanceof Encoded ? token.bytes : token);
+  }
+  tokenCount = 0;
+}
+
+function encodeInt64(value: number | bigint): Uint8Array {
+  const bytes: number[] = [];
+  for (let rest = BigInt.asUintN(64, BigInt(value)); rest > 0n; rest >>= 7n) {
+    bytes.push(Number(rest & 0x7fn) | (rest > 0x7fn ? 0x80 : 0));
+  }
+  return new Uint8Array(bytes);
+}

@@ -1,0 +1,155 @@
+/**
+ * etcd's JSON gateway: protobuf's JSON mapping with the original field names. A stream is a sequence of objects, and each
+ * response in it is wrapped in `result` or `error`.
+ *
+ * @module
+ */
+import { type DescField, type DescMessage, fromJson, ScalarType } from "@bufbuild/protobuf";
+import { REASON_PHRASES } from "../../net/http/http1.ts";
+import type { GrpcError } from "./errors.ts";
+import { file_etcd_etcd } from "./etcd_pb.ts";
+import {
+  Deferred,
+  Encoded,
+  type Init,
+  MAX_DEPTH,
+  MAX_FIELDS,
+  OUTPUT,
+  type Protocol,
+  tooComplex,
+} from "./protocol.ts";
+
+const HEADERS = {
+  "content-type": "application/json",
+  "x-content-type-options": "nosniff",
+  "x-accel-buffering": "no",
+};
+const READ_OPTIONS = { ignoreUnknownFields: true, recursionLimit: MAX_DEPTH };
+/** Parsing a bigint takes more than linear time. */
+const MAX_NUMBER_LENGTH = 32;
+/** A typical name and number. */
+const FIELD_BYTES = 24;
+const FIELDS_BY_NAME = new Map(
+  file_etcd_etcd.messages.filter(({ name }) => !name.endsWith("Response")).flatMap(({ fields }) => fields)
+    .flatMap((field) => [[field.name, field], [field.jsonName, field]] as const),
+);
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+const [QUOTE, BACKSLASH, COMMA, OPEN_BRACE, CLOSE_BRACE, OPEN_BRACKET, CLOSE_BRACKET] = encoder.encode(
+  '"\\,{}[]',
+);
+
+export const JSON_GATEWAY: Protocol = {
+  headers: HEADERS,
+  maxBodyBytes: 3 * 1024 * 1024,
+  findEnd,
+  decode(schema, bytes) {
+    const text = decoder.decode(bytes.subarray(0, findEnd(bytes)));
+    return fromJson(
+      schema,
+      JSON.parse(text.trim() || "{}", (...args) => revive(schema, ...args)),
+      READ_OPTIONS,
+    );
+  },
+  encode(schema, messages, isStream) {
+    for (const message of [messages].flat()) {
+      write(appendMessage(isStream ? '{"result":' : "", schema, message) + (isStream ? "}\n" : "\n"));
+    }
+    return OUTPUT.finish();
+  },
+  encodeItems: (field, items) => new Encoded(encoder.encode(appendItems(",", field, items))),
+  measureItems: (_, items) => items.reduce((sum, item) => sum + estimateBytes(item), 0),
+  separatorBytes: 1,
+  reject: (error, isStream) => ({
+    status: error.httpStatus,
+    headers: HEADERS,
+    body: formatError(error, isStream),
+  }),
+  interrupt: (error) => ({ chunk: encoder.encode(formatError(error, true)) }),
+};
+
+function formatError({ code, message, httpStatus }: GrpcError, isStream = false): string {
+  const error = { grpc_code: code, http_code: httpStatus, message, http_status: REASON_PHRASES[httpStatus] };
+  return `${JSON.stringify(isStream ? { error } : { error: message, code, message })}\n`;
+}
+
+/** Also enforces the limits on fields and nesting. */
+function findEnd(bytes: Uint8Array): number | undefined {
+  let [depth, fieldCount] = [0, 0];
+  for (let at = 0; at < bytes.length; at++) {
+    const byte = bytes[at];
+    if (byte === QUOTE) {
+      for (at++; at < bytes.length && bytes[at] !== QUOTE; at++) if (bytes[at] === BACKSLASH) at++;
+    } else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) {
+      if (--depth <= 0) return at + 1;
+    } else if (byte === OPEN_BRACE || byte === OPEN_BRACKET || byte === COMMA) {
+      if (byte !== COMMA) depth++;
+      if (++fieldCount > MAX_FIELDS || depth > MAX_DEPTH) throw tooComplex();
+    }
+  }
+  return undefined;
+}
+
+function revive(schema: DescMessage, name: string, value: unknown, context?: { source?: string }): unknown {
+  // A name is text in Authenticate, and bytes elsewhere.
+  const field = Object.hasOwn(schema.field, name) ? schema.field[name] : FIELDS_BY_NAME.get(name);
+  // When it ignores unknown fields, the library would read a misspelled comparison as the default one.
+  const names = field?.enum?.values.map(({ name }) => name);
+  if (names && [value].flat().some((item) => typeof item === "string" && !names.includes(item))) {
+    throw new Error(`${name} must be one of ${names.join(", ")}`);
+  }
+  // Unlike etcd, the library accepts missing padding, so it would decode most unencoded words to garbage.
+  if (field?.scalar === ScalarType.BYTES && typeof value === "string") {
+    const isWrapped = value.includes("\n"); // as base64(1) does
+    if (!isWrapped && value.length % 4 !== 0) throw new Error(`${name} must be base64 with padding`);
+  }
+  if (field?.scalar !== ScalarType.INT64 && field?.scalar !== ScalarType.UINT64) return value;
+  const source = context?.source ?? "";
+  if (source.length > MAX_NUMBER_LENGTH) throw new Error(`${name} must be a 64-bit integer`);
+  // Some clients send lease ids as numbers, which a double would round.
+  return typeof value === "number" && !Number.isSafeInteger(value) ? source : value;
+}
+
+function estimateBytes(value: unknown): number {
+  if (value instanceof Uint8Array) return FIELD_BYTES + 4 * Math.ceil(value.length / 3);
+  if (typeof value !== "object") return value ? FIELD_BYTES : 0;
+  return Object.values(value!).reduce((sum: number, field) => sum + estimateBytes(field), FIELD_BYTES);
+}
+
+function write(text: string): void {
+  if (text !== "") OUTPUT.append(encoder.encode(text));
+}
+
+/** Takes and returns the text that has not been written yet. */
+function appendMessage(text: string, schema: DescMessage, message: Init): string {
+  text += "{";
+  let separator = "";
+  for (const field of schema.fields) {
+    const value = message[field.localName];
+    if (!value || (value as { length?: number }).length === 0) continue;
+    text += `${separator}"${field.name}":`;
+    separator = ",";
+    text = Array.isArray(value)
+      ? `${appendItems(`${text}[`, field, value)}]`
+      : appendItems(text, field, [value]);
+  }
+  return `${text}}`;
+}
+
+function appendItems(text: string, field: DescField, items: readonly unknown[]): string {
+  for (const [at, item] of items.entries()) {
+    if (item instanceof Encoded || item instanceof Deferred) {
+      write(text);
+      text = "";
+      if (item instanceof Deferred) OUTPUT.append(item);
+      else OUTPUT.append(at > 0 ? item.bytes : item.bytes.subarray(1)); // it starts with a comma
+      continue;
+    }
+    if (at > 0) text += ",";
+    if (field.message) text = appendMessage(text, field.message, item as Init);
+    else if (item instanceof Uint8Array) text += `"${item.toBase64()}"`;
+    else if (field.enum) text += `"${field.enum.value[item as number]?.name}"`;
+    else text += typeof item === "boolean" ? item : JSON.stringify(`${item}`);
+  }
+  return text;
+}

@@ -1,0 +1,71 @@
+/**
+ * This node as an etcd member.
+ *
+ * @module
+ */
+import { crc32 } from "../../../packraft/mod.ts";
+import type { AccessPolicy } from "../../auth/mod.ts";
+import type { ClusterConfig } from "../../config/mod.ts";
+import type { NodeReport } from "../../observability/diagnostics/mod.ts";
+import type { LocalReplica } from "../../service/mod.ts";
+import type { Clock } from "../http/gateway/clock.ts";
+
+/** Every response needs the term, and a report costs more than a small request. */
+const REPORT_CACHE_MS = 20;
+
+export interface MemberOptions {
+  readonly config: ClusterConfig;
+  readonly clock: Clock;
+  readonly authenticator: { readonly access: AccessPolicy };
+  readonly getReport: () => NodeReport;
+  readonly replica: LocalReplica;
+  /** `kind` groups warnings by cause. */
+  readonly onWarning: (kind: string, message: string) => void;
+}
+
+export class LocalMember {
+  readonly config: ClusterConfig;
+  readonly #options: MemberOptions;
+  #cache: { report: NodeReport; clusterId: number; expiresAtMs: number } | undefined;
+
+  constructor(options: MemberOptions) {
+    this.config = options.config;
+    this.#options = options;
+  }
+
+  get access(): AccessPolicy {
+    return this.#options.authenticator.access;
+  }
+
+  get report(): NodeReport {
+    return this.#options.getReport();
+  }
+
+  /**
+   * Stays true during an ordinary election, which clients need not notice, and on a node that cannot serve: after
+   * "no leader" they would give up their watches instead of moving them.
+   */
+  get hasLeader(): boolean {
+    const { view, cannotServe } = this.#options.replica.node;
+    return !view.isOutOfSync || cannotServe;
+  }
+
+  warn(kind: string, message: string): void {
+    this.#options.onWarning(kind, message);
+  }
+
+  createHeader(revision = 0) {
+    const { clusterId, report } = this.#getCached();
+    return { clusterId, memberId: report.node, revision, raftTerm: report.term };
+  }
+
+  #getCached() {
+    const nowMs = this.#options.clock.nowMs();
+    if (this.#cache !== undefined && nowMs < this.#cache.expiresAtMs) return this.#cache;
+    const { report } = this;
+    const clusterId = crc32(
+      new TextEncoder().encode(this.config.clusterId + report.configuration.clusterUid),
+    );
+    return this.#cache = { report, clusterId, expiresAtMs: nowMs + REPORT_CACHE_MS };
+  }
+}

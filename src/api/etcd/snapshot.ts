@@ -1,0 +1,51 @@
+/**
+ * `Maintenance/Snapshot`, which serves `etcdctl snapshot save`.
+ *
+ * @module
+ */
+import { NoLeaderError, TimeoutError } from "../../client/mod.ts";
+import { explainNotReady } from "../../observability/diagnostics/mod.ts";
+import { encodeEtcdSnapshot, type SnapshotChunk } from "../../formats/etcd_snapshot/mod.ts";
+import { GrpcError } from "./errors.ts";
+import * as pb from "./etcd_pb.ts";
+import { defineMethod } from "./method.ts";
+
+/** Other snapshots wait for this one, so a client that has stopped reading must not keep its turn. */
+const MAX_STALL_MS = 60_000;
+const BUFFERED_CHUNKS = 8;
+
+export const SNAPSHOT = defineMethod({
+  name: "Maintenance/Snapshot",
+  paths: ["maintenance/snapshot"],
+  input: pb.EmptyRequestSchema,
+  output: pb.SnapshotResponseSchema,
+  async serve(stream, { etcd, principal, member }) {
+    const { timers } = principal.store.replica;
+    const chunks: SnapshotChunk[] = [];
+    const ended = new AbortController();
+    stream.onEnd = () => ended.abort();
+    // Not charged to a pool, because a node writes one snapshot at a time.
+    stream.take = () => chunks[0] && { responses: [{ ...chunks.shift() }], chargedBytes: 0 };
+    const onStall = () => stream.request.abort(`snapshot unread for ${MAX_STALL_MS / 1_000} s`);
+    await stream.readRequests().next();
+    const write = async (chunk: SnapshotChunk | undefined) => {
+      if (chunk === undefined || (chunks.push(chunk) < BUFFERED_CHUNKS && chunk.remainingBytes > 0)) return;
+      stream.wake();
+      await stream.until(() => chunks.length === 0).finally(timers.after(MAX_STALL_MS, onStall));
+    };
+    const onLocal = (revision: number) =>
+      member.warn(
+        "localSnapshot",
+        `no quorum: saving an etcd snapshot of this node's state at revision ${revision}, which may lack recent writes`,
+      );
+    await etcd.exportState(encodeEtcdSnapshot, ended.signal, write, onLocal).catch((error) => {
+      if (!(error instanceof NoLeaderError || error instanceof TimeoutError)) throw error;
+      // etcdctl would retry `Unavailable` forever, and at the same node.
+      const reason = error.reason === "cannotServe"
+        ? error.message
+        : explainNotReady(member.report) ?? error.message;
+      throw new GrpcError("FailedPrecondition", `take the snapshot from another node: ${reason}`);
+    });
+    stream.end();
+  },
+});

@@ -1,0 +1,238 @@
+/**
+ * A bidirectional stream of messages.
+ *
+ * @module
+ */
+import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
+import { concat } from "@std/bytes";
+import { Fifo } from "../../../packraft/mod.ts";
+import type { StreamAccount } from "../http/gateway/streams.ts";
+import { PendingResponse, type PendingResponses } from "../http/limits/pending_responses.ts";
+import type { HttpRequest, HttpResponse } from "../../net/http/message.ts";
+import { WRITE_BYTES } from "../../net/http/exchange.ts";
+import { etcdError, type GrpcError } from "./errors.ts";
+import { GRPC } from "./grpc.ts";
+import { decodeRequest, Deferred, type Init, type Piece, type Protocol } from "./protocol.ts";
+import { runInBudget } from "../http/limits/slicing.ts";
+
+/** A request has at most two keys. */
+const MAX_REQUEST_BYTES = 16 * 1024;
+/** The approximate size of a response without events. */
+const ENVELOPE_BYTES = 64;
+/** Streamed items up to this size never wait for the response pool. */
+const FREE_BYTES = 1_024;
+
+export interface StreamOptions<Input> {
+  readonly request: HttpRequest;
+  readonly protocol: Protocol;
+  readonly input: Input;
+  readonly output: DescMessage;
+  readonly isUnary?: boolean;
+  readonly account: StreamAccount;
+  /** Charged for the buffer of a streamed message. */
+  readonly responses: Pick<PendingResponses, "build">;
+  /** Logs an error if necessary, and converts it. */
+  readonly report: (error: unknown) => GrpcError;
+}
+
+export interface Outgoing {
+  readonly responses: readonly Init[];
+  /** Released once they have been sent. */
+  readonly chargedBytes: number;
+  /** Whether they have deferred items. */
+  readonly isStreamed?: boolean;
+}
+
+export class MessageStream<Input extends DescMessage> {
+  /** Called while the connection can send. "paused" asks for another call; after undefined, call `wake` for one. */
+  take: () => Outgoing | "paused" | undefined = () => undefined;
+  onEnd = () => {};
+  readonly report: (error: unknown) => GrpcError;
+  readonly #options: StreamOptions<Input>;
+  readonly #unsent = new Fifo<Piece>();
+  /** Set while the first unsent piece is being streamed. */
+  #reserved: { release(): void } | undefined;
+  readonly #waiters: (() => void)[] = [];
+  readonly #trailers: Record<string, string>;
+  #failure: GrpcError | undefined;
+  #isAwake = false;
+  #isEnded = false;
+  #sendingBytes = 0;
+
+  constructor(options: StreamOptions<Input>) {
+    this.#options = options;
+    this.report = options.report;
+    this.#trailers = { ...options.protocol.trailers };
+    options.request.onClose(() => {
+      this.end();
+      this.#discardUnsent();
+    });
+  }
+
+  get request(): HttpRequest {
+    return this.#options.request;
+  }
+
+  get isEnded(): boolean {
+    return this.#isEnded;
+  }
+
+  async respond(): Promise<HttpResponse> {
+    const { protocol } = this.#options;
+    if (protocol !== GRPC) {
+      // Patroni takes a failed renewal with status 200 for an expired lease.
+      await this.#fill();
+      if (this.#failure !== undefined) return protocol.reject(this.#failure, !this.#options.isUnary);
+    }
+    // Not a generator, which would retain the previous chunk while it waits.
+    const body = { [Symbol.asyncIterator]: () => ({ next: () => this.#nextChunk() }) };
+    return { status: 200, headers: protocol.headers, body, trailers: protocol.trailers && this.#trailers };
+  }
+
+  /** Ends when the client has finished sending. */
+  async *readRequests(): AsyncGenerator<MessageShape<Input>, void> {
+    const { request, protocol, input, account } = this.#options;
+    let unread: Uint8Array = new Uint8Array();
+    const decodeNext = () => {
+      const end = protocol.findEnd(unread.subarray(0, MAX_REQUEST_BYTES));
+      if (end === undefined) return undefined;
+      const bytes = unread.slice(0, end); // a watch's keys must not retain the whole chunk
+      unread = unread.subarray(end);
+      return decodeRequest(protocol, input, bytes);
+    };
+    for (let chunk = await request.read(); chunk !== undefined; chunk = await request.read()) {
+      account.retain(chunk.length);
+      unread = concat([unread, chunk]);
+      chunk = undefined; // an idle stream would retain its arena block
+      const receivedBytes = unread.length;
+      while (unread.length > 0) {
+        const message = await runInBudget(request.connection, decodeNext);
+        if (this.#isEnded) return;
+        if (message === undefined) break;
+        yield message;
+      }
+      if (unread.length >= MAX_REQUEST_BYTES) throw etcdError("requestTooLarge");
+      unread = unread.slice();
+      account.retain(unread.length - receivedBytes);
+    }
+    // Only JSON's trailing white space is valid here.
+    if (unread.length > 0) decodeRequest(protocol, input, unread);
+  }
+
+  readonly wake = (): void => {
+    this.#isAwake = true;
+    this.#notify();
+  };
+
+  /** See `WatchSink.tryCharge`. */
+  readonly tryCharge = (eventBytes: number, watchBytes = 0): boolean => {
+    const { account } = this.#options;
+    try {
+      if (watchBytes !== 0) account.reserve(watchBytes);
+      return account.tryCharge(eventBytes);
+    } catch (error) {
+      this.report(error);
+      return false;
+    }
+  };
+
+  /** Waits until a condition holds that `take` can bring about, or the stream ends. */
+  async until(condition: () => boolean): Promise<void> {
+    while (!this.#isEnded && !condition()) await new Promise<void>((wake) => this.#waiters.push(wake));
+  }
+
+  /** The responses that have been taken are still sent. Idempotent. */
+  end(error?: unknown): void {
+    if (this.#isEnded) return;
+    if (error !== undefined) this.#failure = this.report(error);
+    this.#isEnded = true;
+    this.onEnd();
+    this.#notify();
+  }
+
+  async #fill(): Promise<void> {
+    while (this.#unsent.length === 0 && !this.#isEnded) {
+      this.tryCharge(-this.#sendingBytes);
+      this.#sendingBytes = 0;
+      if (!this.#isAwake) await new Promise<void>((wake) => this.#waiters.push(wake));
+      await runInBudget(this.#options.request.connection, this.#takeSome).catch((error) => this.end(error));
+    }
+  }
+
+  readonly #takeSome = (): void => {
+    const { protocol, output } = this.#options;
+    const responses: Init[] = [];
+    // Some JSON clients expect one message per chunk.
+    for (let leftBytes = protocol === GRPC ? WRITE_BYTES : 1; leftBytes > 0 && !this.#isEnded;) {
+      const outgoing = this.take();
+      this.#isAwake = outgoing !== undefined;
+      if (typeof outgoing !== "object") break;
+      this.#sendingBytes += outgoing.chargedBytes;
+      responses.push(...outgoing.responses);
+      leftBytes -= outgoing.isStreamed ? Infinity : ENVELOPE_BYTES + outgoing.chargedBytes;
+    }
+    for (const part of protocol.encode(output, responses, !this.#options.isUnary).pieces) {
+      this.#unsent.push(part);
+    }
+    this.#notify();
+  };
+
+  async #nextChunk(): Promise<IteratorResult<Uint8Array>> {
+    await this.#fill();
+    while (this.#unsent.first instanceof Deferred) {
+      const value = await this.#readDeferred(this.#unsent.first);
+      if (value !== undefined) return { value };
+      await this.#fill();
+    }
+    const parts: Uint8Array[] = [];
+    for (
+      let sizeBytes = 0, next = this.#unsent.first;
+      next instanceof Uint8Array;
+      next = this.#unsent.first
+    ) {
+      if ((sizeBytes += next.length) > 2 * WRITE_BYTES && parts.length > 0) break;
+      parts.push(next);
+      this.#unsent.shift();
+    }
+    if (parts[0] !== undefined) return { value: parts.length === 1 ? parts[0] : concat(parts) };
+    const end = this.#failure && this.#options.protocol.interrupt(this.#failure);
+    this.#failure = undefined;
+    Object.assign(this.#trailers, end?.trailers);
+    return end?.chunk ? { value: end.chunk } : { done: true, value: undefined };
+  }
+
+  /** A failure truncates the message, so that no client takes it for a whole revision. They resume on a new stream. */
+  async #readDeferred(items: Deferred): Promise<Uint8Array | undefined> {
+    const { request, responses } = this.#options;
+    try {
+      if (this.#reserved === undefined) {
+        const buffer = await responses.build(
+          request,
+          FREE_BYTES,
+          () => Promise.resolve({ length: items.bufferBytes }),
+        )
+          .catch(() => Promise.reject(etcdError("timeout")));
+        if (buffer instanceof PendingResponse) this.#reserved = buffer;
+      }
+      const bytes = await items.next();
+      if (bytes !== undefined) return bytes;
+      this.#discardUnsent(1);
+    } catch (error) {
+      this.end(error);
+      this.#discardUnsent();
+    }
+  }
+
+  #discardUnsent(count = this.#unsent.length): void {
+    this.#reserved?.release();
+    this.#reserved = undefined;
+    for (; count > 0; count--) {
+      const piece = this.#unsent.shift();
+      if (piece instanceof Deferred) piece.close();
+    }
+  }
+
+  #notify(): void {
+    while (this.#waiters.length > 0) this.#waiters.pop()?.();
+  }
+}

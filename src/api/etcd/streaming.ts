@@ -1,0 +1,126 @@
+/**
+ * Messages that are encoded while they are sent, one slice at a time.
+ *
+ * @module
+ */
+import type { DescField } from "@bufbuild/protobuf";
+import { isRejection } from "../../client/mod.ts";
+import type { RetainedRead } from "../../service/mod.ts";
+import { SMALL_RESPONSE_BYTES } from "../http/gateway/resources.ts";
+import type { HttpResponse } from "../../net/http/message.ts";
+import { GrpcError } from "./errors.ts";
+import { Deferred, type Init, type Messages, type Piece, type Protocol } from "./protocol.ts";
+
+/** Fits a full slice. Such buffers are reused, because allocating them triggers major garbage collections. */
+const PAGE_BYTES = 256 * 1024;
+const MAX_FREE_PAGES = 16;
+const freePages: Uint8Array<ArrayBuffer>[] = [];
+
+export class StreamedItems<Item> extends Deferred {
+  readonly length: number;
+  readonly bufferBytes: number;
+  readonly heldBytes: number;
+  #page: Uint8Array<ArrayBuffer> | undefined;
+  #isFirst = true;
+
+  constructor(
+    readonly protocol: Protocol,
+    readonly field: DescField,
+    readonly read: RetainedRead<Item>,
+    readonly toInit: (item: Item) => Init,
+  ) {
+    super();
+    const { totalBytes, largestBytes, heldBytes } = read.size;
+    this.length = totalBytes;
+    this.heldBytes = heldBytes;
+    this.bufferBytes = this.#usesPage
+      ? PAGE_BYTES + (largestBytes > PAGE_BYTES ? largestBytes : 0)
+      : totalBytes;
+  }
+
+  get #usesPage(): boolean {
+    return this.length > PAGE_BYTES / 2;
+  }
+
+  next(): Promise<Uint8Array | undefined> {
+    return this.read.next((items) => this.#encode(items)).catch((error) => {
+      if (!isRejection(error, "compacted")) throw error;
+      throw new GrpcError(
+        "Unavailable",
+        "the response's revision was compacted while it was being sent; retry",
+      );
+    });
+  }
+
+  close(): void {
+    this.read[Symbol.dispose]();
+    if (this.#page !== undefined && freePages.length < MAX_FREE_PAGES) freePages.push(this.#page);
+    this.#page = undefined;
+  }
+
+  #encode(items: readonly Item[]): Uint8Array {
+    if (this.#usesPage) this.#page ??= freePages.pop() ?? new Uint8Array(PAGE_BYTES);
+    const { bytes } = this.protocol.encodeItems(this.field, items.map(this.toInit), this.#page);
+    const start = this.#isFirst ? this.protocol.separatorBytes : 0;
+    this.#isFirst = false;
+    return bytes.subarray(start);
+  }
+}
+
+/** The response to a unary call. The caller closes its deferred pieces when the request closes. */
+export class StreamedResponse implements HttpResponse {
+  readonly status = 200;
+  readonly isFinite = true;
+  readonly headers: Protocol["headers"];
+  readonly trailers: Record<string, string> | undefined;
+  readonly body = { [Symbol.asyncIterator]: () => ({ next: () => this.#next() }) };
+  /** The memory to reserve for it, in bytes. */
+  readonly length: number;
+  readonly #protocol: Protocol;
+  readonly #report: (error: unknown) => GrpcError;
+  /** In reverse order. */
+  #pieces: Piece[];
+  /** Of the current deferred piece. */
+  #sentBytes = 0;
+
+  constructor(protocol: Protocol, { pieces, length }: Messages, report: (error: unknown) => GrpcError) {
+    this.headers = protocol.headers;
+    this.trailers = protocol.trailers && { ...protocol.trailers };
+    this.#protocol = protocol;
+    this.#report = report;
+    this.#pieces = pieces.toReversed();
+    const deferred = pieces.filter((piece) => piece instanceof Deferred);
+    const sizeBytes = deferred.reduce((sum, { heldBytes }) => sum + heldBytes, length) +
+      Math.max(...deferred.map(({ bufferBytes }) => bufferBytes));
+    // Small responses bypass the pool because the transport charges them, but it charges no stream.
+    this.length = Math.max(sizeBytes, SMALL_RESPONSE_BYTES + 1);
+  }
+
+  async #next(): Promise<IteratorResult<Uint8Array>> {
+    for (let piece = this.#pieces.pop(); piece !== undefined; piece = this.#pieces.pop()) {
+      if (piece instanceof Uint8Array) return { value: piece };
+      const missingBytes = piece.length - this.#sentBytes;
+      const value = await piece.next().catch((error) => this.#fail(error, missingBytes));
+      if (value !== undefined) {
+        this.#sentBytes += value.length;
+        this.#pieces.push(piece);
+        return { value };
+      }
+      piece.close();
+      this.#sentBytes = 0;
+    }
+    return { done: true, value: undefined };
+  }
+
+  /**
+   * gRPC's clients ignore the status after a truncated message, and report an internal error. They discard a complete
+   * one if its status is an error. JSON has no trailers, so its response is reset.
+   */
+  #fail(error: unknown, missingBytes: number): undefined {
+    const protocol = this.#protocol;
+    if (protocol.pad === undefined) throw error;
+    if (missingBytes === 0) return;
+    Object.assign(this.trailers!, protocol.interrupt(this.#report(error)).trailers);
+    this.#pieces = this.#pieces.concat(protocol.pad(missingBytes).reverse());
+  }
+}

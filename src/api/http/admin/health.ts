@@ -1,0 +1,51 @@
+/**
+ * Health checks. `/healthz` is the liveness probe: the process is running and responsive. It ignores quorum,
+ * which a restart would not restore. `/readyz` is the readiness probe: the node can serve reads and writes,
+ * or else the body gives the reason.
+ *
+ * @module
+ */
+import { explainNotReady, type NodeReport } from "../../../observability/diagnostics/mod.ts";
+import { textResponse } from "../../../net/http/message.ts";
+import type { Route } from "../route.ts";
+
+/**
+ * How long a report is cached. Probes are unauthenticated, and a thousand concurrent reports would depose a
+ * leader.
+ */
+const REPORT_CACHE_MS = 50;
+
+/** @param ownReport fetches the local node's report; undefined on timeout */
+export function healthRoutes(
+  ownReport: () => Promise<NodeReport | undefined>,
+  now: () => number,
+): readonly Route[] {
+  let last: { readonly report: Promise<NodeReport | undefined>; readonly expiresAtMs: number } | undefined;
+  const cachedReport = () => {
+    const nowMs = now();
+    if (last === undefined || last.expiresAtMs <= nowMs) {
+      last = { report: ownReport(), expiresAtMs: nowMs + REPORT_CACHE_MS };
+    }
+    return last.report;
+  };
+  return [
+    {
+      path: "/healthz",
+      method: "GET",
+      role: "none",
+      handle: () => textResponse(200, "ok"),
+    },
+    {
+      path: "/readyz",
+      method: "GET",
+      role: "none",
+      async handle() {
+        const report = await cachedReport();
+        const reason = report === undefined
+          ? "the node is overloaded or shutting down"
+          : explainNotReady(report);
+        return reason === undefined ? textResponse(200, "ok") : textResponse(503, reason);
+      },
+    },
+  ];
+}

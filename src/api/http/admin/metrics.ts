@@ -1,0 +1,120 @@
+/**
+ * `/metrics` serves the node's metrics in Prometheus format. `/recent` serves the last ten minutes as JSON.
+ *
+ * @module
+ */
+import { toJsonValue } from "../../../observability/diagnostics/mod.ts";
+import {
+  counter,
+  counterByLabel,
+  type Family,
+  formatMetrics,
+  gauge,
+  Histogram,
+  histogram,
+  LabeledCounter,
+  type ListenerCounts,
+  listenerFamilies,
+  memoryFamilies,
+  METRICS_CONTENT_TYPE,
+  type MetricsProvider,
+  type PoolReport,
+} from "../../../observability/metrics/mod.ts";
+import { type HttpRequest, jsonResponse } from "../../../net/http/message.ts";
+import type { Route } from "../route.ts";
+import { loadBuiltIn } from "../../../runtime/deno/mod.ts";
+
+/** Latency and status codes of KV Connect, JSON API and etcd API responses. */
+export class DatabaseMetrics {
+  readonly #durations = new Histogram();
+  readonly #statuses = new LabeledCounter();
+
+  record(durationMs: number, status: number): void {
+    this.#durations.add(durationMs);
+    this.#statuses.add(`${status}`);
+  }
+
+  families(): readonly Family[] {
+    return [
+      histogram(
+        "drafty_http_request_duration_seconds",
+        "KV Connect, JSON API and etcd API request latency, up to the start of the response.",
+        this.#durations,
+      ),
+      counterByLabel(
+        "drafty_http_responses_total",
+        "KV Connect, JSON API and etcd API responses by HTTP status code.",
+        "code",
+        this.#statuses,
+      ),
+    ];
+  }
+}
+
+/**
+ * @param http connection counts of the HTTP port
+ * @param memory memory pools of the HTTP port and its gateways
+ */
+export function metricsRoutes(
+  node: MetricsProvider,
+  databases: DatabaseMetrics,
+  http: () => ListenerCounts | undefined,
+  memory: () => readonly PoolReport[],
+  isUnscoped: (request: HttpRequest) => boolean,
+): readonly Route[] {
+  return [
+    {
+      path: "/metrics",
+      method: "GET",
+      role: "read",
+      handle(request) {
+        const own = http();
+        const families = [
+          ...node.families(),
+          ...listenerFamilies({ ...node.listeners(), ...(own && { http: own }) }),
+          ...memoryFamilies([...node.memory(), ...memory()]),
+          ...databases.families(),
+          ...processFamilies(),
+        ];
+        // A scoped token must not learn which other databases and queues exist.
+        const visible = isUnscoped(request)
+          ? families
+          : families.filter((family) => !hasDatabaseLabel(family));
+        return {
+          status: 200,
+          body: formatMetrics(visible),
+          headers: { "content-type": METRICS_CONTENT_TYPE, "cache-control": "no-store" },
+        };
+      },
+    },
+    {
+      path: "/recent",
+      method: "GET",
+      role: "read",
+      handle: () => jsonResponse(toJsonValue({ intervals: node.recent.intervals, gaps: node.recent.gaps })),
+    },
+  ];
+}
+
+function hasDatabaseLabel({ samples }: Family): boolean {
+  return samples.some(({ labels }) => labels?.database !== undefined);
+}
+
+/** The standard Prometheus process metrics. */
+function processFamilies(): Family[] {
+  const process = loadBuiltIn("node:process") as typeof import("node:process");
+  const { user, system } = process.cpuUsage();
+  return [
+    counter(
+      "process_cpu_seconds_total",
+      "Total user and system CPU time in seconds.",
+      (user + system) / 1_000_000,
+    ),
+    gauge("process_resident_memory_bytes", "Resident memory size in bytes.", Deno.memoryUsage().rss),
+    gauge(
+      "process_start_time_seconds",
+      "Start time of the process since the Unix epoch in seconds.",
+      performance.timeOrigin / 1_000,
+    ),
+  ];
+}

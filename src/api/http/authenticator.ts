@@ -1,0 +1,101 @@
+/**
+ * Authenticates HTTP requests by token or client certificate. If the cluster has no tokens, local requests have
+ * full access, and remote ones are accepted only in insecure mode.
+ *
+ * @module
+ */
+import {
+  type AccessPolicy,
+  ANONYMOUS,
+  type Credentials,
+  type Identity,
+  parseBearerToken,
+} from "../../auth/mod.ts";
+import { isLoopback } from "../../node/mod.ts";
+import type { ConnectionHandle, HttpRequest } from "../../net/http/message.ts";
+
+/** Requests with these headers count as remote, even if the proxy runs locally. */
+const PROXY_HEADERS = ["forwarded", "x-forwarded-for"];
+
+export const ETCD_JSON_PATH = /^\/v3(beta)?\//;
+/** A port alone means localhost to Go (`etcdctl --endpoints :9101`), and no browser can send it. */
+const LOOPBACK_HOSTS = /^(localhost|127\.[0-9.]+|\[::1\])(:\d+)?$|^:\d+$/i;
+
+/** The parts of a request needed for authentication. */
+export interface AuthRequest extends Pick<HttpRequest, "headers" | "authority"> {
+  readonly path?: string;
+  readonly connection: Pick<ConnectionHandle, "peerHost" | "certificate">;
+}
+
+/** As on the client port, a token overrides a certificate. */
+export function getCredentials({ headers, path, connection: { certificate } }: AuthRequest): Credentials {
+  const authorization = headers.get("authorization");
+  // etcd's clients send a token without a scheme: in Authorization to the JSON gateway, and in `token` over gRPC.
+  // Over TLS, python-etcd3 sends that field twice. Like etcd, use the first.
+  const bare = ETCD_JSON_PATH.test(path ?? "") ? authorization : headers.get("token")?.split(", ", 1)[0];
+  const token = parseBearerToken(authorization) ?? parseBearerToken(`Bearer ${bare ?? ""}`);
+  return token === undefined
+    ? { certificateName: certificate?.name, isCommonName: certificate?.isCommonName }
+    : { token };
+}
+
+export class HttpAuthenticator {
+  readonly access: AccessPolicy;
+  readonly isInsecure: boolean;
+  /** One-entry cache: consecutive requests usually carry the same token. */
+  #last: { readonly token: string; readonly identity: Identity } | undefined;
+
+  constructor(access: AccessPolicy, isInsecure = false) {
+    this.access = access;
+    this.isInsecure = isInsecure;
+    access.onChange(() => this.#last = undefined);
+  }
+
+  /** Returns undefined if authentication fails. */
+  authenticate(request: AuthRequest): Identity | undefined {
+    if (this.access.isOpen) return this.isInsecure || isLocal(request) ? ANONYMOUS : undefined;
+    const credentials = getCredentials(request);
+    const { token } = credentials;
+    if (token && this.#last !== undefined && constantTimeEqual(token, this.#last.token)) {
+      return this.#last.identity;
+    }
+    const identity = this.access.identify(credentials);
+    if (token && identity !== undefined) this.#last = { token, identity };
+    return identity;
+  }
+}
+
+/**
+ * Checking the authority prevents DNS rebinding. A website that resolves its own name to this host becomes same-origin
+ * with the node, but its requests still carry the website's name.
+ */
+function isLocal({ headers, authority, connection }: AuthRequest): boolean {
+  return isLoopback(connection.peerHost) && !isFromProxy(headers) && LOOPBACK_HOSTS.test(authority);
+}
+
+export function isFromProxy(headers: AuthRequest["headers"]): boolean {
+  return PROXY_HEADERS.some((name) => headers.has(name));
+}
+
+/**
+ * Whether a page of another origin could have made a browser send this request (CSRF). Reads count too: such a page
+ * cannot see a response, but its timing reveals which keys exist.
+ */
+export function mayBeForged(header: (name: string) => string | undefined): boolean {
+  // Across origins these need a CORS preflight, which nodes never approve.
+  if (header("x-requested-with") === "drafty" || parseBearerToken(header("authorization") ?? null)) {
+    return false;
+  }
+  const site = header("sec-fetch-site");
+  if (site !== undefined) return site !== "same-origin" && site !== "none";
+  // On plain HTTP to hosts other than localhost, a browser's GET has neither Sec-Fetch-Site nor Origin. It still has
+  // the User-Agent, which a page cannot change without a preflight.
+  return header("origin") !== undefined || header("user-agent")?.startsWith("Mozilla/") === true;
+}
+
+/** Prevents timing attacks on the cached token. */
+function constantTimeEqual(given: string, expected: string): boolean {
+  let difference = given.length ^ expected.length;
+  for (let i = 0; i < expected.length; i++) difference |= given.charCodeAt(i) ^ expected.charCodeAt(i);
+  return difference === 0;
+}

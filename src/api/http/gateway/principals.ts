@@ -1,0 +1,86 @@
+/**
+ * Per-identity state of the gateways.
+ *
+ * @module
+ */
+import type { Credentials, Identity } from "../../../auth/mod.ts";
+import type { StoreService } from "../../../service/mod.ts";
+import { type AuthRequest, getCredentials, type HttpAuthenticator } from "../authenticator.ts";
+import { HttpError } from "../../../net/http/http_error.ts";
+import type { Clock } from "./clock.ts";
+import { type StreamPools, Streams } from "./streams.ts";
+
+export interface Principal {
+  readonly identity: Identity;
+  readonly store: StoreService;
+  readonly streams: Streams;
+}
+
+export interface PrincipalsOptions {
+  readonly authenticator: HttpAuthenticator;
+  readonly clock: Clock;
+  /** The credentials are empty if authentication is off. */
+  readonly createStore: (identity: Identity, credentials: Credentials) => StoreService;
+}
+
+export class Principals {
+  readonly #options: PrincipalsOptions;
+  readonly #pools: StreamPools;
+  readonly #byIdentity = new Map<Identity, Principal>();
+  readonly #unsubscribe: () => void;
+
+  constructor(options: PrincipalsOptions, pools: StreamPools) {
+    this.#options = options;
+    this.#pools = pools;
+    this.#unsubscribe = options.authenticator.access.onChange(() => this.#closeRevoked());
+  }
+
+  /** Returns undefined if authentication fails. */
+  find(request: AuthRequest): Principal | undefined {
+    const identity = this.#options.authenticator.authenticate(request);
+    if (identity === undefined) return undefined;
+    return this.#byIdentity.get(identity) ??
+      this.#register(identity, getCredentials(request));
+  }
+
+  /** @throws {HttpError} if authentication fails */
+  authenticate(request: AuthRequest): Principal {
+    const principal = this.find(request);
+    if (principal !== undefined) return principal;
+    throw this.#options.authenticator.access.isOpen
+      ? new HttpError(
+        "forbidden",
+        "remote access is disabled because this cluster has no tokens; use localhost",
+      )
+      : new HttpError("unauthenticated", 'missing or invalid token; send "Authorization: Bearer TOKEN"');
+  }
+
+  /** Closes all watches gracefully and rejects new ones. */
+  close(): void {
+    this.#unsubscribe();
+    for (const { streams } of this.#byIdentity.values()) streams.close();
+  }
+
+  /** Aborts in-flight requests. */
+  abort(): void {
+    for (const { store } of this.#byIdentity.values()) store.close();
+  }
+
+  #register(identity: Identity, credentials: Credentials): Principal {
+    const { authenticator, clock, createStore } = this.#options;
+    const store = createStore(identity, authenticator.access.isOpen ? {} : credentials);
+    const principal = { identity, store, streams: new Streams(identity, this.#pools, clock) };
+    this.#byIdentity.set(identity, principal);
+    return principal;
+  }
+
+  /** Closes the watches and stores of tokens that were revoked or changed. */
+  #closeRevoked(): void {
+    for (const [identity, { store, streams }] of this.#byIdentity) {
+      if (this.#options.authenticator.access.isCurrent(identity)) continue;
+      this.#byIdentity.delete(identity);
+      streams.revoke();
+      store.close();
+    }
+  }
+}

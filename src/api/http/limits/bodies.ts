@@ -1,0 +1,192 @@
+/**
+ * Reads request bodies under a memory budget and a timeout. A request is charged from its first byte until
+ * its response is ready, because thousands can pile up while there is no leader. One that does not fit waits with its
+ * body unread, so that flow control slows its client down.
+ *
+ * @module
+ */
+import { ByteWriter } from "../../../../packraft/mod.ts";
+import type { Pool, Share } from "../../../node/mod.ts";
+import type { Clock } from "../gateway/clock.ts";
+import { HttpError, overloaded } from "../../../net/http/http_error.ts";
+import type { HttpRequest } from "../../../net/http/message.ts";
+
+/** Well above the atomic operation limits, so that most oversized writes get the more specific error. */
+const MAX_BODY_BYTES = 2_000_000;
+/** Fraction of a share reserved for small bodies, so that a few stalled uploads cannot block every get. */
+const RESERVED_FRACTION = 1 / 4;
+const SMALL_BODY_BYTES = 4 * 1024;
+/** Fixed overhead per request in the gateway and the service. */
+const REQUEST_BYTES = 8 * 1024;
+/** With the request's own timeout, it stays below that of a typical proxy. */
+const MAX_WAIT_MS = 9_000;
+/**
+ * One timer checks all bodies at this interval. A timer per body would cost more than reading a small one.
+ */
+const SWEEP_MS = 5_000;
+const MAX_SWEEPS = 4;
+/** Admitted requests poll an overdrawn share: in its queue, they would be behind those that wait for their memory. */
+const RETRY_MS = 50;
+
+/** Charges extra memory to the current request. Throws an {@linkcode HttpError} at twice the size of the pool. */
+export type ChargeBytes = (byteCount: number) => void;
+
+export interface BodyOptions {
+  /** Reads have their own pool: they can wait for a slow client, and must not starve writes meanwhile. */
+  readonly readOnly?: boolean | undefined;
+  readonly maxBytes?: number;
+  /** How long the request may wait for memory. */
+  readonly maxWaitMs?: number | undefined;
+}
+
+/** A partially received body. */
+interface PendingBody {
+  sweeps: number;
+  readonly abort: (rejection: HttpError) => void;
+}
+
+export class BodyReader {
+  readonly #clock: Clock;
+  readonly #writes: Pool;
+  readonly #reads: Pool;
+  readonly #pending = new Set<PendingBody>();
+  #cancelSweep: (() => void) | undefined;
+
+  constructor(clock: Clock, writes: Pool, reads: Pool) {
+    this.#clock = clock;
+    this.#writes = writes;
+    this.#reads = reads;
+  }
+
+  /** Reads the body and calls `handle` within the event loop budget. The request is charged until that settles. */
+  async withBody<Result>(
+    request: HttpRequest,
+    handle: (body: Uint8Array, chargeBytes: ChargeBytes) => Promise<Result>,
+    { readOnly, maxBytes = MAX_BODY_BYTES, maxWaitMs = MAX_WAIT_MS }: BodyOptions = {},
+  ): Promise<Result> {
+    const memory = (readOnly ? this.#reads : this.#writes).share(request.holder);
+    let chargedBytes = 0;
+    let isReleased = false;
+    let pending: PendingBody;
+    const charge = (byteCount: number) => {
+      if (isReleased) return;
+      chargedBytes += byteCount;
+      memory.adjust(byteCount);
+    };
+    try {
+      const body = await new Promise<Uint8Array>((resolve, reject) => {
+        pending = { sweeps: 0, abort: reject };
+        // Reserves all that it may need: requests that each held a part could wait for each other forever.
+        const admit = (bodyBytes = maxBytes) => {
+          if (isReleased || bodyBytes > maxBytes) return reject(tooLong(maxBytes));
+          const start = () => {
+            charge(REQUEST_BYTES + bodyBytes);
+            this.#startTimeout(pending);
+            readBody(request, maxBytes).then(resolve, reject);
+          };
+          const isSmall = bodyBytes <= SMALL_BODY_BYTES;
+          const weight = REQUEST_BYTES + bodyBytes + (isSmall ? 0 : memory.limit * RESERVED_FRACTION);
+          if (memory.canStart(weight, isSmall) || (isSmall && mayOvertake(request, memory))) return start();
+          this.#pending.delete(pending);
+          this.#wait(request, memory, { weight, urgent: isSmall, maxWaitMs }, start, reject);
+        };
+        if (request.contentLength !== undefined) return admit(request.contentLength);
+        this.#startTimeout(pending);
+        request.measureBody(SMALL_BODY_BYTES).then(admit);
+      });
+      this.#pending.delete(pending!);
+      charge(REQUEST_BYTES + body.length - chargedBytes);
+      const chargeBytes = (byteCount: number) => {
+        if (memory.available < -memory.capacity) throw overloaded(memory);
+        charge(byteCount);
+      };
+      return await new Promise<Result>((resolve, reject) => {
+        const run = () => {
+          try {
+            // The client will resend a write whose connection has closed.
+            if (request.isClosed) throw new HttpError("notDone", "the request was cancelled and not applied");
+            // The requests that were admitted with this one may have grown a hundredfold when they were decoded.
+            if (memory.isOverdrawn && memory.used > chargedBytes) this.#clock.after(RETRY_MS, retry);
+            else handle(body, chargeBytes).then(resolve, reject);
+          } catch (error) {
+            reject(error);
+          }
+        };
+        const retry = () =>
+          (maxWaitMs -= RETRY_MS) > 0 ? request.connection.runInBudget(run) : reject(overloaded(memory));
+        request.connection.runInBudget(run);
+      });
+    } finally {
+      charge(-chargedBytes);
+      isReleased = true;
+      this.#pending.delete(pending!);
+    }
+  }
+
+  #wait(
+    request: HttpRequest,
+    memory: Share,
+    { weight, urgent, maxWaitMs }: { weight: number; urgent: boolean; maxWaitMs: number },
+    start: () => void,
+    reject: (error: HttpError) => void,
+  ): void {
+    let isWaiting = true;
+    const finish = (isAdmitted: boolean) => {
+      if (!isWaiting) return;
+      isWaiting = false;
+      cancelTimer();
+      if (isAdmitted) return start();
+      cancelWait();
+      reject(overloaded(memory));
+    };
+    const cancelTimer = this.#clock.after(maxWaitMs, () => finish(false));
+    const cancelWait = memory.whenAvailable(() => finish(true), weight, urgent);
+    request.onClose(() => finish(false));
+  }
+
+  #startTimeout(pending: PendingBody): void {
+    this.#pending.add(pending);
+    this.#cancelSweep ??= this.#clock.after(SWEEP_MS, () => this.#sweep());
+  }
+
+  /** Stops the timeout timer. */
+  close(): void {
+    this.#cancelSweep?.();
+  }
+
+  #sweep(): void {
+    for (const pending of this.#pending) {
+      if (++pending.sweeps < MAX_SWEEPS) continue;
+      const timeoutSeconds = MAX_SWEEPS * SWEEP_MS / 1_000;
+      pending.abort(
+        new HttpError("tooSlow", `request body not received within ${timeoutSeconds} s; request not applied`),
+      );
+    }
+    this.#cancelSweep = this.#pending.size === 0
+      ? undefined
+      : this.#clock.after(SWEEP_MS, () => this.#sweep());
+  }
+}
+
+/** A client with a single request does not queue behind the thousands of another client with the same token. */
+function mayOvertake({ connection }: HttpRequest, memory: Share): boolean {
+  return connection.handlerCount === 1 && memory.available > -memory.limit * RESERVED_FRACTION;
+}
+
+function tooLong(maxBytes: number): HttpError {
+  return new HttpError("tooLong", `request body exceeds ${maxBytes} bytes; request not applied`);
+}
+
+/** Reads a whole body, without a timeout. */
+export async function readBody(request: HttpRequest, maxBytes: number): Promise<Uint8Array> {
+  const { contentLength = 0 } = request;
+  if (contentLength > maxBytes) throw tooLong(maxBytes);
+  const writer = new ByteWriter(contentLength);
+  for (let chunk = await request.read(); chunk !== undefined; chunk = await request.read()) {
+    if (writer.length + chunk.length > maxBytes) throw tooLong(maxBytes);
+    if (writer.length === 0 && request.isFullyRead) return chunk;
+    writer.raw(chunk);
+  }
+  // Trim the buffer, which may be twice the length that is charged.
+  return writer.capacity === writer.length ? writer.view() : writer.finish();
+}

@@ -1,0 +1,260 @@
+/**
+ * Status, membership and administration. These operations also work with a custom state machine.
+ *
+ * @module
+ */
+import { MAX_NODE_ID, MAX_PORT, type MembersResponse } from "../../../packraft/mod.ts";
+import { ANONYMOUS } from "../../auth/mod.ts";
+import { RpcClient } from "../../client/mod.ts";
+import type { ClusterConfig } from "../../config/mod.ts";
+import { type ClusterAdviser, type Target, toJsonValue } from "../../observability/diagnostics/mod.ts";
+import { ActivityBuffer, ClusterWatcher, type Overview } from "../../observability/diagnostics/overview/mod.ts";
+import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
+import type { Clock } from "../http/gateway/clock.ts";
+import type { Principal } from "../http/gateway/principals.ts";
+import { HttpError } from "../../net/http/http_error.ts";
+import { withHttpUrls } from "../http/members.ts";
+import { jsonContent, jsonReply, type Operation, type Reply } from "./operation.ts";
+import { type ApiRequest, requireInteger } from "./request.ts";
+import { array, INTEGER, object, ref, type Schema, STRING } from "./schemas.ts";
+
+/** How long an overview is shared between the callers of one identity. */
+const MAX_AGE_MS = 500;
+const IDLE_MS = 10_000;
+/** Each has a connection to every member. */
+const MAX_WATCHERS = 16;
+
+export interface ClusterOptions {
+  readonly self: Target & { readonly node: number };
+  readonly config: ClusterConfig;
+  readonly clock: Clock;
+  readonly advise: ClusterAdviser | undefined;
+}
+
+export function createStatusOperations(
+  options: ClusterOptions,
+  watchers: ClusterWatchers,
+): readonly Operation[] {
+  const view = (
+    id: string,
+    path: string,
+    summary: string,
+    schema: Schema,
+    select: (overview: Overview, watcher: ClusterWatcher) => unknown,
+  ): Operation => ({
+    id,
+    method: "GET",
+    path,
+    summary,
+    role: "read",
+    response: jsonContent(schema),
+    async handle({ principal }) {
+      const watcher = watchers.get(principal);
+      return jsonReply(toJsonValue(select(await watcher.getOverview(MAX_AGE_MS), watcher)));
+    },
+  });
+  return [
+    view(
+      "getStatus",
+      "/v1/status",
+      "Show the status of each node",
+      array(ref("NodeStatus")),
+      (_, { statuses }) => statuses,
+    ),
+    view(
+      "explain",
+      "/v1/explain",
+      "Explain the cluster's health",
+      object({ health: ref("Health"), explanation: array(STRING) }),
+      ({ health, explanation }) => ({ health, explanation }),
+    ),
+    view(
+      "listEvents",
+      "/v1/events",
+      "List recent elections, membership changes and problems",
+      object({ events: array(ref("ClusterEvent")) }),
+      ({ timeline }) => ({ events: timeline }),
+    ),
+    view(
+      "getOverview",
+      "/v1/overview",
+      "Show everything that the dashboard shows about the cluster",
+      ref("Overview"),
+      (overview) => overview,
+    ),
+    {
+      id: "whoami",
+      method: "GET",
+      path: "/v1/whoami",
+      summary: "Show the caller's identity and the serving node",
+      role: "read",
+      response: jsonContent(ref("Identity")),
+      handle: ({ principal: { identity } }) =>
+        jsonReply({
+          name: identity.name,
+          role: identity.role,
+          scopes: identity.scopes === "everywhere" ? null : identity.scopes.map(({ database, prefix }) => ({
+            db: database || null,
+            prefix: keyToLosslessJson(database, prefix),
+          })),
+          authenticated: identity !== ANONYMOUS,
+          node: options.self.node,
+        }),
+    },
+  ];
+}
+
+export function createMemberOperations({ self, config }: ClusterOptions): readonly Operation[] {
+  const response = jsonContent(object({ leader: INTEGER, members: array(ref("Member")) }));
+  return [{
+    id: "listMembers",
+    method: "GET",
+    path: "/v1/members",
+    summary: "List the members",
+    role: "read",
+    response,
+    handle: async (request) => membersReply(config, await getClient(request).members()),
+  }, {
+    id: "addMember",
+    method: "POST",
+    path: "/v1/members",
+    summary: "Add a learner, which becomes a voter once it has caught up",
+    role: "admin",
+    body: jsonContent(
+      object({ node: INTEGER, host: STRING, peer_port: INTEGER, client_port: INTEGER }, {
+        http_port: INTEGER,
+      }),
+    ),
+    response,
+    handle: async (request) => membersReply(config, await addMember(request)),
+  }, {
+    id: "removeMember",
+    method: "DELETE",
+    path: "/v1/members/{id}",
+    summary: "Remove a member, which then shuts down",
+    role: "admin",
+    parameters: ["id"],
+    response,
+    handle: async (request) =>
+      membersReply(config, await getClient(request).deregister(request.integer("id") ?? 0)),
+  }, {
+    id: "transferLeadership",
+    method: "POST",
+    path: "/v1/transfer",
+    summary: "Transfer leadership, by default to a voter that the leader chooses",
+    role: "admin",
+    body: jsonContent(object({}, { node: INTEGER })),
+    response: jsonContent(object({ leader: INTEGER })),
+    handle: async (request) => jsonReply(await getClient(request).transfer(parseNode(request))),
+  }, {
+    id: "takeSnapshot",
+    method: "POST",
+    path: "/v1/snapshot",
+    summary: "Take a snapshot and compact the log, by default on the serving node",
+    role: "admin",
+    body: jsonContent(object({}, { node: INTEGER })),
+    response: jsonContent(object({ node: INTEGER, index: INTEGER, bytes: INTEGER })),
+    statuses: { 404: "The node is not a member." },
+    async handle(request) {
+      const node = parseNode(request) ?? self.node;
+      const server = node === self.node ? self.address : await findAddress(request, node);
+      // The principal's client would send the request to whichever node responds.
+      using client = new RpcClient({ ...request.principal.store.clientOptions, servers: [server] });
+      const { index, totalBytes } = await client.snapshot();
+      return jsonReply({ node, index, bytes: totalBytes });
+    },
+  }];
+}
+
+function getClient({ principal }: ApiRequest): RpcClient {
+  return principal.store.client;
+}
+
+function parseNode(request: ApiRequest): number | undefined {
+  const { node } = request.json("node");
+  return node === undefined ? undefined : requireInteger("node", node, MAX_NODE_ID);
+}
+
+async function findAddress(request: ApiRequest, node: number) {
+  const member = (await getClient(request).members()).members.find(({ id }) => id === node);
+  if (member === undefined) throw new HttpError("notFound", `node ${node} is not a member; see /v1/members`);
+  return { host: member.host, port: member.clientPort };
+}
+
+async function addMember(request: ApiRequest): Promise<MembersResponse> {
+  const body = request.json("node", "host", "peer_port", "client_port", "http_port");
+  const port = (name: string) => requireInteger(name, body[name], MAX_PORT);
+  if (typeof body.host !== "string") {
+    throw new UsageError(`host must be a string, got ${jsonExcerpt(body.host)}`);
+  }
+  const address = {
+    host: body.host,
+    peerPort: port("peer_port"),
+    clientPort: port("client_port"),
+    ...body.http_port !== undefined && { endpoints: [{ name: "http", port: port("http_port") }] },
+  };
+  return await getClient(request).register(requireInteger("node", body.node, MAX_NODE_ID), address);
+}
+
+function membersReply(config: ClusterConfig, { leader, members }: MembersResponse): Reply {
+  return jsonReply({
+    leader,
+    members: withHttpUrls(members, config).map(({ id, role, host, peerPort, clientPort, httpUrl }) => ({
+      node: id,
+      role,
+      host,
+      peer_port: peerPort,
+      client_port: clientPort,
+      http_url: httpUrl ?? null,
+    })),
+  });
+}
+
+/** One watcher per principal, which polls the members with that principal's credentials. Idle ones are closed. */
+export class ClusterWatchers {
+  readonly #options: ClusterOptions;
+  /** Shared, because all identities receive the same events and rates. */
+  readonly #activity = new ActivityBuffer();
+  /** Least recently used first. */
+  readonly #entries = new Map<
+    Principal,
+    { readonly watcher: ClusterWatcher; readonly cancelTimer: () => void }
+  >();
+
+  constructor(options: ClusterOptions) {
+    this.#options = options;
+  }
+
+  get(principal: Principal): ClusterWatcher {
+    const { self, clock, advise } = this.#options;
+    const { clientOptions } = principal.store;
+    const known = this.#entries.get(principal);
+    const watcher = known?.watcher ??
+      new ClusterWatcher({
+        ...clientOptions,
+        targets: [self],
+        wallNow: () => clock.wallMs(),
+        advise,
+        activity: this.#activity,
+      });
+    known?.cancelTimer();
+    this.#entries.delete(principal);
+    this.#entries.set(principal, {
+      watcher,
+      cancelTimer: clientOptions.platform.after(IDLE_MS, () => this.#evict(principal)),
+    });
+    for (const oldest of this.#entries.keys()) if (this.#entries.size > MAX_WATCHERS) this.#evict(oldest);
+    return watcher;
+  }
+
+  close(): void {
+    for (const principal of this.#entries.keys()) this.#evict(principal);
+  }
+
+  #evict(principal: Principal): void {
+    const entry = this.#entries.get(principal);
+    entry?.cancelTimer();
+    entry?.watcher.close();
+    this.#entries.delete(principal);
+  }
+}

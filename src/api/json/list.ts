@@ -1,0 +1,203 @@
+/**
+ * Lists keys page by page. A page is limited in items, bytes and work, so it can be short and still have a cursor.
+ *
+ * @module
+ */
+import { indexOfNeedle } from "@std/bytes";
+import {
+  formatVersionstamp,
+  hasPlainKeys,
+  type HistoryEntry,
+  isBeforeEnd,
+  isBetween,
+  type Range,
+  type StoredEntry,
+} from "../../../packraft/mod.ts";
+import { keyBounds, selectorBounds } from "../../client/mod.ts";
+import { encodeTupleKey, type Sliced, tryDecodeTupleKey } from "../../formats/deno_kv/mod.ts";
+import { formatEntry, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
+import { HISTORY_STATUSES, readRange, streamRange } from "./history.ts";
+import { jsonContent, jsonTextReply, type Operation, type Reply } from "./operation.ts";
+import type { ApiRequest } from "./request.ts";
+import { array, nullable, object, PARAMETERS, ref, STRING, VERSION } from "./schemas.ts";
+
+type Bounds = Pick<Range, "from" | "before">;
+
+/** A page ends with the entry that reaches this many stored bytes. */
+export const PAGE_BYTES = 512 * 1024;
+/** A scan for folders or matches makes at most `MAX_SCAN_READS` reads of `SCAN_KEYS` keys. */
+const MAX_SCAN_READS = 100;
+const SCAN_KEYS = 100;
+
+export const LIST_OPERATION: Operation = {
+  id: "listKeys",
+  method: "GET",
+  path: "/v1/kv",
+  summary: "List keys in order",
+  role: "read",
+  parameters: [
+    "db",
+    "prefix",
+    "start",
+    "end",
+    "key_encoding",
+    "limit",
+    "cursor",
+    "reverse",
+    "keys_only",
+    "preview",
+    "delimiter",
+    "search",
+    "at",
+    "stale",
+  ],
+  statuses: HISTORY_STATUSES,
+  response: jsonContent(
+    object({
+      entries: array(ref("Entry")),
+      cursor: nullable(STRING),
+      version: VERSION,
+      folders: array(ref("Key")),
+    }),
+  ),
+  handle(request) {
+    const page = new Page(request);
+    return request.principal.store.runScan((signal) => page.read(signal));
+  },
+};
+
+export function parseBounds(request: ApiRequest): Bounds {
+  const prefix = request.key("prefix");
+  return selectorBounds(request.database, {
+    prefix: prefix?.length ? prefix : undefined,
+    start: request.key("start"),
+    end: request.key("end"),
+  });
+}
+
+class Page {
+  readonly #request: ApiRequest;
+  readonly #database: string;
+  readonly #limit: number;
+  readonly #reverse: boolean;
+  readonly #prefix: Uint8Array;
+  readonly #delimiter: Uint8Array | undefined;
+  readonly #search: Uint8Array | undefined;
+  readonly #previewLength: number | undefined;
+  /** As JSON text. */
+  readonly #entries: string[] = [];
+  readonly #folders: unknown[] = [];
+  /** The keys that have not been listed yet; undefined if there are none. */
+  #rest: Bounds | undefined;
+  #bytes = 0;
+  #version = 0;
+
+  constructor(request: ApiRequest) {
+    const nonEmpty = (bytes: Uint8Array | undefined) => bytes?.length ? bytes : undefined;
+    this.#request = request;
+    this.#database = request.database;
+    this.#limit = request.integer("limit") ?? PARAMETERS.limit.schema.default;
+    this.#reverse = request.flag("reverse");
+    this.#prefix = request.key("prefix") ?? new Uint8Array();
+    this.#delimiter = nonEmpty(request.bytes("delimiter"));
+    this.#search = nonEmpty(request.bytes("search"));
+    this.#previewLength = request.flag("keys_only") ? 0 : request.integer("preview");
+    this.#rest = parseBounds(request);
+    for (const name of ["delimiter", "search"] as const) {
+      const [length, { maxLength }] = [request.bytes(name)?.length ?? 0, PARAMETERS[name].schema];
+      if (length > maxLength) {
+        throw new UsageError(`${name} can be at most ${maxLength} bytes, got ${length}`);
+      }
+    }
+    const cursor = nonEmpty(request.hex("cursor"));
+    if (cursor !== undefined) this.#skip({ from: cursor, before: cursor });
+  }
+
+  async read(signal: AbortSignal): Promise<Reply> {
+    await (this.#delimiter ?? this.#search ? this.#scanKeys(signal) : this.#streamEntries(signal));
+    const fields = JSON.stringify({
+      folders: this.#folders,
+      cursor: (this.#reverse ? this.#rest?.before : this.#rest?.from)?.toHex() ?? null,
+      version: formatVersionstamp(
+        this.#version ||
+          await this.#request.principal.store.version({ signal, stale: this.#request.flag("stale") }),
+      ),
+    });
+    return jsonTextReply(`{"entries":[${this.#entries.join()}],${fields.slice(1)}`);
+  }
+
+  get #isFull(): boolean {
+    return this.#entries.length + this.#folders.length >= this.#limit || this.#bytes >= PAGE_BYTES;
+  }
+
+  /** Reads at a single point in time. It streams, because `limit` values can amount to a gigabyte. */
+  async #streamEntries(signal: AbortSignal): Promise<void> {
+    if (this.#rest === undefined) return;
+    const select = this.#previewLength === 0 ? "keys" : "entries";
+    const range = { ...this.#rest, limit: this.#limit, reverse: this.#reverse, select } as const;
+    for await (const { entries, version, hasMore } of streamRange(this.#request, range, signal)) {
+      this.#version ||= version;
+      for (const entry of entries) {
+        if (this.#isFull) return;
+        await this.#request.converter.run(entry.value.length, this.#addEntry(entry, this.#previewLength));
+      }
+      if (hasMore) return;
+    }
+    this.#rest = undefined;
+  }
+
+  /** Each read starts after the last folder, so the cost does not depend on how many keys a folder has. */
+  async #scanKeys(signal: AbortSignal): Promise<void> {
+    for (let reads = 0; reads < MAX_SCAN_READS && this.#rest !== undefined; reads++) {
+      const range = { ...this.#rest, limit: SCAN_KEYS, reverse: this.#reverse, select: "keys" } as const;
+      const { version, entries, hasMore } = await readRange(this.#request, range, { signal });
+      this.#version ||= version;
+      for (const entry of entries) {
+        if (!contains(this.#rest, entry.key)) continue;
+        if (this.#isFull) return;
+        await this.#request.converter.run(entry.key.length, this.#addKey(entry));
+      }
+      if (!hasMore) this.#rest = undefined;
+    }
+  }
+
+  *#addKey(entry: StoredEntry | HistoryEntry): Sliced {
+    if (this.#search && indexOfNeedle(entry.key, this.#search) < 0) return this.#skip(keyBounds(entry.key));
+    const folder = this.#findFolder(entry.key);
+    if (folder === undefined) return yield* this.#addEntry(entry, 0);
+    this.#folders.push(keyToLosslessJson(this.#database, folder));
+    this.#bytes += folder.length;
+    this.#skip(selectorBounds(this.#database, { prefix: folder }));
+  }
+
+  *#addEntry(entry: StoredEntry | HistoryEntry, previewLength: number | undefined): Sliced {
+    this.#entries.push(yield* formatEntry(this.#database, entry, previewLength));
+    this.#bytes += entry.key.length + entry.value.length;
+    this.#skip(keyBounds(entry.key));
+  }
+
+  #findFolder(key: Uint8Array): Uint8Array | undefined {
+    if (this.#delimiter === undefined) return undefined;
+    const start = this.#prefix.length;
+    if (hasPlainKeys(this.#database)) {
+      const at = indexOfNeedle(key, this.#delimiter, start);
+      return at < 0 ? undefined : key.subarray(0, at + this.#delimiter.length);
+    }
+    const parts = tryDecodeTupleKey(key.subarray(start)) ?? [];
+    return parts.length > 1 ? key.subarray(0, start + encodeTupleKey(parts.slice(0, 1)).length) : undefined;
+  }
+
+  /** Continues beyond these keys. The range never grows, whatever the cursor is. */
+  #skip(listed: Bounds): void {
+    if (this.#rest === undefined) return;
+    let { from, before } = this.#rest;
+    if (this.#reverse) before = isBeforeEnd(listed.from, before) ? listed.from : before;
+    else if (listed.before.length === 0) return this.#rest = undefined;
+    else from = isBeforeEnd(from, listed.before) ? listed.before : from;
+    this.#rest = isBeforeEnd(from, before) ? { from, before } : undefined;
+  }
+}
+
+function contains(bounds: Bounds | undefined, key: Uint8Array): boolean {
+  return bounds !== undefined && isBetween(key, bounds.from, bounds.before);
+}

@@ -1,0 +1,337 @@
+/**
+ * Queues: producing, consuming and operating them.
+ *
+ * @module
+ */
+import {
+  type ClaimUpdate,
+  compareBytes,
+  MAX_BACKOFF_INTERVAL_MS,
+  MAX_BACKOFF_INTERVALS,
+  MAX_QUEUE_DELAY_MS,
+  MAX_UNDELIVERED_KEYS,
+  type Mutation,
+  QUEUE_DATABASE,
+  SUSPECT_LAPSES,
+} from "../../../packraft/mod.ts";
+import { listCoveredRanges } from "../../auth/mod.ts";
+import {
+  checkedQueueState,
+  createEnqueue,
+  createQueueCalls,
+  formatJobError,
+  formatMessageId,
+  MIN_CLAIM_TTL_MS,
+  parseMessageId,
+  type QueueCalls,
+} from "../../client/mod.ts";
+import type { Sliced } from "../../formats/deno_kv/mod.ts";
+import {
+  findQueues,
+  formatQueuedMessage,
+  formatWithValue,
+  jsonExcerpt,
+  type JsonObject,
+  readQueueJson,
+  requestKeyFromJson,
+  UsageError,
+  valueFromJson,
+} from "../../formats/mod.ts";
+import { claimMessage } from "../../service/mod.ts";
+import { HttpError } from "../../net/http/http_error.ts";
+import { PAGE_BYTES } from "./list.ts";
+import { jsonContent, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
+import { type ApiRequest, requireInteger } from "./request.ts";
+import {
+  array,
+  described,
+  INTEGER,
+  nullable,
+  object,
+  PARAMETERS,
+  ref,
+  type Schema,
+  STRING,
+  VALUE,
+  VERSION,
+} from "./schemas.ts";
+
+const QUEUES_PER_PAGE = 100;
+/** Longer than the library's default, because these workers must extend their claims themselves. */
+const TTL_MS = { ...INTEGER, minimum: MIN_CLAIM_TTL_MS, maximum: 12 * 3_600_000, default: 30_000 };
+/** Below the idle timeouts of common proxies. */
+const WAIT_MS = { ...INTEGER, minimum: 0, maximum: 20_000, default: 20_000 };
+const ENQUEUE_FIELDS = {
+  ...VALUE,
+  delay_ms: INTEGER,
+  backoff_schedule_ms: array(INTEGER),
+  keys_if_undelivered: array(ref("Key")),
+};
+const ID = jsonContent(object({ id: VERSION }));
+const COUNT = jsonContent(object({ count: INTEGER }));
+const WRITE = { method: "POST", role: "write", parameters: ["queue", "db"] } as const;
+const SINGLE_WRITE = { ...WRITE, parameters: ["queue", "db", "Idempotency-Key"], response: ID } as const;
+
+const WRITE_OPERATIONS: readonly Operation[] = [
+  {
+    ...SINGLE_WRITE,
+    id: "enqueueMessage",
+    path: "/v1/queues/{queue}/messages",
+    summary: "Enqueue a message",
+    body: jsonContent(object({}, ENQUEUE_FIELDS)),
+    statuses: { 422: "The Idempotency-Key was used for a different write." },
+    async handle(request) {
+      const mutation = await request.converter.run(request.body.length, parseEnqueue(request));
+      return jsonReply({
+        id: await openQueue(request).enqueue(mutation, { requestId: await request.requestId() }),
+      });
+    },
+  },
+  {
+    ...WRITE,
+    id: "claimMessage",
+    path: "/v1/queues/{queue}/claim",
+    summary: "Claim a message, waiting for one if none is ready",
+    body: jsonContent(object({}, { wait_ms: WAIT_MS, ttl_ms: TTL_MS })),
+    response: jsonContent(
+      object({ message: described(nullable(ref("ClaimedMessage")), "Null if none was ready.") }),
+    ),
+    poll: claim,
+  },
+  createClaimUpdate("extend", "Extend a claim", { ttl_ms: TTL_MS }),
+  createClaimUpdate("acknowledge", "Delete a claimed message that has been handled", {}),
+  createClaimUpdate("fail", "Fail a claimed message, which is retried or kept as failed", { error: STRING }),
+  createClaimUpdate("release", "Return a claimed message without using up an attempt", {}),
+  createMessageChange("cancel", "Delete a message in any state"),
+  createMessageChange("retry", "Make a failed message ready again"),
+  {
+    ...WRITE,
+    id: "retryAllMessages",
+    path: "/v1/queues/{queue}/retry-all",
+    summary: "Make all failed messages ready again",
+    response: COUNT,
+    async handle(request) {
+      await parseBody(request, [], () => {});
+      return jsonReply({ count: await openQueue(request).changeAll("retry", "failed") });
+    },
+  },
+  {
+    ...WRITE,
+    id: "purgeQueue",
+    path: "/v1/queues/{queue}/purge",
+    summary: "Delete all messages, or those in one state",
+    body: jsonContent(object({}, { state: PARAMETERS.state.schema })),
+    response: COUNT,
+    async handle(request) {
+      const selected = await parseBody(
+        request,
+        ["state"],
+        ({ state }) => state === undefined ? "any" : checkedQueueState(state),
+      );
+      return jsonReply({ count: await openQueue(request).changeAll("delete", selected) });
+    },
+  },
+];
+
+export function createQueueOperations(wallMs: () => number): readonly Operation[] {
+  return [{
+    id: "listQueues",
+    method: "GET",
+    path: "/v1/queues",
+    summary: "List the queues that have messages and that the caller can read",
+    role: "read",
+    parameters: ["cursor"],
+    response: jsonContent(object({ queues: array(ref("Queue")), cursor: nullable(STRING) })),
+    handle: (request) => request.principal.store.runScan(() => listQueues(request, wallMs)),
+  }, {
+    id: "getQueueStats",
+    method: "GET",
+    path: "/v1/queues/{queue}/stats",
+    summary: "Count a queue's messages",
+    role: "read",
+    parameters: ["queue", "db"],
+    response: jsonContent(ref("Queue")),
+    handle: async (request) => jsonReply(await readQueueJson(openQueue(request), wallMs)),
+  }, {
+    id: "listMessages",
+    method: "GET",
+    path: "/v1/queues/{queue}/messages",
+    summary: "List a queue's messages in one state, earliest first",
+    role: "read",
+    parameters: ["queue", "db", "state", "limit", "cursor", "preview"],
+    response: jsonContent(object({ messages: array(ref("QueuedMessage")), cursor: nullable(STRING) })),
+    handle: (request) => request.principal.store.runScan((signal) => listMessages(request, signal)),
+  }, ...WRITE_OPERATIONS];
+}
+
+function openQueue(request: ApiRequest): QueueCalls {
+  return createQueueCalls(request.principal.store, request.database, request.text("queue") ?? "");
+}
+
+async function listQueues(request: ApiRequest, wallMs: () => number): Promise<Reply> {
+  const { identity, store } = request.principal;
+  const queues = [];
+  let next = request.hex("cursor") ?? new Uint8Array();
+  for (const { from, before } of listCoveredRanges(identity, QUEUE_DATABASE)) {
+    for await (const queue of findQueues(store, compareBytes(from, next) > 0 ? from : next, before)) {
+      if (queues.length === QUEUES_PER_PAGE) return jsonReply({ queues, cursor: queue.keys.marker.toHex() });
+      queues.push(await readQueueJson(queue, wallMs));
+      next = queue.keys.end;
+    }
+  }
+  return jsonReply({ queues, cursor: null });
+}
+
+async function listMessages(request: ApiRequest, signal: AbortSignal): Promise<Reply> {
+  const state = checkedQueueState(request.text("state"));
+  const limit = request.integer("limit") ?? PARAMETERS.limit.schema.default;
+  const previewLength = request.integer("preview");
+  const messages: string[] = [];
+  let bytes = 0;
+  let cursor = null;
+  for await (const record of openQueue(request).list(state, request.hex("cursor"), { signal })) {
+    if (messages.length === limit || bytes >= PAGE_BYTES) {
+      cursor = record.key.toHex();
+      break;
+    }
+    const json = await request.converter.run(
+      record.message.value.length,
+      formatQueuedMessage(state, record, previewLength),
+    );
+    messages.push(json);
+    bytes += Math.max(json.length, record.message.value.length);
+  }
+  return jsonTextReply(`{"messages":[${messages.join()}],"cursor":${JSON.stringify(cursor)}}`);
+}
+
+function* parseEnqueue(request: ApiRequest): Sliced<Mutation> {
+  const { database } = request;
+  const json = request.json(...Object.keys(ENQUEUE_FIELDS));
+  const parseList = <T>(name: string, max: number, parse: (item: unknown, name: string) => T) => {
+    const list = json[name];
+    if (list === undefined) return undefined;
+    if (Array.isArray(list) && list.length <= max) {
+      return list.map((item, at) => parse(item, `${name}[${at}]`));
+    }
+    throw new UsageError(`${name} must be an array of at most ${max} items, got ${jsonExcerpt(list)}`);
+  };
+  const payload = yield* valueFromJson(json, "the body");
+  const mutation = createEnqueue(database, request.text("queue") ?? "", payload, {
+    delayMs: requireInteger("delay_ms", json.delay_ms ?? 0, MAX_QUEUE_DELAY_MS, 0),
+    backoffScheduleMs: parseList(
+      "backoff_schedule_ms",
+      MAX_BACKOFF_INTERVALS,
+      (ms, name) => requireInteger(name, ms, MAX_BACKOFF_INTERVAL_MS, 0),
+    ),
+    keysIfUndelivered: parseList("keys_if_undelivered", MAX_UNDELIVERED_KEYS, (key, name) => {
+      const parsed = requestKeyFromJson(key, database, name);
+      if (parsed.database === database) return parsed.bytes;
+      throw new UsageError(
+        `${name} must be ${database ? "a tuple" : "a plain key"}, got ${jsonExcerpt(key)}`,
+      );
+    }),
+  });
+  request.chargeBytes(2 * mutation.value.length); // parsed, and in the encoded command
+  return mutation;
+}
+
+/** Parses within the event loop budget, and does not retain the JSON while the request waits. */
+function parseBody<T>(
+  request: ApiRequest,
+  fields: readonly string[],
+  parse: (json: JsonObject) => T,
+): Promise<T> {
+  function* work(): Sliced<T> {
+    const json = request.json(...fields);
+    yield;
+    return parse(json);
+  }
+  return request.converter.run(request.body.length, work());
+}
+
+function parseMs(json: JsonObject, name: string, schema: typeof TTL_MS): number {
+  return requireInteger(name, json[name] ?? schema.default, schema.maximum, schema.minimum);
+}
+
+async function claim(request: ApiRequest, ended: AbortSignal): Promise<() => Promise<Reply>> {
+  const queue = openQueue(request);
+  const options = await parseBody(
+    request,
+    ["wait_ms", "ttl_ms"],
+    (json) => ({ waitMs: parseMs(json, "wait_ms", WAIT_MS), ttlMs: parseMs(json, "ttl_ms", TTL_MS) }),
+  );
+  const version = await claimMessage(request.principal.store, queue, options, ended);
+  return async () => {
+    const [record] = version === undefined ? [] : await queue.readClaimed(version);
+    if (record === undefined) return jsonReply({ message: null });
+    const { attempts, lapsedClaims } = record.deliveries;
+    const id = formatMessageId(record.id);
+    const fields = {
+      id,
+      receipt: `${id}-${version}`,
+      attempt: attempts + 1,
+      suspect: lapsedClaims.length >= SUSPECT_LAPSES,
+    };
+    const json = await request.converter.run(
+      record.message.value.length,
+      formatWithValue(fields, record.message),
+    );
+    return jsonTextReply(`{"message":${json}}`);
+  };
+}
+
+function createClaimUpdate(
+  action: ClaimUpdate["action"],
+  summary: string,
+  fields: Record<string, Schema>,
+): Operation {
+  const parse = (json: JsonObject) => {
+    const { receipt, error = "" } = json;
+    const [, id, version] = typeof receipt === "string" && /^([0-9a-f]{20})-(\d{1,15})$/.exec(receipt) || [];
+    if (id === undefined) {
+      throw new UsageError(`receipt must be that of a claimed message, got ${jsonExcerpt(receipt)}`);
+    }
+    if (typeof error !== "string") throw new UsageError(`error must be a string, got ${jsonExcerpt(error)}`);
+    const update = { action, id: parseMessageId(id), claim: Number(version), error: formatJobError(error) };
+    return { id, update, ttlMs: parseMs(json, "ttl_ms", TTL_MS) };
+  };
+  return {
+    ...SINGLE_WRITE,
+    id: `${action}Message`,
+    path: `/v1/queues/{queue}/${action}`,
+    summary,
+    body: jsonContent(object({ receipt: STRING }, fields)),
+    statuses: { 409: "The claim is lost: the message has been settled, deleted or claimed again." },
+    async handle(request) {
+      const { id, update, ttlMs } = await parseBody(request, ["receipt", ...Object.keys(fields)], parse);
+      if (await openQueue(request).update(update, ttlMs, { requestId: await request.requestId() })) {
+        return jsonReply({ id });
+      }
+      throw new HttpError(
+        "claimLost",
+        `message ${id} has been settled, deleted or claimed again; for long jobs, extend the claim or raise ttl_ms`,
+      );
+    },
+  };
+}
+
+function createMessageChange(name: "cancel" | "retry", summary: string): Operation {
+  const [action, noun] = name === "retry"
+    ? ["retry", "failed message"] as const
+    : ["delete", "message"] as const;
+  return {
+    ...SINGLE_WRITE,
+    id: `${name}Message`,
+    path: `/v1/queues/{queue}/${name}`,
+    summary,
+    body: ID,
+    statuses: { 404: `The queue has no ${noun} with this id.` },
+    async handle(request) {
+      const id = await parseBody(request, ["id"], ({ id }) => formatMessageId(parseMessageId(id)));
+      if (await openQueue(request).changeOne(action, id, { requestId: await request.requestId() })) {
+        return jsonReply({ id });
+      }
+      throw new HttpError("notFound", `the queue has no ${noun} ${id}`);
+    },
+  };
+}

@@ -1,0 +1,181 @@
+/**
+ * Parses the parameters and the body of an API request.
+ *
+ * @module
+ */
+import { CLIENT_ID_BYTES, hasPlainKeys } from "../../../packraft/mod.ts";
+import { checkedDatabase, parsePoint } from "../../client/mod.ts";
+import { tryDecodeUtf8 } from "../../observability/diagnostics/mod.ts";
+import {
+  encodeKeyText,
+  jsonExcerpt,
+  type JsonObject,
+  parseJsonObject,
+  parsePointText,
+  UsageError,
+} from "../../formats/mod.ts";
+import type { Principal } from "../http/gateway/principals.ts";
+import type { Converter } from "../http/limits/slicing.ts";
+import { PARAMETERS } from "./schemas.ts";
+
+type Name = keyof typeof PARAMETERS;
+
+const MAX_IDEMPOTENCY_KEY_LENGTH = 255;
+
+export interface RequestParts {
+  readonly principal: Principal;
+  readonly converter: Converter;
+  /** The path parameter and the query string, still percent-encoded. */
+  readonly pathParameter: string;
+  readonly query: string;
+  readonly header: (name: string) => string | undefined;
+  readonly body: Uint8Array;
+  /** Accounts for memory that the request holds in addition to its body. Throws if there is none left. */
+  readonly chargeBytes: (byteCount: number) => void;
+  readonly isCancelled: () => boolean;
+}
+
+/** Every method throws a `UsageError` for invalid input. */
+export class ApiRequest {
+  readonly principal: Principal;
+  readonly converter: Converter;
+  readonly header: RequestParts["header"];
+  readonly body: Uint8Array;
+  readonly chargeBytes: RequestParts["chargeBytes"];
+  readonly isCancelled: RequestParts["isCancelled"];
+  readonly #values = new Map<Name, string>();
+
+  /** Rejects other parameters than `accepted`: ignoring a misspelled `ttl` or `db` would write the wrong thing. */
+  constructor(
+    { principal, converter, pathParameter, query, header, body, chargeBytes, isCancelled }: RequestParts,
+    accepted: readonly Name[],
+  ) {
+    this.principal = principal;
+    this.converter = converter;
+    this.header = header;
+    this.body = body;
+    this.chargeBytes = chargeBytes;
+    this.isCancelled = isCancelled;
+    const inPath = accepted.find((name) => PARAMETERS[name].in === "path");
+    if (inPath !== undefined) this.#values.set(inPath, pathParameter);
+    const inQuery = accepted.filter((name) => PARAMETERS[name].in === "query");
+    for (const field of query.split("&").filter((field) => field !== "")) {
+      const [given = ""] = field.split("=", 1);
+      const name = inQuery.find((name) => name === given);
+      if (name === undefined) {
+        throw new UsageError(
+          `unknown parameter ${jsonExcerpt(given)}; valid parameters: ${inQuery.join(", ") || "none"}`,
+        );
+      }
+      if (this.#values.has(name)) throw new UsageError(`parameter ${name} is repeated; specify it once`);
+      this.#values.set(name, field.slice(name.length + 1).replaceAll("+", " "));
+    }
+  }
+
+  /** "" for plain keys. */
+  get database(): string {
+    const name = this.text("db");
+    // An unset variable must not redirect a write, or a delete of all keys, to the plain keys.
+    if (name === "") throw new UsageError("db is empty; name a database, or omit db for the plain keys");
+    return name === undefined ? "" : checkedDatabase(name);
+  }
+
+  bytes(name: Name): Uint8Array | undefined {
+    const value = this.#values.get(name);
+    return value === undefined ? undefined : percentDecode(name, value);
+  }
+
+  text(name: Name): string | undefined {
+    const bytes = this.bytes(name);
+    return bytes && decodeText(name, bytes);
+  }
+
+  /** One of the values that the parameter's schema lists. */
+  choice(name: "as" | "format" | "key_encoding"): string | undefined {
+    const text = this.text(name);
+    const choices = PARAMETERS[name].schema.enum;
+    if (text === undefined || choices.includes(text)) return text;
+    throw new UsageError(`${name} must be one of ${choices.join(", ")}, got ${jsonExcerpt(text)}`);
+  }
+
+  flag(name: Name): boolean {
+    const text = this.text(name) ?? "false";
+    if (["", "true", "false"].includes(text)) return text !== "false";
+    throw new UsageError(`${name} must be true or false, got ${jsonExcerpt(text)}`);
+  }
+
+  integer(name: "limit" | "preview" | "id" | "revision"): number | undefined {
+    const text = this.text(name);
+    if (text === undefined) return undefined;
+    return requireInteger(name, /^\d+$/.test(text) ? Number(text) : text, PARAMETERS[name].schema.maximum);
+  }
+
+  hex(name: Name): Uint8Array | undefined {
+    const text = this.text(name);
+    if (text === undefined) return undefined;
+    if (/^([0-9a-f]{2})*$/i.test(text)) return Uint8Array.fromHex(text);
+    throw new UsageError(`${name} must be an even number of hex digits, got ${jsonExcerpt(text)}`);
+  }
+
+  /** The stored form of a key or a prefix. A tuple is a JSON array, or strings separated by slashes. */
+  key(name: "key" | "prefix" | "start" | "end"): Uint8Array | undefined {
+    if (this.choice("key_encoding") === "hex") return this.hex(name);
+    const encoded = this.#values.get(name);
+    if (hasPlainKeys(this.database) || !encoded) return this.bytes(name);
+    return encodeKeyText(this.text(name) ?? "");
+  }
+
+  /** The version or revision to read; undefined for the current state. */
+  get at(): ReturnType<typeof parsePoint> | undefined {
+    const text = this.text("at");
+    return text === undefined ? undefined : parsePoint("at", parsePointText("at", text));
+  }
+
+  /** The body as a JSON object with no other fields than `fields`. An empty body counts as `{}`. */
+  json(...fields: string[]): JsonObject {
+    const object = parseJsonObject(decodeText("the body", this.body) || "{}", "the body");
+    const unknown = Object.keys(object).find((name) => !fields.includes(name));
+    if (unknown === undefined) return object;
+    throw new UsageError(
+      `unknown field ${jsonExcerpt(unknown)}; valid fields: ${fields.join(", ") || "none"}`,
+    );
+  }
+
+  /** The client session that `Idempotency-Key` names. Sessions are replicated, and separate for each identity. */
+  async requestId(): Promise<Uint8Array | undefined> {
+    const key = this.header("idempotency-key")?.replace(/^"(.*)"$/, "$1");
+    if (key === undefined) return undefined;
+    if (key === "" || key.length > MAX_IDEMPOTENCY_KEY_LENGTH) {
+      throw new UsageError(
+        `Idempotency-Key must be 1 to ${MAX_IDEMPOTENCY_KEY_LENGTH} characters, got ${key.length}; use a UUID`,
+      );
+    }
+    return new Uint8Array(
+      await crypto.subtle.digest("SHA-256", new TextEncoder().encode(key)),
+      0,
+      CLIENT_ID_BYTES,
+    );
+  }
+}
+
+export function requireInteger(name: string, value: unknown, max: number, min = 1): number {
+  if (typeof value === "number" && Number.isInteger(value) && value >= min && value <= max) return value;
+  throw new UsageError(`${name} must be an integer from ${min} to ${max}, got ${jsonExcerpt(value)}`);
+}
+
+/** Unlike `decodeURIComponent`, accepts bytes that are not UTF-8. */
+function percentDecode(name: string, text: string): Uint8Array {
+  if (/[^ -~]|%(?![0-9a-f]{2})/i.test(text)) {
+    throw new UsageError(`${name} must be percent-encoded ASCII, such as %25 for % and %C3%A9 for é`);
+  }
+  return Uint8Array.from(
+    text.match(/%..|./g) ?? [],
+    (unit) => unit.length === 1 ? unit.charCodeAt(0) : Number.parseInt(unit.slice(1), 16),
+  );
+}
+
+function decodeText(name: string, bytes: Uint8Array): string {
+  const text = tryDecodeUtf8(bytes);
+  if (text === undefined) throw new UsageError(`${name} is not valid UTF-8`);
+  return text;
+}

@@ -1,0 +1,328 @@
+/**
+ * The parameters, headers and JSON Schemas of the OpenAPI document.
+ *
+ * @module
+ */
+import { MAX_CHECKS, MAX_MUTATIONS } from "../../../packraft/mod.ts";
+import { ROLES } from "../../auth/mod.ts";
+import { QUEUE_STATES } from "../../formats/deno_kv/mod.ts";
+import { ERROR_CODES } from "../../net/http/http_error.ts";
+
+export type Schema = Readonly<Record<string, unknown>>;
+type Fields = Readonly<Record<string, Schema>>;
+
+export const STRING = { type: "string" };
+export const INTEGER = { type: "integer" };
+export const BOOLEAN = { type: "boolean" };
+export const VERSION = { type: "string", pattern: "^[0-9a-f]{20}$" };
+const NUMBER = { type: "number" };
+const HEX = { type: "string", pattern: "^([0-9a-fA-F]{2})*$" };
+
+export const ref = (name: string) => ({ $ref: `#/components/schemas/${name}` });
+export const array = (items: Schema) => ({ type: "array", items });
+export const nullable = (schema: Schema) => anyOf(schema, { type: "null" });
+const anyOf = (...schemas: Schema[]) => ({ anyOf: schemas });
+const choice = (...values: string[]) => ({ type: "string", enum: values });
+const upTo = (maximum: number) => ({ type: "integer", minimum: 1, maximum });
+export const described = (schema: Schema, description: string) => ({ ...schema, description });
+const each = (schema: Schema, ...names: string[]): Fields =>
+  Object.fromEntries(names.map((name) => [name, schema]));
+
+/** Other fields are not forbidden, so that a later version can add some to a response. */
+export function object(required: Fields, optional: Fields = {}): Schema {
+  return { type: "object", required: Object.keys(required), properties: { ...required, ...optional } };
+}
+
+function parameter<S extends Schema>(location: "path" | "query" | "header", schema: S, description: string) {
+  return { in: location, required: location === "path", schema, description };
+}
+
+export const PARAMETERS = {
+  key: parameter(
+    "path",
+    STRING,
+    "Percent-encoded bytes. In a database, a JSON array or slash-separated strings.",
+  ),
+  id: parameter("path", upTo(Number.MAX_SAFE_INTEGER), "The id of the node or lease."),
+  queue: parameter("path", STRING, "The queue's name."),
+  state: { ...parameter("query", choice(...QUEUE_STATES), "The state of the messages."), required: true },
+  db: parameter("query", STRING, "The database. Omit it for plain keys."),
+  key_encoding: parameter(
+    "query",
+    choice("text", "hex"),
+    "With hex, keys in the URL are their stored bytes in hex.",
+  ),
+  format: parameter("query", choice("raw", "entry"), "With entry, returns JSON with the version and expiry."),
+  as: parameter(
+    "query",
+    choice("bytes", "text", "json", "u64", "v8"),
+    "How to store the body. Default: bytes for plain keys; in a database, it follows Content-Type.",
+  ),
+  ttl: parameter("query", STRING, "The time to live, such as 500ms, 30s, 5m, 24h or 7d."),
+  prefix: parameter("query", STRING, "A key prefix. A tuple matches only longer tuples."),
+  start: parameter("query", STRING, "The lowest key, inclusive."),
+  end: parameter("query", STRING, "The upper bound, exclusive."),
+  limit: parameter("query", { ...upTo(1_000), default: 100 }, "The most entries and folders in a page."),
+  cursor: parameter("query", STRING, "From the previous page. Repeat the other parameters."),
+  reverse: parameter("query", BOOLEAN, "Lists in descending order."),
+  keys_only: parameter("query", BOOLEAN, "Omits the values."),
+  preview: parameter("query", upTo(2_000), "Replaces each value with display text of about this length."),
+  delimiter: parameter(
+    "query",
+    { ...STRING, maxLength: 16 },
+    "Groups keys into folders at this separator, or tuples by their next part. Implies keys_only.",
+  ),
+  search: parameter(
+    "query",
+    { ...STRING, maxLength: 100 },
+    "Text that the key must contain. Implies keys_only.",
+  ),
+  revision: parameter(
+    "query",
+    upTo(Number.MAX_SAFE_INTEGER),
+    "The newest revision to list.",
+  ),
+  at: parameter("query", STRING, "Reads as of this version or revision. Needs history."),
+  stale: parameter(
+    "query",
+    BOOLEAN,
+    "Reads this node's state without a quorum. It has the writes that this node acknowledged.",
+  ),
+  all: parameter("query", BOOLEAN, "Deletes every key of the database."),
+  by: parameter("query", { ...INTEGER, default: 1 }, "The amount, a signed 64-bit integer."),
+  previous: parameter("query", BOOLEAN, "Adds the entry that each change replaced. Needs history."),
+  after: parameter(
+    "query",
+    STRING,
+    "A version, an event id or, with history, a revision. Default: the current version.",
+  ),
+  "Last-Event-ID": parameter("header", STRING, "Resumes a watch with the same URL after this event."),
+  "If-Match": parameter("header", STRING, "The ETag that the key must have, or * if it must exist."),
+  "If-None-Match": parameter(
+    "header",
+    STRING,
+    "On a read, cached ETags. On a write, * if the key must not exist.",
+  ),
+  "Idempotency-Key": parameter(
+    "header",
+    STRING,
+    "A unique string. A retry with it returns the first result.",
+  ),
+};
+
+export const RESPONSE_HEADERS = {
+  "ETag": { schema: STRING, description: "The key's version, in quotes." },
+  "Drafty-Value-Type": {
+    schema: PARAMETERS.as.schema,
+    description: "The value of `as` that stores this body again.",
+  },
+  "Drafty-TTL-Ms": { schema: INTEGER, description: "The remaining TTL." },
+};
+
+const KEY = ref("Key");
+const DB = described(nullable(STRING), "Null for plain keys.");
+const MEMBER_ROLE = choice("voter", "learner");
+export const VALUE = {
+  value: ref("Bytes"),
+  json: { description: "A Deno KV value that JSON can represent." },
+  u64: described(anyOf(STRING, INTEGER), "A 64-bit counter. Responses use decimal strings."),
+  v8: described(HEX, "Any other Deno KV value, as serialized by V8."),
+};
+const PREVIEW = { preview: STRING, bytes: INTEGER };
+const EXPIRY = { ttl_ms: INTEGER, expires_at: described(STRING, "An RFC 3339 timestamp.") };
+const REVISIONS = each(
+  described(nullable(INTEGER), "Null without history."),
+  "create_revision",
+  "mod_revision",
+  "write_count",
+);
+
+export const SCHEMAS: Fields = {
+  Error: object({
+    error: STRING,
+    code: choice(...Object.keys(ERROR_CODES)),
+    outcome: choice("not_done", "unknown"),
+  }, {
+    reason: STRING,
+    key: described(KEY, "The key of a transaction's first failed check."),
+    version: described(
+      nullable(VERSION),
+      "The version of the key whose condition failed; null if it is absent.",
+    ),
+  }),
+  Bytes: anyOf(STRING, object({ hex: HEX })),
+  Key: anyOf(
+    ref("Bytes"),
+    array(anyOf(ref("Bytes"), NUMBER, BOOLEAN, object({ bigint: STRING }), object({ number: STRING }))),
+    object({ tuple: HEX }),
+    object({ invalid_tuple: HEX }),
+  ),
+  Entry: object({
+    key: KEY,
+    version: VERSION,
+    ...REVISIONS,
+    ...each(nullable(INTEGER), "ttl_ms", "lease"),
+    expires_at: nullable(EXPIRY.expires_at),
+  }, {
+    ...VALUE,
+    ...PREVIEW,
+    deleted: described(BOOLEAN, "Marks a deletion or expiry in a key's history."),
+    time: described(
+      nullable(STRING),
+      "In a key's history, when the revision was made. Null if it is not retained.",
+    ),
+    leased: described(BOOLEAN, "In a key's history, whether it had a lease."),
+  }),
+  Change: object({
+    kind: choice("set", "deleted", "expired"),
+    key: KEY,
+    version: VERSION,
+    ...REVISIONS,
+    previous: nullable(ref("Entry")),
+  }, {
+    ...VALUE,
+    ...PREVIEW,
+  }),
+  EventData: described(
+    anyOf(ref("Change"), object({}), ref("Error")),
+    "The data of a message, progress or error event.",
+  ),
+  Transaction: object({}, {
+    checks: { ...array(object({ key: KEY, version: nullable(VERSION) })), maxItems: MAX_CHECKS },
+    writes: { ...array(ref("Write")), maxItems: MAX_MUTATIONS },
+  }),
+  Write: anyOf(
+    object({ set: KEY }, { ...VALUE, ...EXPIRY }),
+    object({ delete: KEY }),
+    object({ delete_prefix: KEY }),
+    object({ delete_all: { const: true } }),
+    ...["sum", "min", "max"].map((kind) => object({ [kind]: KEY, u64: VALUE.u64 })),
+  ),
+  Identity: object({
+    name: STRING,
+    role: choice(...ROLES),
+    scopes: described(nullable(array(object({ db: DB, prefix: KEY }))), "Null if all keys are accessible."),
+    authenticated: BOOLEAN,
+    node: INTEGER,
+  }),
+  Database: object({
+    db: DB,
+    ...each(nullable(INTEGER), "keys", "bytes"),
+    history: described(
+      nullable(object(each(INTEGER, "revision", "compacted_revision"))),
+      "Null if it keeps no history.",
+    ),
+  }),
+  Lease: object({
+    owner: STRING,
+    ...each(nullable(STRING), "etcd_id", "etcd_id_decimal"),
+    ...each(INTEGER, "id", "ttl_ms", "remaining_ms", "keys"),
+  }),
+  Lock: object({ db: DB, name: STRING, holder: ref("Contender"), waiters: array(ref("Contender")) }),
+  Contender: object({
+    lease: INTEGER,
+    value: STRING,
+    fencing_token: { ...STRING, description: "A version, or the create revision of an etcd lock's key." },
+    pid: nullable(INTEGER),
+    ...each(nullable(STRING), "etcd_lease", "owner", "host"),
+  }),
+  Queue: object({
+    db: DB,
+    name: STRING,
+    age_ms: nullable(NUMBER),
+    ...each(INTEGER, "ready", "delayed", "claimed", "failed"),
+    dropped: described(INTEGER, "Failed messages that were deleted after 14 days."),
+  }),
+  QueuedMessage: object({
+    id: VERSION,
+    state: PARAMETERS.state.schema,
+    attempts: INTEGER,
+    error: described(nullable(STRING), "The last failure."),
+    time: described(nullable(STRING), "When it became ready, is due or failed. Null while it is claimed."),
+  }, { ...VALUE, ...PREVIEW }),
+  ClaimedMessage: object({
+    id: VERSION,
+    receipt: described(STRING, "Identifies this claim in later requests."),
+    attempt: INTEGER,
+    suspect: described(BOOLEAN, "It may have crashed earlier workers. Run it apart from other messages."),
+  }, VALUE),
+  Member: object({
+    role: MEMBER_ROLE,
+    host: STRING,
+    http_url: nullable(STRING),
+    ...each(INTEGER, "node", "peer_port", "client_port"),
+  }),
+  NodeStatus: object({
+    reachable: BOOLEAN,
+    member: nullable(MEMBER_ROLE),
+    unresponsive_followers: nullable(array(INTEGER)),
+    ...each(nullable(STRING), "rejection", "cluster", "cluster_uid", "role", "write_block"),
+    ...each(nullable(STRING), "version", "machine", "machine_version", "needs_version"),
+    ...each(nullable(INTEGER), "node", "leader", "term", "last_log_index", "commit_index", "last_applied"),
+    ...each(nullable(INTEGER), "uptime_ms", "keys", "bytes", "free_bytes"),
+  }, {
+    quota_bytes: INTEGER,
+    used_bytes: INTEGER,
+    warnings: array(STRING),
+    slow_disk: object({ is_hung: BOOLEAN, delay_ms: INTEGER }),
+  }),
+  Health: object({ status: choice("healthy", "degraded", "down"), text: STRING }),
+  ClusterEvent: object({ wall_ms: NUMBER, node: INTEGER, kind: STRING, text: STRING, leaderless_ms: NUMBER }),
+  Overview: object({
+    ...each(NUMBER, "at_ms", "wall_ms"),
+    ...each(STRING, "cluster_id", "cluster_uid"),
+    health: ref("Health"),
+    leader: nullable(INTEGER),
+    term: INTEGER,
+    voters: object(each(INTEGER, "total", "available", "quorum")),
+    quota: nullable(object({ used_bytes: INTEGER, limit_bytes: INTEGER, is_nearly_full: BOOLEAN })),
+    last_backup_ms: described(nullable(INTEGER), "A Unix time; 0 if there has been no backup."),
+    explanation: array(STRING),
+    nodes: array(ref("NodeOverview")),
+    broken_links: array(object({ node: INTEGER, to: INTEGER, for_ms: NUMBER })),
+    load: array(object({
+      ...each(NUMBER, "wall_ms", "reads_per_second", "writes_per_second"),
+      ...each(nullable(NUMBER), "write_p50_ms", "write_p99_ms", "read_p50_ms", "read_p99_ms"),
+    })),
+    timeline: array(ref("ClusterEvent")),
+  }),
+  NodeOverview: object({
+    ...each(INTEGER, "node", "peer_port", "client_port", "http_port"),
+    ...each(STRING, "host", "unreachable_reason"),
+    member: nullable(MEMBER_ROLE),
+    rejection: nullable(STRING),
+    report: nullable(ref("NodeDetails")),
+  }),
+  NodeDetails: object({
+    ...each(STRING, "role", "role_reason", "version", "write_block"),
+    ...each(INTEGER, "role_ms", "term", "uptime_ms", "lag_entries", "data_bytes"),
+    ...each(INTEGER, "waiting_writes", "waiting_reads"),
+    ...each(nullable(INTEGER), "leader", "age_ms", "key_count", "free_bytes"),
+    is_stale: BOOLEAN,
+    ...each(INTEGER, "disk_latency_ms", "election_timeout_ms", "configured_timeout_ms"),
+    round_trip_ms: nullable(INTEGER),
+    slowness: array(object({ kind: STRING, delay_ms: INTEGER })),
+    log: object(each(INTEGER, "first", "snapshot", "applied", "committed", "durable", "last")),
+    traffic: array(
+      object(
+        each(
+          INTEGER,
+          "node",
+          "heartbeats",
+          "entries",
+          "elections",
+          "snapshots",
+          "others",
+          "since_contact_ms",
+        ),
+      ),
+    ),
+    followers: array(
+      object({
+        role: MEMBER_ROLE,
+        mode: STRING,
+        ...each(INTEGER, "node", "match_index", "since_contact_ms", "round_trip_ms", "ack_ms"),
+      }),
+    ),
+  }),
+};

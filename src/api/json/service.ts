@@ -1,0 +1,175 @@
+/**
+ * Serves the API's operations under the gateways' shared limits. No other module of the API knows the transport.
+ *
+ * @module
+ */
+import type { DatabaseMetrics } from "../http/admin/metrics.ts";
+import type { HttpAudit } from "../http/audit.ts";
+import type { HttpRequest, HttpResponse } from "../../net/http/message.ts";
+import type { GatewayResources } from "../http/gateway/resources.ts";
+import { HttpError } from "../../net/http/http_error.ts";
+import { Converters } from "../http/limits/slicing.ts";
+import type { Gateway } from "../http/router.ts";
+import {
+  type ClusterOptions,
+  ClusterWatchers,
+  createMemberOperations,
+  createStatusOperations,
+} from "./cluster.ts";
+import { errorReply } from "./errors.ts";
+import { INVENTORY_OPERATIONS } from "./inventory.ts";
+import { KEY_OPERATIONS } from "./keys.ts";
+import { LIST_OPERATION } from "./list.ts";
+import { createOpenApiDocument, formatIndex, OPENAPI_PATH } from "./openapi.ts";
+import { jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
+import { createQueueOperations } from "./queues.ts";
+import { ApiRequest } from "./request.ts";
+import { checkRequest, findOperation } from "./routing.ts";
+import { WATCH_OPERATIONS } from "./watch.ts";
+
+/** Any writer can store HTML or a script, and the dashboard keeps its token on this origin. */
+const HEADERS = {
+  "cache-control": "no-store",
+  "x-content-type-options": "nosniff",
+  "content-security-policy": "default-src 'none'; frame-ancestors 'none'",
+  "cross-origin-resource-policy": "same-origin",
+};
+/** The second header stops nginx from buffering events. */
+const EVENT_HEADERS = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
+/** What a watch or long poll holds beyond a stream of the other APIs. */
+const STREAM_STATE_BYTES = 1_280;
+const INDEX_PATHS = ["/", "/v1", "/v1/"];
+
+export interface JsonApiOptions extends ClusterOptions {
+  readonly resources: GatewayResources;
+  /** False for custom state machines. */
+  readonly hasDatabases: boolean;
+  readonly audit: HttpAudit;
+  readonly metrics: DatabaseMetrics;
+  readonly onOverload: (reason: string) => void;
+}
+
+export class JsonApi implements Gateway {
+  readonly #options: JsonApiOptions;
+  readonly #watchers: ClusterWatchers;
+  readonly #operations: readonly Operation[];
+  readonly #converters = new Converters(() => this.#options.clock.nowMs());
+  #index: Reply | undefined;
+  #document: Reply | undefined;
+
+  constructor(options: JsonApiOptions) {
+    this.#options = options;
+    this.#watchers = new ClusterWatchers(options);
+    const store = [
+      ...KEY_OPERATIONS,
+      LIST_OPERATION,
+      ...WATCH_OPERATIONS,
+      ...INVENTORY_OPERATIONS,
+      ...createQueueOperations(() => options.clock.wallMs()),
+    ];
+    this.#operations = [
+      ...options.hasDatabases ? store : [],
+      ...createStatusOperations(options, this.#watchers),
+      ...createMemberOperations(options),
+    ];
+  }
+
+  hasPath(path: string): boolean {
+    return path.startsWith("/v1/") || INDEX_PATHS.includes(path);
+  }
+
+  async handle(request: HttpRequest): Promise<HttpResponse> {
+    const { audit, clock, metrics, onOverload, resources } = this.#options;
+    const { path } = request;
+    const method = request.method === "HEAD" ? "GET" : request.method;
+    if (method === "GET" && INDEX_PATHS.includes(path)) {
+      return toResponse(this.#index ??= jsonTextReply(formatIndex(this.#operations)));
+    }
+    if (method === "GET" && path === OPENAPI_PATH) {
+      return toResponse(this.#document ??= jsonReply(createOpenApiDocument(this.#operations)));
+    }
+    const startMs = clock.nowMs();
+    const header = (name: string) => request.headers.get(name);
+    let action = "";
+    let response: HttpResponse;
+    try {
+      const { operation, pathParameter } = findOperation(this.#operations, method, path);
+      action = `${method} ${operation.path}`;
+      const principal = resources.principals.authenticate(request);
+      checkRequest(operation, principal.identity, header);
+      if (operation.role === "admin" && method !== "GET") {
+        audit.onAdminAction(request, action);
+      }
+      const result = await resources.bodies.withBody(request, (body, chargeBytes) => {
+        const parts = {
+          principal,
+          converter: this.#converters.forRequest(request),
+          pathParameter,
+          query: request.query,
+          header,
+          body,
+          chargeBytes,
+          isCancelled: () => request.isClosed,
+        };
+        return this.#run(operation, new ApiRequest(parts, operation.parameters ?? []), request, body.length);
+      }, { readOnly: method === "GET" });
+      response = "polling" in result ? await result.polling : result;
+    } catch (error) {
+      if (error instanceof HttpError && error.code === "overloaded") onOverload(error.message);
+      response = toResponse(errorReply(error));
+      audit.onResponse(request, action, response.status);
+    }
+    metrics.record(clock.nowMs() - startMs, response.status);
+    return response;
+  }
+
+  reject(_request: HttpRequest, error: HttpError): HttpResponse {
+    return toResponse(errorReply(error));
+  }
+
+  close(): void {
+    this.#watchers.close();
+  }
+
+  /** A long poll is returned unfinished, so that it leaves the request pool while it waits. */
+  async #run(
+    operation: Operation,
+    request: ApiRequest,
+    http: HttpRequest,
+    bodyBytes: number,
+  ): Promise<HttpResponse | { polling: Promise<HttpResponse> }> {
+    const { resources } = this.#options;
+    const { streams } = request.principal;
+    // The keys are also in the parsed parameters, the cursor and the index.
+    const retainedBytes = STREAM_STATE_BYTES + bodyBytes + 4 * (http.path.length + http.query.length);
+    if ("open" in operation) {
+      const events = await operation.open(request);
+      http.onClose(() => events.close());
+      const account = streams.open(http, () => events.close(), retainedBytes);
+      const body = resources.responses.stream(account, (isRetry) => events.read(isRetry));
+      return toResponse({ status: 200, headers: EVENT_HEADERS, body });
+    }
+    if ("poll" in operation) {
+      const ended = new AbortController();
+      http.onHangUp(() => ended.abort());
+      streams.open(http, () => ended.abort(), retainedBytes);
+      return { polling: operation.poll(request, ended.signal).then((read) => this.#read(http, read)) };
+    }
+    if (operation.method !== "GET") return toResponse(await operation.handle(request));
+    return await this.#read(http, () => operation.handle(request));
+  }
+
+  async #read(http: HttpRequest, read: () => Reply | Promise<Reply>): Promise<HttpResponse> {
+    let head = { status: 200, headers: {} };
+    const body = await this.#options.resources.limitRead(http, async () => {
+      const { body, ...rest } = await read();
+      head = rest;
+      return body;
+    });
+    return toResponse({ ...head, body });
+  }
+}
+
+function toResponse(response: HttpResponse): HttpResponse {
+  return { ...response, headers: { ...HEADERS, ...response.headers } };
+}

@@ -1,0 +1,113 @@
+/**
+ * Failover for a client that knows one URL: the metadata names another node as the data endpoint. If this
+ * node dies, Deno keeps using that endpoint. If that node dies, the next metadata refresh replaces it.
+ *
+ * @module
+ */
+import type { ClusterConfig } from "../../config/mod.ts";
+import { type AuthRequest, isFromProxy } from "../http/authenticator.ts";
+import type { Clock } from "../http/gateway/clock.ts";
+import type { HttpMember } from "../http/members.ts";
+
+/** Deno refreshes ten seconds before expiry, so every two seconds. */
+const METADATA_TTL_MS = 12_000;
+/** Makes the rate of probes independent of the number of clients. */
+const CHOICE_CACHE_MS = 500;
+/** A client whose clock is two seconds ahead would otherwise refresh in a busy loop. */
+const MIN_REFRESH_INTERVAL_MS = 500;
+/** `Deno.openKv` fetches the metadata twice, and must not be throttled. */
+const EXCHANGES_AT_OPEN = 2;
+
+export interface FailoverOptions {
+  readonly config: Pick<ClusterConfig, "kvFailover" | "tls">;
+  readonly node: number;
+  readonly clock: Clock;
+  /** Resolves to undefined if the local node does not respond. */
+  readonly fetchMembers: () => Promise<readonly Candidate[] | undefined>;
+  /** Whether the node at this URL can serve reads and writes. */
+  readonly isReady: (httpUrl: string) => Promise<boolean>;
+}
+
+type Candidate = Pick<HttpMember, "id" | "httpUrl">;
+
+/** Where a client sends its data requests, and for how long. */
+export interface Assignment {
+  /** Undefined for this node, while no other is ready. */
+  readonly httpUrl: string | undefined;
+  readonly ttlMs: number;
+}
+
+export class Failover {
+  readonly #options: FailoverOptions;
+  readonly #exchanges = new WeakMap<object, { readonly count: number; readonly lastMs: number }>();
+  readonly #refreshMembers: () => Promise<void>;
+  readonly #choosePeer: () => Promise<string | undefined>;
+  #members: readonly Candidate[] = [];
+
+  constructor(options: FailoverOptions) {
+    this.#options = options;
+    this.#refreshMembers = cached(options.clock, async () => {
+      // A node that is shutting down must not call its clients back.
+      this.#members = await options.fetchMembers() ?? this.#members;
+    });
+    this.#choosePeer = cached(options.clock, async () => {
+      for (const url of this.#peerUrls) if (await options.isReady(url)) return url;
+    });
+  }
+
+  /** Resolves to undefined if failover does not apply to this metadata request. */
+  async assign(request: AuthRequest, connection: object): Promise<Assignment | undefined> {
+    const { kvFailover, tls } = this.#options.config;
+    // During a migration to TLS, another node may switch to HTTPS at any time.
+    if (kvFailover === "never" || tls?.optional === true || !isBuiltInClient(request)) return undefined;
+    await this.#refreshMembers();
+    if (this.#peerUrls.length === 0 || (kvFailover === "auto" && !this.#isDirect(request))) return undefined;
+    await this.#throttle(connection);
+    return { httpUrl: await this.#choosePeer(), ttlMs: METADATA_TTL_MS };
+  }
+
+  /** In ring order, so that clients that are spread over all nodes stay spread. */
+  get #peerUrls(): string[] {
+    const { node } = this.#options;
+    const members = this.#members.toSorted((a, b) => a.id - b.id);
+    return [...members.filter(({ id }) => id > node), ...members.filter(({ id }) => id < node)]
+      .flatMap(({ httpUrl }) => httpUrl ?? []);
+  }
+
+  /** A client that reached this node's advertised address can presumably reach the others' too. */
+  #isDirect({ headers, authority }: AuthRequest): boolean {
+    const own = URL.parse(this.#members.find(({ id }) => id === this.#options.node)?.httpUrl ?? "");
+    return own !== null && own.host === URL.parse(`${own.protocol}//${authority}`)?.host &&
+      !isFromProxy(headers);
+  }
+
+  async #throttle(connection: object): Promise<void> {
+    const { clock } = this.#options;
+    const { count = 0, lastMs = 0 } = this.#exchanges.get(connection) ?? {};
+    if (count >= EXCHANGES_AT_OPEN && clock.nowMs() - lastMs < MIN_REFRESH_INTERVAL_MS) {
+      await new Promise<void>((resolve) => clock.after(MIN_REFRESH_INTERVAL_MS, resolve));
+    }
+    this.#exchanges.set(connection, { count: count + 1, lastMs: clock.nowMs() });
+  }
+}
+
+/**
+ * npm's client cannot fail over: with a short expiry it needs both nodes for every call, and with a long one
+ * it never leaves a dead endpoint. It can run on Deno too, where `fetch` gives it an Accept-Language header.
+ */
+function isBuiltInClient({ headers }: AuthRequest): boolean {
+  return headers.get("user-agent")?.startsWith("Deno/") === true && !headers.has("accept-language");
+}
+
+/** Shares a call's result while it is in flight, and for `CHOICE_CACHE_MS` afterwards. */
+function cached<Result>(clock: Clock, call: () => Promise<Result>): () => Promise<Result> {
+  let result: Promise<Result> | undefined;
+  let expiresAtMs = 0;
+  return () => {
+    if (result === undefined || clock.nowMs() >= expiresAtMs) {
+      expiresAtMs = Infinity;
+      result = call().finally(() => expiresAtMs = clock.nowMs() + CHOICE_CACHE_MS);
+    }
+    return result;
+  };
+}

@@ -1,0 +1,320 @@
+/**
+ * One request and its response, and the interface between a connection and its protocol.
+ *
+ * @module
+ */
+import { ByteArena, ByteWriter } from "../../../packraft/mod.ts";
+import type { Holder, Semaphore, Share } from "../../node/mod.ts";
+import { HttpError } from "./http_error.ts";
+import {
+  ByteParts,
+  type ConnectionHandle,
+  type Fields,
+  type HttpRequest,
+  type HttpResponse,
+  type RequestHead,
+} from "./message.ts";
+import { validateFields } from "./fields.ts";
+
+/** Memory of an open request, excluding its fields and bodies. */
+const EXCHANGE_BYTES = 2 * 1024;
+/** As a multiple of the pool. Clients may use the windows that they had before backpressure began. */
+export const MAX_OVERDRAFT_RATIO = 2;
+/** What a connection may buffer even if its pool is overdrawn. */
+const RESERVED_BYTES = 128 * 1024;
+/** Target size of one write. */
+export const WRITE_BYTES = 64 * 1024;
+const NO_BYTES = new Uint8Array();
+/** Its blocks are small, because a pending request retains its whole block. */
+const arena = new ByteArena(8 * 1024);
+const encoder = new TextEncoder();
+
+/** The protocol state of a connection. It does no I/O. */
+export interface Session {
+  /** Consumes a bounded part of the input and returns the new offset. Returning `start` applies backpressure. */
+  receive(bytes: Uint8Array, start: number, end: number): number;
+  /** Called at the end of the input. */
+  receiveEnd(): void;
+  /** Size of the incomplete frame or header section. */
+  readonly pendingBytes: number;
+  /** Appends response bodies to the output, up to about `WRITE_BYTES`. Called when the socket can take a write. */
+  fill(): void;
+  /** Whether to close the connection once the output has been written. */
+  readonly isFinished: boolean;
+  /** Whether the client may still be sending. */
+  readonly expectsInput: boolean;
+  /** Stops accepting requests, and finishes when the open ones have. */
+  shutdown(): void;
+  /** Closes all open requests. */
+  close(): void;
+
+  /** @param length undefined for a stream, and for a status that has no content */
+  sendHead(exchange: Exchange, response: HttpResponse, length: number | undefined): void;
+  /** The exchange has more of its response body, or has reached its end. */
+  onBodyAvailable(exchange: Exchange): void;
+  /** The handler took the buffered part of the request body, or is waiting for more. */
+  onBodyRead(exchange: Exchange): void;
+  reset(exchange: Exchange, cause: "cancel" | "internalError"): void;
+}
+
+/** A connection as seen by its session. */
+export interface SessionHost extends ConnectionHandle {
+  /** The bytes of the next write. */
+  readonly output: ByteWriter;
+  /** The value of the Date field. */
+  readonly date: string;
+  /** Whether other connections are waiting for this one's slot. */
+  readonly isSlotWanted: boolean;
+  /** What `charge` draws on, and how much it has drawn. */
+  readonly memory: Semaphore;
+  readonly chargedBytes: number;
+  now(): number;
+  /** Schedules `fill`, a write, and `receive` if it had applied backpressure. */
+  wake(): void;
+  /** Accounts for memory that was allocated (positive) or freed (negative). */
+  charge(deltaBytes: number): void;
+  onRequest(exchange: Exchange): void;
+  warn(kind: "protocol" | "stalled" | "internal" | "overloaded", message: string): void;
+}
+
+export class Exchange implements HttpRequest {
+  readonly method: string;
+  readonly authority: string;
+  readonly path: string;
+  readonly query: string;
+  readonly headers: ReadonlyMap<string, string>;
+  readonly contentLength: number | undefined;
+  readonly connection: SessionHost;
+  onProgress: (() => void) | undefined;
+  holder: Holder | undefined;
+  isLongLived = false;
+  /** Whether the handler has started to read the body. */
+  hasReader = false;
+  isClosed = false;
+  isRequestComplete = false;
+  response: HttpResponse | undefined;
+  isStreaming = false;
+  /** What is left of the response body, or of its current chunk. */
+  unsent: Uint8Array = NO_BYTES;
+  /** Whether `unsent` is the end of the body. */
+  isLastChunk = false;
+  readonly #session: Session;
+  /** One buffer rather than a list, so that tiny frames cost no more than their content. */
+  #unread: Uint8Array | ByteWriter = NO_BYTES;
+  readonly #closeListeners: (() => void)[] = [];
+  /** What follows `unsent` in a body that is not streamed, in reverse order. */
+  #parts: Uint8Array[] | undefined;
+  #chunks: AsyncIterator<Uint8Array> | undefined;
+  #wakeReader: (() => void) | undefined;
+  /** The reader waits for more than this. */
+  #awaitedBytes = 0;
+  /** Set if it is not charged to its connection. */
+  #memory: Share | undefined;
+  #chargedBytes = 0;
+  #hasHungUp = false;
+  #hangUpListener: (() => void) | undefined;
+
+  /** Every exchange must get a call to `respond`, even if it closes first. */
+  constructor(session: Session, connection: SessionHost, head: RequestHead, headerBytes: number) {
+    this.#session = session;
+    this.connection = connection;
+    this.method = head.method;
+    this.authority = head.authority;
+    this.path = head.path;
+    this.query = head.query;
+    this.headers = head.headers;
+    this.contentLength = head.contentLength;
+    this.#charge(EXCHANGE_BYTES + headerBytes);
+  }
+
+  get memory(): Semaphore {
+    return this.#memory ?? this.connection.memory;
+  }
+
+  /** Whether the handler is blocked until more input arrives. */
+  get isAwaitingBody(): boolean {
+    return this.#wakeReader !== undefined;
+  }
+
+  /** Whether buffering more of the body would take too much memory. A request that is being read has reserved its own. */
+  get isOverdrawn(): boolean {
+    const { memory } = this;
+    if (!memory.isOverdrawn || (this.hasReader && this.response === undefined)) return false;
+    if (!this.isLongLived && memory.available >= -MAX_OVERDRAFT_RATIO * memory.capacity) return false;
+    return this.#memory === undefined ? this.connection.chargedBytes > RESERVED_BYTES : !this.isAwaitingBody;
+  }
+
+  chargeTo(memory: Share): void {
+    const bytes = this.#chargedBytes;
+    this.#charge(-bytes);
+    this.#memory = memory;
+    this.#charge(bytes);
+  }
+
+  keepOpen(memory: Share): void {
+    this.isLongLived = true;
+    this.chargeTo(memory);
+    this.connection.wake(); // its input may be paused until this request ends
+  }
+
+  measureBody(maxBytes: number): Promise<number | undefined> {
+    return new Promise((resolve) => {
+      const finish = () => resolve(this.isRequestComplete ? this.unreadBytes : undefined);
+      if (this.isRequestComplete || this.isClosed || this.unreadBytes > maxBytes) return finish();
+      this.#awaitedBytes = maxBytes;
+      this.#wakeReader = finish;
+      this.#session.onBodyRead(this);
+    });
+  }
+
+  async read(): Promise<Uint8Array | undefined> {
+    this.hasReader = true;
+    if (this.unreadBytes === 0 && !this.isRequestComplete && !this.isClosed) {
+      this.#session.onBodyRead(this);
+      await new Promise<void>((wake) => this.#wakeReader = wake);
+    }
+    if (this.isClosed) throw new HttpError("badRequest", "incomplete request body; request not applied");
+    if (this.unreadBytes === 0) return undefined;
+    const bytes = this.#unread instanceof ByteWriter ? this.#unread.finish() : this.#unread;
+    this.#unread = NO_BYTES;
+    this.#charge(-bytes.length);
+    if (!this.isRequestComplete) this.#session.onBodyRead(this);
+    return bytes;
+  }
+
+  onClose(listener: () => void): void {
+    if (this.isClosed) listener();
+    else this.#closeListeners.push(listener);
+  }
+
+  onHangUp(listener: () => void): void {
+    this.#hangUpListener = listener;
+    if (this.#hasHungUp) listener();
+    else this.onClose(listener);
+  }
+
+  receiveHangUp(): void {
+    this.#hasHungUp = true;
+    this.#hangUpListener?.();
+  }
+
+  abort(reason: string): void {
+    if (this.isClosed) return;
+    this.connection.warn("stalled", `response cancelled, ${reason}`);
+    // etcd's clients resume a stream after an internal error, but not after a cancellation.
+    this.#session.reset(this, this.isLongLived && this.trailers ? "internalError" : "cancel");
+  }
+
+  get isFullyRead(): boolean {
+    return this.isRequestComplete && this.unreadBytes === 0;
+  }
+
+  get isOpenEnded(): boolean {
+    return this.isStreaming && !this.response?.isFinite;
+  }
+
+  get unreadBytes(): number {
+    return this.#unread.length;
+  }
+
+  get trailers(): Fields | undefined {
+    return this.response?.trailers;
+  }
+
+  /** Copies part of the request body. */
+  receiveBody(bytes: Uint8Array, isLast = false): void {
+    if (this.isClosed || bytes.length === 0) return;
+    const unread = this.#unread;
+    if (unread.length === 0) this.#unread = arena.copy(bytes);
+    else {
+      if (unread instanceof Uint8Array) (this.#unread = new ByteWriter(0)).raw(unread);
+      (this.#unread as ByteWriter).raw(bytes);
+    }
+    this.#charge(bytes.length);
+    if (!isLast && this.unreadBytes > this.#awaitedBytes) this.#notifyReader();
+  }
+
+  receiveEnd(): void {
+    this.isRequestComplete = true;
+    this.#notifyReader();
+  }
+
+  /** @throws {TypeError} if a field is invalid, in which case nothing was sent */
+  respond(response: HttpResponse): void {
+    const { status, headers, trailers, body = NO_BYTES } = response;
+    validateFields(headers);
+    validateFields(trailers);
+    this.response = response;
+    if (this.isClosed) return this.#charge(-this.#chargedBytes);
+    const content = typeof body === "string" ? encoder.encode(body) : body;
+    const isComplete = content instanceof Uint8Array || content instanceof ByteParts;
+    const hasContent = status !== 204 && status !== 304;
+    if (hasContent && this.method !== "HEAD") {
+      if (isComplete) this.#parts = content instanceof ByteParts ? content.parts.toReversed() : [content];
+      else this.#chunks = content[Symbol.asyncIterator]();
+    }
+    this.isStreaming = this.#chunks !== undefined;
+    this.#nextPart();
+    if (isComplete && this.onProgress === undefined) this.#charge(content.length);
+    this.#session.sendHead(this, response, hasContent && isComplete ? content.length : undefined);
+    this.connection.wake();
+    if (this.isStreaming) void this.#pull();
+  }
+
+  /** Moves the start of `unsent` to the output. */
+  sendBody(byteCount: number): void {
+    const { unsent } = this;
+    const isAll = byteCount === unsent.length;
+    this.connection.output.raw(isAll ? unsent : unsent.subarray(0, byteCount));
+    if (isAll) this.#nextPart();
+    else this.unsent = unsent.subarray(byteCount);
+    this.onProgress?.();
+    if (isAll && this.isStreaming && !this.isLastChunk) void this.#pull();
+  }
+
+  #nextPart(): void {
+    this.unsent = this.#parts?.pop() ?? NO_BYTES;
+    this.isLastChunk ||= !this.isStreaming && !this.#parts?.length;
+  }
+
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.unsent = NO_BYTES;
+    // A cancelled request stays charged while its handler runs. Otherwise rapid resets could start any number of them.
+    if (this.response !== undefined) this.#charge(-this.#chargedBytes);
+    this.#notifyReader();
+    for (const listener of this.#closeListeners) listener();
+    this.#chunks?.return?.().catch(() => {});
+  }
+
+  async #pull(): Promise<void> {
+    await undefined; // the iterator must not reenter the session in the middle of a frame
+    try {
+      while (!this.isClosed && this.unsent.length === 0 && !this.isLastChunk) {
+        const next = await this.#chunks?.next();
+        if (next !== undefined && !next.done) this.unsent = next.value;
+        else this.isLastChunk = true;
+      }
+      if (this.isClosed) return;
+      if (this.isLastChunk) validateFields(this.trailers);
+      this.#session.onBodyAvailable(this);
+    } catch (error) {
+      if (this.isClosed) return;
+      this.connection.warn("internal", `response stream failed: ${error}`);
+      this.#session.reset(this, "internalError");
+    }
+  }
+
+  #notifyReader(): void {
+    this.#wakeReader?.();
+    this.#wakeReader = undefined;
+    this.#awaitedBytes = 0;
+  }
+
+  #charge(deltaBytes: number): void {
+    this.#chargedBytes += deltaBytes;
+    if (this.#memory === undefined) this.connection.charge(deltaBytes);
+    else this.#memory.adjust(deltaBytes);
+  }
+}

@@ -1,0 +1,144 @@
+/**
+ * The handle that `startNode()` returns: a node with its HTTP gateway, in-process clients and leadership listeners.
+ *
+ * @module
+ */
+import {
+  type Client,
+  CLIENT_OPTIONS,
+  type ClientOptions,
+  connect,
+  RequestError,
+  validateOptions,
+} from "../../client/mod.ts";
+import { createLocalPlatform } from "./local_clients.ts";
+import type { HttpServer } from "../../api/mod.ts";
+import type { BareNode, Log, NodeExit, NodeOptions, RunningNode } from "../mod.ts";
+
+/** One node's view of who leads. It can lag behind the cluster, so use a lock for mutual exclusion. */
+export interface Leadership {
+  /** The leader's id. Undefined if the node knows no leader or has stopped. */
+  readonly leader: number | undefined;
+  /** Whether this node is the leader. */
+  readonly isLeader: boolean;
+  /** The Raft term in which this change happened. */
+  readonly term: number;
+}
+
+/** A node that runs in this process. `await using` stops it. See `startNode()` for an example. */
+export interface EmbeddedNode extends RunningNode, AsyncDisposable {
+  /** Such as `http://127.0.0.1:9101`. Undefined if the node has no HTTP port. */
+  readonly httpUrl: string | undefined;
+  /** The latest leadership change. */
+  readonly leadership: Leadership;
+  /**
+   * Calls `listener` asynchronously with the current leadership and then with each change. Its errors are
+   * logged. Returns a function that unregisters it.
+   */
+  onLeadershipChange(listener: (leadership: Leadership) => unknown): () => void;
+  /**
+   * Creates a client that reaches this node without a socket, and other nodes over the network with this node's
+   * CA. The node keeps it until it stops and then closes it, so create one and reuse it.
+   *
+   * @throws {RequestError} if an option is invalid, or authentication is on and `token` is missing
+   */
+  client(options?: Omit<ClientOptions, "servers" | "platform" | "tls">): Promise<Client>;
+}
+
+/** Reduces Raft's role and leader events to changes, and delivers them outside the node's event handling. */
+export class LeadershipTracker {
+  current: Leadership = { leader: undefined, isLeader: false, term: 0 };
+  readonly #listeners = new Set<(leadership: Leadership) => void>();
+  readonly #node: number;
+  readonly #log: Log;
+
+  constructor(node: number, log: Log) {
+    this.#node = node;
+    this.#log = log;
+  }
+
+  readonly update = (leader: number | undefined, term: number = this.current.term): void => {
+    if (leader === this.current.leader && (leader === undefined || term === this.current.term)) return;
+    this.current = { leader, isLeader: leader === this.#node, term };
+    for (const notify of this.#listeners) notify(this.current);
+  };
+
+  subscribe(listener: (leadership: Leadership) => unknown): () => void {
+    if (typeof listener !== "function") {
+      throw new RequestError(`onLeadershipChange(): listener must be a function, got ${typeof listener}`);
+    }
+    const notify = (leadership: Leadership): void => {
+      Promise.resolve().then(() => this.#listeners.has(notify) && listener(leadership))
+        .catch((error) => this.#log(`leadership listener failed: ${error}`, { level: "error" }));
+    };
+    this.#listeners.add(notify);
+    notify(this.current);
+    return () => void this.#listeners.delete(notify);
+  }
+}
+
+export function createEmbeddedNode(
+  node: BareNode,
+  options: NodeOptions,
+  tracker: LeadershipTracker,
+  httpServer?: HttpServer & { readonly url: string },
+): EmbeddedNode {
+  const clients: Client[] = [];
+  const closeClients = () =>
+    Promise.all([httpServer?.close(), ...clients.splice(0).map((client) => client.close())]);
+  const exited: Promise<NodeExit> = node.exited.then(async (exit) => {
+    tracker.update(undefined);
+    await closeClients();
+    return exit;
+  });
+  const stop = async () => {
+    await closeClients(); // first, because their in-flight requests need the node
+    await node.stop();
+    await exited;
+  };
+  return {
+    exited,
+    stop,
+    [Symbol.asyncDispose]: stop,
+    address: node.address,
+    httpUrl: httpServer?.url,
+    connect: () => node.connect(),
+    logMessages: (enabled) => node.logMessages(enabled),
+    get isConsoleAttached() {
+      return node.isConsoleAttached;
+    },
+    get leadership() {
+      return tracker.current;
+    },
+    onLeadershipChange: (listener) => tracker.subscribe(listener),
+    async client(clientOptions) {
+      const client = await connectInProcess(node, options, clientOptions);
+      clients.push(client);
+      return client;
+    },
+  };
+}
+
+function connectInProcess(
+  node: BareNode,
+  { config, node: id }: NodeOptions,
+  options: Partial<ClientOptions> = {},
+): Promise<Client> {
+  const { servers: _servers, platform: _platform, tls: _tls, ...schema } = CLIENT_OPTIONS;
+  validateOptions("client()", options, schema);
+  // Without a token, the client would work only until another node became the leader.
+  if (config.tokensFile !== undefined && options.token === undefined) {
+    throw new RequestError('client(): authentication is on; specify the "token" option');
+  }
+  // Redirects to this node carry its advertised address.
+  const own = config.nodes.find((member) => member.id === id) ?? node.address;
+  const members = [own, ...config.nodes.filter((member) => member.id !== id)];
+  return connect({
+    cluster: { id: config.clusterId },
+    insecure: config.insecure,
+    readFrom: config.readFrom,
+    ...options,
+    servers: members.map(({ host, clientPort }) => ({ host, port: clientPort })),
+    platform: createLocalPlatform(node, { ...own, config }),
+  });
+}

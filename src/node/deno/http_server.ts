@@ -1,0 +1,166 @@
+/**
+ * Assembles and starts the HTTP server.
+ *
+ * @module
+ */
+import type { AccessPolicy, Credentials, Identity } from "../../auth/mod.ts";
+import type { ClientPlatform } from "../../client/mod.ts";
+import type { ClusterConfig } from "../../config/mod.ts";
+import { type ClusterAdviser, fetchReport, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
+import { AuditLog, type BareNode, type Log, ThrottledLog } from "../mod.ts";
+import { probeHttp } from "../../runtime/deno/mod.ts";
+import { LocalReplica, StoreService } from "../../service/mod.ts";
+import { HttpAudit } from "../../api/http/audit.ts";
+import { HttpAuthenticator } from "../../api/http/authenticator.ts";
+import { systemClock } from "../../api/http/gateway/clock.ts";
+import { AccessGuard } from "../../api/http/guard.ts";
+import { DatabaseMetrics, metricsRoutes } from "../../api/http/admin/metrics.ts";
+import { HttpRouter } from "../../api/http/router.ts";
+import { healthRoutes } from "../../api/http/admin/health.ts";
+import { HttpListener } from "../../net/http/listener.ts";
+import { withHttpUrls } from "../../api/http/members.ts";
+import { deriveDatabaseId, Failover, KvConnectGateway } from "../../api/kv_connect/mod.ts";
+import { DASHBOARD_ROUTES } from "../../api/dashboard/mod.ts";
+import { createDelegate, createLocalPlatform } from "./local_clients.ts";
+import { JsonApi } from "../../api/json/mod.ts";
+import { EtcdGateway } from "../../api/etcd/mod.ts";
+import { GatewayResources } from "../../api/http/gateway/resources.ts";
+
+export interface HttpServerOptions {
+  readonly config: ClusterConfig;
+  readonly node: number;
+  readonly host: string;
+  readonly clientPort: number;
+  readonly httpPort: number;
+  /** False for custom state machines. */
+  readonly hasDatabases: boolean;
+}
+
+/** The node as seen by the HTTP server. */
+export interface HttpBackend extends
+  Pick<
+    BareNode,
+    "capacity" | "certificate" | "connect" | "local" | "metrics" | "openHttpPort" | "platform"
+  > {
+  readonly access: AccessPolicy;
+  readonly log: Log;
+}
+
+export interface HttpServer {
+  /** Resolves when in-flight requests have finished. Idempotent. */
+  close(): Promise<void>;
+}
+
+/** @throws {ListenError} if the port cannot be opened */
+export async function startHttpServer(
+  options: HttpServerOptions,
+  node: HttpBackend,
+  advise: ClusterAdviser | undefined,
+): Promise<HttpServer> {
+  const { host, httpPort, config: { clusterId, insecure, tls } } = options;
+  const own = { node: options.node, address: { host, port: options.clientPort } };
+  const platform = createLocalPlatform(node, options, "admin");
+  const delegate = createDelegate(node, options);
+  const authenticator = new HttpAuthenticator(node.access, insecure);
+  const auditLog = new AuditLog(node.log, platform);
+  const audit = new HttpAudit(auditLog, authenticator);
+  const metrics = new DatabaseMetrics();
+  const warnings = new ThrottledLog(node.log, systemClock.nowMs);
+  const replica = new LocalReplica(node.local, node.platform);
+  const { limits, pools, connections } = node.capacity;
+  const shared = {
+    authenticator,
+    audit,
+    // The node's configuration decides whether traffic between members uses TLS.
+    createStore: (identity: Identity, credentials: Credentials) =>
+      new StoreService(replica, identity, {
+        ...delegate(credentials),
+        servers: [own.address],
+        insecure: true,
+      }),
+    ...node.capacity,
+    clock: systemClock,
+    metrics,
+    onOverload: (reason: string) => warnings.warn("overloaded", `http port: request rejected: ${reason}`),
+  };
+  const resources = new GatewayResources(shared);
+  const databases = options.hasDatabases
+    ? new KvConnectGateway({
+      ...shared,
+      databaseId: await deriveDatabaseId(clusterId),
+      failover: createFailover(options, node, platform),
+    }, resources)
+    : undefined;
+  const api = new JsonApi({ ...options, ...shared, resources, self: own, advise });
+  const etcd = options.hasDatabases
+    ? new EtcdGateway({
+      ...shared,
+      resources,
+      config: options.config,
+      getReport: () => node.metrics.report(),
+      replica,
+      onWarning: (kind, message) => warnings.warn(kind, message),
+    })
+    : undefined;
+  const fetchOptions = { timeoutMs: MAX_WAIT_MS, platform };
+  const probes = healthRoutes(
+    async () => (await fetchReport(own, fetchOptions)).report,
+    () => platform.now(),
+  ).concat(etcd?.probes ?? []);
+  const memory = () => [...resources.memory, ...listener.memory];
+  const router = new HttpRouter({
+    databases,
+    api,
+    etcd,
+    routes: [
+      ...metricsRoutes(
+        node.metrics,
+        metrics,
+        () => listener.counts,
+        memory,
+        (request) => authenticator.authenticate(request)?.scopes === "everywhere",
+      ),
+      ...probes,
+      ...DASHBOARD_ROUTES,
+    ],
+    guard: new AccessGuard(authenticator),
+    audit,
+  });
+  const listener: HttpListener = new HttpListener(router, {
+    port: await node.openHttpPort(httpPort),
+    timers: node.platform,
+    limits,
+    trust: { clusterId, tls },
+    connections,
+    poolBytes: pools.httpStreamBytes,
+    onWarning: (kind, message) => warnings.warn(kind, message),
+    // Health checks take no connection slot, so they never wait for one.
+    identify: (request) =>
+      probes.some(({ path }) => path === request.path) ? undefined : authenticator.authenticate(request),
+  });
+  const abort = () => {
+    api.close();
+    resources.close();
+    resources.abort();
+    replica.close();
+  };
+  return { close: () => listener.close(abort).finally(() => auditLog.flush()) };
+}
+
+function createFailover(
+  { config, node, host, clientPort }: HttpServerOptions,
+  { certificate }: HttpBackend,
+  platform: ClientPlatform,
+): Failover {
+  const own = { node, address: { host, port: clientPort } };
+  return new Failover({
+    config,
+    node,
+    clock: systemClock,
+    async fetchMembers() {
+      const { report } = await fetchReport(own, { timeoutMs: MAX_WAIT_MS, platform });
+      return report && withHttpUrls(report.configuration.members, config);
+    },
+    isReady: (httpUrl) => probeHttp(`${httpUrl}/readyz`, certificate?.ca, MAX_WAIT_MS),
+  });
+}

@@ -1,0 +1,123 @@
+/**
+ * Client platforms for code that runs in a node's process.
+ *
+ * @module
+ */
+import { encodePacket, PacketReader } from "../../../packraft/mod.ts";
+import type { Credentials } from "../../auth/mod.ts";
+import {
+  type ClientPlatform,
+  runtimePlatform,
+  type ServerAddress,
+  tlsPlatform,
+  writeAll,
+} from "../../client/mod.ts";
+import type { ClusterConfig } from "../../config/mod.ts";
+import { fetchReport, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
+import type { BareNode, LocalConnection } from "../mod.ts";
+
+type LocalNode = Pick<BareNode, "certificate" | "connect">;
+
+interface LocalOptions {
+  readonly config: ClusterConfig;
+  readonly host: string;
+  readonly clientPort: number;
+}
+
+/** Returns the options for a client that has exactly the permissions of these credentials. */
+export type Delegate = (
+  credentials: Credentials,
+) => { readonly platform: ClientPlatform; readonly token?: string };
+
+/**
+ * Connects to the local node in-process and to other nodes over the network.
+ *
+ * @param as "admin" needs no credentials on the local node. Work on behalf of a request must use a {@linkcode Delegate}.
+ */
+export function createLocalPlatform(node: LocalNode, options: LocalOptions, as?: "admin"): ClientPlatform {
+  const platform = createNetworkPlatform(node, options.config);
+  return {
+    ...platform,
+    connect: async (address, signal) =>
+      hasAddress(options, address) ? requireOpen(node.connect(as)) : await platform.connect(address, signal),
+  };
+}
+
+/**
+ * A token can be passed on to any node, but a certificate cannot. Its holder's connections therefore all go through the
+ * local client port, which forwards them as it would for a direct client.
+ */
+export function createDelegate(node: LocalNode, options: LocalOptions & { readonly node: number }): Delegate {
+  const { config, host, clientPort } = options;
+  const platform = createLocalPlatform(node, options);
+  const adminPlatform = createLocalPlatform(node, options, "admin");
+  const own = { node: options.node, address: { host, port: clientPort } };
+  const findNodeId = async (address: ServerAddress) => {
+    const { report } = await fetchReport(own, { timeoutMs: MAX_WAIT_MS, platform: adminPlatform });
+    const member = report?.configuration.members.find((member) => hasAddress(member, address));
+    if (member === undefined) throw new Error("no member has this address");
+    return member.id;
+  };
+  return ({ token, certificateName: client }) => {
+    if (token !== undefined || client === undefined) return { platform, token };
+    const name = { cluster: config.clusterId, client };
+    const connect: ClientPlatform["connect"] = async (address, signal) => {
+      const target = hasAddress(options, address) ? undefined : await findNodeId(address);
+      const connection = requireOpen(node.connect({ name, problem: "" }));
+      if (target !== undefined) await forward(connection, target, signal);
+      return connection;
+    };
+    return { platform: { ...platform, connect } };
+  };
+}
+
+/** Has the local node forward a new connection to `node`. Closes the connection if that fails. */
+export async function forward(connection: LocalConnection, node: number, signal: AbortSignal): Promise<void> {
+  const close = () => connection.close();
+  signal.addEventListener("abort", close);
+  try {
+    signal.throwIfAborted();
+    const message = { type: "ForwardRequest", node } as const;
+    await writeAll(
+      connection,
+      encodePacket({ family: "request", envelope: { transactionId: "forward" }, message }),
+    );
+    const [reader, buffer] = [new PacketReader(), new Uint8Array(1_024)];
+    for (let count = await connection.read(buffer); count !== null; count = await connection.read(buffer)) {
+      reader.push(buffer.subarray(0, count));
+      const response = reader.next()?.message;
+      if (response?.type === "ErrorResponse") throw new Error(response.message);
+      if (response !== undefined) return;
+    }
+    throw new Error(`the connection to node ${node} was closed`);
+  } catch (error) {
+    close();
+    throw error;
+  } finally {
+    signal.removeEventListener("abort", close);
+  }
+}
+
+function hasAddress({ host, clientPort }: Omit<LocalOptions, "config">, address: ServerAddress): boolean {
+  return host === address.host && clientPort === address.port;
+}
+
+function requireOpen(connection: LocalConnection | undefined): LocalConnection {
+  if (connection === undefined) throw new Error("the node is no longer accepting requests");
+  return connection;
+}
+
+function createNetworkPlatform(
+  { certificate }: LocalNode,
+  { tls, clusterId }: ClusterConfig,
+): ClientPlatform {
+  if (tls === undefined || certificate === undefined) return runtimePlatform();
+  const { optional } = tls;
+  // Use the CAs that the node has loaded. The file on disk may be invalid.
+  return tlsPlatform({
+    optional,
+    get ca() {
+      return certificate.ca;
+    },
+  }, clusterId);
+}

@@ -1,0 +1,89 @@
+/**
+ * Detects event loop stalls. No sockets are read and no timers fire during an iteration, so a leader that
+ * stalls for a few hundred milliseconds loses its leadership.
+ *
+ * Interruptible work checks {@linkcode StallDetector.shouldYield} and resumes in the next iteration. Stalls
+ * are counted and logged with their cause.
+ *
+ * @module
+ */
+import type { ThrottledLog } from "../../observability/log/throttled_log.ts";
+
+/** A longer iteration counts as a stall. */
+const STALL_MS = 10;
+/**
+ * Well below `STALL_MS`: the last step overshoots, and a timer iteration may directly follow a socket one.
+ */
+const YIELD_AFTER_MS = 4;
+/** Shorter stalls are not logged: on a busy host, any iteration can take tens of milliseconds. */
+const LOG_THRESHOLD_MS = 100;
+
+export class StallDetector {
+  readonly #warnings: ThrottledLog;
+  readonly #now: () => number;
+  /** Total since startup, including stalls in `measure`. */
+  stallCount = 0;
+  #startMs = 0;
+  #firstInput = "";
+  #inputCount = 0;
+
+  constructor(warnings: ThrottledLog, now: () => number) {
+    this.#warnings = warnings;
+    this.#now = now;
+  }
+
+  /** Starts timing an iteration. `label` describes its first input. */
+  begin(label: string, nowMs = this.#now()): void {
+    this.#startMs = nowMs;
+    this.#firstInput = label;
+    this.#inputCount = 0;
+  }
+
+  countInput(): void {
+    this.#inputCount++;
+  }
+
+  get shouldYield(): boolean {
+    return this.#now() - this.#startMs > YIELD_AFTER_MS;
+  }
+
+  /** Finishes timing an iteration. `luid` is lazy because there are thousands of iterations per second. */
+  end(luid: () => string): void {
+    const durationMs = this.#now() - this.#startMs;
+    if (durationMs <= STALL_MS) return;
+    this.#recordStall(
+      durationMs,
+      luid(),
+      this.#firstInput + (this.#inputCount > 1 ? ` and ${this.#inputCount - 1} more` : ""),
+      LOG_THRESHOLD_MS,
+    );
+  }
+
+  /**
+   * Times a step that blocks the thread outside an iteration. A stall is attributed to `luid` and `label`.
+   */
+  measure<Result>(
+    luid: string,
+    label: string,
+    step: () => Result,
+    logThresholdMs = LOG_THRESHOLD_MS,
+  ): Result {
+    const startMs = this.#now();
+    try {
+      return step();
+    } finally {
+      const durationMs = this.#now() - startMs;
+      if (durationMs > STALL_MS) this.#recordStall(durationMs, luid, label, logThresholdMs);
+    }
+  }
+
+  #recordStall(durationMs: number, luid: string, label: string, logThresholdMs: number): void {
+    this.stallCount++;
+    if (durationMs <= logThresholdMs) return;
+    this.#warnings.warn(
+      "event loop stall",
+      `${luid} blocked the event loop for ${Math.round(durationMs)} ms while handling ${label}; ` +
+        `stalls over ${STALL_MS} ms since startup: ${this.stallCount}`,
+    );
+  }
+}

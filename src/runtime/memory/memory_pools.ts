@@ -1,0 +1,137 @@
+/**
+ * Derives a node's limits from its settings and its host (docs/internals/design/limits.md).
+ *
+ * `limits.memory_bytes` is divided into isolated pools, one per kind of data. Clients that never read their responses
+ * therefore cannot block writes, and no client can starve peer traffic.
+ *
+ * @module
+ */
+import { DEFAULT_LIMITS, type Limits, MIN_MEMORY_BYTES } from "../../config/mod.ts";
+import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "./storage_quota.ts";
+import type { Pool } from "./pool.ts";
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+
+/** The relative sizes of the pools for data in transit. */
+const TRANSIT_UNITS = {
+  peerFrameBytes: 1,
+  clientFrameBytes: 1,
+  requestBytes: 1,
+  queuedReadBytes: 1 / 4,
+  responseBytes: 1,
+  readViewBytes: 1 / 2,
+  httpStreamBytes: 1,
+  httpRequestBytes: 1,
+  httpReadBytes: 1 / 2,
+  httpResponseBytes: 1,
+  httpEventBytes: 1 / 2,
+};
+/** Four frames of the maximum size. */
+const MIN_UNIT_BYTES = 16 * MIB;
+/** Of what those pools leave. Connections get the rest. */
+const WATCH_FRACTION = 3 / 5;
+/** Watches are on V8's heap, whose limit is 2 to 4 GB however large the host is. */
+const MAX_DEFAULT_BYTES = 2_600 * MIB;
+/** For a process that may not query its host. The second is the limit in `deploy/drafty.service`. */
+const FALLBACK_BYTES = 512 * MIB;
+const FALLBACK_DESCRIPTORS = 65_536;
+
+/** `deno task acceptance:capacity` measures the memory. */
+const CONNECTION_COSTS = {
+  plaintext: { bytes: 28 * KIB, descriptors: 1 },
+  tls: { bytes: 56 * KIB, descriptors: 2 },
+};
+/** Even if their pool is smaller. */
+const MIN_CONNECTIONS = 1_024;
+const MAX_PENDING_CONNECTIONS = 4_096;
+/** The rest is for files, peers and connections that have not authenticated. */
+const DESCRIPTOR_FRACTION = 7 / 8;
+/** Keeps one port from locking out the other. Followers forward HTTP writes to the leader's client port. */
+const PORT_FRACTION = 15 / 16;
+
+/** Pool sizes in bytes. */
+export type MemoryPools = Readonly<
+  Record<keyof typeof TRANSIT_UNITS | "watchBytes" | "connectionBytes", number>
+>;
+
+export interface NodeLimits {
+  readonly tokenPercent: number;
+  /** Authenticated connections on both ports together, and on each. */
+  readonly connections: number;
+  readonly clientConnections: number;
+  readonly httpConnections: number;
+  /** Connections per port that have not yet completed their handshake or first message. */
+  readonly pendingConnections: number;
+  /** Time allowed for completing a message, and for reading a response that blocks others. */
+  readonly frameTimeoutMs: number;
+  /** How long a client may stay idle or leave its responses unread. */
+  readonly idleTimeoutMs: number;
+}
+
+/** What the client port shares with the HTTP port. */
+export interface Capacity {
+  readonly limits: NodeLimits;
+  readonly pools: MemoryPools;
+  readonly watches: Pool;
+  readonly connections: Pool;
+}
+
+/**
+ * @param limitBytes the configured limit. The default is what a store at its default quota leaves of the host.
+ * @param hostMemoryBytes total host memory, or 0 if unknown
+ */
+export function computeMemoryPools(limitBytes: number | undefined, hostMemoryBytes: number): MemoryPools {
+  const spareBytes = hostMemoryBytes === 0
+    ? FALLBACK_BYTES
+    : hostMemoryBytes - estimateNodeMemoryBytes(computeDefaultQuotaBytes(hostMemoryBytes), true);
+  const totalBytes = limitBytes ?? Math.max(MIN_MEMORY_BYTES, Math.min(MAX_DEFAULT_BYTES, spareBytes));
+  // Beyond 32 MiB, more data in transit adds latency rather than throughput, so the unit then grows slowly.
+  const unitBytes = Math.max(MIN_UNIT_BYTES, Math.min(totalBytes / 16, 28 * MIB + totalBytes / 128));
+  const transit = Object.entries(TRANSIT_UNITS).map(([name, units]) =>
+    [name, Math.floor(units * unitBytes)] as const
+  );
+  const restBytes = transit.reduce((rest, [, bytes]) => rest - bytes, totalBytes);
+  const watchBytes = Math.floor(restBytes * WATCH_FRACTION);
+  return {
+    ...Object.fromEntries(transit),
+    watchBytes,
+    connectionBytes: restBytes - watchBytes,
+  } as MemoryPools;
+}
+
+/** @param descriptors the open file limit, or 0 if unknown */
+export function resolveLimits(
+  settings: Limits,
+  { connectionBytes }: MemoryPools,
+  { descriptors = 0, hasTls = false } = {},
+): NodeLimits {
+  const cost = CONNECTION_COSTS[hasTls ? "tls" : "plaintext"];
+  const descriptorLimit = Math.floor(
+    (descriptors || FALLBACK_DESCRIPTORS) * DESCRIPTOR_FRACTION / cost.descriptors,
+  );
+  const fitting = Math.min(descriptorLimit, Math.max(MIN_CONNECTIONS, connectionBytes / cost.bytes));
+  const perPort = Math.floor(fitting * PORT_FRACTION);
+  const { tokenPercent, clientConnections = perPort, httpConnections = perPort } = settings;
+  // A setting overrides the estimate of memory, but the log must be able to open its next segment.
+  const configured = ((settings.clientConnections ?? 0) + (settings.httpConnections ?? 0)) / PORT_FRACTION;
+  return {
+    tokenPercent,
+    connections: Math.floor(
+      Math.max(fitting, Math.min(configured, descriptors ? descriptorLimit : Infinity)),
+    ),
+    clientConnections,
+    httpConnections,
+    pendingConnections: Math.min(MAX_PENDING_CONNECTIONS, Math.floor(fitting / 2)),
+    frameTimeoutMs: 5_000,
+    idleTimeoutMs: 60_000,
+  };
+}
+
+/** The limits without settings, on an unknown host. */
+export const FALLBACK_LIMITS: NodeLimits = resolveLimits(DEFAULT_LIMITS, computeMemoryPools(undefined, 0));
+
+/** How many HTTP connections may be open without a slot, because they are unauthenticated or waiting for one. */
+export function countQueuedHttpConnections({ httpConnections }: NodeLimits): number {
+  return Math.max(httpConnections, Math.min(3 * httpConnections, 4_096));
+}

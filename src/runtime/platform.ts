@@ -1,0 +1,115 @@
+/**
+ * The node's interface to sockets, files, clocks and randomness. `src/runtime/deno` implements it for real
+ * and `sim/platform` simulates it. One test suite checks both against the contract documented here.
+ *
+ * Asynchronous operations report through callbacks, and never before the initiating call has returned. The
+ * order of the callbacks fully determines a node's behaviour, which makes simulation deterministic.
+ *
+ * @module
+ */
+import type { CertificateIdentity } from "../../packraft/mod.ts";
+import type { CallDisk, FileSystem } from "../storage/mod.ts";
+
+export interface Timers {
+  /** Milliseconds since an arbitrary origin. Never decreases, but may stop while the host is suspended. */
+  now(): number;
+  /** Calls `run` once, after at least `delayMs`. Returns a cancel function. */
+  after(delayMs: number, run: () => void): () => void;
+  /** Calls `run` after all input that has already arrived has been dispatched. */
+  soon(run: () => void): void;
+}
+
+/** A failed connection or connection attempt. `code` is the POSIX name, such as "ECONNREFUSED", if there is one. */
+export type SocketError = Error & { readonly code?: string };
+
+/** Receives a stream's events. None are delivered after `onError` or `close`. */
+export interface StreamHandler {
+  /** The pending read completed with `byteCount` bytes, or null at EOF. */
+  onRead(byteCount: number | null): void;
+  /**
+   * The write in flight made progress. At 0 it is complete: its buffer can be reused and the next write can
+   * start.
+   */
+  onWritten(bytesLeft: number): void;
+  /** The connection failed and has been closed. */
+  onError(reason: SocketError): void;
+}
+
+/** The result of verifying the remote side's TLS certificate. */
+export interface CertificateVerification {
+  /** The certified identity. Undefined if the certificate is missing or invalid. */
+  readonly name: CertificateIdentity | undefined;
+  /** Why verification failed, or "" if it succeeded. */
+  readonly problem: string;
+  /** Only on the HTTP port, for a certificate whose only problem is that it has no `drafty://` URI. */
+  readonly commonName?: string;
+}
+
+/** An open connection. */
+export interface ByteStream {
+  /** Undefined for a plaintext connection. */
+  readonly verification?: CertificateVerification | undefined;
+  /** Addresses without the port. */
+  readonly remoteHost: string;
+  readonly localHost: string;
+  readonly isInProcess?: boolean;
+  /** True for an in-process connection that the node opened for its own use. It needs no credentials. */
+  readonly isAdmin?: boolean;
+  /** Sets the event handler. Must be called first. */
+  start(handler: StreamHandler): void;
+  /**
+   * Starts a read into `buffer`. At most one may be pending. Not reading applies backpressure to the sender.
+   */
+  read(buffer: Uint8Array): void;
+  /**
+   * Writes all of `bytes`, which must not change until the write completes. At most one write may be in
+   * flight. As much as the OS accepts is written before this returns.
+   */
+  write(bytes: Uint8Array): void;
+  /** Closes the connection and abandons pending operations. Idempotent. */
+  close(): void;
+}
+
+/** A listening port. */
+export interface Port {
+  /** Starts accepting connections. */
+  start(serve: (stream: ByteStream) => void, onError: (failure: AcceptFailure) => void): void;
+  /** Stops accepting. Calls `onClosed` once another process can bind the port. */
+  close(onClosed: () => void): void;
+}
+
+export interface AcceptFailure {
+  readonly message: string;
+  /** Whether the OS ran out of file descriptors or memory. */
+  readonly isShortage: boolean;
+}
+
+export interface Ports {
+  readonly peer: Port;
+  readonly client: Port;
+}
+
+export interface ConnectCallbacks {
+  readonly onConnect: (stream: ByteStream) => void;
+  readonly onError: (reason: SocketError) => void;
+}
+
+export interface Platform extends Timers {
+  readonly files: FileSystem;
+  /** Calls a method of `files`, or of a file or lock that it opened, without blocking. One call at a time per file. */
+  readonly callDisk: CallDisk;
+  /** Like `now`, but keeps advancing while the host is suspended (as `CLOCK_BOOTTIME` does). */
+  monotonicNow(): number;
+  /** Wall-clock time in whole Unix milliseconds. It can be wrong and can jump. */
+  wallNow(): number;
+  /** A uniform random number in [0, 1). */
+  random(): number;
+  randomBytes(count: number): Uint8Array<ArrayBuffer>;
+  /** Connects to a host name or address and invokes one of the callbacks. Returns a cancel function. */
+  connect(host: string, port: number, callbacks: ConnectCallbacks): () => void;
+  /**
+   * Calls `listener` every few milliseconds while so many sockets are ready that input and timers are late, with how
+   * long that has lasted. Returns a cancel function. A platform without such backlogs omits this.
+   */
+  onBacklog?(listener: (durationMs: number) => void): () => void;
+}

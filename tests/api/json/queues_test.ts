@@ -1,0 +1,64 @@
+/** Long polls, scopes and paging of the queue operations. `contract_test.ts` calls each of them. */
+import { assertEquals } from "@std/assert";
+import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
+import { testOnLoopback } from "../../support/loopback.ts";
+import { ApiCluster } from "../../support/api/api_cluster.ts";
+
+function waitForPolls(cluster: ApiCluster, count: number) {
+  return eventually(
+    `${count} long polls`,
+    WAIT_TIMEOUT_MS,
+    async () => (await (await cluster.send("GET /metrics")).text()).includes(`\ndrafty_watches ${count}\n`),
+  );
+}
+
+testOnLoopback(
+  "a long poll ends with a message, its timeout, a disconnect or the node's shutdown",
+  async () => {
+    await using cluster = await ApiCluster.start();
+    const claim = (json = {}) => cluster.json("POST /v1/queues/shop/mail/claim", { as: "shop", json });
+    for (const wait_ms of [0, 50]) assertEquals(await claim({ wait_ms }), { message: null });
+    await waitForPolls(cluster, 0);
+    const gone = new AbortController();
+    const abandoned = fetch(
+      `http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}/v1/queues/shop/mail/claim`,
+      {
+        method: "POST",
+        headers: { authorization: "Bearer shop-token" },
+        signal: gone.signal,
+      },
+    ).catch(() => {});
+    await waitForPolls(cluster, 1);
+    gone.abort();
+    await abandoned;
+    await cluster.json("POST /v1/queues/shop/mail/messages", { json: { json: "not for the departed" } });
+    assertEquals((await claim({ ttl_ms: 600_000 })).message.attempt, 1);
+    await waitForPolls(cluster, 0);
+
+    const polls = [claim(), claim()];
+    await waitForPolls(cluster, 2);
+    const json = "x".repeat(60_000);
+    await cluster.json("POST /v1/queues/shop/mail/messages", { json: { json } });
+    assertEquals((await Promise.race(polls)).message.json, json);
+    await waitForPolls(cluster, 1);
+    await cluster.stop(1);
+    assertEquals((await Promise.all(polls)).filter(({ message }) => message === null).length, 1);
+  },
+);
+
+testOnLoopback("a scoped token lists only its own queues and messages", async () => {
+  await using cluster = await ApiCluster.start();
+  for (const [json, name] of ["bank", "shop/a", "shop/a", "shop/b", "zoo"].entries()) {
+    await cluster.json(`POST /v1/queues/${name}/messages`, { json: { json } });
+  }
+  const as = "shop";
+  const { queues } = await cluster.json("GET /v1/queues", { as });
+  assertEquals(queues.map(({ name }: { name: string }) => name), ["shop/a", "shop/b"]);
+  const list = (cursor: string) =>
+    cluster.json(`GET /v1/queues/shop/a/messages?state=ready&limit=1&cursor=${cursor}`, { as });
+  const first = await list("00");
+  const second = await list(first.cursor);
+  assertEquals([first.messages[0].json, second.messages[0].json, second.cursor], [1, 2, null]);
+  const json = { json: 1, keys_if_undelivered: ["bank/pin"] };
+  assertEquals((await cluster.json("POST /v1/queues/shop/a/messages", { as, json })).code, "forbidden");
+});

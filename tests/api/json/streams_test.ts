@@ -1,0 +1,144 @@
+/** Bounds on what the API holds in memory for a watch, a list or a preview. */
+import { assertEquals, assertMatch } from "@std/assert";
+import { crc32 } from "../../../packraft/mod.ts";
+import { runToEnd } from "../../../src/formats/deno_kv/mod.ts";
+import { serialize } from "node:v8";
+import { setImmediate } from "node:timers/promises";
+import { LIST_OPERATION } from "../../../src/api/json/list.ts";
+import { ApiRequest } from "../../../src/api/json/request.ts";
+import type { Principal } from "../../../src/api/http/gateway/principals.ts";
+import { formatRawValue, previewValue } from "../../../src/formats/values.ts";
+import { ChangeStream } from "../../../src/api/json/watch.ts";
+import { Converters } from "../../../src/api/http/limits/slicing.ts";
+import { KeyValueMachine } from "../../../src/kv/mod.ts";
+import { bytes } from "../../support/kv/commands.ts";
+import { atomic, mutation } from "../../support/kv/store_commands.ts";
+import { FakeNode } from "../../support/service/fake_node.ts";
+import { TestRequest } from "../../support/api/test_request.ts";
+import { parseEvents } from "../../support/api/api_cluster.ts";
+
+Deno.test("a watch delivers each change once although reads are discarded", async () => {
+  const versions = Array.from({ length: 20 }, (_, i) => i + 2);
+  const node = new FakeNode();
+  const changes = [..."abc"].map((key) => mutation("set", key, key.repeat(40_000)));
+  for (const _ of [1, ...versions]) node.apply(atomic(changes));
+  const stream = new ChangeStream(
+    node.createService(),
+    new Converters(() => 0).forRequest(new TestRequest()),
+    { database: "", keys: [], ranges: [] },
+    { version: 1, count: Infinity },
+  );
+  await stream.start();
+  const received = [];
+  for (let reads = 0; received.length < 60; reads++) {
+    let bytes = await stream.read(false);
+    if (reads % 2 === 1) bytes = await stream.read(true);
+    received.push(...parseEvents(new TextDecoder().decode(bytes)).filter(({ type }) => type === "message"));
+  }
+  assertEquals(
+    received.map(({ data }) => `${parseInt(data.version, 16) >> 16}${data.key}`),
+    versions.flatMap((version) => [..."abc"].map((key) => version + key)),
+  );
+});
+
+Deno.test("watches tell apart two values of a key that have the same version and checksum", async () => {
+  const values = ["plumless", "buckeroo"] as const;
+  assertEquals(crc32(bytes(values[0])), crc32(bytes(values[1])));
+  const node = new FakeNode();
+  for (const value of values) {
+    node.store.lastApplied = 1; // the puts of a PutManyRequest share a log entry
+    node.apply(atomic([mutation("set", "k", value)]));
+  }
+  const converter = new Converters(() => 0).forRequest(new TestRequest());
+  const watch = { database: "", keys: [], ranges: [] };
+  for (const _ of [1, 2]) {
+    const stream = new ChangeStream(node.createService(), converter, watch, { version: 1, count: Infinity });
+    await stream.read(false);
+    const events = parseEvents(new TextDecoder().decode(await stream.read(false)));
+    assertEquals(events.map(({ data }) => data.value), [...values]);
+    stream.close();
+  }
+});
+
+Deno.test("values that expand through references are truncated or returned as stored", () => {
+  const repeat = (item: unknown) => Array.from({ length: 200 }, () => item);
+  const items = [
+    repeat(repeat(1)),
+    [2n ** 60_000n],
+    Object(2n ** 60_000n),
+    new String("a".repeat(60_000)),
+    new Error("a".repeat(4_000)),
+    new Set(Array(5_000).keys()),
+    Array(70_000).fill(0),
+  ];
+  for (const item of items) {
+    const stored = { value: serialize(repeat(item)), encoding: "v8" } as const;
+    assertMatch(previewValue(stored, 2_000), /^.{2000}…$/);
+    assertEquals(runToEnd(formatRawValue(stored)).type, "v8");
+  }
+});
+
+Deno.test("long multi-byte text is truncated and still shown as text", () => {
+  for (const character of ["x", "я", "漢", "🦕"]) {
+    const value = new TextEncoder().encode(`.${character.repeat(9_000)}`);
+    assertMatch(previewValue({ value, encoding: "bytes" }, 2_000), new RegExp(`^\\.(${character})+.?…$`));
+  }
+});
+
+Deno.test("a token runs two lists at a time, and a failed list lets the next one start", async () => {
+  const store = new FakeNode().createService();
+  const reads: PromiseWithResolvers<void>[] = [];
+  store.readStream = async function* () {
+    reads.push(Promise.withResolvers());
+    await reads.at(-1)?.promise;
+    yield { range: 0, entries: [], count: 0, hasMore: false, version: 1 };
+  };
+  const request = new ApiRequest({
+    principal: { store } as Principal,
+    converter: new Converters(() => 0).forRequest(new TestRequest()),
+    pathParameter: "",
+    query: "",
+    header: () => undefined,
+    body: new Uint8Array(),
+    chargeBytes() {},
+    isCancelled: () => false,
+  }, []);
+  const lists = Promise.allSettled(
+    [1, 2, 3, 4].map(() => "handle" in LIST_OPERATION && LIST_OPERATION.handle(request)),
+  );
+  for (const [at, startedCount] of [2, 3, 4, 4].entries()) {
+    await setImmediate();
+    assertEquals(reads.length, startedCount);
+    if (at === 0) reads[at]?.reject(new Error("connection lost"));
+    else reads[at]?.resolve();
+  }
+  assertEquals((await lists).map(({ status }) => status), [
+    "rejected",
+    "fulfilled",
+    "fulfilled",
+    "fulfilled",
+  ]);
+  store.close();
+});
+
+for (const cause of ["the backlog", "the response pool"]) {
+  Deno.test(`a watch that waits for ${cause} is not compacted by earlier changes to other keys`, async () => {
+    const node = new FakeNode();
+    node.store.machine = new KeyValueMachine(1, 4 * 1024 * 1024);
+    const put = (key: string) => node.apply(atomic([mutation("set", key, "x".repeat(50_000))]));
+    put("other");
+    const converter = new Converters(() => 0).forRequest(new TestRequest());
+    const watch = { database: "", keys: [bytes("k")], ranges: [] };
+    const stream = new ChangeStream(node.createService(), converter, watch, { version: 1, count: Infinity });
+    for (let i = 0; i < 2; i++) await stream.read(false);
+    const { watchBacklog } = converter;
+    const release = watchBacklog.tryAcquire(cause === "the backlog" ? watchBacklog.capacity : 0)!;
+    let reading = stream.read(false);
+    for (let i = 0; i < 100; i++) put("other");
+    put("k");
+    await setImmediate().then(release);
+    if (cause === "the response pool") reading = reading.then(() => stream.read(true));
+    const [event] = parseEvents(new TextDecoder().decode(await reading));
+    assertEquals([event?.type, event?.data.key], ["message", "k"]);
+  });
+}

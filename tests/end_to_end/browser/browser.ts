@@ -1,0 +1,92 @@
+/**
+ * Runs tests in headless Chromium, found through DRAFTY_CHROMIUM or the PATH.
+ *
+ * @module
+ */
+import { assertEquals } from "@std/assert";
+import type { Browser, BrowserContextOptions, Page } from "playwright-core";
+import { environmentVariable } from "../../../src/cli/environment.ts";
+
+const NAMES = ["chromium", "chromium-browser", "google-chrome"];
+/** If set, a screenshot of each scene is saved there. */
+const SCREENSHOT_DIRECTORY = environmentVariable("DRAFTY_SCREENSHOTS");
+
+function findBrowser(): string | undefined {
+  const configured = environmentVariable("DRAFTY_CHROMIUM");
+  if (configured !== undefined) return configured;
+  const folders = (environmentVariable("PATH") ?? "").split(":");
+  return folders.flatMap((folder) => NAMES.map((name) => `${folder}/${name}`)).find((path) => {
+    try {
+      return Deno.statSync(path).isFile;
+    } catch {
+      return false;
+    }
+  });
+}
+
+const executablePath = findBrowser();
+
+/** Registers a test that needs a browser. It is skipped if none is installed. */
+export function browserTest(name: string, run: (browser: Browser) => Promise<void>): void {
+  const isAvailable = executablePath !== undefined;
+  Deno.test({
+    name: isAvailable
+      ? name
+      : `${name} (skipped: needs --allow-all, and chromium on the PATH, or DRAFTY_CHROMIUM)`,
+    ignore: !isAvailable,
+    // The browser's pipes close shortly after it exits.
+    sanitizeResources: false,
+    sanitizeOps: false,
+    async fn() {
+      const { chromium } = await import("playwright-core"); // importing it requires permissions
+      const args = ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"];
+      const browser = await chromium.launch({ args, ...(executablePath && { executablePath }) });
+      try {
+        await run(browser);
+      } finally {
+        await browser.close();
+      }
+    },
+  });
+}
+
+/** Opens a page whose uncaught errors fail the test. */
+export async function openPage(browser: Browser, options: BrowserContextOptions = {}): Promise<Page> {
+  const page = await (await browser.newContext(options)).newPage();
+  page.setDefaultTimeout(30_000);
+  page.on("pageerror", (error) => {
+    throw error;
+  });
+  return page;
+}
+
+/** Asserts that axe finds no accessibility violations. */
+export async function assertAccessible(page: Page, where: string): Promise<void> {
+  const { default: AXE } = await import("axe-core"); // reads the environment on import
+  // The page's content security policy would block a script tag.
+  if (!await page.evaluate("'axe' in globalThis")) await page.evaluate(AXE.source);
+  const found = await page.evaluate(
+    "axe.run({ resultTypes: ['violations'] }).then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))",
+  );
+  assertEquals(found, [], where);
+}
+
+export async function saveScreenshot(page: Page, name: string): Promise<void> {
+  if (SCREENSHOT_DIRECTORY === undefined) return;
+  await page.screenshot({ path: `${SCREENSHOT_DIRECTORY}/${name}.png`, fullPage: true });
+}
+
+/** Asserts that the page is accessible and fits the screen, on a phone in dark mode and on a desktop in light mode. */
+export async function checkScreens(page: Page, name: string): Promise<void> {
+  for (const [screen, width, colorScheme] of [["phone", 375, "dark"], ["desktop", 1280, "light"]] as const) {
+    await page.setViewportSize({ width, height: 800 });
+    await page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
+    await saveScreenshot(page, `${name}-${screen}`);
+    await assertAccessible(page, `${name}, ${screen}`);
+    assertEquals(
+      await page.evaluate("document.documentElement.scrollWidth - innerWidth"),
+      0,
+      `${name}, ${screen}`,
+    );
+  }
+}

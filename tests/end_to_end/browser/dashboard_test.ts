@@ -1,0 +1,424 @@
+/** Drives the dashboard of a real cluster with tokens in a browser. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import type { Browser, Locator, Page } from "playwright-core";
+import { connect } from "../../../src/client/mod.ts";
+import { ApiCluster, TOKENS } from "../../support/api/api_cluster.ts";
+import { writeTokens } from "../../support/api/token_files.ts";
+import { browserTest, checkScreens, openPage } from "./browser.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
+
+/** Fails the test if the page contacts another origin or violates its content security policy. */
+async function openDashboard(browser: Browser, cluster: ApiCluster): Promise<Page> {
+  const url = `http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}/`;
+  const page = await openPage(browser);
+  page.on("request", (request) => assert(request.url().startsWith(url), request.url()));
+  page.on(
+    "console",
+    (message) => assert(!message.text().includes("Content Security Policy"), message.text()),
+  );
+  await page.goto(url);
+  return page;
+}
+
+async function signIn(page: Page, token: string): Promise<void> {
+  await page.getByLabel("Access token").fill(token);
+  await page.keyboard.press("Enter");
+}
+
+// Buttons and links are operated by keyboard.
+const press = (within: Page | Locator, name: string) =>
+  within.getByRole("button", { name, exact: true }).press("Enter");
+const follow = (page: Page, name: string) => page.getByRole("link", { name }).first().press("Enter");
+const waitForText = (page: Page, region: string, text: string | RegExp) =>
+  page.getByRole("region", { name: region, exact: true }).filter({ hasText: text }).waitFor();
+
+async function confirm(page: Page, name: string): Promise<void> {
+  await press(page.getByRole("dialog"), name);
+  await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+browserTest("the dashboard follows a cluster through failures and runs admin actions", async (browser) => {
+  // A transfer must finish within one election timeout, and the browser can hog the CPU beyond the default.
+  await using cluster = await ApiCluster.start(
+    3,
+    "election_timeout_ms = [1500, 1800]\n[storage]\nquota_bytes = 100000",
+  );
+  const page = await openDashboard(browser, cluster);
+  await page.getByLabel("Access token").waitFor();
+  assertEquals(await page.getByRole("alert").count(), 0);
+  await checkScreens(page, "signed-out");
+  await signIn(page, "wrong");
+  await page.getByRole("alert").waitFor();
+  await checkScreens(page, "wrong-token");
+  await signIn(page, "admin-token\u200b"); // as pasted from a chat
+  // Slow fsyncs during startup make a node unhealthy until it has measured a fast one.
+  await eventually("a healthy cluster", WAIT_TIMEOUT_MS, async () => {
+    await cluster.json("DELETE /v1/kv/missing");
+    return await page.locator(".health.healthy").waitFor({ timeout: 3_000 }).then(() => true, () => false);
+  });
+  await waitForText(page, "Fault tolerance", "1 more failure");
+  await waitForText(page, "Last backup", "Never");
+  assertMatch(await page.locator(".session").innerText(), /admin[^]*node 1/);
+
+  const row = (node: number) => page.getByRole("row", { name: `Node ${node}` });
+  const [leader, follower] = (await cluster.json("GET /v1/members")).leader === 2 ? [3, 2] : [2, 3];
+  await press(row(leader), "Make leader");
+  await confirm(page, "Make leader");
+  await waitForText(page, "Leader", `Node ${leader}`);
+  const election = await page.locator("[data-kind=elected] span", { hasText: `Node ${leader}` }).first()
+    .innerText();
+
+  await press(page, "Add node");
+  for (
+    const [label, text] of Object.entries({
+      "Node ID": "4",
+      Host: "127.0.0.1",
+      "Peer port": "1",
+      "Client port": "2",
+    })
+  ) {
+    await page.getByLabel(label).fill(text);
+  }
+  await confirm(page, "Add node");
+  await press(row(4), "Remove");
+  await checkScreens(page, "remove-node");
+  await page.keyboard.press("Enter"); // Cancel has the focus
+  await page.locator("dialog").waitFor({ state: "detached" });
+  assertEquals((await cluster.json("GET /v1/members")).members.length, 4);
+  await press(row(4), "Remove");
+  await confirm(page, "Remove");
+  assertEquals((await cluster.json("GET /v1/members")).members.length, 3);
+
+  await cluster.json("PUT /v1/kv/large", { body: "x".repeat(90_000) });
+  await page.getByRole("heading", { level: 1, name: /9\d%/ }).waitFor();
+  await checkScreens(page, "quota-nearly-full");
+
+  await cluster.stop(leader);
+  await waitForText(page, "Events", `Node ${leader} went down`);
+  await page.reload();
+  await waitForText(page, "Fault tolerance", "None");
+  await waitForText(page, "Events", election);
+  await checkScreens(page, "node-down");
+  await press(row(follower), "Remove");
+  await page.getByRole("dialog").getByText(/1 of 2 voters.*no quorum/).waitFor();
+  await confirm(page, "Cancel");
+  await cluster.stop(follower);
+  await waitForText(page, "Fault tolerance", "No quorum");
+  await waitForText(page, "Leader", "None");
+  assertMatch(await page.title(), /No leader/);
+  await checkScreens(page, "no-quorum");
+  await follow(page, "Keys");
+  await page.getByRole("alert").waitFor();
+  await cluster.startWithTokens(leader);
+  await waitForText(page, "Keys", "large");
+  await follow(page, "Overview");
+  await waitForText(page, "Events", `Node ${leader} came back`);
+
+  // Open the dialog first: a poll that overlaps the shutdown can report node 1 as down, which removes the button.
+  await press(row(1), "Snapshot");
+  await cluster.stop(1);
+  await press(page.getByRole("dialog"), "Snapshot");
+  await page.getByText("Outcome unknown").waitFor();
+  await confirm(page, "Cancel");
+  await page.getByRole("link", { name: "Open node 2" }).waitFor();
+  await checkScreens(page, "disconnected");
+});
+
+browserTest(
+  "the key browser creates, edits and deletes keys without overwriting other writes",
+  async (browser) => {
+    await using cluster = await ApiCluster.start();
+    await using client = await connect({ servers: cluster.servers, token: "admin-token" });
+    const page = await openDashboard(browser, cluster);
+    const dialog = page.getByRole("dialog");
+    await signIn(page, "admin-token");
+    await follow(page, "Keys");
+    await waitForText(page, "Keys", "no keys");
+    await checkScreens(page, "empty-database");
+
+    const json = '{"id":12345678901234567890,"tags":["<b>",true],"limits":{}}';
+    await press(page, "New key");
+    await dialog.getByRole("textbox", { name: /^Key/ }).fill("shop/config");
+    await dialog.locator("textarea").fill(json);
+    await dialog.getByLabel("TTL").fill("3600");
+    await confirm(page, "Save");
+    await page.reload();
+    assertMatch(await page.locator("pre").innerText(), /^{\n {2}"id": 12345678901234567890,\n.*\n {4}"<b>"/);
+    await waitForText(page, "Selected key", `${(await client.get("shop/config"))?.version}`);
+    await client.put("shop/orders/1", "chair");
+    await waitForText(page, "Keys", /orders\/.*config TTL/);
+    await checkScreens(page, "json-value");
+
+    await press(page, "Edit");
+    assertEquals(await dialog.locator("textarea").inputValue(), json);
+    await dialog.locator("textarea").fill("mine");
+    await client.put("shop/config", "theirs");
+    await page.locator(".details").getByText("theirs").waitFor();
+    await press(dialog, "Save");
+    await dialog.getByRole("alert").getByText("the stored value is JSON").waitFor();
+    assertEquals(await dialog.locator(":focus").innerText(), "Cancel");
+    await checkScreens(page, "invalid-json");
+    await press(dialog, "Save anyway");
+    await dialog.getByText("theirs").waitFor();
+    assertEquals(await dialog.locator(":focus").innerText(), "Cancel");
+    await checkScreens(page, "edit-conflict");
+    assertEquals((await client.get("shop/config"))?.text, "theirs");
+    await confirm(page, "Overwrite");
+    const saved = await client.get("shop/config");
+    assertEquals([saved?.text, saved?.ttlMs !== undefined], ["mine", true]);
+
+    await press(page, "New key");
+    await dialog.getByRole("textbox", { name: /^Key/ }).fill("shop/config");
+    await press(dialog, "Save");
+    await dialog.getByText("mine").waitFor();
+    await confirm(page, "Cancel");
+    await press(page, "Delete");
+    await client.put("shop/config", "newer");
+    await press(dialog, "Delete");
+    await dialog.getByText("newer").waitFor();
+    await confirm(page, "Delete anyway");
+    await waitForText(page, "Selected key", "does not exist");
+
+    const tuples = client.database("default");
+    await client.put(Uint8Array.of(0, 255), Uint8Array.of(0, 1, 254));
+    await client.put("..", "line\r\n");
+    await tuples.put(["users", 1n], "ada");
+    await cluster.json("POST /v1/txn?db=default", {
+      json: { writes: [{ set: ["date"], v8: "ff0f440000000000000000" }, { set: ["hits"], u64: "7" }] },
+    });
+    for (
+      const [links, shown, read, screenshot] of [
+        [["Plain keys", "00ff"], "00 01 fe", () => client.get(Uint8Array.of(0, 255)), "binary-key"],
+        [[".."], "0d 0a", () => client.get("..")],
+        [["default", "date"], "1970", () => tuples.get(["date"]), "deno-kv"],
+        [["hits"], "counter", () => tuples.get(["hits"])],
+        [["users", "bigint"], '"ada"', () => tuples.get(["users", 1n])],
+      ] as const
+    ) {
+      for (const link of links) await follow(page, link);
+      await waitForText(page, "Selected key", shown);
+      if (screenshot) await checkScreens(page, screenshot);
+      const before = await read();
+      await press(page, "Edit");
+      await confirm(page, "Save");
+      const after = await read();
+      assertEquals([after?.value, after?.encoding, after?.version === before?.version], [
+        before?.value,
+        before?.encoding,
+        false,
+      ]);
+    }
+
+    for (const body of ["first", "second"]) await cluster.json("PUT /v1/kv/mode?db=etcd", { body });
+    await follow(page, "Plain keys");
+    await follow(page, "etcd");
+    await follow(page, "mode");
+    await cluster.json("DELETE /v1/kv/mode?db=etcd");
+    await cluster.json("PUT /v1/kv/mode?db=etcd", { body: "third" });
+    await waitForText(page, "Selected key", /History.*\d\d:\d\d:\d\d.*third.*deleted.*second.*first/);
+    await checkScreens(page, "history");
+    await follow(page, "first");
+    await page.locator("pre").getByText("first").waitFor();
+    assertEquals(await page.getByRole("button", { name: /Edit|Delete|New/ }).count(), 0);
+    await press(page, "Restore this value");
+    await confirm(page, "Restore");
+    await waitForText(page, "Selected key", /History.*first.*third/);
+    const etcd = client.database("etcd");
+    await etcd.put("mode", "temporary", { ttlMs: 3_600_000 });
+    await etcd.put("mode", "brief", { ttlMs: 1 });
+    await etcd.put("mode", "last");
+    for (const [text, label] of [["temporary", "Restore"], ["brief", "Restore without expiry"]] as const) {
+      await follow(page, text);
+      await press(page, "Restore this value");
+      await confirm(page, label);
+      const restored = await etcd.get("mode");
+      assertEquals([restored?.text, restored?.expiresAt !== undefined], [text, text === "temporary"]);
+    }
+
+    await client.put(`${"/".repeat(2_000)}deep`, "x");
+    await page.evaluate(`location.hash = "#/keys?prefix=${"/".repeat(2_000)}"`);
+    await waitForText(page, "Keys", "deep");
+
+    // More keys than one search request examines.
+    await Promise.all(Array.from({ length: 10_500 }, (_, i) => client.put(`users/${10_000 + i}`, "x")));
+    await follow(page, "Plain keys");
+    await follow(page, "users/");
+    await follow(page, "Next page");
+    await waitForText(page, "Keys", "10199");
+    await checkScreens(page, "large-database");
+    await page.getByRole("searchbox").fill("20499");
+    await page.keyboard.press("Enter");
+    await waitForText(page, "Keys", "20499");
+    await page.goBack();
+    await waitForText(page, "Keys", "10199");
+  },
+);
+
+browserTest(
+  "the dashboard shows leases, locks, queues and keys as far as the token allows",
+  async (browser) => {
+    await using cluster = await ApiCluster.start();
+    await using client = await connect({ servers: cluster.servers, token: "admin-token" });
+    await client.put("shop/colour", "green");
+    await client.put("bank/pin", "1234");
+    await client.put("worker", "alive", { lease: await client.lease({ ttlMs: 600_000 }) });
+    await client.queue("mail").enqueue("hello");
+    await client.lock("nightly-report", { ttlMs: 600_000 });
+    const waiter = client.lock("nightly-report", { ttlMs: 600_000, timeoutMs: 300_000 });
+    waiter.catch(() => {}); // if a step fails, closing the client must not hide that error
+
+    const page = await openDashboard(browser, cluster);
+    await signIn(page, "admin-token");
+    await follow(page, "Leases");
+    await waitForText(page, "Leases", "admin");
+    await checkScreens(page, "leases");
+    await press(page.locator("tbody tr").first(), "Revoke");
+    await confirm(page, "Revoke");
+    await cluster.json("POST /v3/lease/grant", { json: { ID: "7587869753155790351", TTL: 600 } });
+    await page.getByLabel("Lease id").fill("7587869753155790351");
+    await press(page, "Find");
+    await waitForText(page, "Leases", `Lease ${(7587869753155790351n).toString(16)}`);
+    await page.locator("tbody tr").nth(1).waitFor({ state: "detached" });
+    await checkScreens(page, "etcd-lease");
+    assertEquals((await cluster.json("GET /v1/kv/worker")).code, "notFound");
+    await follow(page, "Locks");
+    await waitForText(page, "Locks", "nightly-report");
+    await checkScreens(page, "locks");
+    await press(page, "Force release");
+    await confirm(page, "Force release");
+    await waitForText(page, "Locks", (await waiter).fencingToken);
+    await follow(page, "Queues");
+    await page.getByRole("row", { name: "mail 1 0 0" }).waitFor();
+    await checkScreens(page, "queues");
+
+    await press(page, "Sign out");
+    assertEquals(await page.evaluate("sessionStorage.length"), 0);
+    await signIn(page, "reader-token");
+    await follow(page, "Overview");
+    await waitForText(page, "Nodes", "Node 1");
+    assertEquals(await page.getByRole("button").allInnerTexts(), ["Sign out"]);
+    for (const link of ["Keys", "bank/", "pin"]) await follow(page, link);
+    await waitForText(page, "Selected key", "1234");
+    assertEquals(await page.getByRole("button").allInnerTexts(), ["Sign out", "Search"]);
+    await checkScreens(page, "read-only-token");
+
+    await press(page, "Sign out");
+    await signIn(page, "shop-token");
+    await page.locator(".details").getByRole("alert").waitFor();
+    assertEquals(await page.getByText("1234").count(), 0);
+    for (const link of ["Keys", "colour"]) await follow(page, link);
+    await waitForText(page, "Selected key", "green");
+    await client.put("shop/colour", "violet");
+    await waitForText(page, "Selected key", "violet");
+    await checkScreens(page, "scoped-token");
+    await writeTokens(cluster.tokensFile, [
+      ...TOKENS.filter(({ name }) => name !== "shop"),
+      { name: "users", role: "write", token: "users-token", prefix: ["users"] },
+      { name: "tuples", role: "write", token: "tuples-token", prefix: [] },
+    ]);
+    await page.locator(".sign-in").getByRole("alert").waitFor();
+
+    for (const name of ["users", "tuples"]) {
+      await signIn(page, `${name}-token`);
+      await follow(page, "default");
+      await page.locator(".breadcrumbs").getByText("default").waitFor();
+      await press(page, "New key");
+      await page.getByRole("textbox", { name: /^Key/ }).fill(`users/${name}`);
+      await page.locator("textarea").fill('{"age": 36}');
+      await confirm(page, "Save");
+      await page.locator(".items").getByText(name).waitFor();
+      assertEquals((await client.database("default").get(["users", name]))?.data, { age: 36 });
+      await press(page, "Sign out");
+    }
+  },
+);
+
+browserTest("the editor neither rounds numbers nor loses writes unnoticed", async (browser) => {
+  await using cluster = await ApiCluster.start();
+  await using client = await connect({ servers: cluster.servers, token: "admin-token" });
+  const tuples = client.database("default");
+  const key = ["<img src=x>&#%"];
+  await tuples.put(key, 1, { ttlMs: 3_600_000 });
+  const page = await openDashboard(browser, cluster);
+  const dialog = page.getByRole("dialog");
+  await signIn(page, "admin-token");
+  for (const link of ["Keys", "default", ...key]) await follow(page, link);
+  await waitForText(page, "Selected key", "Within");
+  await page.clock.setFixedTime(Date.now() + 1_800_000);
+  await press(page, "Edit");
+  assert(Number(await dialog.getByLabel("TTL").inputValue()) <= 1_800);
+  for (const number of ["9007199254740993", "1e999"]) {
+    await dialog.locator("textarea").fill(`{"id": ${number}}`);
+    await press(dialog, "Save");
+    await dialog.getByRole("alert").getByText(number).waitFor();
+  }
+
+  // A conflict is reported even if the dialog was closed in the meantime.
+  await tuples.put(key, "expiring", { expiresAt: new Date(Date.now() + 3_600_000) });
+  const closed = Promise.withResolvers<void>();
+  await page.route(/v1\/txn/, (route) => closed.promise.then(() => route.continue()));
+  await dialog.locator("textarea").fill("2");
+  await press(dialog, "Save");
+  await confirm(page, "Close");
+  closed.resolve();
+  await page.getByRole("status").getByText("Conflict").waitFor();
+
+  // The views also work when the node has no capacity for watches.
+  await page.route(/v1\/watch/, (route) => route.fulfill({ status: 503 }));
+  await page.reload();
+  await press(page, "Edit");
+  await tuples.delete(key);
+  await page.locator(".details").getByText("does not exist").waitFor();
+  await press(dialog, "Save");
+  await dialog.getByRole("button", { name: "Overwrite" }).dispatchEvent("click", { detail: 2 });
+  await dialog.locator("textarea").fill("3");
+  await confirm(page, "Overwrite");
+  const saved = await tuples.get(key);
+  assertEquals([saved?.data, saved?.expiresAt, saved?.ttlMs !== undefined], [3, undefined, true]);
+});
+
+browserTest("a failed job is found with its error, retried and purged in the dashboard", async (browser) => {
+  await using cluster = await ApiCluster.start();
+  await using client = await connect({ servers: cluster.servers, token: "admin-token", timeoutMs: 20_000 });
+  await client.queue("bank").enqueue("hidden");
+  const mail = client.queue<{ to: string }>("shop/mail");
+  for (const to of ["ada", "bob", "eve"]) {
+    await mail.enqueue({ to: `${to}@example.com` }, { backoffScheduleMs: [1] });
+  }
+  await mail.enqueue({ to: "later@example.com" }, { delayMs: 3_600_000 });
+  let send = (to: string): unknown =>
+    Promise.reject(new Error(`550 <${to}>: the mail server rejected the sender`));
+  void mail.listen(({ to }) => send(to), { onError() {} });
+
+  const page = await openDashboard(browser, cluster);
+  await signIn(page, "admin-token");
+  await page.getByText("3 queue messages have failed").getByRole("link", { name: "shop/mail (3)" }).waitFor();
+  await checkScreens(page, "failed-messages-notice");
+  await press(page, "Sign out");
+  await signIn(page, "shop-token");
+  await follow(page, "Queues");
+  await page.getByRole("row", { name: "shop/mail 0 1 0 3" }).waitFor();
+  assertEquals(await page.getByText("bank").count(), 0);
+  await follow(page, "shop/mail");
+  await waitForText(page, "Queue shop/mail", "Error: 550 <ada@example.com>");
+  await checkScreens(page, "failed-messages");
+  await press(page.getByRole("row", { name: "eve@" }), "Delete");
+  await confirm(page, "Delete");
+  for (
+    const [within, label, to] of [[page.getByRole("row", { name: "bob@" }), "Retry", "bob"], [
+      page,
+      "Retry all",
+      "ada",
+    ]] as const
+  ) {
+    const sent = new Promise((resolve) => send = resolve);
+    await press(within, label);
+    await confirm(page, label);
+    assertEquals(await sent, `${to}@example.com`);
+  }
+  await waitForText(page, "Queue shop/mail", "No failed messages");
+  await follow(page, "Delayed");
+  await press(page, "Purge");
+  await confirm(page, "Purge");
+  await waitForText(page, "Queue shop/mail", "No delayed messages");
+});

@@ -1,0 +1,82 @@
+/**
+ * `--join` retries on transient errors and waits for registration, so nodes can start in any order.
+ *
+ * @module
+ */
+import { assertEquals } from "@std/assert";
+import { TestCluster } from "../../support/processes/cluster.ts";
+import { testOnProcesses } from "../../support/registration.ts";
+import { eventually } from "../../support/waiting.ts";
+import { assertAllAgree } from "../agreement.ts";
+import type { LogFilter } from "../../support/recorded_log.ts";
+
+const TIMEOUT_MS = 30_000;
+
+/** Like `withCluster`, but does not start the nodes. */
+async function withUnstartedCluster(use: (cluster: TestCluster) => Promise<void>): Promise<void> {
+  await using cluster = new TestCluster();
+  try {
+    await use(cluster);
+  } catch (error) {
+    console.error(cluster.lastLines());
+    throw error;
+  }
+}
+
+function seedAddress(cluster: TestCluster, host = "127.0.0.1"): string {
+  return `${host}:${cluster.node(1).address.clientPort}`;
+}
+
+testOnProcesses(
+  "a joining node waits for its seed to start, then for its registration",
+  async () => {
+    await withUnstartedCluster(async (cluster) => {
+      const fourth = cluster.addNode(cluster.freshAddress(4), ["--join", seedAddress(cluster)]);
+      const waitForLog = (filter: LogFilter) =>
+        eventually(`node 4 to log ${filter.event}`, TIMEOUT_MS, () => fourth.countLogged(filter) === 1);
+      const started = fourth.start();
+      await waitForLog({ event: "join_retry", text: /refused/ });
+      await Promise.all([1, 2, 3].map((id) => cluster.node(id).start()));
+      await waitForLog({ event: "awaiting_registration", text: /1, 2, 3/ });
+      using operator = cluster.client();
+      await operator.register(4, fourth.address);
+      await started;
+      await cluster.waitUntilFollows(4);
+      await assertAllAgree(cluster, []);
+    });
+  },
+);
+
+testOnProcesses("a joining node retries while its seed's host name does not resolve", async () => {
+  await withUnstartedCluster(async (cluster) => {
+    const fourth = cluster.addNode(cluster.freshAddress(4), [
+      "--join",
+      seedAddress(cluster, "later.invalid"),
+    ]);
+    const started = fourth.start().catch(() => "terminated");
+    await eventually(
+      "node 4 to log a retry",
+      TIMEOUT_MS,
+      () => fourth.countLogged({ event: "join_retry" }) === 1,
+    );
+    assertEquals(fourth.isRunning, true);
+    assertEquals(await fourth.terminate(), 0);
+    await started;
+  });
+});
+
+testOnProcesses(
+  "a cluster bootstraps even if nodes 2 and 3 are started with --join",
+  async () => {
+    await withUnstartedCluster(async (cluster) => {
+      for (const id of [2, 3]) cluster.addNode(cluster.node(id).address, ["--join", seedAddress(cluster)]);
+      await cluster.startAll();
+      await cluster.waitForLeader();
+      // Restart with the same flags. --join must not wait for a leader, whose election needs these nodes.
+      await cluster.terminateAll();
+      await cluster.startAll();
+      await cluster.waitForLeader();
+      await assertAllAgree(cluster, []);
+    });
+  },
+);

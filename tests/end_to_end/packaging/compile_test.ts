@@ -1,0 +1,77 @@
+/**
+ * Checks that the `deno compile` binary embeds exactly the files it needs.
+ *
+ * The real runtime (denort) would have to be downloaded. Any executable can replace it, since the binary is
+ * only inspected.
+ */
+import { VARIABLES } from "../../../tools/permissions.ts";
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { createBundle } from "../../../tools/build.ts";
+import { processProblem, testOnProcesses } from "../../support/registration.ts";
+import { readCompiledProgram } from "./compiled_program.ts";
+
+const ROOT = new URL("../../../", import.meta.url);
+/** Any ELF file. */
+const STAND_IN = "/bin/true";
+/** Matches the bundler's comment before a test-only module. */
+const TEST_CODE =
+  /^\/\/ ((tests|tools|bench)\/|\S*\/(axe-core|fast-check|parse-prometheus-text-format|playwright-core)\/|\S*deno-std\/[^/]+\/(assert|expect|testing)\/)\S+$/gm;
+
+testOnProcesses(
+  "the compiled binary has only the bundle and the required permissions, and no code cache",
+  async () => {
+    const folder = await Deno.makeTempDir({ prefix: "drafty-compile-" });
+    try {
+      await deno(["task", "build", `${folder}/drafty`, Deno.build.target], { DENORT_BIN: STAND_IN });
+      const { metadata, files } = readCompiledProgram(await Deno.readFile(`${folder}/drafty`));
+      assertEquals(files, ["drafty.js"]);
+      const bundle = await createBundle();
+      assertEquals(bundle.match(TEST_CODE), null);
+      // A library that calls require() adds such an import, which doubles the startup time of every command.
+      assertEquals(bundle.match(/^import .* from "node:.*/gm), null);
+      assertEquals(metadata.entrypoint_key, "drafty.js");
+      assertEquals(metadata.code_cache_key, null);
+      const granted = Object.entries(metadata.permissions).filter(([name, value]) =>
+        value !== null && name !== "allow_import"
+      );
+      assertEquals(Object.fromEntries(granted), {
+        allow_env: [...VARIABLES, "DENO_V8_FLAGS"],
+        allow_net: [],
+        allow_read: [],
+        allow_run: [],
+        allow_sys: ["hostname", "statfs", "systemMemoryInfo"],
+        allow_write: [],
+        deny_import: [], // no remote imports
+        prompt: false,
+      });
+    } finally {
+      await Deno.remove(folder, { recursive: true });
+    }
+  },
+  processProblem ?? (await exists(STAND_IN) ? undefined : `needs ${STAND_IN}`),
+);
+
+testOnProcesses("the build falls back to a script if the compiled program is not drafty", async () => {
+  const folder = await Deno.makeTempDir({ prefix: "drafty-compile-" });
+  try {
+    const output = await deno(["task", "build", `${folder}/drafty`], { DENORT_BIN: STAND_IN });
+    assertStringIncludes(output, "smoke test failed");
+    assertEquals((await Deno.readTextFile(`${folder}/drafty`)).slice(0, 2), "#!");
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+}, processProblem ?? (await exists(STAND_IN) ? undefined : `needs ${STAND_IN}`));
+
+async function exists(path: string): Promise<boolean> {
+  return await Deno.stat(path).then(() => true, () => false);
+}
+
+async function deno(args: readonly string[], env: Record<string, string> = {}): Promise<string> {
+  const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+    args: [...args],
+    cwd: ROOT,
+    env: { NO_COLOR: "1", ...env },
+  }).output();
+  assertEquals(success, true, new TextDecoder().decode(stderr));
+  return new TextDecoder().decode(stdout);
+}

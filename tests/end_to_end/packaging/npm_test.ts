@@ -1,0 +1,113 @@
+/** Installs the npm tarballs into an empty CommonJS project. Needs the npm registry. */
+import { assert } from "@std/assert";
+import { fileURLToPath } from "node:url";
+import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
+import { buildTarballs } from "../../../tools/npm_package.ts";
+import { processProblem, testOnProcesses } from "../../support/registration.ts";
+
+const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
+const TOOLS = ["jest@30.5.2", "typescript@5.9.3", "vitest@3.2.4"] as const;
+
+const TYPED = `import { connect } from "@drafty/drafty";
+import type { Client } from "@drafty/drafty/client";
+import { MAX_KEY_BYTES } from "@drafty/drafty/packraft";
+export { startTestCluster } from "@drafty/drafty/testing";
+export const client: Promise<Client> = connect("127.0.0.1:9001");
+// @ts-expect-error: the types must not degrade to any
+export const wrong: string = MAX_KEY_BYTES;`;
+
+const jestTest = (server: string) =>
+  `const { connect, openKv } = require("@drafty/drafty/client");
+test("reads and writes", async () => {
+  expect(require("@drafty/drafty").connect).toBe(connect);
+  const client = await connect("${server}", { timeoutMs: 60000 });
+  await client.put("color", "green");
+  expect((await client.get("color")).text).toBe("green");
+  await client.close();
+  const kv = await openKv("${server}", { timeoutMs: 60000 });
+  await kv.set(["user"], { born: new Date(0) });
+  expect((await kv.get(["user"])).value).toEqual({ born: new Date(0) });
+  kv.close();
+}, 120000);`;
+
+const FAILOVER = `const client = await cluster.connect({ timeoutMs: 60000 });
+  await client.put("color", "green");
+  const first = await cluster.leader();
+  await cluster.kill(first);
+  await cluster.restart(first);
+  const second = await cluster.leader();
+  await cluster.partition([second]);
+  assert.notEqual(await cluster.leader(), second);
+  await cluster.heal();
+  assert.equal((await client.get("color")).text, "green");`;
+
+const NODE_TEST = `const assert = require("node:assert");
+require("node:test")("fails over", async (t) => {
+  const cluster = await require("@drafty/drafty/testing").startTestCluster({ nodes: 3 });
+  t.after(() => cluster.close());
+  ${FAILOVER}
+});`;
+
+const VITEST = `import { assert, test } from "vitest";
+import { startTestCluster } from "@drafty/drafty/testing";
+test("fails over", async () => {
+  await using cluster = await startTestCluster({ nodes: 3 });
+  ${FAILOVER}
+}, 120000);`;
+
+async function run(cwd: string, program: string, ...args: string[]): Promise<void> {
+  const { success, stdout, stderr } = await new Deno.Command(program, { args, cwd }).output();
+  assert(success, `${program} ${args.join(" ")}: ${await new Blob([stdout, stderr]).text()}`);
+}
+
+testOnProcesses(
+  "the tarballs work with npx, Jest, node:test, Vitest and every TypeScript module resolution",
+  async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const folder = await Deno.makeTempDir({ prefix: "drafty-npm-" });
+    cleanup.defer(() => Deno.remove(folder, { recursive: true }));
+    const project = `${folder}/my project`;
+    await Deno.mkdir(project);
+    const write = (name: string, text: string) => Deno.writeTextFileSync(`${project}/${name}`, text);
+    write("package.json", "{}");
+    const flags = ["--no-audit", "--no-fund", "--prefer-offline", "--ignore-scripts"];
+    await run(project, "npm", "install", ...flags, ...await buildTarballs(folder), ...TOOLS);
+    const bin = `${project}/node_modules/.bin`;
+    assert(Deno.readTextFileSync(`${project}/node_modules/@drafty/server/licenses.txt`).includes("preact"));
+    await run(project, "npx", "--offline", "drafty", "help");
+    await run(ROOT, Deno.execPath(), "task", "smoke", `${bin}/drafty`);
+
+    const [peer, client] = freePorts("127.0.0.1", 2);
+    write(
+      "cluster.toml",
+      `[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = ${peer}\nclient_port = ${client}\n`,
+    );
+    const options = { cwd: project, stdout: "null", stderr: "null" } as const;
+    cleanup.use(new Deno.Command(`${bin}/drafty`, { args: ["serve", "--node", "1"], ...options }).spawn());
+    write("client.test.js", jestTest(`127.0.0.1:${client}`));
+    await run(project, `${bin}/jest`);
+
+    for (const name of ["typed.ts", "esm.mts"]) write(name, TYPED);
+    write(
+      "tsconfig.json",
+      '{"compilerOptions":{"strict":true,"noEmit":true,"target":"es2022","types":[],"skipDefaultLibCheck":true}}',
+    );
+    // node10 is the default for CommonJS, and thus for ts-jest.
+    for (
+      const [resolution, module] of Object.entries({
+        node16: "node16",
+        bundler: "esnext",
+        node10: "commonjs",
+      })
+    ) {
+      await run(project, `${bin}/tsc`, "--module", module, "--moduleResolution", resolution);
+    }
+
+    write("failover.cjs", NODE_TEST);
+    await run(project, "node", "--test", "failover.cjs");
+    write("failover.test.ts", VITEST);
+    await run(project, `${bin}/vitest`, "run", "failover.test.ts");
+  },
+  processProblem ?? await run(ROOT, "npm", "view", "--fetch-retries=0", TOOLS[0], "version")
+    .then(() => undefined, () => "needs npm and its registry"),
+);

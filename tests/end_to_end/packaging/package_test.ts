@@ -1,0 +1,76 @@
+/**
+ * Checks the package that `deno publish` would create: its contents, explicit types and documented exports.
+ */
+import { assertEquals } from "@std/assert";
+import { testOnProcesses } from "../../support/registration.ts";
+import { goldenFile } from "../../support/golden.ts";
+import expected from "./testdata/package.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
+const ROOT = new URL("../../../", import.meta.url);
+
+testOnProcesses("the package can be published and excludes tests and tools", async () => {
+  const { success, output } = await deno("publish", "--dry-run", "--allow-dirty", "--no-check");
+  assertEquals([success, output.match(/^(error|warning).*/gm)], [true, null], output);
+  const paths = [...output.matchAll(/file:\/\/(\S+)/g)].map(([, path = ""]) =>
+    path.slice(ROOT.pathname.length)
+  );
+  const tops = new Set(paths.map((path) => path.replace(/\/.*/, "/")));
+  assertEquals([...tops].toSorted(), [
+    "CHANGELOG.md",
+    "LICENSE",
+    "README.md",
+    "deno.json",
+    "drafty.ts",
+    "mod.ts",
+    "node.ts",
+    "packraft/",
+    "src/",
+    "testing.ts",
+    "types/",
+  ]);
+});
+
+testOnProcesses("every export is documented", async () => {
+  const { exports } = JSON.parse(await Deno.readTextFile(new URL("deno.json", ROOT)));
+  // Lint entry points separately, or one could supply a type that another fails to export. The exception is
+  // the client that nodes and test clusters return.
+  for (const path of Object.values<string>(exports)) {
+    const client = [exports["./node"], exports["./testing"]].includes(path) ? [exports["./client"]] : [];
+    const { success, output } = await deno("doc", "--lint", path, ...client);
+    assertEquals([path, success, output.match(/^error.*\n.*/gm)], [path, true, null], output);
+  }
+});
+
+interface DocumentedModule {
+  symbols: { name: string; declarations: { declarationKind: string; location: { filename: string } }[] }[];
+}
+
+testOnProcesses(
+  "exports change only deliberately, and a name means the same in every entry point",
+  async () => {
+    const { exports } = JSON.parse(await Deno.readTextFile(new URL("deno.json", ROOT)));
+    const files = new Map<string, string>();
+    for (const [entry, path] of Object.entries<string>(exports)) {
+      const { output } = await deno("doc", "--quiet", "--json", path);
+      const symbols = Object.values<DocumentedModule>(JSON.parse(output).nodes)[0]!.symbols
+        .filter(({ declarations }) => declarations[0]!.declarationKind !== "private");
+      golden(entry, symbols.map(({ name }) => name).sort());
+      for (const { name, declarations } of symbols) {
+        if (name === "startNode") continue; // mod.ts wraps it, to load it lazily
+        const { filename } = declarations[0]!.location;
+        assertEquals(filename, files.get(name) ?? filename, name);
+        files.set(name, filename);
+      }
+    }
+  },
+);
+
+async function deno(...args: string[]): Promise<{ success: boolean; output: string }> {
+  const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+    args,
+    cwd: ROOT,
+    env: { NO_COLOR: "1" },
+  }).output();
+  return { success, output: [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes)).join("") };
+}

@@ -1,0 +1,38 @@
+import { assertEquals } from "@std/assert";
+import { ThrottledLog } from "../../../src/observability/log/throttled_log.ts";
+import { StallDetector } from "../../../src/runtime/loop/stall_detector.ts";
+import { goldenFile } from "../../support/golden.ts";
+import expected from "./testdata/stall_detector.golden" with { type: "text" };
+
+const golden = goldenFile(import.meta, expected);
+
+Deno.test("StallDetector yields in long iterations, and logs a stall with its first input", () => {
+  const lines: string[] = [];
+  let nowMs = 0;
+  const now = () => nowMs;
+  const detector = new StallDetector(new ThrottledLog((line) => lines.push(line), now), now);
+  for (const [elapsedMs, count] of [[4, 1], [5, 1], [30, 1], [250, 3]] as const) {
+    detector.begin("AppendEntriesRequest");
+    for (let i = 0; i < count; i++) detector.countInput();
+    assertEquals(detector.shouldYield, false);
+    nowMs += elapsedMs;
+    assertEquals(detector.shouldYield, elapsedMs > 4);
+    detector.end(() => "iteration-7");
+  }
+  golden("iteration", lines);
+});
+
+Deno.test("StallDetector measures work outside iterations", () => {
+  const lines: string[] = [];
+  let nowMs = 0;
+  const now = () => nowMs;
+  const detector = new StallDetector(new ThrottledLog((line) => lines.push(line), now), now);
+  const taking = (elapsedMs: number) => () => {
+    nowMs += elapsedMs;
+    return elapsedMs;
+  };
+  assertEquals(detector.measure("iteration-1", "recovery", taking(900), 1_000), 900);
+  assertEquals(lines, []);
+  detector.measure("client-connection-3", "a response chunk", taking(101));
+  golden("connection", lines);
+});

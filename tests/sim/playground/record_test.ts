@@ -1,0 +1,262 @@
+/** Runs the playground's lessons, commands and links without a browser. */
+import { assert, assertArrayIncludes, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import CLASSROOM from "../../../docs/learn/classroom.md" with { type: "text" };
+import PAPER from "../../../docs/learn/paper.md" with { type: "text" };
+import GUIDE from "../../../docs/learn/playground.md" with { type: "text" };
+import { BUGS } from "../../../sim/playground/bugs.ts";
+import { record, recordLesson } from "../../../sim/playground/record.ts";
+import type { Frame, Recording } from "../../../sim/playground/recording.ts";
+import { TOUR } from "../../../sim/playground/tour.ts";
+import RULES from "../../../src/raft/rules.ts" with { type: "text" };
+import { RAFT_RULES, type Rules } from "../../../src/raft/mod.ts";
+import { runVariant, type Variant } from "../../../sim/mod.ts";
+import { findMutant } from "../../../sim/mutants/mod.ts";
+import { findScenario } from "../../../sim/scenarios/mod.ts";
+import { slowTest } from "../../support/slow.ts";
+
+type Run = Omit<Recording, "lessons">;
+
+const SEEDS = [1, 2, 3];
+const HARM: Readonly<Record<string, string>> = {
+  "votes-twice": "election-safety",
+  "commits-on-one": "linearizability",
+  "no-consistency-check": "state-machine-safety",
+  "vote-ignores-log": "linearizability",
+  "commits-old-terms": "state-machine-safety",
+  "reads-without-quorum": "linearizability",
+};
+
+/** A caption whose claim is false violates "expectation". */
+const findViolated = ({ invariants }: Run) => invariants.filter(({ violation }) => violation !== undefined);
+const findViolation = ({ invariants }: Run, name: string) =>
+  invariants.find((each) => each.name === name)?.violation;
+const frameAt = ({ frames }: Run, ms: number) => frames.findLast(({ atMs }) => atMs <= ms) as Frame;
+const nodeAt = (run: Run, ms: number, id: number) => frameAt(run, ms).nodes[id - 1];
+
+/** In the sandbox, node 1 leads well before 1,000 ms. */
+function play(...commands: string[]): Run {
+  return recordLesson(new URLSearchParams(commands.map((command) => ["do", command])), 6_000);
+}
+
+for (const { name } of [...TOUR, ...BUGS]) {
+  slowTest(`without a bug, the captions of ${name} are true and all invariants hold`, () => {
+    for (const seed of SEEDS) {
+      const run = recordLesson(new URLSearchParams(`lesson=${name}&fixed`), 0, seed);
+      assertEquals(findViolated(run), [], `seed ${seed}`);
+      assert(run.captions.length >= 2);
+    }
+  });
+}
+
+for (const { name } of BUGS) {
+  Deno.test(`${name} plays from a wrong decision to its harm, and can continue`, () => {
+    for (const seed of SEEDS) {
+      const run = recordLesson(new URLSearchParams(`lesson=${name}`), 4_000, seed);
+      assertEquals([findViolation(run, "expectation"), run.isFinal], [undefined, false], `seed ${seed}`);
+      const cause = run.frames.find(({ events }) => events.some(({ kind }) => kind === "bug"));
+      const [harm, last] = [findViolation(run, HARM[name] ?? ""), run.captions.at(-1)];
+      assert(cause && harm && last && cause.atMs <= harm.atMs && harm.atMs <= last.atMs, `seed ${seed}`);
+    }
+  });
+}
+
+Deno.test("a partitioned leader cannot commit, and the client retries at the new leader", () => {
+  const run = play("1000 partition 1", "1001 put 1 x a b", "4500 heal", "5000 get 1 x");
+  const leader = nodeAt(run, 1_300, 1);
+  assertEquals([leader?.role, leader?.log[2]?.label, leader?.commitIndex], ["leader", "x=a b", 2]);
+  assertEquals(frameAt(run, 1_300).operations, [{
+    text: "put x=a b",
+    result: "pending",
+    hasSucceeded: false,
+  }]);
+  assertEquals(frameAt(run, 6_000).operations.map(({ result }) => result), ["OK", "a b"]);
+  assertEquals(findViolated(run), []);
+});
+
+Deno.test("requests that ended in an error are no longer pending", async () => {
+  const results = ({ frames }: Run) => frames.at(-1)?.operations.map(({ result }) => result);
+  const noQuorum = "do=1000+crash+2&do=1000+crash+3&do=1000+crash+4&do=1001+put+1+x+1&do=1002+get+1+x";
+  assertEquals(results(await record(noQuorum, 10_000)), ["outcome unknown", "failed"]);
+  assertEquals(results(await record("lesson=reads-without-quorum&fixed"))?.at(-1), "failed");
+});
+
+Deno.test("a bug acts only while it is switched on", () => {
+  const write = ["1002 partition 1", "1003 put 1 x 1"];
+  const violated = findViolated(play(...write, "1004 bug commits-on-one")).map(({ name }) => name);
+  assertArrayIncludes(violated, ["committed-on-quorum", "leader-completeness"]);
+  assertEquals(findViolated(play("1000 bug commits-on-one", "1001 bug off", ...write)), []);
+});
+
+Deno.test("crashed, paused, wiped and added nodes all catch up", () => {
+  const run = play(
+    "1000 crash 2",
+    "1000 pause 3",
+    "1001 put 1 x 1",
+    "1500 restart 2",
+    "1500 resume 3",
+    "2000 wipe 4",
+    "4000 add",
+  );
+  assertEquals([nodeAt(run, 1_400, 2)?.role, nodeAt(run, 1_400, 3)?.isPaused], ["down", true]);
+  assertEquals(frameAt(run, 1_400).nodes.map(({ log }) => log.length), [3, 2, 2, 3, 3]);
+  assertEquals([nodeAt(run, 2_000, 4)?.role, nodeAt(run, 2_000, 4)?.log], ["rejoining", []]);
+  assertEquals(frameAt(run, 6_000).nodes.map(({ values }) => values), Array(6).fill("x=1"));
+  assertEquals(nodeAt(run, 6_000, 6)?.role, "follower");
+  assertEquals(findViolated(run), []);
+});
+
+Deno.test("the last log is not wiped, so no invariant is violated without a bug", () => {
+  const run = play(
+    "1000 put 1 x 1",
+    ...[1, 2, 3, 4, 5].map((id) => `${2_000 + id} wipe ${id}`),
+    "4000 get 1 x",
+  );
+  assertEquals(frameAt(run, 6_000).nodes.map(({ log }) => log.length), [0, 0, 0, 0, 3]);
+  assertEquals(findViolated(run), []);
+});
+
+Deno.test("a slow link delays messages, and a cut one lets the election timer expire when shown", () => {
+  const run = play("1000 slow 1 2", "1000 cut 1 3", "3000 restore 1 3");
+  assertEquals(frameAt(run, 3_000).links, { "1-2": "slow", "2-1": "slow" });
+  const slow = frameAt(run, 1_200).messages.find(({ from, to }) => from === 1 && to === 2);
+  assertEquals(slow && Math.round(slow.arriveMs - slow.departMs), 120);
+  const timeoutAtMs = nodeAt(run, 1_000, 3)?.timeoutAtMs ?? 0;
+  assertEquals([-2, 2].map((ms) => nodeAt(run, timeoutAtMs + ms, 3)?.role), ["follower", "preCandidate"]);
+});
+
+Deno.test("a dropped AppendEntries holds back one matchIndex until the leader resends it", () => {
+  const original = play("1000 put 1 x 1");
+  const message = frameAt(original, 1_040).messages.find(({ kind, to }) => kind === "entries" && to === 2);
+  assert(message);
+  const run = play("1000 put 1 x 1", `1041 drop ${message.id}`, `1042 drop ${message.id}`);
+  assertEquals(frameAt(run, 1_040), frameAt(original, 1_040));
+  assertEquals(frameAt(run, 1_042).messages.filter((each) => each.droppedAtMs), [{
+    ...message,
+    droppedAtMs: 1_041,
+  }]);
+  assertEquals(frameAt(run, message.arriveMs + 1).nodes.map(({ log }) => log.length), [3, 2, 3, 3, 3]);
+  assertEquals(nodeAt(run, message.arriveMs, 1)?.progress[0], { id: 2, nextIndex: 4, matchIndex: 2 });
+  assertEquals(nodeAt(run, 2_000, 1)?.progress[0], { id: 2, nextIndex: 4, matchIndex: 3 });
+  assertEquals(findViolated(run), []);
+});
+
+Deno.test("a message that was written together with a dropped one still arrives", () => {
+  const commands = ["1000 put 1 x 1", "1500 pause 1", "1501 put 1 y 2", "1502 get 1 x", "1600 resume 1"];
+  const sent = frameAt(play(...commands), 1_601).messages.filter(({ to }) => to === 2);
+  assertEquals(new Set(sent.map(({ kind }) => kind)), new Set(["entries", "heartbeat"]));
+  const run = play(...commands, `1602 drop ${sent.find(({ kind }) => kind === "heartbeat")?.id}`);
+  assertEquals(nodeAt(run, 1_635, 2)?.log.at(-1)?.label, "y=2");
+});
+
+Deno.test("a retry after a dropped reply has the original's write id, and an equal put has another", () => {
+  const reply = play("1000 put 1 x 1").frames.flatMap(({ messages }) => messages).find(({ name }) =>
+    name === "Put reply"
+  );
+  assert(reply);
+  const run = play("1000 put 1 x 1", `${Math.ceil(reply.departMs) + 1} drop ${reply.id}`, "4000 put 1 x 1");
+  const ids = nodeAt(run, 6_000, 1)?.log.flatMap(({ writeId }) => writeId ?? []);
+  assertEquals(ids?.map((id) => ids.indexOf(id)), [0, 0, 2]);
+  assertEquals(frameAt(run, 6_000).operations.map(({ result }) => result), ["OK", "OK"]);
+});
+
+Deno.test("a disk stays slow through a pause and a restart, until it is restored", () => {
+  const run = play(
+    "1000 slow-disk 2",
+    "1001 pause 2",
+    "1002 resume 2",
+    "1003 restart 2",
+    "2000 put 1 x 1",
+    "3000 restore-disk 2",
+    "3001 put 1 x 2",
+  );
+  const disk = (ms: number) => {
+    const node = nodeAt(run, ms, 2);
+    return [node?.hasSlowDisk, node?.log.at(-1)?.label, node?.durableIndex];
+  };
+  assertEquals([999, 1_000, 2_200, 2_900, 3_200].map(disk), [
+    [false, "config", 2],
+    [true, "config", 2],
+    [true, "x=1", 2],
+    [true, "x=1", 3],
+    [false, "x=2", 4],
+  ]);
+  assertEquals(findViolated(run), []);
+});
+
+Deno.test("each bug shows the code that runs with and without it, under the right line numbers", async () => {
+  const { lessons } = await record("");
+  // Transpiling changes the layout and removes types.
+  const normalize = (code: string) => code.replace(/(:| as) (readonly )?number(\[\])?|[\s()]/g, "");
+  for (const { name } of BUGS) {
+    const source = lessons.find((lesson) => lesson.name === name)?.source;
+    const [rule, broken] = Object.entries(findMutant(name)?.rules ?? {})[0] ?? [];
+    assert(source, name);
+    assertEquals(normalize(source.replacement), normalize(`${rule}: ${broken}`));
+    const shown = source.excerpts.flatMap(({ lines }) => lines).join("\n");
+    assertStringIncludes(normalize(shown), normalize(`${RAFT_RULES[rule as keyof Rules]}`));
+    for (const { firstLine, lines } of source.excerpts) {
+      const actual = RULES.split("\n").slice(firstLine - 1, firstLine - 1 + lines.length);
+      assertEquals(lines.map((line) => line.trim()), actual.map((line) => line.trim()));
+    }
+  }
+});
+
+Deno.test("a command ends a lesson's script and leaves the past unchanged", async () => {
+  const original = await record("lesson=partition");
+  const atMs = Math.floor(original.captions[1]?.atMs ?? 0) + 1;
+  const changed = await record(`lesson=partition&do=${atMs}+heal`, 3_000);
+  const framesBefore = ({ frames }: Run, ms: number) => frames.filter((frame) => frame.atMs < ms);
+  assertEquals(framesBefore(changed, atMs), framesBefore(original, atMs));
+  assertEquals([changed.captions.length, nodeAt(changed, 3_000, 5)?.values], [2, "x=lost"]);
+  const longer = await record(`lesson=partition&do=${atMs}+heal`, 4_000);
+  assertEquals(framesBefore(longer, 3_000), framesBefore(changed, 3_000));
+});
+
+slowTest("recording a simulator run changes neither its trace nor its failure", async () => {
+  const plain = {
+    nodes: undefined,
+    scenario: undefined,
+    mutant: undefined,
+    hasStorm: false,
+    hasLibrary: false,
+  };
+  const variants: Record<string, Partial<Variant>> = {
+    "nodes=3&storm": { nodes: 3, hasStorm: true },
+    "library": { hasLibrary: true },
+    "bug=commits-on-one": { mutant: findMutant("commits-on-one") },
+    "scenario=one-vote&bug=votes-twice": {
+      scenario: findScenario("one-vote"),
+      mutant: findMutant("votes-twice"),
+    },
+  };
+  for (const [link, variant] of Object.entries(variants)) {
+    const { traceHash, failure } = await runVariant({ ...plain, ...variant }, 7, {});
+    const run = await record(`seed=7&${link}`);
+    assertEquals([run.traceHash, findViolated(run)[0]?.name], [traceHash, failure?.invariant], link);
+  }
+});
+
+Deno.test("invalid links are rejected", async () => {
+  for (
+    const link of [
+      "lesson=x",
+      "seed=x",
+      "seed=1&bug=x",
+      "seed=1&nodes=99",
+      "do=1+x",
+      "do=1+drop",
+      "do=1+slow-disk+9",
+      "do=1+put+1",
+      "do=1+crash+9",
+      "do=9999999+heal",
+    ]
+  ) {
+    await assertRejects(() => record(link), RangeError);
+  }
+});
+
+slowTest("the playground links in the docs open", async () => {
+  const links = new Set((PAPER + GUIDE + CLASSROOM).match(/(?<=:9300\/#)[^\s)>]+/g));
+  assert(links.size > TOUR.length + BUGS.length);
+  for (const link of links) assertEquals(findViolation(await record(link), "expectation"), undefined, link);
+});

@@ -1,0 +1,78 @@
+/**
+ * Client processes contend for one lock while both clients and nodes are killed and paused.
+ *
+ * @module
+ */
+import type { TestCluster } from "../../support/processes/cluster.ts";
+import { Contenders } from "./contenders.ts";
+import { PROCESS_FAULTS } from "./faults.ts";
+import { FencedResource } from "./fenced_resource.ts";
+import { Nemesis } from "./nemesis.ts";
+import { eventually, sleep } from "../../support/waiting.ts";
+
+const CLIENTS = 16;
+const PROGRESS_MS = 10_000;
+/** A healthy cluster must grant the lock within this time, even on a loaded host. */
+const RECOVERY_TIMEOUT_MS = 60_000;
+
+export interface LockContentionOptions {
+  readonly cluster: TestCluster;
+  readonly seed: number;
+  readonly durationMs: number;
+  /** Called every few seconds with the results so far. */
+  readonly onProgress?: (soFar: LockContentionResult) => void;
+}
+
+export interface LockContentionResult {
+  readonly grants: number;
+  /** Number of stale fencing tokens. */
+  readonly rejectedTokens: number;
+  /** The longest time from one grant to the next. */
+  readonly longestGapMs: number;
+  readonly faults: ReadonlyMap<string, number>;
+  readonly violations: readonly string[];
+}
+
+/** Stops early on a violation. */
+export async function runLockContention(options: LockContentionOptions): Promise<LockContentionResult> {
+  const { cluster, seed, durationMs, onProgress } = options;
+  const resource = new FencedResource();
+  const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
+  await using contenders = new Contenders(CLIENTS, servers, resource);
+  const problems: string[] = [];
+  const waitForGrant = () => {
+    const { grants } = resource;
+    return eventually("a client to acquire the lock", RECOVERY_TIMEOUT_MS, () => resource.grants > grants);
+  };
+  await waitForGrant();
+  const nemesis = new Nemesis({
+    cluster,
+    seed,
+    faultGroups: { nodes: PROCESS_FAULTS, clients: contenders.faults },
+  });
+  const result = (): LockContentionResult => ({
+    grants: resource.grants,
+    rejectedTokens: resource.rejectedTokens,
+    longestGapMs: resource.longestGapMs,
+    faults: nemesis.counts,
+    violations: [
+      ...resource.violations,
+      ...cluster.unexpectedExits,
+      ...contenders.unexpectedExits,
+      ...problems,
+    ],
+  });
+  const endMs = performance.now() + durationMs;
+  for (let leftMs = durationMs; leftMs > 0 && result().violations.length === 0;) {
+    await sleep(Math.min(PROGRESS_MS, leftMs));
+    onProgress?.(result());
+    leftMs = endMs - performance.now();
+  }
+  try {
+    await nemesis.stop();
+    await waitForGrant();
+  } catch (error) {
+    problems.push(`cluster did not recover after healing: ${error instanceof Error ? error.message : error}`);
+  }
+  return result();
+}

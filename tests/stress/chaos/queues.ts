@@ -1,0 +1,141 @@
+/**
+ * Enqueues 50,000 messages while nodes and consumers are killed, and checks that each is handled or dead-lettered.
+ *
+ * ```sh
+ * deno task chaos:queues --minutes 1 [--seed S] [--nodes 1|3|5|7] [--no-faults]
+ * ```
+ *
+ * With `--no-faults`, a duplicate is a violation too.
+ *
+ * Exit codes: 0 success, 1 violation, 2 usage error.
+ *
+ * @module
+ */
+import { fileURLToPath } from "node:url";
+import { type Client, connect } from "../../../src/client/public.ts";
+import { TestCluster } from "../../support/processes/cluster.ts";
+import { type Fault, PROCESS_FAULTS } from "./faults.ts";
+import { Nemesis } from "./nemesis.ts";
+import type { Job } from "./queue_worker.ts";
+import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts";
+import { eventually, sleep } from "../../support/waiting.ts";
+
+const WORKER = fileURLToPath(new URL("queue_worker.ts", import.meta.url));
+const MESSAGES = 50_000;
+const BATCH_SIZE = 100;
+const CONSUMERS = 4;
+const PROGRESS_MS = 10_000;
+const TIMEOUT_MS = 300_000;
+
+const isPoison = (id: number) => id % 100 === 0;
+
+async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: boolean): Promise<number> {
+  await using cluster = await TestCluster.start({ nodeCount });
+  const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
+  await using client = await connect(servers, { timeoutMs: TIMEOUT_MS });
+  const path = `${cluster.directory}/handled`;
+  Deno.writeTextFileSync(path, "");
+  const consumers = new Set<Deno.ChildProcess>();
+  const start = () => {
+    const args = ["run", "--quiet", "--no-check", "--allow-net", "--allow-write", WORKER, servers, path];
+    const child = new Deno.Command(Deno.execPath(), { args, stdin: "null" }).spawn();
+    consumers.add(child);
+    void child.status.then(({ code }) => {
+      if (consumers.delete(child)) cluster.unexpectedExits.push(`a consumer exited with code ${code}`);
+    });
+  };
+  const kill = (child: Deno.ChildProcess) => consumers.delete(child) && child.kill("SIGKILL");
+  addEventListener("unload", () => consumers.forEach(kill));
+  while (consumers.size < CONSUMERS) start();
+  const killConsumer: Fault = {
+    name: "kill a consumer",
+    weight: 1,
+    inject(_cluster, random, wait) {
+      kill(random.pick([...consumers]));
+      start();
+      return wait(1_000);
+    },
+  };
+
+  const nemesis = new Nemesis({
+    cluster,
+    seed,
+    faultGroups: hasFaults ? { nodes: PROCESS_FAULTS, consumers: [killConsumer] } : {},
+  });
+  const progress = setInterval(() => {
+    console.error(
+      `${Deno.statSync(path).size / Uint32Array.BYTES_PER_ELEMENT} deliveries of ${MESSAGES} messages`,
+    );
+  }, PROGRESS_MS);
+  try {
+    await produce(client, minutes * 60_000);
+    await eventually("the queue to drain", TIMEOUT_MS, () => isDrained(client));
+  } finally {
+    clearInterval(progress);
+    await nemesis.stop();
+  }
+  // Messages are briefly invisible when their claim or delay expires.
+  await sleep(1_000);
+  await eventually("the queue to stay empty", TIMEOUT_MS, () => isDrained(client));
+  consumers.forEach(kill);
+
+  const deliveries = new Uint32Array(Deno.readFileSync(path).slice().buffer);
+  const handled = new Set(deliveries);
+  const dead = new Set(
+    (await client.list({ prefix: "dead/" }).toArray()).map(({ data }) => (data as Job).id),
+  );
+  const lost = [...Array(MESSAGES).keys()].filter((id) => !(isPoison(id) ? dead : handled).has(id));
+  const duplicates = deliveries.length - handled.size;
+  const { failed } = await client.queue("jobs").stats();
+  console.table({
+    enqueued: MESSAGES,
+    handled: handled.size,
+    "dead-lettered": dead.size,
+    "kept as failed": failed,
+    lost: lost.length,
+    duplicates,
+    ...Object.fromEntries(nemesis.counts),
+  });
+  const violations = [
+    ...lost.slice(0, 10).map((id) =>
+      `message ${id} ${dead.has(id) ? "failed although it is healthy" : "was lost"}`
+    ),
+    ...cluster.unexpectedExits,
+  ];
+  if (failed !== dead.size) violations.push(`${dead.size} messages were dead-lettered, but ${failed} kept`);
+  if (!hasFaults && duplicates > 0) violations.push(`${duplicates} duplicates without a fault`);
+  if (violations.length === 0) return 0;
+  console.error(`VIOLATION with seed ${seed}:\n${violations.join("\n")}\n${cluster.lastLines()}`);
+  return 1;
+}
+
+async function isDrained(client: Client): Promise<boolean> {
+  const { ready, delayed, claimed } = await client.queue("jobs").stats();
+  return ready + delayed + claimed === 0;
+}
+
+async function produce(client: Client, durationMs: number): Promise<void> {
+  const startMs = performance.now();
+  for (let first = 0; first < MESSAGES; first += BATCH_SIZE) {
+    await sleep(Math.max(0, startMs + durationMs * first / MESSAGES - performance.now()));
+    const batch = client.atomic();
+    for (let id = first; id < first + BATCH_SIZE; id++) {
+      batch.enqueue("jobs", { id, isPoison: isPoison(id) } satisfies Job, {
+        delayMs: id % 7 === 0 ? 500 : 0,
+        backoffScheduleMs: [10, 100],
+        keysIfUndelivered: [`dead/${id}`],
+      });
+    }
+    await batch.commit();
+  }
+}
+
+if (import.meta.main) {
+  exitOnSignals();
+  const args = Deno.args.filter((arg) => arg !== "--no-faults");
+  const settings = parseSettings(args.length === 0 ? ["--minutes", "1"] : args);
+  if (settings === undefined) {
+    console.error("usage: queues.ts --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7] [--no-faults]");
+  }
+  Deno.exit(settings === undefined ? 2 : await main(settings, !Deno.args.includes("--no-faults")));
+}

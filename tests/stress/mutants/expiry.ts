@@ -1,0 +1,96 @@
+/** Bugs in key expiry and in the handling of clock jumps. */
+import type { SourceMutant } from "./main.ts";
+
+export default [
+  {
+    name: "conditions ignore wall-clock expiry",
+    file: "src/kv/atomic.ts",
+    find: "versionOf(key, now)",
+    replace: "versionOf(key, { ...now, timeMs: 0 })",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "conditions ignore TTL and lease expiry",
+    file: "src/kv/atomic.ts",
+    find: "versionOf(key, now)",
+    replace: "versionOf(key, { ...now, elapsedMs: 0 })",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "conditions see expired keys after a clock correction",
+    file: "src/kv/atomic.ts",
+    find: "versionOf(key, now)",
+    replace: "versionOf(key, { ...now, cutoffs: [] })",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "sum adds to an expired value",
+    file: "src/kv/atomic.ts",
+    find: "getEntry(key, this.#now)",
+    replace: "getEntry(key, { ...this.#now, elapsedMs: 0 })",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "deleting an expired key counts as a deletion",
+    file: "src/kv/engine/entry_store.ts",
+    find: "return !isExpired;",
+    replace: "return true;",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "keys outlive their lease until they are removed",
+    file: "src/kv/expiry/key_expiry.ts",
+    find: "this.lease?.isExpired(now) ?? true",
+    replace: "false",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "a second clock correction forgets the first",
+    file: "src/kv/state.ts",
+    find: "[...this.#cutoffs, ",
+    replace: "[",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "a cutoff covers keys written with the correction",
+    file: "src/kv/expiry/key_expiry.ts",
+    find: "< beforeVersion",
+    replace: "<= beforeVersion",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "new keys block the removal of expired ones",
+    file: "src/kv/expiry/key_expiry.ts",
+    find: "a.cutoffRank(this.cutoffs) - b.cutoffRank(this.cutoffs)",
+    replace: "0",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "removal stops when the clock moves back",
+    file: "src/kv/state.ts",
+    find: "? 0 : dueTimeMs",
+    replace: "? dueTimeMs : dueTimeMs",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "restored databases lack the cutoffs",
+    file: "src/kv/engine/state_pages.ts",
+    find: "entries.expiries.cutoffs = now.cutoffs;",
+    replace: "",
+    test: "tests/kv/expired_keys_test.ts",
+  },
+  {
+    name: "frequent restarts stop TTLs",
+    file: "src/replica/expiry_ticker.ts",
+    find: "MIN_UNLOGGED_MS = 250",
+    replace: "MIN_UNLOGGED_MS = 5_000",
+    test: "tests/replica/expiry_ticker_test.ts",
+  },
+  {
+    name: "downtime is reported as a clock jump",
+    file: "src/replica/clock_jumps.ts",
+    find: "term !== this.#previousTerm",
+    replace: "false",
+    test: "tests/replica/expiry_ticker_test.ts",
+  },
+] satisfies SourceMutant[];

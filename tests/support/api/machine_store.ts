@@ -1,0 +1,39 @@
+/** A service without Raft that records its requests. */
+import type { Atomic, Read } from "../../../packraft/mod.ts";
+import { ANONYMOUS } from "../../../src/auth/mod.ts";
+import { StoreService } from "../../../src/service/mod.ts";
+import { FakeNode } from "../service/fake_node.ts";
+
+export class MachineStore extends StoreService {
+  readonly written: Atomic[] = [];
+  readonly reads: Read[] = [];
+  /** Fails the next read or write. */
+  failure: Error | undefined;
+
+  constructor(readonly node = new FakeNode()) {
+    super(node.replica, ANONYMOUS, node.clientOptions);
+  }
+
+  /** Tests share it between tokens. */
+  override async close() {}
+
+  get watchCount(): number {
+    return this.node.watchCount;
+  }
+
+  override read(read: Read) {
+    this.reads.push(read);
+    return this.#fail() ?? super.read(read);
+  }
+
+  override write(atomic: Atomic) {
+    this.written.push(atomic);
+    return this.#fail() ?? super.write(atomic);
+  }
+
+  #fail(): Promise<never> | undefined {
+    const { failure } = this;
+    this.failure = undefined;
+    return failure && Promise.reject(failure);
+  }
+}

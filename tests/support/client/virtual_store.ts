@@ -1,0 +1,127 @@
+/**
+ * The real client library and the real state machine, connected by an in-memory network on virtual time.
+ */
+import { setImmediate } from "node:timers/promises";
+import { type ClientRequest, type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
+import { type ByteStream, Client, type ClientPlatform, RpcClient, StoreCalls } from "../../../src/client/mod.ts";
+import { EventQueue } from "../../../sim/platform/event_queue.ts";
+import { decodePackets } from "../../../sim/workload/raw_client.ts";
+import { StoreCluster } from "./store_cluster.ts";
+
+export class VirtualStore {
+  readonly events = new EventQueue();
+  readonly #cluster = new StoreCluster(0);
+  readonly machine = this.#cluster.machine;
+  #clusterTimeMs = 0;
+  /** Called when a request reaches the store. */
+  onRequest?: (request: ClientRequest) => void;
+
+  /** Advances virtual time, and calls `check` after every event and at least every 50 ms. */
+  async run(durationMs: number, check: () => void): Promise<void> {
+    const endMs = this.events.nowMs + durationMs;
+    await setImmediate();
+    while (this.events.nowMs < endMs) {
+      this.events.runNext(Math.min(endMs, this.events.nowMs + 50));
+      this.#advanceClusterTime();
+      await setImmediate(); // drains the promise callbacks
+      check();
+    }
+  }
+
+  async serve(request: ClientRequest, send: (response: ClientResponse) => void): Promise<void> {
+    this.#advanceClusterTime();
+    this.onRequest?.(request);
+    const reply = this.#cluster.respond(request) as ClientResponse | AsyncIterable<ClientResponse>;
+    for await (const response of Symbol.asyncIterator in reply ? reply : [reply]) send(response);
+  }
+
+  #advanceClusterTime(): void {
+    this.#cluster.pass(this.events.nowMs - this.#clusterTimeMs);
+    this.#clusterTimeMs = this.events.nowMs;
+  }
+}
+
+/** A client process with its own clock and network link. */
+export class VirtualHost implements ClientPlatform {
+  readonly client: Client;
+  readonly rpc: RpcClient;
+  requestDelayMs = 1;
+  responseDelayMs = 1;
+  /** A partitioned host loses all messages. */
+  partitioned = false;
+  /** A paused process runs no timers and reads no responses, but its clock advances. */
+  #pausedUntilMs = -1;
+  readonly #store: VirtualStore;
+  readonly #clockRate: number;
+
+  constructor(store: VirtualStore, clockRate = 1) {
+    this.#store = store;
+    this.#clockRate = clockRate;
+    this.rpc = new RpcClient({ servers: [{ host: "virtual", port: 1 }], platform: this });
+    this.client = new Client(new StoreCalls(this.rpc, this));
+  }
+
+  now = () => this.#store.events.nowMs * this.#clockRate;
+  random = () => 0.5;
+
+  /** Includes the instant of resuming, in which overdue timers run. */
+  get isPaused(): boolean {
+    return this.#store.events.nowMs <= this.#pausedUntilMs;
+  }
+
+  pause(durationMs: number): void {
+    this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.#store.events.nowMs + durationMs);
+  }
+
+  after(delayMs: number, run: () => void): () => void {
+    let cancelled = false;
+    this.#schedule(Math.ceil(delayMs / this.#clockRate), () => cancelled || run());
+    return () => cancelled = true;
+  }
+
+  connect(): Promise<ByteStream> {
+    const inbox: Uint8Array[] = [];
+    let wake = () => {};
+    // Each delivery takes the oldest message, so a connection stays FIFO when the delays change.
+    const requests: Uint8Array[] = [];
+    const responses: Uint8Array[] = [];
+    let broken = false;
+    const deliverResponse = () => {
+      if ((broken ||= this.partitioned)) return;
+      inbox.push(...responses.splice(0, 1));
+      wake();
+    };
+    const deliverRequests = () => {
+      if ((broken ||= this.partitioned)) return;
+      for (const packet of decodePackets(requests.shift() as Uint8Array)) {
+        if (packet.family !== "request" || packet.message.type === "HelloRequest") continue;
+        void this.#store.serve(packet.message, (message) => {
+          responses.push(encodePacket({ family: "response", envelope: packet.envelope, message }));
+          this.#schedule(this.responseDelayMs, deliverResponse);
+        });
+      }
+    };
+    return Promise.resolve({
+      read: async (buffer) => {
+        if (inbox.length === 0) await new Promise<void>((resolve) => wake = resolve);
+        const frame = inbox.shift() as Uint8Array;
+        if (frame.length > buffer.length) inbox.unshift(frame.subarray(buffer.length));
+        buffer.set(frame.subarray(0, buffer.length));
+        return Math.min(frame.length, buffer.length);
+      },
+      write: (bytes) => {
+        requests.push(bytes.slice());
+        this.#store.events.after(this.requestDelayMs, deliverRequests);
+        return Promise.resolve(bytes.length);
+      },
+      close: () => {},
+    });
+  }
+
+  #schedule(delayMs: number, run: () => void): void {
+    const { events } = this.#store;
+    const runUnlessPaused = (): void =>
+      events.nowMs < this.#pausedUntilMs ? events.at(this.#pausedUntilMs, runUnlessPaused) : run();
+    events.after(delayMs, runUnlessPaused);
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * A sample of every store command, and a transaction for every mutation kind. All keys start with "k".
+ *
+ * @module
+ */
+import { DEFAULT_RETENTION, MUTATION, type Mutation, type StoreCommands } from "../../../packraft/mod.ts";
+import { bytes } from "./commands.ts";
+import {
+  atomic,
+  changeFields,
+  consumeFields,
+  encodeStoreCommand,
+  mutation,
+  putTransaction,
+  queueMessage,
+} from "./store_commands.ts";
+
+/** The type forces a sample for every new command. */
+const FIELDS: StoreCommands = {
+  delete: { key: bytes("k") },
+  atomic: { database: "db", checks: [], mutations: [mutation("set", "k", "v", { ttlMs: 5 })] },
+  grantLease: { ttlMs: 1 },
+  renewLease: { lease: 1 },
+  revokeLease: { lease: 1 },
+  dropDatabase: { database: "db" },
+  deleteRange: { database: "", from: bytes("k1"), before: bytes("k2") },
+  advanceVersion: { version: 1_000 },
+  recordBackup: {},
+  consume: consumeFields(),
+  changeMessages: changeFields(),
+  setHistory: { database: "db", enabled: true, retention: DEFAULT_RETENTION },
+  transaction: putTransaction("db", "k"),
+  compact: { database: "db", revision: 1 },
+  aliasedLease: { database: "db", action: "grant", alias: -1n, ttlMs: 1 },
+};
+
+const KINDS = MUTATION.shape.kind === "record" ? MUTATION.shape.fields.kind : undefined;
+export const MUTATION_KINDS = (KINDS?.kind === "oneOf" ? KINDS.names : []) as readonly Mutation["kind"][];
+
+/** Keyed by command name or "atomic KIND". */
+export const SAMPLE_COMMANDS: ReadonlyMap<string, Uint8Array> = new Map([
+  ["put", Uint8Array.of(1, ...bytes("k"), 1, ...bytes("v"))],
+  ...Object.entries(FIELDS).map(([name, fields]) =>
+    [name, encodeStoreCommand(name as keyof StoreCommands, fields)] as const
+  ),
+  ...MUTATION_KINDS.map((kind) => {
+    const range = kind === "deleteRange" ? { before: bytes("k2") } : {};
+    return [
+      `atomic ${kind}`,
+      atomic([mutation(kind, "k1", kind === "enqueue" ? queueMessage() : "", range)]),
+    ] as const;
+  }),
+]);
