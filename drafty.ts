@@ -3,9 +3,7 @@
  *
  * @module
  */
-import { closeInspectorOnSignal } from "./src/cli/inspector.ts";
-import { processIo } from "./src/cli/terminal/io.ts";
-import { main } from "./src/cli/main.ts";
+import { closeInspectorOnSignal, main, processIo } from "./src/cli/mod.ts";
 
 if (import.meta.main) {
   closeInspectorOnSignal();

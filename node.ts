@@ -15,7 +15,7 @@
  */
 export { DraftyError, type Endpoint, type Fault } from "./packraft/mod.ts";
 export * from "./src/config/public.ts";
-export type { LogDetails, LogFields, LogLevel } from "./src/observability/console/mod.ts";
+export type { Log, LogDetails, LogFields, LogLevel } from "./src/observability/console/mod.ts";
 export type { ClusterAdviser, ClusterNotice } from "./src/observability/diagnostics/explain/advice.ts";
 export {
   type EmbeddedNode,
@@ -36,7 +36,6 @@ export type {
 export type {
   AddressMismatchNotice,
   LocalConnection,
-  Log,
   NodeExit,
   NodeNotice,
   NodeOptions,

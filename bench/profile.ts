@@ -82,7 +82,7 @@ const STAGES: readonly (readonly [stage: string, pattern: RegExp])[] = [
   ["write to the log", /^op_write_sync|src\/storage/],
   [
     "sockets",
-    /^op_(write|read|net|close)|src\/platform\/|src\/node\/(clients|peers|net)|ext:deno_net/,
+    /^op_(write|read|net|close)|src\/(runtime\/deno|api\/packraft|net)\/|ext:deno_net/,
   ],
   ["decode and encode", /packraft\/|^op_zlib_crc32|zlib|^op_encoding/],
   ["Raft and replica", /src\/raft|src\/replica/],

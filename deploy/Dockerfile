@@ -10,7 +10,7 @@ RUN DENORT_BIN=/nonexistent deno task build /usr/local/bin/drafty
 
 FROM base
 COPY --from=build /usr/local/bin/drafty /usr/local/bin/drafty
-COPY --from=build /src/src/web/licenses.txt /usr/share/doc/drafty/licenses.txt
+COPY --from=build /src/src/api/web/licenses.txt /usr/share/doc/drafty/licenses.txt
 RUN install -d -o 65532 -g 65532 -m 700 /data
 # The node writes only to /data, so the root file system can be read-only.
 ENV DRAFTY_DATA=/data

@@ -6,13 +6,8 @@
 import { encodePacket } from "../packraft/mod.ts";
 import { defaultClusterConfig } from "../src/config/mod.ts";
 import { Store } from "../src/kv/mod.ts";
-import {
-  type CertificateVerification,
-  Node,
-  type NodeExit,
-  type NodeOptions,
-  type ReplicaFactory,
-} from "../src/node/mod.ts";
+import type { CertificateVerification } from "../src/runtime/mod.ts";
+import { Node, type NodeExit, type NodeOptions, type ReplicaFactory } from "../src/node/mod.ts";
 import {
   type DiskOperation,
   type LocalClock,

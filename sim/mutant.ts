@@ -7,7 +7,8 @@
 import type { ClientRequest, ClientResponse, Entry, PeerMessage } from "../packraft/mod.ts";
 import type { EventPlatform, RetryPolicy } from "../src/client/mod.ts";
 import type { Store } from "../src/kv/mod.ts";
-import type { ByteStream, LocalNode, Platform, Requester } from "../src/node/mod.ts";
+import type { ByteStream, Platform } from "../src/runtime/mod.ts";
+import type { LocalNode, Requester } from "../src/api/packraft/mod.ts";
 import type { NodeId, Persist, RaftView, Recovered, Rules } from "../src/raft/mod.ts";
 import type { Replica } from "../src/replica/mod.ts";
 import type { SimDisk } from "./platform/mod.ts";

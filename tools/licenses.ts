@@ -23,11 +23,11 @@ const RULE = "=".repeat(80);
 type Notice = readonly [title: string, text: string];
 
 const PROTO_NOTICES: Readonly<Record<string, Notice>> = {
-  "http/etcd/etcd.proto": [
+  "api/etcd/etcd.proto": [
     "etcd's API definitions, modified (https://github.com/etcd-io/etcd)",
     `Copyright The etcd Authors\nCopyright 2014 CoreOS, Inc\nHealth check messages: Copyright The gRPC Authors\n\n${APACHE}`,
   ],
-  "http/kv_connect/datapath.proto": [
+  "api/kv_connect/datapath.proto": [
     "KV Connect's message definitions (https://github.com/denoland/denokv)",
     formatMit("Copyright (c) 2023 Deno"),
   ],

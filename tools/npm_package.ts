@@ -12,6 +12,8 @@ import { createBundle, writeScript } from "./build.ts";
 const ROOT = new URL("../", import.meta.url);
 /** The client, its dependencies and test clusters. */
 const FOLDERS = ["src/client", "src/formats/deno_kv", "src/testing", "packraft"] as const;
+/** It needs the state machine's runtime, which only the Deno package has. */
+const CONFORMANCE_KIT = "src/testing/conformance";
 const WORKAROUNDS = "src/runtime/deno/workarounds/node_sockets.ts";
 const ENTRIES = {
   ".": "src/client/public",
@@ -139,6 +141,7 @@ async function writeCommonJs(folder: string): Promise<void> {
 
 function findSources(folder: string): string[] {
   return [...Deno.readDirSync(new URL(folder, ROOT))].flatMap(({ name, isDirectory }) => {
+    if (`${folder}/${name}` === CONFORMANCE_KIT) return [];
     if (isDirectory) return findSources(`${folder}/${name}`);
     return name.endsWith(".ts") ? [`${folder}/${name}`] : [];
   }).sort();

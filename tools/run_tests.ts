@@ -29,15 +29,15 @@ const TIMEOUT_MS = 8 * 60_000;
 const BACKGROUND_TIMEOUT_MS = 60 * 60_000;
 
 /** Not in the quick suite. */
-const SLOW = /^tests\/(browser|chaos|cluster|end_to_end|packaging|spec)\/|_slow_test\.ts$/;
+const SLOW = /^tests\/(end_to_end|stress)\/|_slow_test\.ts$/;
 /** These change process-wide state. Other quick tests share one process per folder. */
 const OWN_PROCESS = /^tests\/cli\/commands\/serve\//;
 /** Repeated with a connection per peer message. */
-const ONE_SHOT = /^tests\/cluster\//;
+const ONE_SHOT = /^tests\/end_to_end\/cluster\//;
 /** These assert on latency, so they run one at a time. */
 const LATENCY = /_latency_test\.ts$/;
 /** These need no permissions, so `test:all` grants none, and fails on a skipped test. */
-const PURE = /^tests\/(packraft|raft|state_machine|storage)\//;
+const PURE = /^tests\/(packraft|raft|state_machine|storage|testing)\//;
 /** These use only virtual time, so `test:all` runs them on the CPU time that the other tests leave idle. */
 const SIMULATOR = /^tests\/sim\//;
 
@@ -138,7 +138,7 @@ function fileJobs(path: string): Job[] {
 function documentedJobs(): Job[] {
   const bare = config.test.include.flatMap(findTests).filter((path) => !PURE.test(path));
   return [
-    testJob("doc examples", ["--allow-all", "--doc", "packraft", "src"]),
+    testJob("doc examples", ["--allow-all", "--doc", "packraft", "src", "sim"]),
     { ...testJob("deno test, without permissions", asGroup(bare)), isRepeat: true },
   ];
 }

@@ -89,6 +89,6 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          cp ../src/web/licenses.txt "drafty-${GITHUB_REF_NAME#v}-licenses.txt"
+          cp ../src/api/web/licenses.txt "drafty-${GITHUB_REF_NAME#v}-licenses.txt"
           sha256sum drafty-* > SHA256SUMS
           gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file ../CHANGELOG.md drafty-* SHA256SUMS

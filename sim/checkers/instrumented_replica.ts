@@ -13,9 +13,14 @@ import {
   splitBatch,
 } from "../../packraft/mod.ts";
 import type { Store } from "../../src/kv/mod.ts";
-import type { Requester } from "../../src/node/mod.ts";
+import type { Requester } from "../../src/api/packraft/mod.ts";
 import type { NodeId, RaftView, SenderInfo } from "../../src/raft/mod.ts";
-import { Replica, type ReplicaEvent, type ReplicaOptions, type ReplicaOutput } from "../../src/replica/mod.ts";
+import {
+  Replica,
+  type ReplicaEvent,
+  type ReplicaOptions,
+  type ReplicaOutput,
+} from "../../src/replica/mod.ts";
 import { ResponseChecker } from "./response_checker.ts";
 import { Violation } from "./violation.ts";
 import type { HostWorld } from "../host_world.ts";

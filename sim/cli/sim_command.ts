@@ -43,7 +43,6 @@ import { killAll } from "../../src/cli/commands/lock/process_tree.ts";
 import { onExitSignal } from "../../src/cli/commands/serve/stop_signals.ts";
 import { MUTANT_SEARCH_SEEDS, parseSimOptions, replayArguments, type SimOptions } from "./sim_options.ts";
 import { failedList, failureReport, formatSummary, mutantTable, tallyToJson } from "./sim_report.ts";
-import { createYielder } from "./yielder.ts";
 
 const EXIT_INTERRUPTED = 130;
 
@@ -422,4 +421,16 @@ class InterruptListener implements Disposable {
   [Symbol.dispose](): void {
     Deno.removeSignalListener("SIGINT", this.#listener);
   }
+}
+
+const YIELD_INTERVAL_MS = 100;
+
+/** Returns a function to await between runs, which are synchronous and must yield for signals to be handled. */
+function createYielder(): () => Promise<void> {
+  let dueMs = performance.now() + YIELD_INTERVAL_MS;
+  return async () => {
+    if (performance.now() < dueMs) return;
+    await new Promise((resolve) => setTimeout(resolve, 0));
+    dueMs = performance.now() + YIELD_INTERVAL_MS;
+  };
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import type { RevisionEvent } from "../../src/client/mod.ts";
-import type { LocalNode } from "../../src/node/mod.ts";
+import type { LocalNode } from "../../src/api/packraft/mod.ts";
 import type { Process } from "../platform/mod.ts";
 import { EventCache, LocalReplica } from "../../src/service/mod.ts";
 import type { MutantHooks } from "../mutant.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Platform } from "../../src/node/mod.ts";
+import type { Platform } from "../../src/runtime/mod.ts";
 import { invoke } from "../../src/storage/mod.ts";
 import type { Mutant, MutantHooks } from "../mutant.ts";
 import { withOverrides } from "./platforms.ts";

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { CertificateVerification, ConnectCallbacks, Platform } from "../../src/node/mod.ts";
+import type { CertificateVerification, ConnectCallbacks, Platform } from "../../src/runtime/mod.ts";
 import { type CallDisk, type DiskCall, type FileSystem, invoke } from "../../src/storage/mod.ts";
 import type { EventQueue } from "./event_queue.ts";
 import type { LocalClock } from "./local_clock.ts";

@@ -4,12 +4,8 @@
  * @module
  */
 import { ByteArena } from "../../packraft/mod.ts";
-import {
-  type ByteStream,
-  type CertificateVerification,
-  ReceiveBuffer,
-  type StreamHandler,
-} from "../../src/node/mod.ts";
+import type { ByteStream, CertificateVerification, StreamHandler } from "../../src/runtime/mod.ts";
+import { ReceiveBuffer } from "../../src/net/mod.ts";
 import type { Process } from "./process.ts";
 
 /** Holds copies of written bytes, because writers reuse their buffers. */

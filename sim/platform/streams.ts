@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { AcceptFailure, ByteStream, Port } from "../../src/node/mod.ts";
+import type { AcceptFailure, ByteStream, Port } from "../../src/runtime/mod.ts";
 import type { EventQueue } from "./event_queue.ts";
 import type { HostId, Network } from "./network.ts";
 import type { Connect, Process } from "./process.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ByteStream, ClientPlatform, ServerAddress } from "../../src/client/mod.ts";
-import type { ByteStream as NodeStream } from "../../src/node/mod.ts";
+import type { ByteStream as NodeStream } from "../../src/runtime/mod.ts";
 import type { Process } from "../platform/mod.ts";
 
 /** Upper bound on the promise chain between an event and the client's reaction. */

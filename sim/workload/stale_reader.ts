@@ -5,14 +5,9 @@
  * @module
  */
 import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
-import {
-  type ByteStream,
-  ClientConnection,
-  ClientRequester,
-  LoopBudget,
-  Pool,
-  ResponseBuffers,
-} from "../../src/node/mod.ts";
+import { type ByteStream, LoopBudget, Pool } from "../../src/runtime/mod.ts";
+import { ClientConnection, ClientRequester } from "../../src/api/packraft/mod.ts";
+import { ResponseBuffers } from "../../src/net/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import type { HostWorld } from "../host_world.ts";
 

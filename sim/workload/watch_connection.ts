@@ -4,13 +4,8 @@
  * @module
  */
 import { concat } from "@std/bytes";
-import {
-  type ClientRequest,
-  type ClientResponse,
-  encodePacket,
-  PacketReader,
-} from "../../packraft/mod.ts";
-import type { ByteStream, Platform } from "../../src/node/mod.ts";
+import { type ClientRequest, type ClientResponse, encodePacket, PacketReader } from "../../packraft/mod.ts";
+import type { ByteStream, Platform } from "../../src/runtime/mod.ts";
 
 const BUFFER_BYTES = 16 * 1024;
 

@@ -1,13 +1,19 @@
 /**
- * A node's HTTP server: KV Connect, health checks, metrics and the dashboard on one port.
+ * The APIs that clients speak (packraft, etcd, KV Connect, JSON and the dashboard): each parses, calls and encodes.
  *
  * @module
  */
-export { type ConnectionHandle, type HttpHandler, type HttpRequest, type HttpResponse } from "../net/http/message.ts";
-export { type Gateway, HttpRouter } from "./http/router.ts";
-export { AccessGuard } from "./http/guard.ts";
+export { DASHBOARD_ROUTES } from "./dashboard/mod.ts";
+export { EtcdGateway } from "./etcd/mod.ts";
 export { healthRoutes } from "./http/admin/health.ts";
-export { HttpListener, type HttpListenerOptions, type HttpService } from "../net/http/listener.ts";
-export { HttpError } from "../net/http/http_error.ts";
-export { type RequiredRole, type Route } from "./http/route.ts";
-export { type HttpServer, startHttpServer } from "../node/deno/http_server.ts";
+export { DatabaseMetrics, metricsRoutes } from "./http/admin/metrics.ts";
+export { HttpAudit } from "./http/audit.ts";
+export { HttpAuthenticator } from "./http/authenticator.ts";
+export { systemClock } from "./http/gateway/clock.ts";
+export { GatewayResources } from "./http/gateway/resources.ts";
+export { AccessGuard } from "./http/guard.ts";
+export { withHttpUrls } from "./http/members.ts";
+export type { RequiredRole, Route } from "./http/route.ts";
+export { type Gateway, HttpRouter } from "./http/router.ts";
+export { JsonApi } from "./json/mod.ts";
+export { deriveDatabaseId, Failover, KvConnectGateway } from "./kv_connect/mod.ts";

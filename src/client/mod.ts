@@ -1,5 +1,5 @@
 /**
- * The client as the rest of drafty uses it: the public API (`public.ts`) plus the RPC layer.
+ * The client library that applications and the CLI use. This module is the public API (`public.ts`) plus the RPC layer.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The configuration as the rest of drafty uses it: the public API (`public.ts`) plus internal helpers.
+ * Parses and validates `cluster.toml`. This module is the public API (`public.ts`) plus internal helpers.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The text and JSON formats that the CLI and the JSON API share.
+ * How data is represented outside drafty: as JSON and text, as Deno KV's keys and values (`deno_kv/`), and as etcd's
+ * snapshot files (`etcd_snapshot/`). This module has the JSON and text forms, which the CLI and the JSON API share.
  *
  * @module
  */

@@ -6,7 +6,7 @@
  */
 import { formatCertificateIdentity } from "../../packraft/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
-import type { ByteStream, CertificateVerification } from "../runtime/platform.ts";
+import type { ByteStream, CertificateVerification } from "../runtime/mod.ts";
 
 export type TrustConfig = Pick<ClusterConfig, "clusterId" | "tls">;
 

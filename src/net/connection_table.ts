@@ -10,9 +10,14 @@
  *
  * @module
  */
-import { toRateLimitKey } from "../runtime/addresses.ts";
-import { type Holder, Pool, selectGreediest, type Share } from "../runtime/memory/pool.ts";
-import type { Timers } from "../runtime/platform.ts";
+import {
+  type Holder,
+  Pool,
+  selectGreediest,
+  type Share,
+  type Timers,
+  toRateLimitKey,
+} from "../runtime/mod.ts";
 import type { TrackedConnection } from "./tracked_connection.ts";
 
 export interface ConnectionTableOptions<Connection = TrackedConnection> {

@@ -6,8 +6,7 @@
  */
 import { countRequests, type Packet, type PacketReader, PackraftError } from "../../packraft/mod.ts";
 import { LargeBuffers } from "./large_buffers.ts";
-import type { ByteStream } from "../runtime/platform.ts";
-import type { LoopBudget } from "../runtime/loop/loop_budget.ts";
+import type { ByteStream, LoopBudget } from "../runtime/mod.ts";
 
 const INITIAL_READ_BYTES = 16 * 1024;
 /**

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ByteStream } from "../runtime/platform.ts";
+import type { ByteStream } from "../runtime/mod.ts";
 
 type ClosableStream = Pick<ByteStream, "remoteHost" | "close">;
 

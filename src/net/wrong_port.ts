@@ -5,7 +5,7 @@
  * @module
  */
 import { encodePacket, type PackraftError } from "../../packraft/mod.ts";
-import type { ByteStream, Timers } from "../runtime/platform.ts";
+import type { ByteStream, Timers } from "../runtime/mod.ts";
 
 /** Lets an HTTP/2 client open its first stream, and any client read the response before the close resets it. */
 const PAUSE_MS = 250;

@@ -11,7 +11,7 @@ import type {
   Port,
   StreamHandler,
   Timers,
-} from "../runtime/platform.ts";
+} from "../runtime/mod.ts";
 
 /** In-process connections are treated as loopback connections. */
 const LOCAL_HOST = "127.0.0.1";

@@ -34,7 +34,7 @@ import {
   type Log,
   MessageLogger,
 } from "../observability/console/mod.ts";
-import { formatReplicaEvent, namedEvent } from "../observability/mod.ts";
+import { formatReplicaEvent, namedEvent, ThrottledLog } from "../observability/mod.ts";
 import type { NodeInternals } from "../observability/metrics/mod.ts";
 import { lastIndexAfter, type MemberAddress } from "../raft/mod.ts";
 import {
@@ -52,10 +52,22 @@ import {
 } from "../replica/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import { type DataDirectory, describeDamage, type DurableStorage } from "../storage/mod.ts";
-import { AuditLog } from "../net/audit_log.ts";
-import { ClientAudit } from "../api/packraft/client_audit.ts";
-import { ClientListener, type ClientRequester } from "../api/packraft/client_listener.ts";
-import { type LocalNode, LocalRequests, type Requester } from "../api/packraft/local_requests.ts";
+import {
+  AuditLog,
+  checkPeerIdentity,
+  formatMessageLoss,
+  PeerLinks,
+  PeerListener,
+  TokenComparison,
+} from "../net/mod.ts";
+import {
+  ClientAudit,
+  ClientListener,
+  type ClientRequester,
+  type LocalNode,
+  LocalRequests,
+  type Requester,
+} from "../api/packraft/mod.ts";
 import type { NodeDependencies, ReplicaFactory } from "./dependencies.ts";
 import {
   createInitialConfiguration,
@@ -78,21 +90,22 @@ import {
   throwUnknownNode,
 } from "./lifecycle/node_addresses.ts";
 import { Shutdown } from "./lifecycle/shutdown.ts";
-import { resolveQuota } from "../runtime/memory/storage_quota.ts";
+import {
+  type Capacity,
+  computeMemoryPools,
+  EventLoop,
+  isSameHost,
+  LoopClock,
+  LuidSource,
+  type Platform,
+  type Ports,
+  resolveLimits,
+  resolveQuota,
+  StallDetector,
+  type Timers,
+} from "../runtime/mod.ts";
 import { StartupMemory } from "./lifecycle/startup_memory.ts";
-import { EventLoop } from "../runtime/loop/event_loop.ts";
-import { LoopClock } from "../runtime/loop/loop_clock.ts";
-import { StallDetector } from "../runtime/loop/stall_detector.ts";
-import { LuidSource } from "../runtime/luids.ts";
-import { isSameHost } from "../runtime/addresses.ts";
-import { checkPeerIdentity } from "../net/certificate_policy.ts";
-import { type Capacity, computeMemoryPools, resolveLimits } from "../runtime/memory/memory_pools.ts";
 import type { BareNodeOptions, NodeOptions } from "./node_options.ts";
-import { formatMessageLoss, PeerLinks } from "../net/peers/peer_links.ts";
-import { PeerListener } from "../net/peers/peer_listener.ts";
-import { TokenComparison } from "../net/peers/token_comparison.ts";
-import type { Platform, Ports, Timers } from "../runtime/platform.ts";
-import { ThrottledLog } from "../observability/log/throttled_log.ts";
 
 const MAX_PENDING_REQUESTS = 65_536;
 /**

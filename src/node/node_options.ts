@@ -11,9 +11,8 @@ import type { StateMachine } from "../state_machine/mod.ts";
 import type { MetricsProvider } from "../observability/metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
 import type { LocalConnection } from "./local_port.ts";
-import type { LocalNode } from "../api/packraft/local_requests.ts";
-import type { Capacity } from "../runtime/memory/memory_pools.ts";
-import type { CertificateVerification, Platform, Port } from "../runtime/platform.ts";
+import type { LocalNode } from "../api/packraft/mod.ts";
+import type { Capacity, CertificateVerification, NodeCertificate, Platform, Port } from "../runtime/mod.ts";
 
 /** Options for running a node. */
 export interface NodeOptions {
@@ -112,14 +111,6 @@ export interface AddressMismatchNotice {
   readonly registeredAddress: string;
   /** A listen address at which peers would reach the node. */
   readonly suggestedAddress: string;
-}
-
-/** A live view of the node's certificate, updated on reload. */
-export interface NodeCertificate {
-  /** The trusted CA certificates, PEM-encoded. */
-  readonly ca: string;
-  /** Expiry of the certificate or its CA, whichever is earlier, in Unix milliseconds. */
-  readonly expiresAtMs: number;
 }
 
 /** A handle to a running node. */

@@ -1,5 +1,6 @@
 /**
- * Logging. Metrics and the console have their own entry points.
+ * What operators see of a node: logs, metrics, the console and health diagnostics. This module is the logging; the
+ * others have their own entry points.
  *
  * @module
  */
@@ -11,3 +12,5 @@ export {
   formatReplicaEvent,
   previewBytes,
 } from "./log/message_format.ts";
+export { createSafeLog } from "./log/safe_log.ts";
+export { ThrottledLog } from "./log/throttled_log.ts";

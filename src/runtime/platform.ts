@@ -113,3 +113,11 @@ export interface Platform extends Timers {
    */
   onBacklog?(listener: (durationMs: number) => void): () => void;
 }
+
+/** A live view of the node's certificate, updated on reload. */
+export interface NodeCertificate {
+  /** The trusted CA certificates, PEM-encoded. */
+  readonly ca: string;
+  /** Expiry of the certificate or its CA, whichever is earlier, in Unix milliseconds. */
+  readonly expiresAtMs: number;
+}

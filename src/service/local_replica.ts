@@ -16,7 +16,8 @@ import {
   TimeoutError,
 } from "../client/mod.ts";
 import type { KeyValueMachine } from "../kv/mod.ts";
-import { GatedBudget, type LocalNode, LoopBudget, Semaphore, type Timers } from "../node/mod.ts";
+import { GatedBudget, LoopBudget, Semaphore, type Timers } from "../runtime/mod.ts";
+import type { LocalNode } from "../api/packraft/mod.ts";
 
 /** Must be below typical proxy timeouts (30 s or more), whose 5xx would make clients resend a write. */
 export const REQUEST_TIMEOUT_MS = 20_000;

@@ -28,7 +28,7 @@ import {
   StoreCalls,
   TimeoutError,
 } from "../client/mod.ts";
-import { Semaphore } from "../node/mod.ts";
+import { Semaphore } from "../runtime/mod.ts";
 import { PAUSE } from "../state_machine/mod.ts";
 import { type Keyspace, type LocalReplica, REQUEST_TIMEOUT_MS } from "./local_replica.ts";
 import { WatchCursor } from "./watch_cursor.ts";

@@ -47,3 +47,4 @@ export {
 } from "./state_machine.ts";
 export { findSmallestQuota } from "./member_quotas.ts";
 export { type ApplyGate, Slicer } from "./slicer.ts";
+export { PageSource } from "./page_source.ts";

@@ -4,7 +4,7 @@ import { ByteWriter, STORE_COMMANDS } from "../../packraft/mod.ts";
 import { loadCredentials } from "../../src/cli/commands/client/credentials.ts";
 import { connect, ForbiddenError, RpcClient, UnauthenticatedError } from "../../src/client/mod.ts";
 import { deriveDatabaseId } from "../../src/api/kv_connect/mod.ts";
-import { AuditLog } from "../../src/node/mod.ts";
+import { AuditLog } from "../../src/net/mod.ts";
 import { goldenFile } from "../support/golden.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { run } from "../support/cli/capture.ts";

@@ -14,7 +14,13 @@ import { browserTest, openPage } from "./browser/browser.ts";
 import { TestCluster } from "../support/processes/cluster.ts";
 import { programProblem, testOnProcesses } from "../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
-import { ACCESS_TOKEN, installNpmClient, resolveScript, run, runSuiteInDeno } from "../support/api/kv_clients.ts";
+import {
+  ACCESS_TOKEN,
+  installNpmClient,
+  resolveScript,
+  run,
+  runSuiteInDeno,
+} from "../support/api/kv_clients.ts";
 import { writeTokens } from "../support/api/token_files.ts";
 import { TRUSTED_CA } from "../support/certificates.ts";
 

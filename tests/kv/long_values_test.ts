@@ -2,7 +2,13 @@
 import { assertEquals, assertLessOrEqual } from "@std/assert";
 import { ByteReader, MAX_QUERY_RESULT_BYTES, MAX_VALUE_BYTES, WATCH_EVENTS } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { atomic, decodeReadResults, encodeStoreQuery, mutation, range } from "../support/kv/store_commands.ts";
+import {
+  atomic,
+  decodeReadResults,
+  encodeStoreQuery,
+  mutation,
+  range,
+} from "../support/kv/store_commands.ts";
 
 const WRITE = atomic([
   mutation("set", "a", new Uint8Array(10_000)),

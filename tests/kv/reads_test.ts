@@ -3,7 +3,13 @@ import { assertEquals } from "@std/assert";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { hashBytes } from "../../src/state_machine/mod.ts";
 import { bytes } from "../support/kv/commands.ts";
-import { atomic, decodeReadResults, encodeStoreQuery, mutation, range } from "../support/kv/store_commands.ts";
+import {
+  atomic,
+  decodeReadResults,
+  encodeStoreQuery,
+  mutation,
+  range,
+} from "../support/kv/store_commands.ts";
 
 const ONE_KEY = range({ from: bytes("a"), before: bytes("a\0") });
 

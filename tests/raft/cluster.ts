@@ -5,7 +5,13 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import type { MemberChange, NodeId, Outgoing, PeerMessage, RaftEvent } from "../../src/raft/mod.ts";
-import { ELECTION_MAX_MS, HEARTBEAT_MS, seededRandom, type TestOptions, TestServer } from "../support/raft/harness.ts";
+import {
+  ELECTION_MAX_MS,
+  HEARTBEAT_MS,
+  seededRandom,
+  type TestOptions,
+  TestServer,
+} from "../support/raft/harness.ts";
 
 /** A message in flight. */
 export interface Packet {

@@ -2,7 +2,12 @@
 import { assertEquals } from "@std/assert";
 import type { RequestedRole } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
-import { createSettledLeader, ELECTION_MAX_MS, initialConfiguration, TestServer } from "../support/raft/harness.ts";
+import {
+  createSettledLeader,
+  ELECTION_MAX_MS,
+  initialConfiguration,
+  TestServer,
+} from "../support/raft/harness.ts";
 import { appendRequest, findEvents, findSent } from "../support/raft/messages.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/role_requests.golden" with { type: "text" };

@@ -3,7 +3,13 @@ import type { ClientResponse, PeerMessage } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import { Replica } from "../../src/replica/mod.ts";
 import { createStubStorage } from "../support/replica/stub_storage.ts";
-import { acknowledgement, advanceTime, appendRequest, createRaftOptions, votesFor } from "../support/replica/options.ts";
+import {
+  acknowledgement,
+  advanceTime,
+  appendRequest,
+  createRaftOptions,
+  votesFor,
+} from "../support/replica/options.ts";
 import { INSTANT_DISK } from "../support/storage/blocking.ts";
 
 const key = new TextEncoder().encode("k");

@@ -17,7 +17,11 @@ import { concat } from "@std/bytes";
 import { parseArgs } from "@std/cli/parse-args";
 import { type Client, connect } from "../../src/client/mod.ts";
 import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
-import { computeMemoryPools, type MemoryPools, resolveLimits } from "../../src/runtime/memory/memory_pools.ts";
+import {
+  computeMemoryPools,
+  type MemoryPools,
+  resolveLimits,
+} from "../../src/runtime/memory/memory_pools.ts";
 import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../../src/runtime/memory/storage_quota.ts";
 import { TestCluster } from "../support/processes/cluster.ts";
 import { build } from "../../tools/build.ts";

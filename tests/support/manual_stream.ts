@@ -5,7 +5,7 @@
  */
 import { assert } from "@std/assert";
 import { ByteWriter, type Packet, PacketReader } from "../../packraft/mod.ts";
-import type { ByteStream, StreamHandler } from "../../src/node/mod.ts";
+import type { ByteStream, StreamHandler } from "../../src/runtime/mod.ts";
 
 /** For code whose timeouts are not under test. */
 export const NO_TIMEOUTS = {

@@ -1,5 +1,5 @@
 /** Lets tests find log records by their structured fields, independently of the wording. */
-import type { Log } from "../../src/node/mod.ts";
+import type { Log } from "../../src/observability/console/mod.ts";
 import type { LogRecord } from "../../src/runtime/deno/log_formats.ts";
 
 /** The fields that a record must have. An array field is compared in its comma-separated form. */

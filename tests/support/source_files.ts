@@ -24,6 +24,7 @@ export const FOLDERS = [
   "docs",
   "examples",
   "packraft",
+  "sim",
   "src",
   "tests",
   "tools",
@@ -54,11 +55,6 @@ function walk(folder: string): string[] {
     if (IGNORED.test(path)) return [];
     return isDirectory ? walk(path) : [path];
   });
-}
-
-/** For example, `src/raft` for `src/raft/log/log.ts`, and `packraft` for `packraft/mod.ts`. */
-export function layerOf(path: string): string {
-  return path.startsWith("src/") ? path.split("/").slice(0, 2).join("/") : path.split("/")[0] ?? "";
 }
 
 /** Returns a file's static and dynamic relative imports as repository paths. */

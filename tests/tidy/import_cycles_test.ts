@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import { findRelativeImports, sourceFiles, tidyTest } from "../support/source_files.ts";
 
 tidyTest("there are no import cycles, including type-only ones", () => {
-  const files = sourceFiles(["packraft", "src", "tests", "tools", "bench"]);
+  const files = sourceFiles(["packraft", "src", "sim", "tests", "tools", "bench"]);
   const imports = new Map(files.map((file) => [file.path, findRelativeImports(file)]));
   const done = new Set<string>();
   const cycles: string[] = [];

@@ -5,7 +5,7 @@ import { FOLDERS, ROOT, type SourceFile, textFiles, tidyTest } from "../support/
 
 const LINK = /\]\(([^)\s]+)|^\[[^\]]+\]: (\S+)/gm;
 const REPOSITORY_PATH = new RegExp(`\`((?:${FOLDERS.join("|")})/[\\w./#-]*)\``, "g");
-/** A path such as `tests/mutants/TOPIC.ts`, but not `docs/README.md`. */
+/** A path such as `tests/stress/mutants/TOPIC.ts`, but not `docs/README.md`. */
 const PLACEHOLDER = /\b[A-Z]{2,}(?![A-Z]|\.md)/;
 
 function withoutCodeBlocks(markdown: string): string {

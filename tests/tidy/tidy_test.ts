@@ -3,11 +3,10 @@
  *
  * @module
  */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertLessOrEqual } from "@std/assert";
 import { FEATURE_LEVELS } from "../../packraft/mod.ts";
 import {
   findRelativeImports,
-  layerOf,
   ROOT,
   type SourceFile,
   sourceFiles,
@@ -15,222 +14,225 @@ import {
   withoutComments,
 } from "../support/source_files.ts";
 
-/** The layers that each layer may import. */
+/**
+ * The layers, lowest first, and what each may import. A layer is a folder, less those subfolders that are layers
+ * themselves. Every layer may import `packraft` and `src/version.ts`.
+ */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "packraft": [],
   "src/version.ts": [],
-  "src/raft": ["packraft"],
-  "src/state_machine": ["packraft"],
-  "src/formats/deno_kv": ["packraft"],
-  "src/kv": ["packraft", "src/formats/deno_kv", "src/state_machine"],
-  "src/storage": ["packraft", "src/raft"],
-  "src/formats/etcd_snapshot": ["packraft", "src/kv", "src/storage"],
-  "src/config": ["packraft", "src/raft"],
-  "src/auth": ["packraft", "src/formats/deno_kv", "src/config"],
-  "src/replica": ["packraft", "src/config", "src/raft", "src/state_machine", "src/storage"],
-  "src/observability": ["packraft", "src/raft", "src/state_machine", "src/kv", "src/storage", "src/replica"],
+  "src/raft": [],
+  "src/state_machine": [],
+  "src/formats/deno_kv": [],
+  "src/kv": ["src/formats/deno_kv", "src/state_machine"],
+  "src/storage": ["src/raft"],
+  "src/formats/etcd_snapshot": ["src/kv", "src/storage"],
+  "src/config": ["src/raft"],
+  "src/auth": ["src/formats/deno_kv", "src/config"],
+  "src/replica": ["src/config", "src/raft", "src/state_machine", "src/storage"],
+  "src/observability": ["src/raft", "src/state_machine", "src/kv", "src/storage", "src/replica"],
+  "src/runtime": [
+    "src/state_machine",
+    "src/storage",
+    "src/config",
+    "src/auth",
+    "src/replica",
+    "src/observability",
+  ],
+  "src/runtime/deno": [
+    "src/raft",
+    "src/storage",
+    "src/config",
+    "src/auth",
+    "src/replica",
+    "src/observability",
+    "src/runtime",
+    "src/net",
+  ],
+  "src/net": ["src/raft", "src/config", "src/auth", "src/replica", "src/observability", "src/runtime"],
+  "src/api/packraft": [
+    "src/raft",
+    "src/state_machine",
+    "src/auth",
+    "src/replica",
+    "src/observability",
+    "src/runtime",
+    "src/net",
+  ],
   "src/node": [
-    "packraft",
     "src/raft",
     "src/state_machine",
     "src/kv",
     "src/storage",
-    "src/replica",
-    "src/observability",
     "src/config",
     "src/auth",
-  ],
-  "src/platform": [
-    "packraft",
-    "src/auth",
-    "src/config",
-    "src/raft",
-    "src/storage",
     "src/replica",
     "src/observability",
-    "src/node",
-    "src/version.ts",
+    "src/runtime",
+    "src/net",
+    "src/api/packraft",
   ],
-  "src/client": ["packraft", "src/formats/deno_kv", "src/runtime/deno/workarounds/node_sockets.ts"],
-  "src/testing": ["packraft", "src/client"],
-  "src/observability/diagnostics": ["packraft", "src/client", "src/raft/role_reasons.ts"],
-  "src/api/web": [],
-  "src/formats": ["packraft", "src/formats/deno_kv", "src/client", "src/observability/diagnostics"],
+  "src/client": ["src/formats/deno_kv", "src/runtime/deno/workarounds/node_sockets.ts"],
+  "src/testing": ["src/client"],
+  "src/testing/conformance": ["src/state_machine"],
+  "src/observability/diagnostics": ["src/client", "src/raft/role_reasons.ts"],
+  "src/formats": ["src/formats/deno_kv", "src/client", "src/observability/diagnostics"],
+  "src/net/http": ["src/auth", "src/observability", "src/runtime", "src/net", "src/client"],
   "src/service": [
-    "packraft",
-    "src/auth",
-    "src/client",
     "src/state_machine",
     "src/kv",
-    "src/replica",
-    "src/node",
-  ],
-  "src/api/http": [
-    "src/formats/etcd_snapshot",
-    "src/service",
-    "src/formats",
-    "packraft",
-    "src/api/web",
-    "src/formats/deno_kv",
     "src/auth",
+    "src/replica",
+    "src/runtime",
+    "src/api/packraft",
+    "src/client",
+  ],
+  "src/api/web": [],
+  "src/api": [
+    "src/formats/deno_kv",
+    "src/formats/etcd_snapshot",
     "src/config",
+    "src/auth",
+    "src/observability",
+    "src/runtime",
+    "src/runtime/deno",
+    "src/net",
     "src/client",
     "src/observability/diagnostics",
-    "src/observability",
-    "src/platform",
-    "src/node",
+    "src/formats",
+    "src/net/http",
+    "src/service",
+    "src/api/web",
   ],
   "src/node/deno": [
-    "packraft",
-    "src/auth",
-    "src/config",
     "src/raft",
     "src/storage",
+    "src/config",
+    "src/auth",
     "src/replica",
+    "src/observability",
+    "src/runtime",
+    "src/runtime/deno",
+    "src/net",
+    "src/node",
     "src/client",
     "src/observability/diagnostics",
-    "src/observability",
-    "src/node",
-    "src/platform",
-    "src/api/http",
-    "src/version.ts",
-  ],
-  "sim": [
-    "src/auth",
+    "src/net/http",
     "src/service",
-    "packraft",
-    "src/client",
-    "src/raft",
-    "src/state_machine",
-    "src/kv",
-    "src/storage",
-    "src/replica",
-    "src/observability",
-    "src/config",
-    "src/node",
-    "src/platform",
-  ],
-  "sim/playground": [
-    "packraft",
-    "src/raft",
-    "src/kv",
-    "src/observability",
-    "src/platform",
-    "sim",
-    "src/api/web",
+    "src/api",
   ],
   "src/cli": [
-    "src/formats/etcd_snapshot",
-    "src/formats",
-    "packraft",
-    "sim/playground",
-    "src/api/web",
+    "src/state_machine",
     "src/formats/deno_kv",
+    "src/kv",
+    "src/storage",
+    "src/formats/etcd_snapshot",
+    "src/config",
+    "src/auth",
+    "src/replica",
+    "src/observability",
+    "src/runtime",
+    "src/runtime/deno",
+    "src/node",
+    "src/client",
+    "src/observability/diagnostics",
+    "src/formats",
+    "src/api/web",
+    "src/node/deno",
+  ],
+  "sim/platform": ["src/storage", "src/runtime", "src/net"],
+  "sim": [
+    "src/raft",
     "src/state_machine",
     "src/kv",
     "src/storage",
-    "src/replica",
-    "src/observability",
     "src/config",
     "src/auth",
-    "src/client",
-    "src/observability/diagnostics",
+    "src/replica",
+    "src/observability",
+    "src/runtime",
+    "src/net",
+    "src/api/packraft",
     "src/node",
-    "src/api/http",
-    "src/node/deno",
-    "src/platform",
-    "sim",
-    "src/version.ts",
+    "src/client",
+    "src/service",
+    "sim/platform",
   ],
+  "sim/playground": ["src/raft", "src/kv", "src/observability", "src/api/web", "sim/platform", "sim"],
+  "sim/cli": ["src/cli", "sim"],
 };
+const LAYERS = Object.keys(ALLOWED_IMPORTS);
+/** The folders that have layers. */
+const CODE = ["packraft", "src", "sim"];
+const EVERYTHING = [...CODE, "tests", "tools", "bench"];
 
-/** Code patterns banned per folder. Comments are not searched. */
+/** The synchronous, deterministic code that a node runs on any platform. */
+const CORE = [
+  "packraft",
+  "src/raft",
+  "src/state_machine",
+  "src/kv",
+  "src/storage",
+  "src/auth",
+  "src/replica",
+  "src/observability",
+  "src/runtime",
+  "src/net",
+  "src/api/packraft",
+  "src/node",
+  "src/testing/conformance",
+];
+
+/** Code patterns banned per layer. Comments are not searched. */
 const BANS: readonly {
-  readonly folders: readonly string[];
+  readonly layers: readonly string[];
   readonly pattern: RegExp;
   readonly reason: string;
 }[] = [
   {
-    folders: [
-      "src/raft",
-      "src/state_machine",
-      "src/kv",
-      "src/replica",
-      "src/observability",
-      "src/auth",
-      "src/node",
-      "src/service",
-      "sim",
-      "packraft",
-      "src/storage",
-    ],
+    layers: [...CORE, "src/service", "sim"],
     pattern:
       /\b(Date\b|performance\b|Math\.random|getRandomValues|randomUUID|set(Timeout|Interval)|queueMicrotask)/,
     reason: "clocks, timers and randomness must be injected",
   },
+  { layers: CORE, pattern: /\b(await|async)\b/, reason: "the core is synchronous" },
   {
-    folders: [
-      "src/raft",
-      "src/state_machine",
-      "src/kv",
-      "src/replica",
-      "src/observability",
-      "src/auth",
-      "src/node",
-      "packraft",
-      "src/storage",
-    ],
-    pattern: /\b(await|async)\b/,
-    reason: "the core is synchronous",
-  },
-  {
-    folders: [
-      "src/raft",
-      "src/state_machine",
-      "src/kv",
-      "src/replica",
-      "src/observability",
-      "src/auth",
-      "src/node",
-      "packraft",
-      "src/storage",
-      "src/service",
-    ],
+    layers: [...CORE, "src/service"],
     pattern: /\bDeno\b|"node:/,
     reason: "the core must run in any JavaScript runtime",
   },
   {
-    folders: ["src/raft"],
+    layers: ["src/raft"],
     pattern: /\b(host|port|peerPort|clientPort|endpoints)\b/,
     reason: "addresses are opaque to Raft; see src/config/addresses",
   },
   {
-    folders: ["src/cli", "src/config", "sim"],
+    layers: ["src/cli", "src/config", "sim", "sim/cli"],
     pattern: /Deno\.(connect|listen)\b/,
     reason: "only the platform and the client open sockets",
   },
   {
-    folders: ["src"],
+    layers: LAYERS,
     // A leading backtick marks sample code shown to users.
     pattern: /(?<!`)\bconsole\./,
     reason: "write output through the logger or the CLI's io",
   },
   {
-    folders: ["src", "packraft", "tests", "tools", "bench"],
+    layers: [...LAYERS, "tests", "tools", "bench"],
     pattern: /@ts-(ignore|expect-error|nocheck)|\bas any\b/,
     reason: "do not suppress type errors",
   },
   {
-    folders: ["src", "packraft", "tests", "tools", "bench"],
+    layers: [...LAYERS, "tests", "tools", "bench"],
     pattern: /\b(TODO|FIXME|XXX)\b/,
     reason: "file an issue instead",
   },
   {
-    folders: ["src", "tests", "tools", "bench"],
+    layers: [...LAYERS, "tests", "tools", "bench"],
     pattern: /(import\.meta\.url|\bROOT)\)\.pathname\b/,
     reason: "pathname is percent-encoded; use fileURLToPath",
   },
-  { folders: ["tests"], pattern: /\.only\(/, reason: "it disables the other tests" },
+  { layers: ["tests"], pattern: /\.only\(/, reason: "it disables the other tests" },
 ];
 
 /** Exceptions to `BANS`. */
@@ -248,9 +250,9 @@ const RAFT_TYPE_ONLY = /^import type |^export type |^export \* from "\.\//;
 
 tidyTest("imports point downwards only", () => {
   const violations: string[] = [];
-  for (const file of sourceFiles(["packraft", "src"])) {
+  for (const file of sourceFiles(CODE)) {
     const folder = layerOf(file.path);
-    const allowed = [folder, ...(ALLOWED_IMPORTS[folder] ?? [])];
+    const allowed = [folder, "packraft", "src/version.ts", ...(ALLOWED_IMPORTS[folder] ?? [])];
     for (const target of findRelativeImports(file)) {
       if (!allowed.includes(layerOf(target)) && !allowed.includes(target)) {
         violations.push(`${file.path} imports ${target}`);
@@ -268,12 +270,12 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
   { from: "src/testing/", to: ["src/client/public.ts"] },
   // Imported as text, to be displayed.
   { from: "sim/playground/rule_source.ts", to: ["src/raft/rules.ts", "sim/mutants/"] },
-  // A node without an HTTP port does not load the HTTP server.
-  { from: "src/node/deno/", to: ["src/node/deno/local_clients.ts"] },
   // Mutants patch internals.
-  { from: "sim/mutants/", to: ["src/"] },
+  { from: "sim/mutants/", to: ["src/", "sim/"] },
+  // The simulator's command line shares the CLI's parser and terminal.
+  { from: "sim/cli/", to: ["src/cli/", "sim/"] },
   // Low-level byte helpers that packraft/mod.ts omits.
-  { from: "src/", to: ["packraft/bytes/byte_order.ts", "packraft/bytes/byte_reader.ts"] },
+  { from: "", to: ["packraft/bytes/byte_order.ts", "packraft/bytes/byte_reader.ts"] },
   // These load node:crypto and node:tls when imported, which only TLS users should pay for.
   { from: "src/", to: ["src/runtime/deno/tls/credentials.ts", "src/runtime/deno/tls/tls_transport.ts"] },
   // Client commands use diagnostics and should not load Raft for it.
@@ -284,7 +286,11 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
   // The CLI loads commands lazily. Going through mod.ts for these would load most of the server at startup.
   {
     from: "src/formats/",
-    to: ["packraft/drafty_error.ts", "src/observability/diagnostics/explain/json.ts", "src/formats/deno_kv/excerpts.ts"],
+    to: [
+      "packraft/drafty_error.ts",
+      "src/observability/diagnostics/explain/json.ts",
+      "src/formats/deno_kv/excerpts.ts",
+    ],
   },
   {
     from: "src/cli/",
@@ -305,8 +311,8 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
   },
 ];
 
-tidyTest("top-level folders import each other only through mod.ts", () => {
-  const violations = sourceFiles(["src"]).flatMap((file) => {
+tidyTest("layers import each other only through mod.ts", () => {
+  const violations = sourceFiles(["src", "sim"]).flatMap((file) => {
     const exempt = DIRECT_IMPORTS.filter(({ from }) => file.path.startsWith(from)).flatMap(({ to }) => to);
     return findRelativeImports(file)
       .filter((target) => layerOf(target) !== layerOf(file.path) && target !== "src/version.ts")
@@ -316,9 +322,9 @@ tidyTest("top-level folders import each other only through mod.ts", () => {
   assertEquals(violations, []);
 });
 
-tidyTest("the HTTP APIs are imported only by the server that assembles them", () => {
-  const apiOf = (path: string) => /^src\/http\/(api|etcd|kv_connect)\//.exec(path)?.[1];
-  const violations = sourceFiles(["src/api/http"]).filter(({ path }) => path !== "src/node/deno/http_server.ts").flatMap((
+tidyTest("the HTTP APIs do not import each other", () => {
+  const apiOf = (path: string) => /^src\/api\/(json|etcd|kv_connect)\//.exec(path)?.[1];
+  const violations = sourceFiles(["src/api"]).filter(({ path }) => path !== "src/api/mod.ts").flatMap((
     file,
   ) =>
     findRelativeImports(file).filter((target) => apiOf(target) && apiOf(target) !== apiOf(file.path))
@@ -327,10 +333,28 @@ tidyTest("the HTTP APIs are imported only by the server that assembles them", ()
   assertEquals(violations, []);
 });
 
-tidyTest("every folder of src is listed in ALLOWED_IMPORTS", () => {
-  const folders = [...Deno.readDirSync(new URL("src", ROOT))].filter((entry) => entry.isDirectory)
-    .map((entry) => `src/${entry.name}`);
-  assertEquals(folders.filter((folder) => ALLOWED_IMPORTS[folder] === undefined), []);
+tidyTest("src has at most 18 folders, each a layer with a mod.ts and a folder of tests", () => {
+  const list = (path: string) =>
+    [...Deno.readDirSync(new URL(path, ROOT))].filter(({ isDirectory }) => isDirectory).map(({ name }) =>
+      name
+    );
+  const folders = list("src");
+  const paths = sourceFiles(["src"]).map(({ path }) => path);
+  assertLessOrEqual(folders.length, 18);
+  assertEquals(folders.filter((name) => !LAYERS.includes(`src/${name}`)), []);
+  assertEquals(folders.filter((name) => !paths.includes(`src/${name}/mod.ts`)), []);
+  assertEquals(folders.filter((name) => !list("tests").includes(name)), []);
+});
+
+tidyTest("folders of tests share helpers only through tests/support", () => {
+  const folderOf = (path: string) => /^tests\/(\w+)\//.exec(path)?.[1];
+  const violations = sourceFiles(["tests"]).flatMap((file) =>
+    findRelativeImports(file)
+      .filter((target) => ![undefined, "support", "fixtures", folderOf(file.path)].includes(folderOf(target)))
+      .map((target) => `${file.path} imports ${target}`)
+  );
+  // The quick suite checks that the source mutants still apply.
+  assertEquals(violations, ["tests/tidy/source_mutants_test.ts imports tests/stress/mutants/main.ts"]);
 });
 
 tidyTest("src/raft imports only types from packraft", () => {
@@ -345,7 +369,7 @@ tidyTest("src/raft imports only types from packraft", () => {
 tidyTest(
   "node: modules are imported lazily, so the bundle does not load them for every command",
   () => {
-    const violations = sourceFiles(["packraft", "src"]).flatMap(({ path, text }) =>
+    const violations = sourceFiles(CODE).flatMap(({ path, text }) =>
       findImportStatements(text)
         .filter((statement) => statement.includes('from "node:') && !statement.startsWith("import type "))
         .map((statement) => `${path}: ${statement}`)
@@ -356,8 +380,9 @@ tidyTest(
 
 tidyTest("no code matches a banned pattern", () => {
   const violations: string[] = [];
-  for (const { folders, pattern, reason } of BANS) {
-    for (const file of sourceFiles(folders)) {
+  const files = sourceFiles(EVERYTHING);
+  for (const { layers, pattern, reason } of BANS) {
+    for (const file of files.filter(({ path }) => layers.includes(layerOf(path)))) {
       const allowed = EXCEPTIONS.find(({ path }) => path === file.path)?.pattern;
       for (const [i, line] of withoutComments(file.text).split("\n").entries()) {
         if (pattern.test(line) && !allowed?.test(line)) {
@@ -373,7 +398,7 @@ tidyTest("no code matches a banned pattern", () => {
 const COMMANDS =
   /\bdrafty (client|console|log|check|recover|adopt|explain|db|help|-)|\bclient (move|register|data|get)\b/;
 const OPTIONS = /--(?!allow-)[a-z]{3}/;
-const CLI_LAYERS = ["src/cli", "sim"];
+const CLI_LAYERS = ["src/cli", "sim", "sim/cli"];
 /**
  * The default configuration file is written for CLI users, test clusters pass options to Deno, and the etcd
  * gateway names the commands that replace unsupported methods.
@@ -385,9 +410,8 @@ const CLI_FACING_FILES = [
 ];
 
 tidyTest("layers below the CLI do not mention its commands or options", () => {
-  const below = Object.keys(ALLOWED_IMPORTS).filter((layer) => !CLI_LAYERS.includes(layer));
-  const violations = sourceFiles(below.filter((layer) => !layer.endsWith(".ts"))).flatMap((file) =>
-    CLI_FACING_FILES.includes(file.path)
+  const violations = sourceFiles(CODE).flatMap((file) =>
+    CLI_LAYERS.includes(layerOf(file.path)) || CLI_FACING_FILES.includes(file.path)
       ? []
       : withoutComments(file.text).split("\n").flatMap((line, i) =>
         COMMANDS.test(line) || findStrings(line).some((text) => OPTIONS.test(text))
@@ -401,7 +425,7 @@ tidyTest("layers below the CLI do not mention its commands or options", () => {
 tidyTest(
   "errors that cross layers extend DraftyError",
   () => {
-    const violations = sourceFiles(["packraft", "src"]).filter(({ path }) => layerOf(path) !== "sim")
+    const violations = sourceFiles(CODE).filter(({ path }) => layerOf(path) !== "sim")
       .flatMap((
         { path, text },
       ) =>
@@ -411,9 +435,9 @@ tidyTest(
       );
     assertEquals(violations.sort(), [
       "packraft/drafty_error.ts: DraftyError", // the base class
+      "src/api/etcd/errors.ts: GrpcError", // caught in its own layer, like those below
       "src/cli/terminal/io.ts: ClosedPipe", // exits a command silently
-      "src/client/transport/node_socket.ts: HandshakeError", // the rest are caught in their own layer
-      "src/api/etcd/errors.ts: GrpcError",
+      "src/client/transport/node_socket.ts: HandshakeError",
       "src/observability/console/commands.ts: ConsoleError",
       "src/raft/integrity/assertions.ts: InvariantError", // the node wraps it in an InternalError
       "src/storage/snapshot/snapshot_reader.ts: SnapshotDamage",
@@ -423,33 +447,31 @@ tidyTest(
 
 tidyTest("Deno internals are used only in the workarounds folder", () => {
   const internals = /\b_handle\b|_nativeTcpHandle|Deno(\.|, ")internal|tcp_wrap|ownerSymbol/;
-  const paths = sourceFiles(["packraft", "src"]).filter(({ text }) => internals.test(text)).map(({ path }) =>
-    path
-  );
+  const paths = sourceFiles(CODE).filter(({ text }) => internals.test(text)).map(({ path }) => path);
   assertEquals(paths.filter((path) => !path.startsWith("src/runtime/deno/workarounds/")), []);
 });
 
 tidyTest("file names are snake_case", () => {
-  const violations = sourceFiles(["packraft", "src", "tests", "tools", "bench"]).map((file) => file.path)
+  const violations = sourceFiles(EVERYTHING).map((file) => file.path)
     .filter((path) => !/^[a-z0-9_/]+\.(d\.)?ts$/.test(path));
   assertEquals(violations, []);
 });
 
 tidyTest("every product module starts with a doc comment", () => {
-  const violations = sourceFiles(["packraft", "src"]).filter((file) => !isGenerated(file))
+  const violations = sourceFiles(CODE).filter((file) => !isGenerated(file))
     .filter(({ text }) => !text.startsWith("/**")).map(({ path }) => path);
   assertEquals(violations, []);
 });
 
-tidyTest("no folder in src or packraft has more than 25 source files", () => {
-  const folders = Map.groupBy(sourceFiles(["packraft", "src"]), ({ path }) => path.replace(/\/[^/]*$/, ""));
+tidyTest("no folder in packraft, src or sim has more than 25 source files", () => {
+  const folders = Map.groupBy(sourceFiles(CODE), ({ path }) => path.replace(/\/[^/]*$/, ""));
   assertEquals([...folders].filter(([, files]) => files.length > 25).map(([folder]) => folder), []);
 });
 
 tidyTest(
   "every product module is reachable from an entry point",
   () => {
-    const files = new Map(sourceFiles(["packraft", "src"]).map((file) => [file.path, file]));
+    const files = new Map(sourceFiles(CODE).map((file) => [file.path, file]));
     const reached = new Set<string>();
     const visit = (file: SourceFile) => {
       for (const target of findRelativeImports(file)) {
@@ -505,8 +527,14 @@ tidyTest("dependencies are pinned to exact versions", () => {
 
 tidyTest("tests import fast-check through tests/support/fast_check.ts", () => {
   const direct = sourceFiles(["tests"]).filter(({ text }) => /from "fast-check";$/m.test(text));
-  assertEquals(direct.map(({ path }) => path), []);
+  assertEquals(direct.map(({ path }) => path), ["tests/support/fast_check.ts"]);
 });
+
+/** For example, `src/raft` for `src/raft/log/log.ts`, and `tests` for any test. */
+function layerOf(path: string): string {
+  const layers = LAYERS.filter((layer) => path === layer || path.startsWith(`${layer}/`));
+  return layers.sort((one, other) => other.length - one.length)[0] ?? path.split("/")[0]!;
+}
 
 function isGenerated({ path }: SourceFile): boolean {
   return path.endsWith("_pb.ts");

@@ -6,7 +6,7 @@
 import { formatServerAddress } from "../../client/mod.ts";
 import { explainNotReady, type NodeReport } from "../../observability/diagnostics/mod.ts";
 import { withHttpUrls } from "../http/members.ts";
-import { jsonResponse, textResponse } from "../../net/http/message.ts";
+import { jsonResponse, textResponse } from "../../net/http/mod.ts";
 import type { Route } from "../http/route.ts";
 import { etcdError, GrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";

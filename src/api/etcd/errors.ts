@@ -5,7 +5,7 @@
  * @module
  */
 import { ClientError } from "../../client/mod.ts";
-import { HttpError } from "../../net/http/http_error.ts";
+import { HttpError } from "../../net/http/mod.ts";
 
 /** Each status's number, and its HTTP status on the JSON gateway. */
 const STATUSES = {

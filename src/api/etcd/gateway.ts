@@ -8,13 +8,23 @@ import { NoLeaderError } from "../../client/mod.ts";
 import { Elections, EtcdService, EventCache, REQUEST_TIMEOUT_MS, ScanPermit } from "../../service/mod.ts";
 import type { DatabaseMetrics } from "../http/admin/metrics.ts";
 import type { HttpAudit } from "../http/audit.ts";
-import { ETCD_JSON_PATH, getCredentials, type HttpAuthenticator, mayBeForged } from "../http/authenticator.ts";
+import {
+  ETCD_JSON_PATH,
+  getCredentials,
+  type HttpAuthenticator,
+  mayBeForged,
+} from "../http/authenticator.ts";
 import type { Principal } from "../http/gateway/principals.ts";
 import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../http/gateway/resources.ts";
-import { HttpError } from "../../net/http/http_error.ts";
+import {
+  type ByteParts,
+  HttpError,
+  type HttpRequest,
+  type HttpResponse,
+  textResponse,
+} from "../../net/http/mod.ts";
 import { readBody } from "../http/limits/bodies.ts";
 import { getHttpScheme } from "../http/members.ts";
-import { type ByteParts, type HttpRequest, type HttpResponse, textResponse } from "../../net/http/message.ts";
 import type { Route } from "../http/route.ts";
 import type { Gateway } from "../http/router.ts";
 import { AUTH_METHODS } from "./auth.ts";

@@ -8,8 +8,7 @@ import { type DescMessage, fromBinary } from "@bufbuild/protobuf";
 import { WireType } from "@bufbuild/protobuf/wire";
 import { ByteWriter, MAX_COMMAND_BYTES } from "../../../packraft/mod.ts";
 import { countFields } from "../http/limits/protobuf.ts";
-import type { Fields } from "../../net/http/message.ts";
-import { readU32 } from "../../net/http/http2_frames.ts";
+import { type Fields, readU32 } from "../../net/http/mod.ts";
 import { GrpcError } from "./errors.ts";
 import {
   Deferred,

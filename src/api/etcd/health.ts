@@ -5,7 +5,7 @@
  * @module
  */
 import { readBody } from "../http/limits/bodies.ts";
-import type { HttpRequest, HttpResponse } from "../../net/http/message.ts";
+import type { HttpRequest, HttpResponse } from "../../net/http/mod.ts";
 import { GrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import { GRPC } from "./grpc.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { type DescField, type DescMessage, fromJson, ScalarType } from "@bufbuild/protobuf";
-import { REASON_PHRASES } from "../../net/http/http1.ts";
+import { REASON_PHRASES } from "../../net/http/mod.ts";
 import type { GrpcError } from "./errors.ts";
 import { file_etcd_etcd } from "./etcd_pb.ts";
 import {

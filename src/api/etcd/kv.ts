@@ -16,7 +16,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../../service/mod.ts";
-import type { HttpRequest } from "../../net/http/message.ts";
+import type { HttpRequest } from "../../net/http/mod.ts";
 import { etcdError, GrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import type { LocalMember } from "./local_member.ts";

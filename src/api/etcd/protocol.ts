@@ -5,7 +5,7 @@
  */
 import type { DescField, DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { ByteArena, ByteWriter } from "../../../packraft/mod.ts";
-import { ByteParts, type Fields, type HttpResponse } from "../../net/http/message.ts";
+import { ByteParts, type Fields, type HttpResponse } from "../../net/http/mod.ts";
 import { GrpcError } from "./errors.ts";
 
 /** Bounds the time that a request takes to decode. */

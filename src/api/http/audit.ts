@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { AuditLog } from "../../node/mod.ts";
+import type { AuditLog } from "../../net/mod.ts";
 import { type AuthRequest, getCredentials, type HttpAuthenticator } from "./authenticator.ts";
 
 /** An `action` must not be taken from the URL, which may contain a key or a misplaced token. */

@@ -11,8 +11,8 @@ import {
   type Identity,
   parseBearerToken,
 } from "../../auth/mod.ts";
-import { isLoopback } from "../../node/mod.ts";
-import type { ConnectionHandle, HttpRequest } from "../../net/http/message.ts";
+import { isLoopback } from "../../runtime/mod.ts";
+import type { ConnectionHandle, HttpRequest } from "../../net/http/mod.ts";
 
 /** Requests with these headers count as remote, even if the proxy runs locally. */
 const PROXY_HEADERS = ["forwarded", "x-forwarded-for"];

@@ -6,7 +6,7 @@
  */
 import { forbidden, hasRole } from "../../auth/mod.ts";
 import type { HttpAuthenticator } from "./authenticator.ts";
-import { type HttpRequest, type HttpResponse, textResponse } from "../../net/http/message.ts";
+import { type HttpRequest, type HttpResponse, textResponse } from "../../net/http/mod.ts";
 import type { RequiredRole } from "./route.ts";
 
 export interface Guard {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { HttpHandler } from "../../net/http/message.ts";
+import type { HttpHandler } from "../../net/http/mod.ts";
 
 /** The minimum role for a route. "none" allows unauthenticated access. */
 export type RequiredRole = "none" | "read" | "write" | "admin";

@@ -5,9 +5,13 @@
  */
 import type { HttpAudit } from "./audit.ts";
 import type { Guard } from "./guard.ts";
-import type { HttpError } from "../../net/http/http_error.ts";
-import type { HttpService } from "../../net/http/listener.ts";
-import { type HttpRequest, type HttpResponse, textResponse } from "../../net/http/message.ts";
+import {
+  type HttpError,
+  type HttpRequest,
+  type HttpResponse,
+  type HttpService,
+  textResponse,
+} from "../../net/http/mod.ts";
 import type { Route } from "./route.ts";
 
 /** A gateway, which does its own routing. */

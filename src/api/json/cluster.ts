@@ -8,11 +8,15 @@ import { ANONYMOUS } from "../../auth/mod.ts";
 import { RpcClient } from "../../client/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import { type ClusterAdviser, type Target, toJsonValue } from "../../observability/diagnostics/mod.ts";
-import { ActivityBuffer, ClusterWatcher, type Overview } from "../../observability/diagnostics/overview/mod.ts";
+import {
+  ActivityBuffer,
+  ClusterWatcher,
+  type Overview,
+} from "../../observability/diagnostics/overview/mod.ts";
 import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
 import type { Clock } from "../http/gateway/clock.ts";
 import type { Principal } from "../http/gateway/principals.ts";
-import { HttpError } from "../../net/http/http_error.ts";
+import { HttpError } from "../../net/http/mod.ts";
 import { withHttpUrls } from "../http/members.ts";
 import { jsonContent, jsonReply, type Operation, type Reply } from "./operation.ts";
 import { type ApiRequest, requireInteger } from "./request.ts";

@@ -6,7 +6,7 @@
 import { ClientError } from "../../client/mod.ts";
 import { redactTokens } from "../../config/mod.ts";
 import { UsageError } from "../../formats/mod.ts";
-import { HttpError, toHttpError } from "../../net/http/http_error.ts";
+import { HttpError, toHttpError } from "../../net/http/mod.ts";
 import { jsonReply, type Reply } from "./operation.ts";
 
 /** KV Connect reports these as 409, because its clients retry every 5xx response. */

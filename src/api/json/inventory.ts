@@ -6,7 +6,7 @@
 import { LOCK_DATABASE, QUEUE_DATABASE, type StoredEntry } from "../../../packraft/mod.ts";
 import { HistoryClient, selectorBounds, toRejectedError } from "../../client/mod.ts";
 import { leaseToJson, locksToJson, readEtcdLocks } from "../../formats/mod.ts";
-import { HttpError } from "../../net/http/http_error.ts";
+import { HttpError } from "../../net/http/mod.ts";
 import { PAGE_BYTES } from "./list.ts";
 import { jsonContent, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import type { ApiRequest } from "./request.ts";

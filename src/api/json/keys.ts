@@ -46,7 +46,7 @@ import {
   requirePrefix,
   UsageError,
 } from "../../formats/mod.ts";
-import { HttpError } from "../../net/http/http_error.ts";
+import { HttpError } from "../../net/http/mod.ts";
 import { errorReply } from "./errors.ts";
 import { HISTORY_STATUSES, readRange, streamHistory } from "./history.ts";
 import { PAGE_BYTES } from "./list.ts";

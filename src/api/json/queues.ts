@@ -38,7 +38,7 @@ import {
   valueFromJson,
 } from "../../formats/mod.ts";
 import { claimMessage } from "../../service/mod.ts";
-import { HttpError } from "../../net/http/http_error.ts";
+import { HttpError } from "../../net/http/mod.ts";
 import { PAGE_BYTES } from "./list.ts";
 import { jsonContent, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import { type ApiRequest, requireInteger } from "./request.ts";

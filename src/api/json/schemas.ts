@@ -6,7 +6,7 @@
 import { MAX_CHECKS, MAX_MUTATIONS } from "../../../packraft/mod.ts";
 import { ROLES } from "../../auth/mod.ts";
 import { QUEUE_STATES } from "../../formats/deno_kv/mod.ts";
-import { ERROR_CODES } from "../../net/http/http_error.ts";
+import { ERROR_CODES } from "../../net/http/mod.ts";
 
 export type Schema = Readonly<Record<string, unknown>>;
 type Fields = Readonly<Record<string, Schema>>;

@@ -5,9 +5,8 @@
  */
 import type { DatabaseMetrics } from "../http/admin/metrics.ts";
 import type { HttpAudit } from "../http/audit.ts";
-import type { HttpRequest, HttpResponse } from "../../net/http/message.ts";
+import { HttpError, type HttpRequest, type HttpResponse } from "../../net/http/mod.ts";
 import type { GatewayResources } from "../http/gateway/resources.ts";
-import { HttpError } from "../../net/http/http_error.ts";
 import { Converters } from "../http/limits/slicing.ts";
 import type { Gateway } from "../http/router.ts";
 import {
@@ -23,8 +22,9 @@ import { LIST_OPERATION } from "./list.ts";
 import { createOpenApiDocument, formatIndex, OPENAPI_PATH } from "./openapi.ts";
 import { jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import { createQueueOperations } from "./queues.ts";
-import { ApiRequest } from "./request.ts";
-import { checkRequest, findOperation } from "./routing.ts";
+import { ApiRequest, type RequestParts } from "./request.ts";
+import { forbidden, hasRole, type Identity } from "../../auth/mod.ts";
+import { mayBeForged } from "../http/authenticator.ts";
 import { WATCH_OPERATIONS } from "./watch.ts";
 
 /** Any writer can store HTML or a script, and the dashboard keeps its token on this origin. */
@@ -172,4 +172,49 @@ export class JsonApi implements Gateway {
 
 function toResponse(response: HttpResponse): HttpResponse {
   return { ...response, headers: { ...HEADERS, ...response.headers } };
+}
+
+type Header = RequestParts["header"];
+
+/** A write that ignored one of these would be less safe than its sender assumes. */
+const SAFETY_HEADERS = ["If-Match", "If-None-Match", "Idempotency-Key"] as const;
+
+function findOperation(operations: readonly Operation[], method: string, path: string) {
+  const candidates = operations.flatMap((operation) => {
+    const at = operation.path.indexOf("{");
+    if (at < 0) return path === operation.path ? [{ operation, pathParameter: "" }] : [];
+    const suffix = operation.path.slice(operation.path.indexOf("}") + 1);
+    const matches = path.startsWith(operation.path.slice(0, at)) && path.endsWith(suffix);
+    return matches ? [{ operation, pathParameter: path.slice(at, path.length - suffix.length) }] : [];
+  });
+  if (candidates.length === 0) {
+    throw new HttpError("noSuchPath", "unknown path; GET /v1/ lists this node's operations");
+  }
+  const found = candidates.find(({ operation }) => operation.method === method);
+  if (found !== undefined) return found;
+  const allow = candidates.map(({ operation }) => operation.method).join(", ");
+  throw new HttpError("badMethod", `method ${method} is not allowed; this path accepts ${allow}`, { allow });
+}
+
+/** The service checks the scopes. */
+function checkRequest(
+  { method, role, parameters }: Operation,
+  identity: Identity,
+  header: Header,
+): void {
+  if (mayBeForged(header)) {
+    throw new HttpError(
+      "forbidden",
+      'possible cross-site request; add a bearer token or the header "X-Requested-With: drafty"',
+    );
+  }
+  if (!hasRole(identity, role)) {
+    throw new HttpError("forbidden", forbidden(identity, { kind: "role", needed: role }).message);
+  }
+  const unsupported = SAFETY_HEADERS.find((name) =>
+    header(name.toLowerCase()) !== undefined && !parameters?.includes(name)
+  );
+  if (method !== "GET" && unsupported !== undefined) {
+    throw new HttpError("badRequest", `this operation does not support the header ${unsupported}`);
+  }
 }

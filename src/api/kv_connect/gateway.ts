@@ -13,10 +13,17 @@ import type { HttpAudit } from "../http/audit.ts";
 import type { Principal } from "../http/gateway/principals.ts";
 import { GatewayResources, type ResourceOptions } from "../http/gateway/resources.ts";
 import type { ChargeBytes } from "../http/limits/bodies.ts";
-import { type HttpRequest, type HttpResponse, jsonResponse, textResponse } from "../../net/http/message.ts";
+import {
+  badRequest,
+  HttpError,
+  type HttpRequest,
+  type HttpResponse,
+  jsonResponse,
+  textResponse,
+  toHttpError,
+} from "../../net/http/mod.ts";
 import type { DatabaseMetrics } from "../http/admin/metrics.ts";
 import type { Gateway } from "../http/router.ts";
-import { badRequest, HttpError, toHttpError } from "../../net/http/http_error.ts";
 import type { Failover } from "./failover.ts";
 import { createMetadata } from "./metadata.ts";
 import { handleRead } from "./reads.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
-import { badRequest } from "../../net/http/http_error.ts";
+import { badRequest } from "../../net/http/mod.ts";
 import {
   type Check,
   type Enqueue,

@@ -26,7 +26,7 @@ import {
   MAX_UNDELIVERED_KEYS,
   type StoredEntry,
 } from "../../../packraft/mod.ts";
-import { badRequest } from "../../net/http/http_error.ts";
+import { badRequest, type ConnectionHandle } from "../../net/http/mod.ts";
 import {
   AtomicWriteOutputSchema,
   AtomicWriteStatus,
@@ -45,7 +45,6 @@ import { MAX_WATCHED_KEYS, type ReadMessage, type WatchMessage, type WriteMessag
 import { WIRE_ENCODINGS } from "./values.ts";
 import { countFields } from "../http/limits/protobuf.ts";
 import { runInBudget } from "../http/limits/slicing.ts";
-import type { ConnectionHandle } from "../../net/http/message.ts";
 
 /** Size of a watch frame's little-endian length prefix. */
 export const FRAME_LENGTH_BYTES = 4;

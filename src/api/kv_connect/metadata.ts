@@ -4,7 +4,7 @@
  * @module
  */
 import type { Clock } from "../http/gateway/clock.ts";
-import { badRequest } from "../../net/http/http_error.ts";
+import { badRequest } from "../../net/http/mod.ts";
 import type { Assignment } from "./failover.ts";
 
 /** Supported protocol versions, preferred first. Version 1 lacks relative URLs, and no client needs it. */

@@ -10,7 +10,7 @@ import type { StoreService } from "../../service/mod.ts";
 import type { ReadRange } from "./datapath_pb.ts";
 import { checkRead } from "./limits.ts";
 import { decodeRead, encodeReadOutput, encodeReadOutputInSlices, ENTRIES_PER_SLICE } from "./messages.ts";
-import type { ConnectionHandle } from "../../net/http/message.ts";
+import type { ConnectionHandle } from "../../net/http/mod.ts";
 
 /** Used as both bounds to form an empty range. */
 const EMPTY_RANGE_BOUND = new Uint8Array([0]);

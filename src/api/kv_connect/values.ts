@@ -4,7 +4,7 @@
  * @module
  */
 import type { Encoding } from "../../../packraft/mod.ts";
-import { badRequest } from "../../net/http/http_error.ts";
+import { badRequest } from "../../net/http/mod.ts";
 import { ValueEncoding } from "./datapath_pb.ts";
 
 const U64_BYTES = 8;

@@ -12,7 +12,7 @@ import {
 import { createEnqueue, RequestError, versionToCheck } from "../../client/mod.ts";
 import type { StoreService } from "../../service/mod.ts";
 import type { ChargeBytes } from "../http/limits/bodies.ts";
-import { badRequest, type HttpError } from "../../net/http/http_error.ts";
+import { badRequest, type HttpError } from "../../net/http/mod.ts";
 import { type Check, type Enqueue, type Mutation, MutationType, ValueEncoding } from "./datapath_pb.ts";
 import { checkWrite, type WriteMessage } from "./limits.ts";
 import { decodeWrite, encodeCheckFailure, encodeWriteSuccess } from "./messages.ts";

@@ -17,8 +17,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { type AccessPolicy, getRequiredRole } from "../../auth/mod.ts";
 import { findConsoleCommand } from "../../observability/console/mod.ts";
-import type { AuditLog, AuditRecord } from "../../net/audit_log.ts";
-import { describePeerCertificate } from "../../net/certificate_policy.ts";
+import { type AuditLog, type AuditRecord, describePeerCertificate } from "../../net/mod.ts";
 import type { ClientConnection } from "./client_connection.ts";
 
 /** Receives the response to an audited request. */

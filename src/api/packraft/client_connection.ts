@@ -9,17 +9,21 @@
  */
 import { appendPacket, type ByteWriter, type ClientResponse } from "../../../packraft/mod.ts";
 import { ANONYMOUS, type Credentials, type Identity, IN_PROCESS } from "../../auth/mod.ts";
-import { free, type ResponseBuffers } from "../../net/response_buffers.ts";
-import type { Holder, Pool, Share } from "../../runtime/memory/pool.ts";
+import { free, type ResponseBuffers, TrackedConnection } from "../../net/mod.ts";
+import type {
+  ByteStream,
+  Holder,
+  LoopBudget,
+  Pool,
+  Share,
+  StallDetector,
+  Timers,
+} from "../../runtime/mod.ts";
 import type { Principal } from "../../state_machine/mod.ts";
 import type { Cluster, WatchStream } from "../../replica/mod.ts";
 import type { Relay } from "./relay.ts";
 import type { SlowReaders } from "./slow_readers.ts";
-import type { ByteStream, Timers } from "../../runtime/platform.ts";
 import { Subscriptions } from "./subscriptions.ts";
-import { TrackedConnection } from "../../net/tracked_connection.ts";
-import type { LoopBudget } from "../../runtime/loop/loop_budget.ts";
-import type { StallDetector } from "../../runtime/loop/stall_detector.ts";
 
 /** Reading pauses once this many response bytes are buffered. */
 const MAX_BUFFERED_BYTES = 1024 * 1024;

@@ -21,8 +21,33 @@ import {
 } from "../../state_machine/mod.ts";
 import { LabeledCounter, type PoolReport, type RequestTiming } from "../../observability/metrics/mod.ts";
 import type { Cluster, WatchStream } from "../../replica/mod.ts";
-import { ResponseBuffers } from "../../net/response_buffers.ts";
-import { type Holder, Pool, type Share } from "../../runtime/memory/pool.ts";
+import {
+  type ConnectionCounts,
+  ConnectionTable,
+  EXEMPT_BYTES_PER_ITERATION,
+  formatProtocolError,
+  getClientCertificateName,
+  isAuthenticatedPeer,
+  READ_BYTES_PER_ITERATION,
+  ReadResources,
+  ResponseBuffers,
+  type TrustConfig,
+} from "../../net/mod.ts";
+import {
+  type ByteStream,
+  type Capacity,
+  formatLuid,
+  GatedBudget,
+  type Holder,
+  LoopBudget,
+  type LuidSource,
+  type MemoryPools,
+  type NodeLimits,
+  Pool,
+  type Port,
+  type Share,
+  type Timers,
+} from "../../runtime/mod.ts";
 import type { AuditResponse, ClientAudit } from "./client_audit.ts";
 import { ClientConnection, MEMORY_PER_BYTE, type WriteResources } from "./client_connection.ts";
 import {
@@ -35,27 +60,11 @@ import {
   rejectUntilUidKnown,
   tooManyConnections,
 } from "./client_rejections.ts";
-import { type ConnectionCounts, ConnectionTable } from "../../net/connection_table.ts";
 import { Relay, type RelayOptions } from "./relay.ts";
 import { RequestReader } from "./request_reader.ts";
-import type { ThrottledLog } from "../../observability/log/throttled_log.ts";
+import type { ThrottledLog } from "../../observability/mod.ts";
 import { KeepAlives } from "./keep_alives.ts";
 import { SlowReaders, type SlowReadersOptions } from "./slow_readers.ts";
-import { formatLuid, type LuidSource } from "../../runtime/luids.ts";
-import type { Capacity, MemoryPools, NodeLimits } from "../../runtime/memory/memory_pools.ts";
-import {
-  EXEMPT_BYTES_PER_ITERATION,
-  READ_BYTES_PER_ITERATION,
-  ReadResources,
-} from "../../net/packet_receiver.ts";
-import type { ByteStream, Port, Timers } from "../../runtime/platform.ts";
-import {
-  getClientCertificateName,
-  isAuthenticatedPeer,
-  type TrustConfig,
-} from "../../net/certificate_policy.ts";
-import { GatedBudget, LoopBudget } from "../../runtime/loop/loop_budget.ts";
-import { formatProtocolError } from "../../net/wrong_port.ts";
 
 /** The pause after each budget leaves a leader time to replicate. */
 const STREAMING_BYTES_PER_ITERATION = 1024 * 1024;

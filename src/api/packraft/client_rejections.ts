@@ -6,8 +6,8 @@
 import type { ClientRequest, ClientResponse, ErrorResponse, PackraftError } from "../../../packraft/mod.ts";
 import type { AccessRejection } from "../../auth/mod.ts";
 import { type Cluster, formatClusterName, isSameCluster } from "../../replica/mod.ts";
-import type { ByteStream } from "../../runtime/platform.ts";
-import { checkEncryption, describePeerCertificate, type TrustConfig } from "../../net/certificate_policy.ts";
+import type { ByteStream } from "../../runtime/mod.ts";
+import { checkEncryption, describePeerCertificate, type TrustConfig } from "../../net/mod.ts";
 
 /** Returns a rejection if the client expects a different cluster name or UID. */
 export function checkExpectedCluster(expected: Cluster, own: Cluster): ClientResponse | undefined {

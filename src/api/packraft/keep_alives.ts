@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Timers } from "../../runtime/platform.ts";
+import type { Timers } from "../../runtime/mod.ts";
 import type { ClientConnection } from "./client_connection.ts";
 
 /** A client tolerates a second of silence, which must also cover a 300 ms round trip and a 500 ms pause. */

@@ -10,7 +10,7 @@ import type { MessageLogger } from "../../observability/console/mod.ts";
 import type { RaftView } from "../../raft/mod.ts";
 import type { Replica, WatchStream } from "../../replica/mod.ts";
 import type { ReplicatedState } from "../../state_machine/mod.ts";
-import type { EventLoop } from "../../runtime/loop/event_loop.ts";
+import type { EventLoop } from "../../runtime/mod.ts";
 import { toPrincipal } from "./client_connection.ts";
 import {
   type ClientListener,

@@ -8,10 +8,8 @@
  */
 import { type ClientRequestOf, encodePacket } from "../../../packraft/mod.ts";
 import type { MemberAddress } from "../../raft/mod.ts";
-import type { LoopBudget } from "../../runtime/loop/loop_budget.ts";
-import { checkPeerIdentity, type TrustConfig } from "../../net/certificate_policy.ts";
-import type { TrackedConnection } from "../../net/tracked_connection.ts";
-import type { ByteStream, Platform } from "../../runtime/platform.ts";
+import type { ByteStream, LoopBudget, Platform } from "../../runtime/mod.ts";
+import { checkPeerIdentity, type TrackedConnection, type TrustConfig } from "../../net/mod.ts";
 import { cannotForward } from "./client_rejections.ts";
 
 /** Per direction. A side is not read again until its last chunk has been written. */

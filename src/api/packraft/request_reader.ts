@@ -12,9 +12,8 @@ import {
 } from "../../../packraft/mod.ts";
 import type { ClientConnection } from "./client_connection.ts";
 import { badRequest } from "./client_rejections.ts";
-import { type PacketHandler, PacketReceiver, type ReadResources } from "../../net/packet_receiver.ts";
-import type { StreamHandler, Timers } from "../../runtime/platform.ts";
-import { WrongPortResponder } from "../../net/wrong_port.ts";
+import { type PacketHandler, PacketReceiver, type ReadResources, WrongPortResponder } from "../../net/mod.ts";
+import type { StreamHandler, Timers } from "../../runtime/mod.ts";
 
 interface RequestReaderHandler {
   readonly timers: Pick<Timers, "after">;

@@ -9,8 +9,7 @@
  * @module
  */
 import { readEstimate, type StateMachine } from "../../state_machine/mod.ts";
-import { selectGreediest } from "../../runtime/memory/pool.ts";
-import type { Timers } from "../../runtime/platform.ts";
+import { selectGreediest, type Timers } from "../../runtime/mod.ts";
 
 /** Writes add at most a few megabytes per interval. */
 const CHECK_INTERVAL_MS = 50;

@@ -6,7 +6,7 @@
  */
 import { appendPacket, type ByteWriter } from "../../../packraft/mod.ts";
 import type { WatchStream } from "../../replica/mod.ts";
-import type { Timers } from "../../runtime/platform.ts";
+import type { Timers } from "../../runtime/mod.ts";
 
 /** A subscription that is idle for one to two intervals gets a progress notification. */
 const PROGRESS_INTERVAL_MS = 2_500;

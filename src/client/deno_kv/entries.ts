@@ -4,7 +4,13 @@
  * @module
  */
 import { type Encoding, formatVersionstamp, type Range, type StoredEntry } from "../../../packraft/mod.ts";
-import { decodeTupleKey, decodeU64, encodeTupleKey, encodeU64, type TupleKey } from "../../formats/deno_kv/mod.ts";
+import {
+  decodeTupleKey,
+  decodeU64,
+  encodeTupleKey,
+  encodeU64,
+  type TupleKey,
+} from "../../formats/deno_kv/mod.ts";
 import { nextKey } from "../store/keys.ts";
 import { deserialize, serialize } from "./runtime.ts";
 import type { KvEntry, KvEntryMaybe, KvKey } from "./types.ts";

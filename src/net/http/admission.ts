@@ -9,15 +9,8 @@
  * @module
  */
 import type { Identity } from "../../auth/mod.ts";
-import {
-  type CloseKind,
-  type ConnectionCounts,
-  ConnectionTable,
-  countQueuedHttpConnections,
-  type NodeLimits,
-  type Pool,
-  type Timers,
-} from "../../node/mod.ts";
+import { type CloseKind, type ConnectionCounts, ConnectionTable } from "../mod.ts";
+import { countQueuedHttpConnections, type NodeLimits, type Pool, type Timers } from "../../runtime/mod.ts";
 import type { HttpConnection } from "./connection.ts";
 
 /** Limit on incomplete frames and header sections, in each table. */

@@ -4,16 +4,8 @@
  * @module
  */
 import type { ByteWriter } from "../../../packraft/mod.ts";
-import {
-  type ByteStream,
-  type HttpCertificate,
-  type LoopBudget,
-  type ResponseBuffers,
-  type Semaphore,
-  type StreamHandler,
-  type Timers,
-  TrackedConnection,
-} from "../../node/mod.ts";
+import type { ByteStream, LoopBudget, Semaphore, StreamHandler, Timers } from "../../runtime/mod.ts";
+import { type HttpCertificate, type ResponseBuffers, TrackedConnection } from "../mod.ts";
 import { type Exchange, type Session, type SessionHost, WRITE_BYTES } from "./exchange.ts";
 import { Http1Session } from "./http1.ts";
 import { Http2Session } from "./http2.ts";

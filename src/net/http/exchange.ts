@@ -4,7 +4,7 @@
  * @module
  */
 import { ByteArena, ByteWriter } from "../../../packraft/mod.ts";
-import type { Holder, Semaphore, Share } from "../../node/mod.ts";
+import type { Holder, Semaphore, Share } from "../../runtime/mod.ts";
 import { HttpError } from "./http_error.ts";
 import {
   ByteParts,

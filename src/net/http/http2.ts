@@ -5,7 +5,7 @@
  */
 import { equals } from "@std/bytes";
 import { ByteWriter } from "../../../packraft/mod.ts";
-import { Share } from "../../node/mod.ts";
+import { Share } from "../../runtime/mod.ts";
 import type { Fields, HttpResponse, RequestHead } from "./message.ts";
 import { Exchange, type Session, type SessionHost, WRITE_BYTES } from "./exchange.ts";
 import { appendField, isValidField, MAX_HEADER_BYTES, parseHead, writeLatin1 } from "./fields.ts";

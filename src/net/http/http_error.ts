@@ -5,7 +5,7 @@
  */
 import { DraftyError, type Fault } from "../../../packraft/mod.ts";
 import { ClientError } from "../../client/mod.ts";
-import type { Share } from "../../node/mod.ts";
+import type { Share } from "../../runtime/mod.ts";
 
 /** HTTP status and responsible party for each error code. Keep docs/reference/errors.md in sync. */
 export const ERROR_CODES = {

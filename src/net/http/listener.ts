@@ -7,22 +7,24 @@
 import { ANONYMOUS, type Identity } from "../../auth/mod.ts";
 import {
   type ByteStream,
-  checkEncryption,
-  checkHttpCertificate,
   computeMemoryPools,
-  type ConnectionCounts,
   FALLBACK_LIMITS,
   LoopBudget,
   type NodeLimits,
   type Platform,
   Pool,
   type Port,
-  ResponseBuffers,
   Semaphore,
   Share,
   type Timers,
+} from "../../runtime/mod.ts";
+import {
+  checkEncryption,
+  checkHttpCertificate,
+  type ConnectionCounts,
+  ResponseBuffers,
   type TrustConfig,
-} from "../../node/mod.ts";
+} from "../mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
 import { HttpError } from "./http_error.ts";
 import { type HttpHandler, type HttpRequest, type HttpResponse, textResponse } from "./message.ts";

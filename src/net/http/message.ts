@@ -4,7 +4,8 @@
  *
  * @module
  */
-import type { Holder, HttpCertificate, Share } from "../../node/mod.ts";
+import type { Holder, Share } from "../../runtime/mod.ts";
+import type { HttpCertificate } from "../mod.ts";
 
 /** Header or trailer fields, with lowercase names. Frozen ones are validated and encoded only once. */
 export type Fields = Readonly<Record<string, string>>;

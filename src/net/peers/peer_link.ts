@@ -15,7 +15,7 @@
  * @module
  */
 import { ByteWriter, PacketReader } from "../../../packraft/mod.ts";
-import type { ByteStream, Platform, SocketError, StreamHandler } from "../../runtime/platform.ts";
+import type { ByteStream, Platform, SocketError, StreamHandler } from "../../runtime/mod.ts";
 
 /**
  * Maximum connection age, in multiples of `stallMs`; an older one is replaced at the next lull. Only

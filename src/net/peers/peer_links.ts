@@ -18,7 +18,7 @@
  */
 import { type Configuration, findMember, type RaftView } from "../../raft/mod.ts";
 import { PeerLink, type PeerLinkOptions } from "./peer_link.ts";
-import type { ByteStream } from "../../runtime/platform.ts";
+import type { ByteStream } from "../../runtime/mod.ts";
 
 export interface PeerAddress {
   readonly host: string;

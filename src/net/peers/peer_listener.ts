@@ -22,17 +22,24 @@ import {
 import type { PoolReport } from "../../observability/metrics/mod.ts";
 import { type Cluster, formatClusterName, isSameCluster, senderMachineName } from "../../replica/mod.ts";
 import type { AuditLog } from "../audit_log.ts";
-import { isLoopback, isSameHost } from "../../runtime/addresses.ts";
+import {
+  type ByteStream,
+  isLoopback,
+  isSameHost,
+  LoopBudget,
+  type LuidSource,
+  type MemoryPools,
+  type NodeLimits,
+  type Port,
+  type StreamHandler,
+  type Timers,
+} from "../../runtime/mod.ts";
 import { type ConnectionCounts, ConnectionTable } from "../connection_table.ts";
-import type { ThrottledLog } from "../../observability/log/throttled_log.ts";
-import type { LuidSource } from "../../runtime/luids.ts";
-import type { MemoryPools, NodeLimits } from "../../runtime/memory/memory_pools.ts";
+import type { ThrottledLog } from "../../observability/mod.ts";
 import { LargeBuffers } from "../large_buffers.ts";
 import { type PacketHandler, PacketReceiver, ReadResources } from "../packet_receiver.ts";
-import type { ByteStream, Port, StreamHandler, Timers } from "../../runtime/platform.ts";
 import { checkPeerIdentity, type TrustConfig } from "../certificate_policy.ts";
 import { TrackedConnection } from "../tracked_connection.ts";
-import { LoopBudget } from "../../runtime/loop/loop_budget.ts";
 import { formatProtocolError, WrongPortResponder } from "../wrong_port.ts";
 
 /** Must exceed the maximum linger. */

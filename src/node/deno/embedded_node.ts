@@ -12,8 +12,9 @@ import {
   validateOptions,
 } from "../../client/mod.ts";
 import { createLocalPlatform } from "./local_clients.ts";
-import type { HttpServer } from "../../api/mod.ts";
-import type { BareNode, Log, NodeExit, NodeOptions, RunningNode } from "../mod.ts";
+import type { HttpServer } from "./http_server.ts";
+import type { BareNode, NodeExit, NodeOptions, RunningNode } from "../mod.ts";
+import type { Log } from "../../observability/console/mod.ts";
 
 /** One node's view of who leads. It can lag behind the cluster, so use a lock for mutual exclusion. */
 export interface Leadership {

@@ -7,24 +7,32 @@ import type { AccessPolicy, Credentials, Identity } from "../../auth/mod.ts";
 import type { ClientPlatform } from "../../client/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import { type ClusterAdviser, fetchReport, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
-import { AuditLog, type BareNode, type Log, ThrottledLog } from "../mod.ts";
+import { AuditLog } from "../../net/mod.ts";
+import type { BareNode } from "../mod.ts";
+import type { Log } from "../../observability/console/mod.ts";
+import { ThrottledLog } from "../../observability/mod.ts";
 import { probeHttp } from "../../runtime/deno/mod.ts";
 import { LocalReplica, StoreService } from "../../service/mod.ts";
-import { HttpAudit } from "../../api/http/audit.ts";
-import { HttpAuthenticator } from "../../api/http/authenticator.ts";
-import { systemClock } from "../../api/http/gateway/clock.ts";
-import { AccessGuard } from "../../api/http/guard.ts";
-import { DatabaseMetrics, metricsRoutes } from "../../api/http/admin/metrics.ts";
-import { HttpRouter } from "../../api/http/router.ts";
-import { healthRoutes } from "../../api/http/admin/health.ts";
-import { HttpListener } from "../../net/http/listener.ts";
-import { withHttpUrls } from "../../api/http/members.ts";
-import { deriveDatabaseId, Failover, KvConnectGateway } from "../../api/kv_connect/mod.ts";
-import { DASHBOARD_ROUTES } from "../../api/dashboard/mod.ts";
+import {
+  AccessGuard,
+  DASHBOARD_ROUTES,
+  DatabaseMetrics,
+  deriveDatabaseId,
+  EtcdGateway,
+  Failover,
+  GatewayResources,
+  healthRoutes,
+  HttpAudit,
+  HttpAuthenticator,
+  HttpRouter,
+  JsonApi,
+  KvConnectGateway,
+  metricsRoutes,
+  systemClock,
+  withHttpUrls,
+} from "../../api/mod.ts";
+import { HttpListener } from "../../net/http/mod.ts";
 import { createDelegate, createLocalPlatform } from "./local_clients.ts";
-import { JsonApi } from "../../api/json/mod.ts";
-import { EtcdGateway } from "../../api/etcd/mod.ts";
-import { GatewayResources } from "../../api/http/gateway/resources.ts";
 
 export interface HttpServerOptions {
   readonly config: ClusterConfig;

@@ -16,15 +16,9 @@ import {
   UnauthenticatedError,
 } from "../../client/mod.ts";
 import { ConfigError } from "../../config/mod.ts";
-import {
-  hasExistingData,
-  type Log,
-  type NodeOptions,
-  readClusterUid,
-  requireSameCluster,
-  ThrottledLog,
-} from "../mod.ts";
-import { namedEvent } from "../../observability/mod.ts";
+import { hasExistingData, type NodeOptions, readClusterUid, requireSameCluster } from "../mod.ts";
+import type { Log } from "../../observability/console/mod.ts";
+import { namedEvent, ThrottledLog } from "../../observability/mod.ts";
 import { DenoFileSystem } from "../../runtime/deno/mod.ts";
 
 const ATTEMPT = { timeoutMs: 2_000 };

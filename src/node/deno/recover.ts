@@ -4,12 +4,7 @@
  *
  * @module
  */
-import {
-  createReplicatedState,
-  hasExistingData,
-  type NodeOptions,
-  validateNodeOptions,
-} from "../mod.ts";
+import { createReplicatedState, hasExistingData, type NodeOptions, validateNodeOptions } from "../mod.ts";
 import {
   type ClusterSource,
   finishReplacing,

@@ -5,17 +5,17 @@
  */
 import type { AccessPolicy } from "../../auth/mod.ts";
 import { formatServerAddress } from "../../client/mod.ts";
-import { type ClusterConfig, type ClusterSettings, ConfigError, createClusterConfig } from "../../config/mod.ts";
-import type { ClusterAdviser } from "../../observability/diagnostics/mod.ts";
 import {
-  type BareNodeOptions,
-  createSafeLog,
-  type Log,
-  type NodeOptions,
-  type RunningNode,
-  toDirectoryError,
-  validateNodeOptions,
-} from "../mod.ts";
+  type ClusterConfig,
+  type ClusterSettings,
+  ConfigError,
+  createClusterConfig,
+} from "../../config/mod.ts";
+import type { ClusterAdviser } from "../../observability/diagnostics/mod.ts";
+import { type BareNodeOptions, type NodeOptions, type RunningNode, validateNodeOptions } from "../mod.ts";
+import { createSafeLog } from "../../observability/mod.ts";
+import type { Log } from "../../observability/console/mod.ts";
+import { toDirectoryError } from "../../storage/mod.ts";
 import {
   createLineLog,
   requireDenoVersion,
@@ -191,7 +191,7 @@ async function startWithHttp(
 
 /** A node without an HTTP port needs neither the gateways nor the dashboard's browser libraries. */
 function loadHttp() {
-  return import("../../api/mod.ts");
+  return import("./http_server.ts");
 }
 
 /** Precedence: `options.address`, then the configuration file, then the cluster's membership. */

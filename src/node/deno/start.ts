@@ -8,15 +8,15 @@ import type { ClusterConfig } from "../../config/mod.ts";
 import {
   type BareNode,
   type BareNodeOptions,
-  isLoopback,
   LocalPort,
-  type Log,
   Node,
   type NodeAddresses,
   type NodeExit,
   type NodeOptions,
   resolveNodeAddresses,
 } from "../mod.ts";
+import { isLoopback } from "../../runtime/mod.ts";
+import type { Log } from "../../observability/console/mod.ts";
 import {
   collectMetrics,
   type Family,
@@ -44,7 +44,7 @@ import {
   systemLookup,
 } from "../../runtime/deno/mod.ts";
 import type { MemberAddress } from "../../raft/mod.ts";
-import { collectTokenMetrics, formatTokenWarnings } from "./token_health.ts";
+import { nodeList } from "../../replica/mod.ts";
 
 /**
  * Recovers the data directory, then serves the peer and client ports.
@@ -269,4 +269,41 @@ function getInsecureWarning(security: SecurityConfig): string | undefined {
   const missing = describeMissingProtection(security);
   if (!security.insecure || missing === undefined) return undefined;
   return `running in insecure mode, ${missing}; anyone who can reach its ports can read and modify all data`;
+}
+
+/** Token files that differ between nodes or cannot be reloaded, for warnings and metrics. */
+interface TokenHealth {
+  readonly mismatchedPeers: readonly number[];
+  readonly hasReloadFailed: boolean;
+}
+
+function formatTokenWarnings({ mismatchedPeers, hasReloadFailed }: TokenHealth): string[] {
+  const warnings = [];
+  // Only the log has the reason, because it quotes the file and any token may read the status.
+  if (hasReloadFailed) {
+    warnings.push(
+      "the changed token file could not be loaded, so the previous tokens still apply; see the node's log",
+    );
+  }
+  if (mismatchedPeers.length > 0) {
+    warnings.push(
+      `token file differs from that of ${nodeList(mismatchedPeers)}; copy the current file to every node`,
+    );
+  }
+  return warnings;
+}
+
+function collectTokenMetrics({ mismatchedPeers, hasReloadFailed }: TokenHealth): Family[] {
+  return [
+    gauge(
+      "drafty_token_file_mismatched_peers",
+      "Peers in contact with this node that have loaded different tokens.",
+      mismatchedPeers.length,
+    ),
+    gauge(
+      "drafty_token_file_reload_failed",
+      "1 while the changed token file cannot be loaded.",
+      Number(hasReloadFailed),
+    ),
+  ];
 }

@@ -25,7 +25,7 @@ import {
 } from "../../storage/mod.ts";
 import { joinMismatchError } from "./fatal_errors.ts";
 import type { NodeOptions } from "../node_options.ts";
-import type { Platform } from "../../runtime/platform.ts";
+import type { Platform } from "../../runtime/mod.ts";
 
 /**
  * The membership fetched from a running cluster if there is one, otherwise that of the configuration file.

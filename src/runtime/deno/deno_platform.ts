@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ConnectCallbacks, Platform } from "../../node/mod.ts";
+import type { ConnectCallbacks, Platform } from "../mod.ts";
 import type { Traffic } from "../../observability/metrics/mod.ts";
 import { callDisk, DenoFileSystem } from "./fs/deno_file_system.ts";
 import { connectTo, type Dialer } from "./net/connecting.ts";

@@ -4,9 +4,8 @@
  *
  * @module
  */
-import { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../../node/mod.ts";
+import { type Log, LOG_LEVELS, type LogDetails, type LogLevel } from "../../observability/console/mod.ts";
 import { formatLogLine, type LogFormat } from "./log_formats.ts";
-import { waitAtMost } from "./timeout.ts";
 
 const MAX_QUEUED_LINES = 4_096;
 const STALLED_MS = 250;
@@ -93,4 +92,12 @@ const DEFAULT_DETAILS: LogDetails = { level: "info" };
 
 function formatDropped(count: number): string {
   return `dropped ${count} log lines: output is not being read fast enough`;
+}
+
+/** Waits until `promise` settles or `timeoutMs` elapses. A timeout is not an error. */
+async function waitAtMost(timeoutMs: number, promise: Promise<void> | undefined): Promise<void> {
+  const timeout = Promise.withResolvers<void>();
+  const timer = setTimeout(timeout.resolve, timeoutMs);
+  await Promise.race([promise, timeout.promise]);
+  clearTimeout(timer);
 }

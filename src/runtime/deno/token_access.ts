@@ -5,7 +5,7 @@
  */
 import { AccessPolicy, type Grant, parseTokenFile, serializeGrant } from "../../auth/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
-import type { Log } from "../../node/mod.ts";
+import type { Log } from "../../observability/console/mod.ts";
 import { type ReadFile, readPrivateText, watchFiles } from "./fs/private_files.ts";
 
 const EXPIRY_CHECK_MS = 1_000;

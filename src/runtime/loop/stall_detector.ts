@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { ThrottledLog } from "../../observability/log/throttled_log.ts";
+import type { ThrottledLog } from "../../observability/mod.ts";
 
 /** A longer iteration counts as a stall. */
 const STALL_MS = 10;

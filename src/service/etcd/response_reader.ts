@@ -4,8 +4,9 @@
  *
  * @module
  */
-import { ETCD_DATABASE, type HistoryEntry, type HistoryPage } from "../../../packraft/mod.ts";
+import { compareBytes, ETCD_DATABASE, type HistoryEntry, type HistoryPage } from "../../../packraft/mod.ts";
 import {
+  EMPTY,
   historyError,
   MAX_SORTED_KEYS,
   MAX_SORTED_VALUE_BYTES,
@@ -13,11 +14,11 @@ import {
   type RangeResponse,
   TimeoutError,
   toHistoryRead,
+  toUnsigned,
 } from "../../client/mod.ts";
 import { RangeRead } from "../../kv/mod.ts";
 import type { ScanPermit, StoreService } from "../store_service.ts";
 import { readKeys, readPage, readRange, ReadSize, RetainedRead, type SliceReader } from "./retained_read.ts";
-import { sortRange, toUnsorted } from "./sorting.ts";
 import type { PendingRead } from "./transaction.ts";
 
 /** A response holds at most this much until it is sent. */
@@ -176,4 +177,44 @@ function toResponse<Kv>({ revision, hasMore, count }: HistoryPage, kvs: readonly
 
 export function copyEntries(entries: readonly HistoryEntry[]): HistoryEntry[] {
   return entries.map((entry) => ({ ...entry, key: entry.key.slice(), value: entry.value.slice() }));
+}
+
+/** The read whose result `sortRange` needs. The store filters and counts, but orders only by key. */
+function toUnsorted(request: RangeRequest): RangeRequest {
+  const limit = Math.min(countKeysToSort(request), MAX_SORTED_KEYS);
+  return {
+    ...request,
+    limit,
+    sortOrder: "none",
+    keysOnly: request.keysOnly && request.sortTarget !== "value",
+  };
+}
+
+/** Given a target but no order or filter, etcd sorts only the first `limit + 1` keys. */
+function countKeysToSort(request: RangeRequest): number {
+  const { sortOrder = "none", limit = 0 } = request;
+  const hasFilter = request.minModRevision || request.maxModRevision || request.minCreateRevision ||
+    request.maxCreateRevision;
+  return sortOrder === "none" && limit > 0 && !hasFilter ? limit + 1 : Infinity;
+}
+
+/** Ties stay in key order. */
+function sortRange(request: RangeRequest, response: RangeResponse): RangeResponse {
+  const { sortTarget = "key", sortOrder, keysOnly } = request;
+  if (sortTarget === "key") return response;
+  if (response.more && countKeysToSort(request) > MAX_SORTED_KEYS) {
+    throw historyError("sortTooLarge", response.count);
+  }
+  const valueBytes = sortTarget === "value"
+    ? response.kvs.reduce((sum, { value }) => sum + value.length, 0)
+    : 0;
+  if (valueBytes > MAX_SORTED_VALUE_BYTES) throw historyError("sortTooLarge", valueBytes);
+  const sign = sortOrder === "descend" ? -1 : 1;
+  const kvs = response.kvs
+    .toSorted((a, b) =>
+      sign * (sortTarget === "value" ? compareBytes(a.value, b.value) : a[sortTarget] - b[sortTarget])
+    )
+    .slice(0, toUnsigned(request.limit) || Infinity)
+    .map((entry) => keysOnly ? { ...entry, value: EMPTY } : entry);
+  return { ...response, kvs, more: kvs.length < response.kvs.length };
 }

@@ -10,12 +10,12 @@ import {
   type EntryContext,
   hashBytes,
   NO_TIME,
+  PageSource,
   readDeadline,
   restoreSync,
   type StateMachine,
   type Subscription,
 } from "../../state_machine/mod.ts";
-import { PageSource } from "../../state_machine/page_source.ts";
 
 /** Copies a command, query or page before it is passed to the state machine. */
 export type CopyInput = (bytes: Uint8Array) => Uint8Array;

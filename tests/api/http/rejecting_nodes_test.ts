@@ -9,9 +9,15 @@ import {
 } from "@std/assert";
 import { statusTable } from "../../../src/cli/commands/cluster/status_command.ts";
 import { connect, RpcClient, UnreachableError } from "../../../src/client/mod.ts";
-import { ClusterPoller, fetchClusterReports } from "../../../src/observability/diagnostics/explain/cluster_reports.ts";
+import {
+  ClusterPoller,
+  fetchClusterReports,
+} from "../../../src/observability/diagnostics/explain/cluster_reports.ts";
 import { explainCluster } from "../../../src/observability/diagnostics/explain/explanation.ts";
-import { fetchClusterStatuses, toNodeStatuses } from "../../../src/observability/diagnostics/explain/node_status.ts";
+import {
+  fetchClusterStatuses,
+  toNodeStatuses,
+} from "../../../src/observability/diagnostics/explain/node_status.ts";
 import { buildOverview } from "../../../src/observability/diagnostics/overview/overview_builder.ts";
 import { IdleAdvancingTime, SocketTime } from "../../support/client/fake_time.ts";
 import { testOnLoopback } from "../../support/loopback.ts";

@@ -5,7 +5,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { NoLeaderError } from "../../../src/client/mod.ts";
-import { FALLBACK_LIMITS } from "../../../src/node/mod.ts";
+import { FALLBACK_LIMITS } from "../../../src/runtime/mod.ts";
 import { createAccessPolicy, fromHex, SET_A, TestGateway, WATCH_A } from "../../support/api/test_gateway.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/watches.golden" with { type: "text" };

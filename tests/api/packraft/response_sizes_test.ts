@@ -7,7 +7,14 @@ import { ResponseBuffers } from "../../../src/net/response_buffers.ts";
 import { Pool } from "../../../src/runtime/memory/pool.ts";
 import { LoopBudget } from "../../../src/runtime/loop/loop_budget.ts";
 import { createClientConnection } from "./connection_fixture.ts";
-import { pause, PLATFORM, readToEnd, SocketPair, testOnLoopback, untilCalled } from "../../support/loopback.ts";
+import {
+  pause,
+  PLATFORM,
+  readToEnd,
+  SocketPair,
+  testOnLoopback,
+  untilCalled,
+} from "../../support/loopback.ts";
 
 /** Initial buffer size, retained buffer size, streaming chunk size and backpressure threshold. */
 const LIMITS_BYTES = [4, 64, 256, 1_024].map((kib) => kib * 1024);

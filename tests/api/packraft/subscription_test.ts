@@ -17,7 +17,7 @@ import { MIN_MEMORY_BYTES } from "../../../src/config/limits.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { hashBytes, ReplicatedState } from "../../../src/state_machine/mod.ts";
-import { computeMemoryPools } from "../../../src/node/mod.ts";
+import { computeMemoryPools } from "../../../src/runtime/mod.ts";
 import { Subscriptions } from "../../../src/api/packraft/subscriptions.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import { startBareNode } from "../../../src/node/deno/start.ts";

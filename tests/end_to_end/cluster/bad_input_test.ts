@@ -11,7 +11,7 @@ import { type TestCluster, withCluster } from "../../support/processes/cluster.t
 import type { NodeProcess } from "../../support/processes/node_process.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
-import { assertAllAgree } from "../agreement.ts";
+import { assertAllAgree } from "../../support/processes/agreement.ts";
 import { RawConnection, requestFrame } from "../raw_connection.ts";
 import type { LogFilter } from "../../support/recorded_log.ts";
 

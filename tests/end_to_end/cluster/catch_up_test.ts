@@ -9,7 +9,7 @@ import { withCluster } from "../../support/processes/cluster.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
 import { eventually } from "../../support/waiting.ts";
-import { assertAllAgree, putAndRecord } from "../agreement.ts";
+import { assertAllAgree, putAndRecord } from "../../support/processes/agreement.ts";
 import { readAll } from "../../support/client/raw_reads.ts";
 
 const WRITE_COUNT = 10_000;

@@ -7,7 +7,7 @@ import { assertEquals, assertGreater } from "@std/assert";
 import { withCluster } from "../../support/processes/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../../support/registration.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
-import { assertAllAgree, putAndRecord } from "../agreement.ts";
+import { assertAllAgree, putAndRecord } from "../../support/processes/agreement.ts";
 import { readAll } from "../../support/client/raw_reads.ts";
 
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 3);

@@ -15,7 +15,7 @@ import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
 import { eventually } from "../../support/waiting.ts";
-import { assertAllAgree, putAndRecord } from "../agreement.ts";
+import { assertAllAgree, putAndRecord } from "../../support/processes/agreement.ts";
 import type { LogFilter } from "../../support/recorded_log.ts";
 
 const LOG_TIMEOUT_MS = 20_000;

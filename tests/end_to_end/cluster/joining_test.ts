@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { TestCluster } from "../../support/processes/cluster.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
-import { assertAllAgree } from "../agreement.ts";
+import { assertAllAgree } from "../../support/processes/agreement.ts";
 import type { LogFilter } from "../../support/recorded_log.ts";
 
 const TIMEOUT_MS = 30_000;

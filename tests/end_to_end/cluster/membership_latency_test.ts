@@ -11,7 +11,7 @@ import { type TestCluster, withCluster } from "../../support/processes/cluster.t
 import { type ProcessResult, runDrafty } from "../../support/processes/node_process.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually, sleep, transferLeadership } from "../../support/waiting.ts";
-import { assertAllAgree } from "../agreement.ts";
+import { assertAllAgree } from "../../support/processes/agreement.ts";
 import { readAll } from "../../support/client/raw_reads.ts";
 
 const WRITERS = 4;

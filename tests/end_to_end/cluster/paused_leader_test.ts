@@ -8,7 +8,7 @@ import type { ClientRequest, ClientResponse } from "../../../packraft/mod.ts";
 import { withCluster } from "../../support/processes/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../../support/registration.ts";
 import { sleep } from "../../support/waiting.ts";
-import { assertAllAgree } from "../agreement.ts";
+import { assertAllAgree } from "../../support/processes/agreement.ts";
 import { RawConnection } from "../raw_connection.ts";
 
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 1);

@@ -9,7 +9,7 @@ import { type TestCluster, withCluster } from "../../support/processes/cluster.t
 import { countFromEnvironment, testOnProcesses } from "../../support/registration.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
 import { eventually, sleep, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
-import { assertAllAgree, putAndRecord } from "../agreement.ts";
+import { assertAllAgree, putAndRecord } from "../../support/processes/agreement.ts";
 import { readAll } from "../../support/client/raw_reads.ts";
 
 const ROUNDS = await countFromEnvironment("DRAFTY_ROUNDS", 2);

@@ -12,7 +12,7 @@ import { withCluster } from "../../support/processes/cluster.ts";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
 import { errorResponse, FakeServer } from "../../support/client/fake_server.ts";
-import { assertAllAgree } from "../agreement.ts";
+import { assertAllAgree } from "../../support/processes/agreement.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
 const ROOT = new URL("../../../", import.meta.url);

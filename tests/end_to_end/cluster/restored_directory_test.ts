@@ -7,7 +7,7 @@ import { withCluster } from "../../support/processes/cluster.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
 import { eventually, sleep } from "../../support/waiting.ts";
-import { assertAllAgree, putAndRecord } from "../agreement.ts";
+import { assertAllAgree, putAndRecord } from "../../support/processes/agreement.ts";
 import type { LogFilter } from "../../support/recorded_log.ts";
 
 interface RestoreMethod {

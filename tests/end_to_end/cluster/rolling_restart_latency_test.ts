@@ -8,7 +8,7 @@ import { SteadyWriters } from "../../support/processes/steady_writers.ts";
 import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { sleep } from "../../support/waiting.ts";
-import { assertAllAgree } from "../agreement.ts";
+import { assertAllAgree } from "../../support/processes/agreement.ts";
 
 const WRITERS = 4;
 const MAX_LATENCY_MS = 1_000;

@@ -12,7 +12,7 @@ import { PROGRAM_PATH } from "../../support/processes/program.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
 import { appendCommand, APPENDED_KEY } from "../../support/kv/later_command.ts";
-import { assertAllAgree } from "../agreement.ts";
+import { assertAllAgree } from "../../support/processes/agreement.ts";
 import { becomeLaterVersion, LATER_VERSION } from "../later_version.ts";
 import { getStale } from "../../support/client/raw_reads.ts";
 

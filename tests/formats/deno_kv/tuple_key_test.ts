@@ -2,7 +2,12 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { Buffer } from "node:buffer";
 import fc from "../../support/fast_check.ts";
-import { decodeTupleKey, encodeTupleKey, type KeyPart, tuplePrefixRange } from "../../../src/formats/deno_kv/mod.ts";
+import {
+  decodeTupleKey,
+  encodeTupleKey,
+  type KeyPart,
+  tuplePrefixRange,
+} from "../../../src/formats/deno_kv/mod.ts";
 import { denoKvTest } from "../../support/formats/deno_kv.ts";
 
 const VECTORS: readonly (readonly [readonly KeyPart[], string])[] = [

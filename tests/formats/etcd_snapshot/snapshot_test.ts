@@ -14,7 +14,14 @@ import fc from "../../support/fast_check.ts";
 import { countFromEnvironment } from "../../support/registration.ts";
 import { bytes } from "../../support/kv/commands.ts";
 import { ALL, Harness, outcome } from "../../support/kv/history_harness.ts";
-import { addChecksum, type Change, createFile, importFile, openFile, readFile } from "../../support/formats/etcd_snapshot_files.ts";
+import {
+  addChecksum,
+  type Change,
+  createFile,
+  importFile,
+  openFile,
+  readFile,
+} from "../../support/formats/etcd_snapshot_files.ts";
 
 const FUZZED_FILES = await countFromEnvironment("DRAFTY_FUZZED_FILES", 300);
 

@@ -11,10 +11,10 @@
 import { assert, assertEquals } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
-import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/node/mod.ts";
+import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/runtime/mod.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
 import { GatewayResources } from "../../../src/api/http/gateway/resources.ts";
-import type { HttpRequest, HttpResponse } from "../../../src/api/mod.ts";
+import type { HttpRequest, HttpResponse } from "../../../src/net/http/mod.ts";
 import { Random } from "../../../sim/platform/mod.ts";
 import type { StoreService } from "../../../src/service/mod.ts";
 import { type Conversation, generateConversation } from "./fuzz_input.ts";

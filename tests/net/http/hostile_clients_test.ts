@@ -1,8 +1,9 @@
 /** Floods, slow clients and connection limits on the HTTP port. */
 import { assertEquals, assertGreater, assertLess, assertMatch } from "@std/assert";
 import { concat } from "@std/bytes";
-import { FALLBACK_LIMITS } from "../../../src/node/mod.ts";
-import { healthRoutes, type HttpHandler } from "../../../src/api/mod.ts";
+import { FALLBACK_LIMITS } from "../../../src/runtime/mod.ts";
+import { healthRoutes } from "../../../src/api/mod.ts";
+import type { HttpHandler } from "../../../src/net/http/mod.ts";
 import { FRAME } from "../../../src/net/http/http2_frames.ts";
 import {
   endlessRequest,

@@ -1,6 +1,6 @@
 /** HTTP/2 behavior that depends on the handler. The rest is in `http2_conformance_test.ts`. */
 import { assertEquals, assertRejects } from "@std/assert";
-import type { HttpRequest } from "../../../src/api/mod.ts";
+import type { HttpRequest } from "../../../src/net/http/mod.ts";
 import { STREAM_WINDOW_BYTES } from "../../../src/net/http/http2.ts";
 import { FLAG, FRAME } from "../../../src/net/http/http2_frames.ts";
 import {

@@ -6,9 +6,9 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
 import { systemClock } from "../../../src/api/http/gateway/clock.ts";
-import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/node/mod.ts";
+import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/runtime/mod.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
-import { HttpError } from "../../../src/api/mod.ts";
+import { HttpError } from "../../../src/net/http/mod.ts";
 import { KvConnectGateway } from "../../../src/api/kv_connect/mod.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { DATABASE_ID, fromHex, SET_A, WATCH_A } from "../../support/api/test_gateway.ts";
@@ -146,7 +146,7 @@ slowTest(
   "a connection flood does not exhaust the process's file descriptors",
   async () => {
     const program = `
-    import { TestListener } from "${new URL("test_listener.ts", import.meta.url)}";
+    import { TestListener } from "${new URL("../../support/api/test_listener.ts", import.meta.url)}";
     const hello = { handle: () => ({ status: 200, body: "hello" }), close: () => {} };
     console.log(new TestListener(hello).port);`;
     const child = new Deno.Command("sh", {

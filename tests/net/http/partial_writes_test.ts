@@ -4,7 +4,7 @@ import { concat } from "@std/bytes";
 import { encodePacket } from "../../../packraft/mod.ts";
 import { forward } from "../../../src/node/deno/local_clients.ts";
 import { FRAME, FrameReader, PREFACE as MAGIC } from "../../../src/net/http/http2_frames.ts";
-import type { ByteStream } from "../../../src/node/mod.ts";
+import type { ByteStream } from "../../../src/runtime/mod.ts";
 import { PING_FRAME, PREFACE, requestFrames } from "../../support/api/http2_frames.ts";
 import { ManualStream, patternBytes } from "../../support/manual_stream.ts";
 import { HEAD, TOKEN, VirtualServer } from "../../support/api/virtual_server.ts";

@@ -2,8 +2,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { equals } from "@std/bytes";
 import { ANONYMOUS } from "../../../src/auth/mod.ts";
-import { FALLBACK_LIMITS, type NodeLimits } from "../../../src/node/mod.ts";
-import type { HttpHandler } from "../../../src/api/mod.ts";
+import { FALLBACK_LIMITS, type NodeLimits } from "../../../src/runtime/mod.ts";
+import type { HttpHandler } from "../../../src/net/http/mod.ts";
 import { TlsPort } from "../../../src/runtime/deno/tls/tls_port.ts";
 import { HOST, pause, readToEnd, testOnLoopback, until } from "../../support/loopback.ts";
 import { CLUSTER, createTlsIdentity, TRUSTED_CA } from "../../support/certificates.ts";

@@ -6,7 +6,7 @@ import { clusterToml } from "../../../src/cli/commands/demo/local_cluster.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { deriveDatabaseId } from "../../../src/api/kv_connect/mod.ts";
 import { startNode } from "../../../src/node/deno/mod.ts";
-import type { Log } from "../../../src/node/mod.ts";
+import type { Log } from "../../../src/observability/console/mod.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { fromHex, SET_A } from "../../support/api/test_gateway.ts";

@@ -5,7 +5,12 @@ import { isPlausible, MAX_COUNTER } from "../../../src/raft/integrity/range_chec
 import { formatReplicaEvent } from "../../../src/observability/log/message_format.ts";
 import { TestCluster } from "../cluster.ts";
 import { RejoinFixture } from "../rejoin/fixture.ts";
-import { createLeader, ELECTION_MAX_MS, initialConfiguration, TestServer } from "../../support/raft/harness.ts";
+import {
+  createLeader,
+  ELECTION_MAX_MS,
+  initialConfiguration,
+  TestServer,
+} from "../../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,

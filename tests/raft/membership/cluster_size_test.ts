@@ -2,7 +2,14 @@ import { assert, assertEquals } from "@std/assert";
 import { createRoleReason } from "../../../src/raft/role_reasons.ts";
 import { TestCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, TestServer } from "../../support/raft/harness.ts";
-import { assertReady, noop, preVoteResponse, toEach, voteRequest, voteResponse } from "../../support/raft/messages.ts";
+import {
+  assertReady,
+  noop,
+  preVoteResponse,
+  toEach,
+  voteRequest,
+  voteResponse,
+} from "../../support/raft/messages.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/cluster_size.golden" with { type: "text" };
 

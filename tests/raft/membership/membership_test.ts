@@ -21,7 +21,14 @@ import {
   move,
   register,
 } from "../members.ts";
-import { appendRequest, appendResponse, assertOnlyIgnored, findEvents, findSent, noop } from "../../support/raft/messages.ts";
+import {
+  appendRequest,
+  appendResponse,
+  assertOnlyIgnored,
+  findEvents,
+  findSent,
+  noop,
+} from "../../support/raft/messages.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/membership.golden" with { type: "text" };
 

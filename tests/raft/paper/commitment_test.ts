@@ -1,7 +1,15 @@
 import { assert, assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
 import { createLeader } from "../../support/raft/harness.ts";
-import { appendRequest, appendResponse, assertReady, findSent, logOf, noop, termsOf } from "../../support/raft/messages.ts";
+import {
+  appendRequest,
+  appendResponse,
+  assertReady,
+  findSent,
+  logOf,
+  noop,
+  termsOf,
+} from "../../support/raft/messages.ts";
 
 const FIVE = [1, 2, 3, 4, 5];
 

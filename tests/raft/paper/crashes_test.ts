@@ -1,7 +1,20 @@
 import { assert, assertEquals, assertGreaterOrEqual, assertLessOrEqual } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
-import { ELECTION_MAX_MS, ELECTION_MIN_MS, HEARTBEAT_MS, seededRandom, TestServer } from "../../support/raft/harness.ts";
-import { appendRequest, assertReady, command, findSent, logOf, voteRequest } from "../../support/raft/messages.ts";
+import {
+  ELECTION_MAX_MS,
+  ELECTION_MIN_MS,
+  HEARTBEAT_MS,
+  seededRandom,
+  TestServer,
+} from "../../support/raft/harness.ts";
+import {
+  appendRequest,
+  assertReady,
+  command,
+  findSent,
+  logOf,
+  voteRequest,
+} from "../../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];
 

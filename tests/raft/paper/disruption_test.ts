@@ -1,7 +1,13 @@
 import { assert, assertEquals } from "@std/assert";
 import { createRoleReason } from "../../../src/raft/role_reasons.ts";
 import { TestCluster } from "../cluster.ts";
-import { createLeader, ELECTION_MAX_MS, ELECTION_MIN_MS, HEARTBEAT_MS, TestServer } from "../../support/raft/harness.ts";
+import {
+  createLeader,
+  ELECTION_MAX_MS,
+  ELECTION_MIN_MS,
+  HEARTBEAT_MS,
+  TestServer,
+} from "../../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,

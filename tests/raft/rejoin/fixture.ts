@@ -17,7 +17,12 @@ import {
   RaftServer,
   type RejoinResponse,
 } from "../../../src/raft/mod.ts";
-import { ELECTION_MAX_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../../support/raft/harness.ts";
+import {
+  ELECTION_MAX_MS,
+  HEARTBEAT_MS,
+  initialConfiguration,
+  TestServer,
+} from "../../support/raft/harness.ts";
 import { logOf, rejoinResponse } from "../../support/raft/messages.ts";
 
 export interface RejoinFixtureOptions {

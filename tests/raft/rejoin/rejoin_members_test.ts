@@ -3,7 +3,12 @@ import { assertEquals } from "@std/assert";
 import type { Configuration, DiskState } from "../../../src/raft/mod.ts";
 import { TestCluster } from "../cluster.ts";
 import { RejoinFixture, withIncarnation } from "./fixture.ts";
-import { ELECTION_MAX_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../../support/raft/harness.ts";
+import {
+  ELECTION_MAX_MS,
+  HEARTBEAT_MS,
+  initialConfiguration,
+  TestServer,
+} from "../../support/raft/harness.ts";
 import { configurationAt, configurationEntry, deregister, formatMemberIds, register } from "../members.ts";
 import {
   appendRequest,

@@ -2,7 +2,12 @@
 import { assertEquals } from "@std/assert";
 import type { Entry, PeerMessage } from "../../../src/raft/mod.ts";
 import { collectEvents, POPULATED_DISK, RejoinFixture, withIncarnation } from "./fixture.ts";
-import { ELECTION_MAX_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../../support/raft/harness.ts";
+import {
+  ELECTION_MAX_MS,
+  HEARTBEAT_MS,
+  initialConfiguration,
+  TestServer,
+} from "../../support/raft/harness.ts";
 import {
   appendRequest,
   findSent,

@@ -1,7 +1,13 @@
 /** Which heartbeats require a response. */
 import { assertEquals } from "@std/assert";
 import { TestCluster } from "../cluster.ts";
-import { acknowledge, createSettledLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../../support/raft/harness.ts";
+import {
+  acknowledge,
+  createSettledLeader,
+  ELECTION_MAX_MS,
+  HEARTBEAT_MS,
+  TestServer,
+} from "../../support/raft/harness.ts";
 import { appendRequest, findSent, logOf } from "../../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];

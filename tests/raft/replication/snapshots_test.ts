@@ -2,7 +2,13 @@
 import { assert, assertEquals } from "@std/assert";
 import type { InstallSnapshotRequest, InstallSnapshotResponse } from "../../../packraft/mod.ts";
 import { type Input, NOTHING_RECOVERED, RaftServer } from "../../../src/raft/mod.ts";
-import { createLeader, ELECTION_MIN_MS, HEARTBEAT_MS, initialConfiguration, TestServer } from "../../support/raft/harness.ts";
+import {
+  createLeader,
+  ELECTION_MIN_MS,
+  HEARTBEAT_MS,
+  initialConfiguration,
+  TestServer,
+} from "../../support/raft/harness.ts";
 import {
   appendRequest,
   appendResponse,

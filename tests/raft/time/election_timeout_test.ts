@@ -1,7 +1,13 @@
 /** The adaptive election timeout (src/raft/time/election_timeout.ts). */
 import { assert, assertEquals } from "@std/assert";
 import { ElectionTimeout } from "../../../src/raft/time/election_timeout.ts";
-import { acknowledge, createSettledLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../../support/raft/harness.ts";
+import {
+  acknowledge,
+  createSettledLeader,
+  ELECTION_MAX_MS,
+  HEARTBEAT_MS,
+  TestServer,
+} from "../../support/raft/harness.ts";
 import { appendRequest, findEvents, findSent } from "../../support/raft/messages.ts";
 import { RejoinFixture } from "../rejoin/fixture.ts";
 

@@ -1,7 +1,13 @@
 /** The staleness bound that a server reports for its state. */
 import { assertEquals } from "@std/assert";
 import type { AppendEntriesRequest } from "../../../packraft/mod.ts";
-import { acknowledge, createLeader, createSettledLeader, HEARTBEAT_MS, TestServer } from "../../support/raft/harness.ts";
+import {
+  acknowledge,
+  createLeader,
+  createSettledLeader,
+  HEARTBEAT_MS,
+  TestServer,
+} from "../../support/raft/harness.ts";
 import { appendRequest, appendResponse, command, findSent } from "../../support/raft/messages.ts";
 
 const VOTERS = [1, 2, 3];

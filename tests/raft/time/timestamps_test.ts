@@ -2,7 +2,13 @@
 import { assertEquals } from "@std/assert";
 import { decodeTimestamp, encodeTimestamp, type Timestamp } from "../../../packraft/mod.ts";
 import { createLeader, ELECTION_MAX_MS, type TestServer } from "../../support/raft/harness.ts";
-import { appendRequest, appendResponse, command, preVoteResponse, voteResponse } from "../../support/raft/messages.ts";
+import {
+  appendRequest,
+  appendResponse,
+  command,
+  preVoteResponse,
+  voteResponse,
+} from "../../support/raft/messages.ts";
 
 const NOON_MS = Date.UTC(2026, 0, 1, 12);
 const YEARS_MS = 30 * 365 * 86_400_000;

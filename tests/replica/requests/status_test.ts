@@ -6,7 +6,12 @@ import { REJOIN_REASONS } from "../../../src/raft/rejoin/rejoin.ts";
 import { buildStatus } from "../../../src/replica/requests/status.ts";
 import { NO_HOST } from "../../../src/replica/requests/responses.ts";
 import { Fixture } from "../../support/replica/fixture.ts";
-import { acknowledgement, appendRequest, createConfiguration, createRaftOptions } from "../../support/replica/options.ts";
+import {
+  acknowledgement,
+  appendRequest,
+  createConfiguration,
+  createRaftOptions,
+} from "../../support/replica/options.ts";
 
 const VOTERS = [1, 2, 3];
 const CONTEXT = {

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { SlowReaders } from "../../../src/api/packraft/slow_readers.ts";
-import { Pool } from "../../../src/node/mod.ts";
+import { Pool } from "../../../src/runtime/mod.ts";
 
 const token = (name: string) => ({ name, role: name === "admin" ? "admin" : "write" } as const);
 

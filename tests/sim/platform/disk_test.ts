@@ -1,11 +1,6 @@
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { copyDirectory } from "../../../sim/faults/directories.ts";
-import {
-  CRASH_FAULTS,
-  type DiskFaults,
-  SimDisk,
-  type SimDiskOptions,
-} from "../../../sim/platform/disk.ts";
+import { CRASH_FAULTS, type DiskFaults, SimDisk, type SimDiskOptions } from "../../../sim/platform/disk.ts";
 import { type AppendFile, FileSystemError } from "../../../src/storage/file_system.ts";
 import { seededRandom } from "../../support/storage/log_fixture.ts";
 import { goldenFile } from "../../support/golden.ts";

@@ -2,7 +2,14 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Entry } from "../../../src/raft/types.ts";
 import { segmentName } from "../../../src/storage/wal/segment_format.ts";
-import { appendAndSync, createDisk, entry, open, persist, seededRandom } from "../../support/storage/log_fixture.ts";
+import {
+  appendAndSync,
+  createDisk,
+  entry,
+  open,
+  persist,
+  seededRandom,
+} from "../../support/storage/log_fixture.ts";
 import { slowTest } from "../../support/slow.ts";
 
 const ONE_SEGMENT = { segmentBytes: 1024 * 1024 };

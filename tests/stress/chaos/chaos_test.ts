@@ -6,7 +6,8 @@
 import { assertEquals, assertGreater, assertGreaterOrEqual } from "@std/assert";
 import { TestCluster } from "../../support/processes/cluster.ts";
 import { testOnProcesses } from "../../support/registration.ts";
-import { runRound, stopAndVerify } from "./round.ts";
+import { runRound } from "./round.ts";
+import { stopAndVerify } from "../../support/processes/agreement.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
 import { straceProblem } from "../../support/processes/strace.ts";
 

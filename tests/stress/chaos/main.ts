@@ -12,7 +12,8 @@
  */
 import { type Cell, table } from "../../../src/cli/terminal/table.ts";
 import { TestCluster } from "../../support/processes/cluster.ts";
-import { type RoundResult, runRound, stopAndVerify } from "./round.ts";
+import { type RoundResult, runRound } from "./round.ts";
+import { stopAndVerify } from "../../support/processes/agreement.ts";
 import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
 import { straceProblem } from "../../support/processes/strace.ts";

@@ -10,7 +10,8 @@ import { checkLinearizability, describeViolation } from "../../../sim/linearizab
 import type { TestCluster } from "../../support/processes/cluster.ts";
 import { CONSOLE_FAULTS, type Fault, LINK_FAULTS, PROCESS_FAULTS, SYSTEM_CALL_FAULTS } from "./faults.ts";
 import { Nemesis } from "./nemesis.ts";
-import { type Acknowledged, checkLogs, readStoredLogs } from "../../support/processes/stored_logs.ts";
+import { attempt, RECOVERY_TIMEOUT_MS } from "../../support/processes/agreement.ts";
+import type { Acknowledged } from "../../support/processes/stored_logs.ts";
 import { StaleReader } from "../../support/processes/stale_reader.ts";
 import { sleep } from "../../support/waiting.ts";
 import { type OperationCounts, Workload } from "./workload.ts";
@@ -42,8 +43,6 @@ const CLIENT_COUNT = 6;
 /** Yields a few hundred calls per second: enough to overlap every fault without saturating the harness. */
 const MAX_THINK_TIME_MS = 40;
 const STALE_READ_PAUSE_MS = 10;
-/** A healed cluster must converge within this time, even on a loaded host. */
-const RECOVERY_TIMEOUT_MS = 30_000;
 
 /** Reports cluster failures as violations. Rejects only if the harness itself fails. */
 export async function runRound(options: RoundOptions): Promise<RoundResult> {
@@ -97,24 +96,6 @@ export async function runRound(options: RoundOptions): Promise<RoundResult> {
   return { stalenessChecks, operations: workload.counts, faults: nemesis.counts, history, violations };
 }
 
-/**
- * Checks that the cluster converges, shuts down cleanly and has every acknowledged write in every log.
- * Returns the violations.
- */
-export async function stopAndVerify(
-  cluster: TestCluster,
-  acknowledged: readonly Acknowledged[],
-): Promise<string[]> {
-  const problems: string[] = [];
-  await attempt("failed to stop the cluster", problems, async () => {
-    const applied = await cluster.waitForEqualApplied(RECOVERY_TIMEOUT_MS);
-    const codes = await cluster.terminateAll();
-    if (codes.some((code) => code !== 0)) problems.push(`nodes stopped with exit codes ${codes.join(", ")}`);
-    problems.push(...checkLogs(readStoredLogs(cluster), applied, acknowledged));
-  });
-  return problems;
-}
-
 function defaultFaultGroups({ cluster, hasStrace }: RoundOptions): Record<string, readonly Fault[]> {
   return {
     processes: [...PROCESS_FAULTS, ...(hasStrace ? SYSTEM_CALL_FAULTS : [])],
@@ -135,13 +116,5 @@ async function readAll(
     const id = recorder.invoke({ client: 0, kind: "get", key });
     const value = await client.get(key);
     recorder.complete(id, value && decoder.decode(value));
-  }
-}
-
-async function attempt(what: string, violations: string[], run: () => Promise<void>): Promise<void> {
-  try {
-    await run();
-  } catch (error) {
-    violations.push(`${what}: ${error instanceof Error ? error.message : error}`);
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Mutation testing for code that the simulator's mutants do not reach: `deno task mutants:source [TOPIC...]`.
  *
- * Each `tests/mutants/TOPIC.ts` lists realistic bugs as source edits. The runner applies one edit at a time to a
+ * Each `tests/stress/mutants/TOPIC.ts` lists realistic bugs as source edits. The runner applies one edit at a time to a
  * temporary copy of the checkout and expects the named test file to fail.
  *
  * @module
@@ -29,7 +29,7 @@ export async function loadMutants(topics: readonly string[] = []): Promise<Sourc
   const folder = new URL("tests/stress/mutants/", ROOT);
   const files = topics.length > 0
     ? topics.map((topic) => `${topic}.ts`)
-    : [...Deno.readDirSync(folder)].map(({ name }) => name).filter((name) => !name.endsWith("_test.ts"));
+    : [...Deno.readDirSync(folder)].map(({ name }) => name).filter((name) => name !== "main.ts");
   const modules = await Promise.all(files.sort().map((name) => import(new URL(name, folder).href)));
   return modules.flatMap((module) => module.default);
 }

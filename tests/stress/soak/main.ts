@@ -11,7 +11,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { connect } from "../../../src/client/public.ts";
 import type { TestCluster } from "../../support/processes/cluster.ts";
-import { stopAndVerify } from "../chaos/round.ts";
+import { stopAndVerify } from "../../support/processes/agreement.ts";
 import { exitOnSignals } from "../chaos/settings.ts";
 import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { Connections } from "./connections.ts";

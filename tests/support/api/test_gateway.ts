@@ -4,9 +4,9 @@
  * @module
  */
 import { AccessPolicy, type Grant } from "../../../src/auth/mod.ts";
-import { computeMemoryPools, FALLBACK_LIMITS, type MemoryPools, Pool } from "../../../src/node/mod.ts";
+import { computeMemoryPools, FALLBACK_LIMITS, type MemoryPools, Pool } from "../../../src/runtime/mod.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
-import type { ConnectionHandle } from "../../../src/api/mod.ts";
+import type { ConnectionHandle } from "../../../src/net/http/mod.ts";
 import { KvConnectGateway } from "../../../src/api/kv_connect/mod.ts";
 import type { StoreService } from "../../../src/service/mod.ts";
 import { MachineStore } from "./machine_store.ts";

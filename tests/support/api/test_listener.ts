@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { HttpListener, type HttpListenerOptions, type HttpService } from "../../../src/api/mod.ts";
+import { HttpListener, type HttpListenerOptions, type HttpService } from "../../../src/net/http/mod.ts";
 import { DenoPlatform } from "../../../src/runtime/deno/mod.ts";
 import { AcceptingPort } from "../../../src/runtime/deno/net/accepting_port.ts";
 import type { PortFactory } from "../../../src/runtime/deno/net/listen.ts";

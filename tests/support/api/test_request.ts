@@ -4,7 +4,12 @@
  * @module
  */
 import { ByteParts } from "../../../src/net/http/message.ts";
-import { type ConnectionHandle, HttpError, type HttpRequest, type HttpResponse } from "../../../src/api/mod.ts";
+import {
+  type ConnectionHandle,
+  HttpError,
+  type HttpRequest,
+  type HttpResponse,
+} from "../../../src/net/http/mod.ts";
 
 export function createConnection(peerHost = "127.0.0.1"): ConnectionHandle {
   return { peerHost, runInBudget: (work) => work() };

@@ -7,7 +7,7 @@ import { setImmediate } from "node:timers/promises";
 import { ByteWriter } from "../../../packraft/mod.ts";
 import { ANONYMOUS } from "../../../src/auth/mod.ts";
 import { readBody } from "../../../src/api/http/limits/bodies.ts";
-import { type HttpHandler, HttpListener, type HttpListenerOptions } from "../../../src/api/mod.ts";
+import { type HttpHandler, HttpListener, type HttpListenerOptions } from "../../../src/net/http/mod.ts";
 import { decodeLatin1 } from "../../../src/net/http/fields.ts";
 import { HpackDecoder } from "../../../src/net/http/hpack.ts";
 import {
@@ -19,7 +19,7 @@ import {
   PREFACE,
   readU32,
 } from "../../../src/net/http/http2_frames.ts";
-import type { AcceptFailure, ByteStream } from "../../../src/node/mod.ts";
+import type { AcceptFailure, ByteStream } from "../../../src/runtime/mod.ts";
 import {
   EventQueue,
   LocalClock,

@@ -3,7 +3,13 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { type ClientRequest, type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
-import { type ByteStream, Client, type ClientPlatform, RpcClient, StoreCalls } from "../../../src/client/mod.ts";
+import {
+  type ByteStream,
+  Client,
+  type ClientPlatform,
+  RpcClient,
+  StoreCalls,
+} from "../../../src/client/mod.ts";
 import { EventQueue } from "../../../sim/platform/event_queue.ts";
 import { decodePackets } from "../../../sim/workload/raw_client.ts";
 import { StoreCluster } from "./store_cluster.ts";

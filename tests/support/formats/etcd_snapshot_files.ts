@@ -2,7 +2,12 @@
 import { concat } from "@std/bytes";
 import { runToEnd } from "../../../src/formats/deno_kv/mod.ts";
 import { createItem, prepareBoltFile, type SnapshotFile } from "../../../src/formats/etcd_snapshot/bolt.ts";
-import { createSha256, encodeKeyValue, encodeRevision, writeFields } from "../../../src/formats/etcd_snapshot/format.ts";
+import {
+  createSha256,
+  encodeKeyValue,
+  encodeRevision,
+  writeFields,
+} from "../../../src/formats/etcd_snapshot/format.ts";
 import { readEtcdSnapshot } from "../../../src/formats/etcd_snapshot/mod.ts";
 import type { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { bytes } from "../kv/commands.ts";

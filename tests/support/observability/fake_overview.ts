@@ -8,7 +8,10 @@ import {
   type NodeReport,
   summarize,
 } from "../../../src/observability/diagnostics/explain/cluster_reports.ts";
-import { buildOverview, type Timestamps } from "../../../src/observability/diagnostics/overview/overview_builder.ts";
+import {
+  buildOverview,
+  type Timestamps,
+} from "../../../src/observability/diagnostics/overview/overview_builder.ts";
 import type { Overview } from "../../../src/observability/diagnostics/overview/overview.ts";
 import { target } from "./node_reports.ts";
 

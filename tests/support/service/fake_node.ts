@@ -4,7 +4,7 @@ import { AccessPolicy, ANONYMOUS, type Identity } from "../../../src/auth/mod.ts
 import type { ClientPlatform } from "../../../src/client/mod.ts";
 import { checkQuotaResult, KeyValueMachine, type Store } from "../../../src/kv/mod.ts";
 import { createRejection } from "../../../src/api/packraft/client_rejections.ts";
-import type { LocalNode } from "../../../src/node/mod.ts";
+import type { LocalNode } from "../../../src/api/packraft/mod.ts";
 import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
 import { LocalReplica, StoreService } from "../../../src/service/mod.ts";
 

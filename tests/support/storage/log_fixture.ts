@@ -8,7 +8,11 @@ import { ByteWriter } from "../../../packraft/bytes/byte_writer.ts";
 import type { Entry, HardState, LogPosition, Persist } from "../../../src/raft/types.ts";
 import { SimDisk, type SimDiskOptions } from "../../../sim/platform/disk.ts";
 import { DataDirectory, type OpenOptions } from "../../../src/storage/data_directory.ts";
-import type { RestorableState, SnapshotInfo, SnapshotReceiver } from "../../../src/storage/durable_storage.ts";
+import type {
+  RestorableState,
+  SnapshotInfo,
+  SnapshotReceiver,
+} from "../../../src/storage/durable_storage.ts";
 import type { FileOwner } from "../../../src/storage/file_header.ts";
 import type { FileSystem } from "../../../src/storage/file_system.ts";
 import { RecordFormat } from "../../../src/storage/wal/log_format.ts";

@@ -6,7 +6,13 @@ import type { CommandContext, Subscription } from "../../../src/state_machine/mo
 import { checkStateMachine, ConformanceError } from "../../../src/testing/conformance/mod.ts";
 import { withAlteredEnvironment } from "../../../src/testing/conformance/altered_environment.ts";
 import { bytes } from "../../support/kv/commands.ts";
-import { atomic, encodeStoreCommand, encodeStoreQuery, mutation, range } from "../../support/kv/store_commands.ts";
+import {
+  atomic,
+  encodeStoreCommand,
+  encodeStoreQuery,
+  mutation,
+  range,
+} from "../../support/kv/store_commands.ts";
 import { BROKEN } from "./broken_machines.ts";
 import { encoder, Texts } from "./texts_machine.ts";
 import { slowTest } from "../../support/slow.ts";

@@ -6,7 +6,7 @@
  * @module
  */
 import { explainNotReady, type NodeReport } from "../../../observability/diagnostics/mod.ts";
-import { textResponse } from "../../../net/http/message.ts";
+import { textResponse } from "../../../net/http/mod.ts";
 import type { Route } from "../route.ts";
 
 /**

@@ -20,7 +20,7 @@ import {
   type MetricsProvider,
   type PoolReport,
 } from "../../../observability/metrics/mod.ts";
-import { type HttpRequest, jsonResponse } from "../../../net/http/message.ts";
+import { type HttpRequest, jsonResponse } from "../../../net/http/mod.ts";
 import type { Route } from "../route.ts";
 import { loadBuiltIn } from "../../../runtime/deno/mod.ts";
 

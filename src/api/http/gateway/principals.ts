@@ -6,7 +6,7 @@
 import type { Credentials, Identity } from "../../../auth/mod.ts";
 import type { StoreService } from "../../../service/mod.ts";
 import { type AuthRequest, getCredentials, type HttpAuthenticator } from "../authenticator.ts";
-import { HttpError } from "../../../net/http/http_error.ts";
+import { HttpError } from "../../../net/http/mod.ts";
 import type { Clock } from "./clock.ts";
 import { type StreamPools, Streams } from "./streams.ts";
 

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { type Capacity, Pool } from "../../../node/mod.ts";
+import { type Capacity, Pool } from "../../../runtime/mod.ts";
 import type { PoolReport } from "../../../observability/metrics/mod.ts";
-import type { HttpRequest } from "../../../net/http/message.ts";
+import type { HttpRequest } from "../../../net/http/mod.ts";
 import { BodyReader } from "../limits/bodies.ts";
 import { PendingResponse, PendingResponses, type Sized } from "../limits/pending_responses.ts";
 import { Principals, type PrincipalsOptions } from "./principals.ts";

@@ -6,9 +6,8 @@
  *
  * @module
  */
-import type { Holder, NodeLimits, Pool, Share } from "../../../node/mod.ts";
-import { HttpError, overloaded } from "../../../net/http/http_error.ts";
-import type { HttpRequest } from "../../../net/http/message.ts";
+import type { Holder, NodeLimits, Pool, Share } from "../../../runtime/mod.ts";
+import { HttpError, type HttpRequest, overloaded } from "../../../net/http/mod.ts";
 import type { Clock } from "./clock.ts";
 
 /** An idle stream with at most one cursor, excluding its keys and what the transport charges. */

@@ -6,10 +6,9 @@
  * @module
  */
 import { ByteWriter } from "../../../../packraft/mod.ts";
-import type { Pool, Share } from "../../../node/mod.ts";
+import type { Pool, Share } from "../../../runtime/mod.ts";
 import type { Clock } from "../gateway/clock.ts";
-import { HttpError, overloaded } from "../../../net/http/http_error.ts";
-import type { HttpRequest } from "../../../net/http/message.ts";
+import { HttpError, type HttpRequest, overloaded } from "../../../net/http/mod.ts";
 
 /** Well above the atomic operation limits, so that most oversized writes get the more specific error. */
 const MAX_BODY_BYTES = 2_000_000;

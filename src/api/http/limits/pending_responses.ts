@@ -12,12 +12,11 @@
  *
  * @module
  */
-import type { NodeLimits, Pool, Share } from "../../../node/mod.ts";
+import type { NodeLimits, Pool, Share } from "../../../runtime/mod.ts";
 import { REQUEST_TIMEOUT_MS } from "../../../service/mod.ts";
 import type { Clock } from "../gateway/clock.ts";
 import type { StreamAccount } from "../gateway/streams.ts";
-import type { ConnectionHandle, HttpRequest } from "../../../net/http/message.ts";
-import { HttpError } from "../../../net/http/http_error.ts";
+import { type ConnectionHandle, HttpError, type HttpRequest } from "../../../net/http/mod.ts";
 
 type Bytes = Uint8Array<ArrayBuffer>;
 export type Sized = { readonly length: number };

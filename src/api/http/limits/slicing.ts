@@ -4,10 +4,9 @@
  * @module
  */
 import { runToEnd, type Sliced } from "../../../formats/deno_kv/mod.ts";
-import { Semaphore } from "../../../node/mod.ts";
+import { Semaphore } from "../../../runtime/mod.ts";
 import { EventCache } from "../../../service/mod.ts";
-import { HttpError } from "../../../net/http/http_error.ts";
-import type { ConnectionHandle, HttpRequest } from "../../../net/http/message.ts";
+import { type ConnectionHandle, HttpError, type HttpRequest } from "../../../net/http/mod.ts";
 
 type Budget = Pick<ConnectionHandle, "runInBudget">;
 

@@ -11,7 +11,6 @@ import { loadConfig } from "../../settings.ts";
 import { type ClientSetup, MEMBERS_TIMEOUT_MS, setUpClient } from "./client_targets.ts";
 import { parseRequest } from "./client_request.ts";
 import type { CliIo } from "../../terminal/io.ts";
-import { BufferedStderr } from "../lock/buffered_stderr.ts";
 import { showWaiting } from "../../terminal/progress.ts";
 import { isNodeId } from "../../values.ts";
 import { createWaitNotice } from "../../wait_notice.ts";
@@ -71,5 +70,25 @@ async function lookUpMemberAddress(args: Arguments, node: number, io: CliIo): Pr
     return member && formatServerAddress({ host: member.host, port: member.clientPort });
   } catch {
     return undefined; // fall back to the configuration
+  }
+}
+
+/**
+ * Non-blocking standard error for `drafty lock`. The child program shares the stream and may fill it. A
+ * blocked write would prevent both renewing the lease and terminating the program.
+ */
+class BufferedStderr implements AsyncDisposable {
+  /** Its `err` queues messages in order and returns immediately. */
+  readonly io: CliIo;
+  #written = Promise.resolve();
+
+  constructor(io: CliIo) {
+    const write = (text: string) => io.printError?.(text) ?? io.err(text);
+    this.io = { ...io, err: (text) => this.#written = this.#written.then(() => write(text)) };
+  }
+
+  /** Flushes the queue. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#written;
   }
 }

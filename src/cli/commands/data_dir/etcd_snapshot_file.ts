@@ -4,7 +4,11 @@
  * @module
  */
 import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
-import { type EtcdSnapshot, EtcdSnapshotError, readEtcdSnapshot } from "../../../formats/etcd_snapshot/mod.ts";
+import {
+  type EtcdSnapshot,
+  EtcdSnapshotError,
+  readEtcdSnapshot,
+} from "../../../formats/etcd_snapshot/mod.ts";
 import { DenoFileSystem } from "../../../runtime/deno/mod.ts";
 import { CommandError } from "../../errors.ts";
 import { formatSize } from "../../formats/render.ts";

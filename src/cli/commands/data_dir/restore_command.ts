@@ -6,7 +6,7 @@
  */
 import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import { Store } from "../../../kv/mod.ts";
-import { resolveQuota } from "../../../node/mod.ts";
+import { resolveQuota } from "../../../runtime/mod.ts";
 import { DenoFileSystem, getProcessLimits } from "../../../runtime/deno/mod.ts";
 import { type ClusterSource, installDirectory } from "../../../replica/mod.ts";
 import type { Arguments } from "../../arguments.ts";

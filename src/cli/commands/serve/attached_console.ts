@@ -7,7 +7,8 @@
  * @module
  */
 import type { MemberAddress } from "../../../client/mod.ts";
-import { isWildcardAddress, type Log } from "../../../node/mod.ts";
+import { isWildcardAddress } from "../../../config/addresses/mod.ts";
+import type { Log } from "../../../observability/console/mod.ts";
 import { EXIT_CODES } from "../../errors.ts";
 import { pauseSync } from "../../terminal/pause.ts";
 import { selfCommand } from "../../self.ts";

@@ -7,7 +7,7 @@
  */
 import type { ClientResponseOf } from "../../../../packraft/mod.ts";
 import { formatCount, formatDuration, nodeList } from "../../../observability/diagnostics/explain/phrases.ts";
-import type { Log, LogLevel } from "../../../node/mod.ts";
+import type { Log, LogLevel } from "../../../observability/console/mod.ts";
 import type { LogFields } from "../../../observability/mod.ts";
 import { formatSize } from "../../formats/render.ts";
 import { EXPLAIN_HINT } from "../../hints.ts";

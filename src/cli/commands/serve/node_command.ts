@@ -5,15 +5,17 @@
  */
 import { ClientClosedError, RpcClient, type ServerAddress } from "../../../client/mod.ts";
 import { redactTokens } from "../../../config/secrets.ts";
-import { LOG_LEVELS, type LogLevel, type NodeExit } from "../../../node/mod.ts";
+import { LOG_LEVELS, type LogLevel } from "../../../observability/console/mod.ts";
+import type { NodeExit } from "../../../node/mod.ts";
 import {
   createLineLog,
   formatLogLine,
   getProcessLimits,
   type LineLog,
+  ListenError,
   type LogFormat,
 } from "../../../runtime/deno/mod.ts";
-import type { EmbeddedNode, StartNodeOptions } from "../../../node/deno/mod.ts";
+import { type EmbeddedNode, startConfiguredNode, type StartNodeOptions } from "../../../node/deno/mod.ts";
 import { VERSION } from "../../../version.ts";
 import type { Arguments } from "../../arguments.ts";
 import { loadConfig } from "../../settings.ts";
@@ -28,7 +30,6 @@ import { caEnvironment, nodePlatform } from "../client/client_tls.ts";
 import { type Credentials, loadCredentials } from "../client/credentials.ts";
 import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
 import { AttachedConsole, ConsoleAwareLog } from "./attached_console.ts";
-import { startWhenAddressExists } from "./late_address.ts";
 import { findRuntimeWarnings } from "./runtime_warnings.ts";
 import { revokePermissions } from "./node_permissions.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
@@ -334,5 +335,37 @@ function writeCrashReport(text: string, log: LineLog): void {
       return processIo().err(text);
     case "stalled":
       return;
+  }
+}
+
+const ADDRESS_TIMEOUT_MS = 120_000;
+const ADDRESS_RETRY_MS = 1_000;
+
+/**
+ * A DNS record or a network interface can appear after the process has started. Resolves to undefined if a stop
+ * signal arrives while waiting.
+ */
+async function startWhenAddressExists(
+  options: StartNodeOptions,
+  signals: StopSignals,
+): Promise<EmbeddedNode | undefined> {
+  const deadlineMs = performance.now() + ADDRESS_TIMEOUT_MS;
+  for (let attempt = 0;; attempt++) {
+    try {
+      return await startConfiguredNode(options);
+    } catch (error) {
+      const isMissing = error instanceof ListenError && error.code === "foreignAddress";
+      if (!isMissing || performance.now() > deadlineMs) throw error;
+      if (attempt === 0) {
+        options.log?.(
+          `node ${options.node} is waiting up to ${ADDRESS_TIMEOUT_MS / 1_000} s for its address: ${
+            toErrorReport(error).message
+          }`,
+          { level: "warn", fields: { event: "awaiting_address" } },
+        );
+      }
+    }
+    const delay = new Promise<undefined>((resolve) => setTimeout(() => resolve(undefined), ADDRESS_RETRY_MS));
+    if (await Promise.race([signals.received, delay]) !== undefined) return undefined;
   }
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { formatServerAddress } from "../../../client/mod.ts";
-import type { Log } from "../../../node/mod.ts";
+import type { Log } from "../../../observability/console/mod.ts";
 import type { LineLog } from "../../../runtime/deno/mod.ts";
 import type { EmbeddedNode, StartNodeOptions } from "../../../node/deno/mod.ts";
 import { VERSION } from "../../../version.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { AcceptFailure, ByteStream, Port } from "../../../node/mod.ts";
+import type { AcceptFailure, ByteStream, Port } from "../../mod.ts";
 import { closeQuietly, isSocketError, SocketStream } from "./socket_stream.ts";
 import { after } from "../timers.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { ByteStream } from "../../../node/mod.ts";
+import type { ByteStream } from "../../mod.ts";
 import { openConnection } from "../workarounds/node_sockets.ts";
 import type { HostNames } from "./host_names.ts";
 import { SocketStream } from "./socket_stream.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { DraftyError } from "../../../../packraft/mod.ts";
-import { isLoopback, type Port, type Ports } from "../../../node/mod.ts";
+import { isLoopback, type Port, type Ports } from "../../mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import type { MemberAddress } from "../../../raft/mod.ts";
 import { AcceptingPort } from "./accepting_port.ts";

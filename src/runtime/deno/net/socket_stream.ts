@@ -4,7 +4,7 @@
  * @module
  */
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { ByteStream, StreamHandler } from "../../../node/mod.ts";
+import type { ByteStream, StreamHandler } from "../../mod.ts";
 import { socketActivity } from "../timers.ts";
 
 export class SocketStream implements ByteStream {

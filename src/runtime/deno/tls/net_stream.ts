@@ -5,12 +5,8 @@
  */
 import type { Socket } from "node:net";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import {
-  type ByteStream,
-  type CertificateVerification,
-  ReceiveBuffer,
-  type StreamHandler,
-} from "../../../node/mod.ts";
+import type { ByteStream, CertificateVerification, StreamHandler } from "../../mod.ts";
+import { ReceiveBuffer } from "../../../net/mod.ts";
 import { socketActivity } from "../timers.ts";
 import { setTlsReading } from "../workarounds/node_sockets.ts";
 

@@ -17,12 +17,8 @@ import type { X509Certificate } from "node:crypto";
 import type { Server } from "node:net";
 import type { SecureContext, TLSSocket } from "node:tls";
 import { isIssuedBy, parseCertificateIdentity, verifyCertificate } from "../../../../packraft/mod.ts";
-import {
-  type ByteStream,
-  type CertificateVerification,
-  NO_CERTIFICATE,
-  type SocketError,
-} from "../../../node/mod.ts";
+import type { ByteStream, CertificateVerification, SocketError } from "../../mod.ts";
+import { NO_CERTIFICATE } from "../../../net/mod.ts";
 import type { Traffic } from "../../../observability/metrics/mod.ts";
 import { CLOSED, startTls } from "../workarounds/node_sockets.ts";
 import { type Credentials, latestExpiryMs, parseCertificates } from "./credentials.ts";

@@ -14,7 +14,7 @@ import {
   type CertificateVerification,
   countQueuedHttpConnections,
   type NodeLimits,
-} from "../../../node/mod.ts";
+} from "../../mod.ts";
 import { acceptAll } from "../net/accepting_port.ts";
 import type { Credentials } from "./credentials.ts";
 import type { CountingPort } from "../net/listen.ts";
@@ -23,7 +23,6 @@ import { NetStream } from "./net_stream.ts";
 import { closeQuietly } from "../net/socket_stream.ts";
 import type { TlsIdentity } from "./tls.ts";
 import { limitTlsIntake } from "../workarounds/node_sockets.ts";
-import { HandshakeQueue } from "./handshake_queue.ts";
 
 const HANDSHAKE_BYTE = 0x16;
 /** Applies to the wait for the first byte, and again to the handshake. */
@@ -166,4 +165,41 @@ export class TlsPort implements CountingPort {
 
 function connectionKey({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`;
+}
+
+const PERMITS_PER_ADDRESS = 48;
+/** A stalled handshake continues without its permit, so that it delays others behind the same proxy only briefly. */
+const PERMIT_MS = 1_000;
+
+/**
+ * Paces the TLS handshakes of each address. A client that opens thousands of connections together would otherwise
+ * exceed the limit on concurrent handshakes and evict its own.
+ */
+class HandshakeQueue {
+  readonly #addresses = new Map<string, { activeCount: number; readonly waiting: (() => void)[] }>();
+
+  /** Calls `start` once there is a permit. Returns an idempotent function that releases it or leaves the queue. */
+  enqueue(address: string, start: () => void): () => void {
+    const queue = this.#addresses.get(address) ?? { activeCount: 0, waiting: [] };
+    this.#addresses.set(address, queue);
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    let isReleased = false;
+    const acquire = () => {
+      queue.activeCount++;
+      timer = setTimeout(release, PERMIT_MS);
+      queueMicrotask(() => isReleased || start());
+    };
+    const release = () => {
+      if (isReleased) return;
+      isReleased = true;
+      if (timer === undefined) return void queue.waiting.splice(queue.waiting.indexOf(acquire), 1);
+      clearTimeout(timer);
+      queue.activeCount--;
+      queue.waiting.pop()?.(); // newest first, so that a health check does not wait for a whole burst
+      if (queue.activeCount === 0) this.#addresses.delete(address);
+    };
+    if (queue.activeCount < PERMITS_PER_ADDRESS) acquire();
+    else queue.waiting.push(acquire);
+    return release;
+  }
 }

@@ -3,7 +3,9 @@
  *
  * @module
  */
-import type { Log, NodeCertificate, NodeLimits, TlsConfig } from "../../../node/mod.ts";
+import type { Log } from "../../../observability/console/mod.ts";
+import type { NodeCertificate, NodeLimits } from "../../mod.ts";
+import type { TlsConfig } from "../../../config/mod.ts";
 import { type Dialer, dialPlaintext } from "../net/connecting.ts";
 import { type CredentialPaths, CredentialsError, readCredentials } from "./credentials.ts";
 import type { PortFactory } from "../net/listen.ts";

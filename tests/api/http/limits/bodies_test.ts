@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
 import { setImmediate } from "node:timers/promises";
 import { BodyReader } from "../../../../src/api/http/limits/bodies.ts";
-import { Pool } from "../../../../src/node/mod.ts";
+import { Pool } from "../../../../src/runtime/mod.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { TestRequest } from "../../../support/api/test_request.ts";
 

@@ -4,9 +4,9 @@
  * @module
  */
 import { assert, assertEquals, assertInstanceOf } from "@std/assert";
-import { type ConnectionHandle, HttpError } from "../../../../src/api/mod.ts";
+import { type ConnectionHandle, HttpError } from "../../../../src/net/http/mod.ts";
 import { PendingResponse, PendingResponses } from "../../../../src/api/http/limits/pending_responses.ts";
-import { Pool } from "../../../../src/node/mod.ts";
+import { Pool } from "../../../../src/runtime/mod.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/pending_responses.golden" with { type: "text" };

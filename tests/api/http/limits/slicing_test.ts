@@ -22,7 +22,7 @@ import { HttpError } from "../../../../src/net/http/http_error.ts";
 import { decodeWrite } from "../../../../src/api/kv_connect/messages.ts";
 import { Converters } from "../../../../src/api/http/limits/slicing.ts";
 import { type ParseFailure, RequestParser } from "../../../../src/net/http/http1_parser.ts";
-import { Semaphore } from "../../../../src/node/mod.ts";
+import { Semaphore } from "../../../../src/runtime/mod.ts";
 import { atomic, mutation } from "../../../support/kv/store_commands.ts";
 import { FakeNode } from "../../../support/service/fake_node.ts";
 import { createConnection, TestRequest } from "../../../support/api/test_request.ts";

@@ -8,7 +8,12 @@ import {
   READ_RESULT,
 } from "../../../../packraft/mod.ts";
 import { formatServerAddress } from "../../../../src/client/mod.ts";
-import { errorResponse, FakeServer, type Handler, refusingAddress } from "../../../support/client/fake_server.ts";
+import {
+  errorResponse,
+  FakeServer,
+  type Handler,
+  refusingAddress,
+} from "../../../support/client/fake_server.ts";
 import { main } from "../../../../src/cli/main.ts";
 import {
   type Captured,

@@ -3,7 +3,7 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { UsageError } from "../../../../src/cli/errors.ts";
 import { createNodeLog, Verbosity } from "../../../../src/cli/commands/serve/node_command.ts";
 import { eventLogDetails } from "../../../../src/observability/console/mod.ts";
-import { ThrottledLog } from "../../../../src/node/mod.ts";
+import { ThrottledLog } from "../../../../src/observability/mod.ts";
 import { createLineLog } from "../../../../src/runtime/deno/mod.ts";
 import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/node_log.golden" with { type: "text" };

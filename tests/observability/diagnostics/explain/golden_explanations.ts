@@ -1,7 +1,10 @@
 /** Defines golden tests of the explanation for a set of node reports. */
 import { clusterAdvice } from "../../../../src/cli/hints.ts";
 import type { NodeReport } from "../../../../src/observability/diagnostics/explain/cluster_reports.ts";
-import { explainCluster, explainNode } from "../../../../src/observability/diagnostics/explain/explanation.ts";
+import {
+  explainCluster,
+  explainNode,
+} from "../../../../src/observability/diagnostics/explain/explanation.ts";
 import type { AssertGolden } from "../../../support/golden.ts";
 import { cluster } from "../../../support/observability/node_reports.ts";
 

@@ -1,7 +1,14 @@
 /** Tests the readiness conditions of `/readyz`. */
 import { assertEquals } from "@std/assert";
 import { explainNotReady } from "../../../../src/observability/diagnostics/explain/readiness.ts";
-import { follower, leader, member, reasonFields, report, voters } from "../../../support/observability/node_reports.ts";
+import {
+  follower,
+  leader,
+  member,
+  reasonFields,
+  report,
+  voters,
+} from "../../../support/observability/node_reports.ts";
 import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/readiness.golden" with { type: "text" };
 

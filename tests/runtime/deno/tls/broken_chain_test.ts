@@ -5,7 +5,13 @@ import { tlsPlatform } from "../../../../src/client/mod.ts";
 import { TlsIdentity } from "../../../../src/runtime/deno/tls/tls.ts";
 import { TlsPort } from "../../../../src/runtime/deno/tls/tls_port.ts";
 import { HOST, testOnLoopback, untilCalled } from "../../../support/loopback.ts";
-import { CLUSTER, createTlsIdentity, credentials, issueCertificate, TRUSTED_CA } from "../../../support/certificates.ts";
+import {
+  CLUSTER,
+  createTlsIdentity,
+  credentials,
+  issueCertificate,
+  TRUSTED_CA,
+} from "../../../support/certificates.ts";
 
 const NODE = { cluster: CLUSTER, node: 1 };
 const GARBAGE = "\n-----BEGIN CERTIFICATE-----\nMAMCAQE=\n-----END CERTIFICATE-----\n";

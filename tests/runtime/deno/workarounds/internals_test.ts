@@ -20,7 +20,9 @@ import { testOnProcesses } from "../../../support/registration.ts";
 const HOST = "127.0.0.1";
 
 testOnProcesses("Deno provides the socket internals and calls the hooks during a TLS handshake", async () => {
-  const { issueCertificate: certified, CLUSTER, TRUSTED_CA: HOME } = await import("../../../support/certificates.ts");
+  const { issueCertificate: certified, CLUSTER, TRUSTED_CA: HOME } = await import(
+    "../../../support/certificates.ts"
+  );
   const server = createServer(await certified({ cluster: CLUSTER, node: 1 }));
   using listener = Deno.listen({ hostname: HOST, port: 0 });
   const client = connect({

@@ -1,5 +1,5 @@
 /** A reduced `deno task acceptance:capacity`, on one node. */
-import { APIS, CapacityCluster } from "../stress/capacity.ts";
+import { APIS, CapacityCluster } from "./capacity.ts";
 import { testOnProcesses } from "../support/registration.ts";
 
 testOnProcesses(

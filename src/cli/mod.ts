@@ -1,0 +1,8 @@
+/**
+ * The `drafty` command: it parses arguments, runs a node or a client, and prints the result.
+ *
+ * @module
+ */
+export { closeInspectorOnSignal } from "./inspector.ts";
+export { main } from "./main.ts";
+export { processIo } from "./terminal/io.ts";

@@ -1,0 +1,36 @@
+/**
+ * The event loop, time and memory of a node, and the `Platform` interface for its I/O, which `deno/` implements.
+ *
+ * @module
+ */
+export { isLoopback, isSameHost, toRateLimitKey } from "./addresses.ts";
+export { EventLoop } from "./loop/event_loop.ts";
+export { GatedBudget, LoopBudget } from "./loop/loop_budget.ts";
+export { LoopClock } from "./loop/loop_clock.ts";
+export { StallDetector } from "./loop/stall_detector.ts";
+export { formatLuid, LuidSource } from "./luids.ts";
+export {
+  type Capacity,
+  computeMemoryPools,
+  countQueuedHttpConnections,
+  FALLBACK_LIMITS,
+  type MemoryPools,
+  type NodeLimits,
+  resolveLimits,
+} from "./memory/memory_pools.ts";
+export { type Holder, Pool, selectGreediest, Share } from "./memory/pool.ts";
+export { Semaphore } from "./memory/semaphore.ts";
+export { resolveQuota } from "./memory/storage_quota.ts";
+export type {
+  AcceptFailure,
+  ByteStream,
+  CertificateVerification,
+  ConnectCallbacks,
+  NodeCertificate,
+  Platform,
+  Port,
+  Ports,
+  SocketError,
+  StreamHandler,
+  Timers,
+} from "./platform.ts";
