@@ -117,7 +117,8 @@ export function openDirectory(
   const isInUse = isTrusted && log.end !== undefined;
   const garbage = findObsoleteFiles(scan, log, restored.info);
   const tail = copied === undefined && damage === undefined ? log.tail : undefined;
-  const synced = tail === undefined ? undefined : lock.tails?.synced;
+  // Not the lock file's, which can be a batch behind.
+  const synced = tail === undefined || isSynced ? tail : log.lastBatch?.previousTail;
   const recordTails = (pending?: number) => lock.recordTails({ synced, written: tail, pending }, true);
   const exposed = isInUse ? findExposedFiles(fileSystem, scan) : [];
   // A chmod changes the ctime without writing a mark.
@@ -136,6 +137,7 @@ export function openDirectory(
     // Never reuse a lost segment's name. If no segment exists, assume that the first was lost.
     highestSequence: Math.max(scan.segments.at(-1)?.sequence ?? 1, lock.lastSegment ?? 1),
     tail,
+    syncedTail: synced,
     mustRotate: !isInUse || !isSynced,
     mustRejoin: diskState === "damaged",
     obsolete: isInUse ? [] : garbage,

@@ -26,6 +26,8 @@ export interface LastBatch {
   readonly previousCrc: number;
   /** The log's last entry before them. */
   readonly previous: LogPosition;
+  /** The tail to which a power failure can roll the log back. */
+  readonly previousTail: number | undefined;
   readonly entries: Entry[];
 }
 
@@ -64,7 +66,7 @@ export class LogContent {
   /** Records that everything before `offset` in the current segment was durable. */
   startBatch(offset: number, previousCrc: number): void {
     const previous = { index: this.lastIndex, term: this.log.lastTerm };
-    this.lastBatch = { offset, previousCrc, previous, entries: [] };
+    this.lastBatch = { offset, previousCrc, previous, previousTail: this.tail, entries: [] };
   }
 
   /** Replays a record. Returns the problem if it is invalid. */

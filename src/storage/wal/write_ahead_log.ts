@@ -80,6 +80,7 @@ export interface LogStart {
   readonly highestSequence: number;
   /** See `LogTails`. Undefined for a log that may have been restored: the lock file must not certify it. */
   readonly tail: number | undefined;
+  readonly syncedTail: number | undefined;
   /** Set unless it is known to be durable. The next segment then replaces it with a copy. */
   readonly lastBatch: LastBatch | undefined;
   /** The next batch must start a new segment. */
@@ -139,7 +140,7 @@ export class WriteAheadLog {
     this.#highestSequence = start.highestSequence;
     this.#lastBatch = start.lastBatch;
     this.#tail = start.tail;
-    this.#syncedTail = start.tail === undefined ? undefined : settings.lock.tails?.synced;
+    this.#syncedTail = start.syncedTail;
     this.#mustRotate = start.mustRotate;
     this.#mustRejoin = start.mustRejoin;
     this.#obsolete = [...start.obsolete];

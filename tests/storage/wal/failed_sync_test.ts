@@ -168,3 +168,34 @@ slowTest("no acknowledged write is lost if any call fails, and then any call of 
     }
   }
 });
+
+Deno.test("a power failure during the recovery from a failed fsync does not look like a restore", () => {
+  for (let cutAt = 0, isCut = true; isCut; cutAt++) {
+    let nowMs = 1_000_000;
+    const disk = createDisk(cutAt, {}, () => nowMs);
+    const { storage } = open(disk);
+    for (const index of [1, 2, 3]) appendAndSync(storage, persist(VOTE, entry(index, 1, 600)));
+    storage.preallocate();
+    // After a pause, the lock file's record of what is synced is one batch behind.
+    nowMs += 700;
+    storage.append(persist(undefined, entry(4, 1, 600)));
+    disk.faults.syncError = 1;
+    assertThrows(() => storage.sync(), StorageIoError);
+    disk.faults.syncError = 0;
+    disk.killProcess();
+    nowMs += 5_000;
+    let countdown = cutAt;
+    disk.beforeOperation = (operation, path) => {
+      if (countdown-- <= 0) throw new FileSystemError("io", operation, path, "the power is off");
+    };
+    try {
+      open(disk);
+      isCut = false;
+    } catch (error) {
+      if (countdown >= 0) throw error;
+    }
+    disk.beforeOperation = () => {};
+    disk.crash();
+    assertEquals(open(disk).storage.report.copied, undefined, `cut at operation ${cutAt}`);
+  }
+});
