@@ -91,7 +91,7 @@ function exchangeOf(peer: NodeId, type: PeerMessage["type"]): number {
   }
 }
 
-/** A heartbeat that expects no response (`src/raft/replication/heartbeats.ts`). */
+/** A heartbeat that expects no response (`src/raft/replication/appends.ts`). */
 function isQuiet(message: PeerMessage): boolean {
   return message.type === "AppendEntriesRequest" && message.entries.length === 0 && message.readRound === 0;
 }

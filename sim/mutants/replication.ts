@@ -91,6 +91,13 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     settings: { faults: LAGGING },
   },
   {
+    name: "rejection-means-success",
+    summary: "a leader handles a rejected AppendEntries as a success, so it never repairs the follower's log",
+    origin: "drafty #4: replies were counted without being read",
+    rules: { acknowledges: () => true },
+    scenario: "lost-appends",
+  },
+  {
     name: "ack-before-sync",
     summary: "entries are acknowledged before they are durable",
     origin: "drafty #5, etcd #14370",

@@ -65,6 +65,13 @@ export const SERVICE_MUTANTS: readonly Mutant[] = [
     settings: { faults: { kill: 20, partition: 20 }, thinkMs: 50 },
   },
   {
+    name: "reads-before-applying",
+    summary: "a node serves a read before it has applied the read index",
+    origin: "thesis, 6.4, step 4",
+    rules: { mayReleaseRead: () => true },
+    scenario: "follower-read-race",
+  },
+  {
     name: "local-reads",
     summary: "every node serves reads from its local state",
     origin: "chelseatroy #26: stale reads",

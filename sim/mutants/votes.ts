@@ -121,6 +121,13 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     }),
   },
   {
+    name: "candidate-never-yields",
+    summary: "a candidate accepts entries from the leader of its term, but does not become its follower",
+    origin: "section 5.2",
+    rules: { yieldsToLeader: () => false },
+    scenario: "candidate-meets-leader",
+  },
+  {
     name: "stale-requests-ignored",
     summary: "a request from an old term gets no response, so its sender never learns the new term",
     origin: "drafty #8",

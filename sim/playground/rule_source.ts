@@ -1,6 +1,6 @@
 /**
- * Cuts a rule, and the line with which a mutant replaces it, out of the source files. These are embedded as text,
- * because a build has only minified code.
+ * Cuts a rule of the paper, and the line with which a mutant replaces it, out of the source files. These are
+ * embedded as text, because a build has only minified code.
  *
  * @module
  */
@@ -10,16 +10,16 @@ import SERVICE_MUTANTS from "../mutants/service.ts" with { type: "text" };
 import VOTE_MUTANTS from "../mutants/votes.ts" with { type: "text" };
 import type { RuleSource } from "./recording.ts";
 
-/** @throws Error unless the mutant replaces one rule, on one line */
+/** @throws Error unless the mutant replaces one of the paper's rules, on one line */
 export function findRuleSource(mutant: string): RuleSource {
   const [, replacement = "", name] = search(
     REPLICATION_MUTANTS + SERVICE_MUTANTS + VOTE_MUTANTS,
     `name: "${mutant}",[^]*?rules: \\{ ((\\w+): .*) \\},`,
   );
-  // A rule and its comment extend from one blank line to the next.
-  const rule = search(RULES, `^(?:.+\\n)*  ${name}: (.*)(?:\\n.+)*`);
+  // A rule and its comment extend from one blank line to the next, or to the brace after the last rule.
+  const rule = search(RULES, `^(?:.+\\n)*  ${name}: (.*)(?:\\n .+)*`);
   const helper = /^(\w+),$/.exec(rule[1] ?? "")?.[1];
-  const blocks = helper ? [rule, search(RULES, `^(?:.+\\n)*function ${helper}\\([^]*?^\\}`)] : [rule];
+  const blocks = helper ? [rule, search(RULES, `^(?:.+\\n)*export function ${helper}\\([^]*?^\\}`)] : [rule];
   return {
     path: "src/raft/rules.ts",
     excerpts: blocks.map(({ 0: text, index }) => ({

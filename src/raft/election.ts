@@ -2,6 +2,8 @@
  * Leader election (section 5.2) and the election restriction (5.4.1). A PreVote phase stops a server that
  * cannot win from disrupting the cluster (thesis, 9.6 and 4.2.3).
  *
+ * The paper's algorithm comes first. The steps that it calls in the later sections can be skipped on a first reading.
+ *
  * @module
  */
 import type {
@@ -22,160 +24,26 @@ import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } fro
 import type { LogEnd } from "./rules.ts";
 import type { NodeId, VoteRejection } from "./types.ts";
 
+// ------------------------------------------------------------------------------ the paper's algorithm
+
 /** Starts an election if the election timeout has elapsed. */
 export function maybeStartElection(state: ServerState): void {
   if (state.nowMs < state.electionDeadlineMs) return;
   if (!mayCampaign(state)) return clearLeader(state);
-  // A new leader cannot serve clients until it has applied its backlog. This defers only once, because this may be the
-  // only server that can win.
   if (hasBacklog(state)) return deferElection(state);
-  // The current election has not failed while this server's part in it is still being written.
-  const isSoleFollower = state.voters.length === 1 && state.role.name === "follower";
-  if (!state.outbox.isHardStateDurable && !isSoleFollower) {
-    // Its peers may need as long for their votes. Otherwise each server would have to lose elections to find out.
-    state.electionTimeout.lengthen(state.monotonicMs);
-    return deferElection(state);
-  }
-  if (state.role.name === "candidate") state.electionTimeout.lengthen(state.monotonicMs);
+  if (isWaitingForDisk(state)) return deferForSlowDisk(state);
+  if (state.role.name === "candidate") state.electionTimeout.lengthen(state.monotonicMs); // it may be too short
   campaign(state, createRoleReason("electionTimeout"));
 }
 
-/**
- * When a server without a leader must next make itself known. A voter that has lost its data waits only one
- * configured election timeout for members it has forgotten (`hasWaited`), and may then lead alone. Pre-votes
- * arrive in time unless the timeout is lengthened.
- */
-export function announcementDueMs(state: ServerState): number {
-  const { min } = state.options.electionTimeoutMs;
-  return state.electionTimeout.minMs > min && !isRemoved(state) ? state.announcedMs + min : Infinity;
-}
-
-export function maybeAnnounce(state: ServerState): void {
-  if (state.role.name === "leader" || state.role.name === "rejoining") return;
-  if (state.nowMs >= announcementDueMs(state)) state.requestPreVotes(state.currentTerm);
-}
-
-/** Whether committed entries are still unapplied after a full election timeout. */
-function hasBacklog({ role, applyingIndex, commitIndex }: ServerState): boolean {
-  return role.name === "follower" && role.leader !== 0 && applyingIndex < commitIndex;
-}
-
-function deferElection(state: ServerState): void {
-  if (state.role.name === "follower") {
-    becomeFollower(state, state.currentTerm, 0, createRoleReason("leaderLost"));
-  }
-  state.resetElectionTimer();
-}
-
-/** The caller must check {@linkcode mayCampaign}. */
+/** `becomeCandidate` requests the votes, after a pre-vote. The caller must check {@linkcode mayCampaign}. */
 export function campaign(state: ServerState, reason: RoleReason): void {
   if (state.rules.usesPreVote()) becomePreCandidate(state, reason);
   else becomeCandidate(state, reason);
   if (state.role.name === "preCandidate") maybeWin(state, state.role);
 }
 
-/**
- * After a process stall, messages from the leader may still be queued. Treat the leader as alive for one more
- * heartbeat interval, and neither campaign nor vote. Do this only once, or a cluster whose processes keep
- * stalling would never elect a leader.
- */
-export function maybeWaitForLeader(state: ServerState): void {
-  const { role, nowMs, options: { heartbeatMs, electionTimeoutMs } } = state;
-  if (role.name !== "follower" || role.leader === 0 || role.hasWaited) return;
-  role.hasWaited = true;
-  role.lastContactMs = Math.max(role.lastContactMs, nowMs + heartbeatMs - electionTimeoutMs.min);
-  state.electionDeadlineMs = Math.max(state.electionDeadlineMs, nowMs + heartbeatMs);
-}
-
-/**
- * Voters may campaign. So may a server whose removal is not known to be committed, because it may be the only
- * one that has that entry and can win (thesis, 4.2.2). It does not count its own vote, and if it loses, the
- * rejections inform it of its removal.
- */
-export function mayCampaign(state: ServerState): boolean {
-  if (isRemoved(state) || state.isCounterExhausted() || state.lacksRequiredEntries) return false;
-  if (!state.rules.mayCountVotes(state.hasCurrentIncarnations)) return false;
-  const { newest } = state.configurations;
-  return state.isVoter || (newest.index > 0 && findMember(newest, state.id) === undefined);
-}
-
-/** A server that cannot campaign must still drop its leader, so that clients retry elsewhere. */
-function clearLeader(state: ServerState): void {
-  const hasLeader = state.role.name === "follower" && state.role.leader !== 0;
-  if (hasLeader) {
-    becomeFollower(state, state.currentTerm, 0, createRoleReason("leaderLost"));
-  }
-  maybeEmitRemoved(state);
-  maybeRestartRejoin(state);
-  maybeRejoinIfSuperseded(state);
-  maybeProbeRemoval(state);
-  failTransfers(state);
-  state.resetElectionTimer();
-}
-
-/**
- * Whether this server is the leader or has had recent contact with it. This uses the configured timeout, so that one
- * voter with a lengthened timeout does not delay a failover.
- */
-export function isLeaderAlive(state: ServerState): boolean {
-  switch (state.role.name) {
-    case "leader":
-      return true;
-    case "follower":
-      return state.rules.rejectsWhileLeaderAlive(
-        state.nowMs - state.role.lastContactMs,
-        state.options.electionTimeoutMs.min,
-      );
-    case "preCandidate":
-    case "candidate":
-    case "rejoining":
-      return false;
-  }
-}
-
-/**
- * A rejection waits only for the hard state. If it also forced entries to disk, a persistent candidate would
- * defeat a slow follower's backpressure.
- */
-function sendVoteResponse(
-  state: ServerState,
-  to: NodeId,
-  message: PreVoteResponse | RequestVoteResponse,
-): void {
-  if (message.voteGranted) state.outbox.sendAfterPersist({ to, message });
-  else state.outbox.sendAfterHardState({ to, message });
-}
-
-/** Reports whether this server would grant its vote. Does not change the term or vote. */
-export function handlePreVoteRequest(state: ServerState, from: NodeId, request: PreVoteRequest): void {
-  const rejection = orRemoved(state, from, checkPreVote(state, request));
-  emitVoteRejected(state, from, request.term, rejection, true);
-  sendVoteResponse(state, from, {
-    type: "PreVoteResponse",
-    term: state.currentTerm,
-    requestTerm: request.term,
-    voteGranted: rejection === "none",
-    rejection,
-    configurationIndex: state.committedConfiguration.index,
-  });
-  if (rejection === "none") maybeYield(state, from, request);
-}
-
-/**
- * Two concurrent pre-candidates can both win the pre-vote and then split the real vote, which costs another
- * election timeout. The one with the older log, or else the higher id, therefore yields. It never yields
- * twice in a row: the other may be unable to reach a quorum, and could then block the election forever.
- */
-function maybeYield(state: ServerState, other: NodeId, { lastLogIndex, lastLogTerm }: LogEnd): void {
-  if (state.role.name !== "preCandidate") return;
-  const own = state.logEnd;
-  const isEqual = lastLogTerm === own.lastLogTerm && lastLogIndex === own.lastLogIndex;
-  if (isEqual && state.id < other) return;
-  state.hasYielded = !state.hasYielded;
-  if (!state.hasYielded) return;
-  becomeFollower(state, state.currentTerm, 0, createRoleReason("yielded", other));
-}
-
+/** Grants or refuses a vote (Figure 2, RequestVote). `server.ts` has already compared the terms. */
 export function handleRequestVoteRequest(
   state: ServerState,
   from: NodeId,
@@ -199,13 +67,12 @@ export function handleRequestVoteRequest(
   });
 }
 
-export function handlePreVoteResponse(state: ServerState, from: NodeId, response: PreVoteResponse): void {
-  const { role, currentTerm } = state;
-  if (role.name === "preCandidate" && response.requestTerm === currentTerm + 1) {
-    countVote(state, role, from, response);
-  } else if (role.name === "follower" && role.leader === 0 && response.requestTerm === currentTerm) {
-    maybeAcceptRemoval(state, from, response); // a response to maybeProbeRemoval
-  }
+function checkVote(state: ServerState, from: NodeId, request: RequestVoteRequest): VoteRejection {
+  if (request.term < state.currentTerm) return "staleTerm";
+  // A higher term has already been adopted, unless the leader is alive.
+  if (request.term > state.currentTerm) return "leaderAlive";
+  if (!state.rules.mayVoteFor(from, state.votedFor)) return "alreadyVoted";
+  return state.rules.isUpToDate(request, state.minCandidateLogEnd) ? "none" : "logBehind";
 }
 
 export function handleRequestVoteResponse(
@@ -244,18 +111,164 @@ function maybeWin(state: ServerState, role: PreCandidate | Candidate): void {
   else becomeLeader(state, createRoleReason("elected", ...tally));
 }
 
+function emitVoteRejected(
+  state: ServerState,
+  to: NodeId,
+  term: number,
+  reason: VoteRejection,
+  preVote: boolean,
+): void {
+  if (reason !== "none") state.outbox.emit({ kind: "voteRejected", to, term, preVote, reason });
+}
+
+// -------------------------------------------------------------------- pre-vote and disruptive servers
+
+/** Reports whether this server would grant its vote. Does not change the term or vote. */
+export function handlePreVoteRequest(state: ServerState, from: NodeId, request: PreVoteRequest): void {
+  const rejection = orRemoved(state, from, checkPreVote(state, request));
+  emitVoteRejected(state, from, request.term, rejection, true);
+  sendVoteResponse(state, from, {
+    type: "PreVoteResponse",
+    term: state.currentTerm,
+    requestTerm: request.term,
+    voteGranted: rejection === "none",
+    rejection,
+    configurationIndex: state.committedConfiguration.index,
+  });
+  if (rejection === "none") maybeYield(state, from, request);
+}
+
 function checkPreVote(state: ServerState, request: PreVoteRequest): VoteRejection {
   if (isLeaderAlive(state)) return "leaderAlive";
   if (request.term <= state.currentTerm) return "staleTerm";
   return state.rules.isUpToDate(request, state.minCandidateLogEnd) ? "none" : "logBehind";
 }
 
-function checkVote(state: ServerState, from: NodeId, request: RequestVoteRequest): VoteRejection {
-  if (request.term < state.currentTerm) return "staleTerm";
-  // A higher term has already been adopted, unless the leader is alive.
-  if (request.term > state.currentTerm) return "leaderAlive";
-  if (!state.rules.mayVoteFor(from, state.votedFor)) return "alreadyVoted";
-  return state.rules.isUpToDate(request, state.minCandidateLogEnd) ? "none" : "logBehind";
+export function handlePreVoteResponse(state: ServerState, from: NodeId, response: PreVoteResponse): void {
+  const { role, currentTerm } = state;
+  if (role.name === "preCandidate" && response.requestTerm === currentTerm + 1) {
+    countVote(state, role, from, response);
+  } else if (role.name === "follower" && role.leader === 0 && response.requestTerm === currentTerm) {
+    maybeAcceptRemoval(state, from, response); // a response to maybeProbeRemoval
+  }
+}
+
+/**
+ * Two concurrent pre-candidates can both win the pre-vote and then split the real vote, which costs another
+ * election timeout. The one with the older log, or else the higher id, therefore yields. It never yields
+ * twice in a row: the other may be unable to reach a quorum, and could then block the election forever.
+ */
+function maybeYield(state: ServerState, other: NodeId, { lastLogIndex, lastLogTerm }: LogEnd): void {
+  if (state.role.name !== "preCandidate") return;
+  const own = state.logEnd;
+  const isEqual = lastLogTerm === own.lastLogTerm && lastLogIndex === own.lastLogIndex;
+  if (isEqual && state.id < other) return;
+  state.hasYielded = !state.hasYielded;
+  if (!state.hasYielded) return;
+  becomeFollower(state, state.currentTerm, 0, createRoleReason("yielded", other));
+}
+
+/**
+ * Whether this server is the leader or has had recent contact with it. This uses the configured timeout, so that one
+ * voter with a lengthened timeout does not delay a failover.
+ */
+export function isLeaderAlive(state: ServerState): boolean {
+  switch (state.role.name) {
+    case "leader":
+      return true;
+    case "follower":
+      return state.rules.rejectsWhileLeaderAlive(
+        state.nowMs - state.role.lastContactMs,
+        state.options.electionTimeoutMs.min,
+      );
+    case "preCandidate":
+    case "candidate":
+    case "rejoining":
+      return false;
+  }
+}
+
+// -------------------------------------------------------------------- slow disks, backlogs and stalls
+
+/** The current election has not failed while this server's part in it is still being written. */
+function isWaitingForDisk({ voters, role, outbox }: ServerState): boolean {
+  const isSoleFollower = voters.length === 1 && role.name === "follower";
+  return !outbox.isHardStateDurable && !isSoleFollower;
+}
+
+/** Peers may need as long for their votes. Otherwise each server would have to lose elections to find out. */
+function deferForSlowDisk(state: ServerState): void {
+  state.electionTimeout.lengthen(state.monotonicMs);
+  deferElection(state);
+}
+
+/**
+ * Whether committed entries are still unapplied after a full election timeout. A new leader cannot serve clients
+ * until it has applied them. This defers an election only once, because this may be the only server that can win.
+ */
+function hasBacklog({ role, applyingIndex, commitIndex }: ServerState): boolean {
+  return role.name === "follower" && role.leader !== 0 && applyingIndex < commitIndex;
+}
+
+function deferElection(state: ServerState): void {
+  if (state.role.name === "follower") {
+    becomeFollower(state, state.currentTerm, 0, createRoleReason("leaderLost"));
+  }
+  state.resetElectionTimer();
+}
+
+/**
+ * A rejection waits only for the hard state. If it also forced entries to disk, a persistent candidate would
+ * defeat a slow follower's backpressure.
+ */
+function sendVoteResponse(
+  state: ServerState,
+  to: NodeId,
+  message: PreVoteResponse | RequestVoteResponse,
+): void {
+  if (message.voteGranted) state.outbox.sendAfterPersist({ to, message });
+  else state.outbox.sendAfterHardState({ to, message });
+}
+
+/**
+ * After a process stall, messages from the leader may still be queued. Treat the leader as alive for one more
+ * heartbeat interval, and neither campaign nor vote. Do this only once, or a cluster whose processes keep
+ * stalling would never elect a leader.
+ */
+export function maybeWaitForLeader(state: ServerState): void {
+  const { role, nowMs, options: { heartbeatMs, electionTimeoutMs } } = state;
+  if (role.name !== "follower" || role.leader === 0 || role.hasWaited) return;
+  role.hasWaited = true;
+  role.lastContactMs = Math.max(role.lastContactMs, nowMs + heartbeatMs - electionTimeoutMs.min);
+  state.electionDeadlineMs = Math.max(state.electionDeadlineMs, nowMs + heartbeatMs);
+}
+
+// ---------------------------------------------------------------------- removed and rejoining servers
+
+/**
+ * Voters may campaign. So may a server whose removal is not known to be committed, because it may be the only
+ * one that has that entry and can win (thesis, 4.2.2). It does not count its own vote, and if it loses, the
+ * rejections inform it of its removal.
+ */
+export function mayCampaign(state: ServerState): boolean {
+  if (isRemoved(state) || state.isCounterExhausted() || state.lacksRequiredEntries) return false;
+  if (!state.rules.mayCountVotes(state.hasCurrentIncarnations)) return false;
+  const { newest } = state.configurations;
+  return state.isVoter || (newest.index > 0 && findMember(newest, state.id) === undefined);
+}
+
+/** A server that cannot campaign must still drop its leader, so that clients retry elsewhere. */
+function clearLeader(state: ServerState): void {
+  const hasLeader = state.role.name === "follower" && state.role.leader !== 0;
+  if (hasLeader) {
+    becomeFollower(state, state.currentTerm, 0, createRoleReason("leaderLost"));
+  }
+  maybeEmitRemoved(state);
+  maybeRestartRejoin(state);
+  maybeRejoinIfSuperseded(state);
+  maybeProbeRemoval(state);
+  failTransfers(state);
+  state.resetElectionTimer();
 }
 
 /**
@@ -271,12 +284,17 @@ function orRemoved(state: ServerState, from: NodeId, rejection: VoteRejection): 
   return isSure ? "removed" : rejection;
 }
 
-function emitVoteRejected(
-  state: ServerState,
-  to: NodeId,
-  term: number,
-  reason: VoteRejection,
-  preVote: boolean,
-): void {
-  if (reason !== "none") state.outbox.emit({ kind: "voteRejected", to, term, preVote, reason });
+/**
+ * When a server without a leader must next make itself known. A voter that has lost its data waits only one
+ * configured election timeout for members it has forgotten (`hasWaited`), and may then lead alone. Pre-votes
+ * arrive in time unless the timeout is lengthened.
+ */
+export function announcementDueMs(state: ServerState): number {
+  const { min } = state.options.electionTimeoutMs;
+  return state.electionTimeout.minMs > min && !isRemoved(state) ? state.announcedMs + min : Infinity;
+}
+
+export function maybeAnnounce(state: ServerState): void {
+  if (state.role.name === "leader" || state.role.name === "rejoining") return;
+  if (state.nowMs >= announcementDueMs(state)) state.requestPreVotes(state.currentTerm);
 }

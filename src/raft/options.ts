@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Rules } from "./rules.ts";
+import type { Rules } from "./extension_rules.ts";
 import type { AddressBook, Configuration, MembershipCodec, NodeId, Timestamp } from "./types.ts";
 
 export interface RaftOptions {

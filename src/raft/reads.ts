@@ -57,7 +57,7 @@ function maybeStartRound(state: ServerState, leader: Leader): void {
   if (reads.waiting.length === 0 || reads.inRound.length > 0) return;
   if (!state.rules.mayServeReads(state.commitIndex, leader.termStartIndex)) return;
   reads.inRound = reads.waiting;
-  reads.roundReadIndex = state.rules.readIndexFor(state.commitIndex);
+  reads.roundReadIndex = state.commitIndex; // a read sees at least what was committed when it arrived
   reads.waiting = [];
   broadcastHeartbeat(state, leader);
   reads.awaitedRound = reads.round;

@@ -32,7 +32,7 @@ import { validateMessage } from "./integrity/malformed.ts";
 import { checkRanges } from "./integrity/range_checks.ts";
 import { lastIndexOf } from "./log/entry_span.ts";
 import { findMember } from "./membership/configurations.ts";
-import { levelAt, maybeRaiseLevel } from "./membership/level_upgrade.ts";
+import { levelAt, maybeRaiseLevel } from "./membership/feature_levels.ts";
 import { handleChangeMembers } from "./membership/membership.ts";
 import type { RaftOptions } from "./options.ts";
 import { flushReads, handleRead, handleReadIndexRequest, handleReadIndexResponse } from "./reads.ts";

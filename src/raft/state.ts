@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Clocks } from "./time/clocks.ts";
+import { RAFT_RULES, type Rules } from "./extension_rules.ts";
 import { Configurations, findMember, isNewer, voterIds } from "./membership/configurations.ts";
 import { RaftLog } from "./log/log.ts";
 import { assertMayTruncate } from "./integrity/assertions.ts";
@@ -12,7 +12,7 @@ import type { RaftOptions } from "./options.ts";
 import { Outbox } from "./outbox.ts";
 import { DuplicateIdDetector } from "./rejoin/duplicate_ids.ts";
 import type { Role } from "./role.ts";
-import { type LogEnd, RAFT_RULES, type Rules } from "./rules.ts";
+import type { LogEnd } from "./rules.ts";
 import { StateHashes } from "./integrity/state_hashes.ts";
 import type {
   Configuration,
@@ -383,4 +383,31 @@ export function newFollower(): Role & { name: "follower" } {
     contradiction: undefined,
     reads,
   };
+}
+
+/**
+ * The local and peer clock state from which log timestamps are derived (`timestamps.ts`). Local times are measured
+ * from startup and exclude process stalls of an election timeout or more.
+ */
+class Clocks {
+  /** Advances by the smaller of the two local clocks' deltas. */
+  runningMs = 0;
+  /** When the log's latest timestamp was created or received (an upper bound). */
+  stampedMs = 0;
+  /** The latest time at which the cluster is known to have had a working leader. */
+  ledUpToMs = 0;
+  /** Each node's last reported wall clock, as an offset from `runningMs`. */
+  readonly #readings = new Map<NodeId, { aheadMs: number; reportedMs: number }>();
+
+  recordWallClock(node: NodeId, wallMs: number): void {
+    this.#readings.set(node, { aheadMs: wallMs - this.runningMs, reportedMs: this.runningMs });
+  }
+
+  /** Extrapolates a node's wall clock. Returns -Infinity without a reading in the last `maxAgeMs`. */
+  estimateWallMs(node: NodeId, maxAgeMs: number): number {
+    const reading = this.#readings.get(node);
+    return reading === undefined || this.runningMs - reading.reportedMs > maxAgeMs
+      ? -Infinity
+      : this.runningMs + reading.aheadMs;
+  }
 }

@@ -6,6 +6,8 @@
  */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { INVARIANTS } from "../../sim/checkers/invariants.ts";
+import { RAFT_RULES } from "../../src/raft/mod.ts";
+import { PAPER_RULES } from "../../src/raft/rules.ts";
 import { KNOWN_BUGS } from "../../sim/mutants/known_bugs.ts";
 import { MUTANTS } from "../../sim/mutants/mod.ts";
 import { scenario, type ScenarioResult } from "../../sim/dsl/scenario.ts";
@@ -79,6 +81,16 @@ Deno.test("KNOWN_BUGS has a scenario and an invariant for every mutant", () => {
   for (const [bug, { scenario, violates }] of Object.entries(KNOWN_BUGS)) {
     assert(findScenario(scenario) !== undefined && violates in INVARIANTS, bug);
   }
+});
+
+// `scenario_mutants_test.ts` checks that each mutant's scenario catches it.
+Deno.test("every Raft rule has a mutant, and each of the paper's has one that changes nothing else", () => {
+  const broken = MUTANTS.flatMap(({ rules = {} }) => Object.keys(rules));
+  assertEquals(Object.keys(RAFT_RULES).filter((rule) => !broken.includes(rule)), []);
+  const brokenAlone = MUTANTS.filter(({ hooks }) => !hooks).map(({ rules = {} }) =>
+    Object.keys(rules).join()
+  );
+  assertEquals(Object.keys(PAPER_RULES).filter((rule) => !brokenAlone.includes(rule)), []);
 });
 
 Deno.test("SCENARIOS has every required scenario and no duplicate names", () => {

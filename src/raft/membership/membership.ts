@@ -6,15 +6,16 @@
  * leader must first commit an entry in its own term (Ongaro's 2015 correction). Without the latter, two
  * leaders unaware of each other's uncommitted changes could end up with disjoint quorums.
  *
- * A new server starts as a learner (`src/raft/replication/replication.ts`).
+ * A new server starts as a learner ({@linkcode maybePromote}).
  *
  * A leader that removes itself keeps leading, without counting itself, until the entry commits. The leader
  * keeps replicating to removed servers for a while, so that they learn of their removal (`removal.ts`).
  *
  * @module
  */
-import { voterIds, withAddress } from "./configurations.ts";
+import { findMember, voterIds, withAddress } from "./configurations.ts";
 import { isActiveOnlyBeforeMove, isRecentlyActive, syncProgress } from "../replication/followers.ts";
+import type { Progress } from "../replication/progress.ts";
 import { MAX_COUNTER } from "../integrity/range_checks.ts";
 import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
@@ -178,4 +179,34 @@ export function appendMembers(
 ): void {
   state.appendMembership({ hasAddresses, members });
   syncProgress(state, leader);
+}
+
+/**
+ * Promotes a learner to voter once it has caught up, so that a quorum never waits for a server that is still
+ * loading the log.
+ *
+ * Its state hash must also match the leader's. A diverged learner just stops, whereas a diverged second voter
+ * would stop the leader (`divergence.ts`).
+ */
+export function maybePromote(state: ServerState, leader: Leader, node: NodeId, progress: Progress): void {
+  const member = findMember(state.configuration, node);
+  // Require an entry from this term. A voter that cannot vote yet would only enlarge the quorum.
+  if (member?.role !== "learner" || progress.matchIndex < leader.termStartIndex) return;
+  const { matchIndex, catchUp: { upTo, startedMs } } = progress;
+  const passMs = state.nowMs - startedMs;
+  if (matchIndex >= upTo) progress.catchUp = { upTo: state.log.lastIndex, startedMs: state.nowMs };
+  // Even a learner that has caught up needs a round trip, and two fsyncs if one was in progress.
+  const limitMs = state.electionTimeout.minMs + progress.roundTripMs + 2 * state.diskLatencyMs;
+  if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, limitMs)) return;
+  const { agreesUpTo, differsAt, notifiedIndex } = progress.comparison;
+  if (differsAt > 0 || notifiedIndex > 0 || !state.rules.trustsState(agreesUpTo, member.incarnation)) return;
+  // An unverified address change may be wrong, and with this voter there might be no quorum to correct it.
+  if (progress.readRound < progress.movedRound) return;
+  if (leader.transfer !== undefined || checkChangeAllowed(state, leader) !== undefined) return;
+  const { members } = state.configuration;
+  appendMembers(
+    state,
+    leader,
+    members.map((each) => each.id === node ? { ...each, role: "voter" } : each),
+  );
 }

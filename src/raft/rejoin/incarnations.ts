@@ -120,3 +120,8 @@ export function maybeDetectLostEntries(
   notify(state, from, member.incarnation, true);
   progress.suspicion = undefined;
 }
+
+/** A success in that later round shows that the rejection was a delayed one. */
+export function maybeClearSuspicion(progress: Progress, { readRound }: AppendEntriesResponse): void {
+  if (readRound >= (progress.suspicion?.round ?? Infinity)) progress.suspicion = undefined;
+}

@@ -9,12 +9,13 @@
 import { currentAtMs } from "../time/staleness.ts";
 import { hashIndexFor, moveHashIndex, recordDivergenceSent } from "../integrity/divergence.ts";
 import { syncProgress } from "./followers.ts";
-import { needsResponse, NO_ROUND } from "./heartbeats.ts";
 import { ackLatencyMs, maySendEntries, type Progress, recordSent } from "./progress.ts";
 import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { NodeId } from "../types.ts";
 
+/** The `readRound` of a heartbeat that needs a response only if it is rejected. */
+export const NO_ROUND = 0;
 /** The wire format's limit per request. */
 const MAX_ENTRIES = 16_384;
 /** The limit for a request whose entries are read from disk, which takes about 2 ms. */
@@ -26,6 +27,8 @@ const MAX_UNLOADED_ENTRIES = 1_024;
 const UNLOADED_BURST = 2;
 /** A commit notice does not wait for acknowledgements that take this long. */
 const SLOW_ACK_MS = 50;
+
+// ------------------------------------------------------------------------------ the paper's algorithm
 
 /** Sends each follower its missing entries, up to its in-flight limit. */
 export function flushAppends(state: ServerState): void {
@@ -47,25 +50,6 @@ export function broadcastHeartbeat(state: ServerState, leader: Leader): void {
     }
     sendAppend(state, leader, to, progress);
   }
-}
-
-function hasEntriesToSend({ log, options, nowMs }: ServerState, progress: Progress): boolean {
-  if (progress.nextIndex > log.lastIndex || !maySendEntries(progress, options)) return false;
-  return progress.nextIndex > log.loadedAfter || progress.inflight.length < UNLOADED_BURST ||
-    progress.unloadedSentMs < nowMs;
-}
-
-/**
- * Whether to send a request just for the commit index, so that the follower's watchers need not wait for the
- * next heartbeat. Waiting for an empty window avoids extra messages under load or to a dead follower, but would expose
- * a slow disk to that follower's clients.
- */
-function awaitsCommit({ commitIndex, nowMs, electionTimeout }: ServerState, progress: Progress): boolean {
-  if (!progress.isWatched || progress.sentCommitIndex >= commitIndex || progress.mode !== "replicate") {
-    return false;
-  }
-  return progress.inflight.length === 0 ||
-    (ackLatencyMs(progress, nowMs) >= SLOW_ACK_MS && nowMs - progress.lastContactMs < electionTimeout.minMs);
 }
 
 /** Sends a request, either empty or with the next entries. */
@@ -107,4 +91,38 @@ function sendAppend(
   progress.sentCommitIndex = state.commitIndex;
   recordDivergenceSent(progress.comparison);
   if (span !== undefined) recordSent(progress, span.upTo, span.bytes, state.nowMs);
+}
+
+// ------------------------------------------------------------ backlogs, slow disks and idle followers
+
+function hasEntriesToSend({ log, options, nowMs }: ServerState, progress: Progress): boolean {
+  if (progress.nextIndex > log.lastIndex || !maySendEntries(progress, options)) return false;
+  return progress.nextIndex > log.loadedAfter || progress.inflight.length < UNLOADED_BURST ||
+    progress.unloadedSentMs < nowMs;
+}
+
+/**
+ * Whether to send a request just for the commit index, so that the follower's watchers need not wait for the
+ * next heartbeat. Waiting for an empty window avoids extra messages under load or to a dead follower, but would expose
+ * a slow disk to that follower's clients.
+ */
+function awaitsCommit({ commitIndex, nowMs, electionTimeout }: ServerState, progress: Progress): boolean {
+  if (!progress.isWatched || progress.sentCommitIndex >= commitIndex || progress.mode !== "replicate") {
+    return false;
+  }
+  return progress.inflight.length === 0 ||
+    (ackLatencyMs(progress, nowMs) >= SLOW_ACK_MS && nowMs - progress.lastContactMs < electionTimeout.minMs);
+}
+
+/**
+ * Whether `node` must respond to an empty request. In an idle cluster most responses carry no new information, and
+ * each one wakes two processes. A caught-up follower therefore need not if it responded within half an election
+ * timeout. It is thus polled at least twice before it counts as inactive, which tolerates one lost response.
+ */
+function needsResponse(state: ServerState, leader: Leader, node: NodeId, progress: Progress): boolean {
+  const { mode, matchIndex, lastContactMs, suspicion, comparison: { differsAt } } = progress;
+  const isSettled = mode === "replicate" && matchIndex === state.log.lastIndex && state.isCounted(node);
+  const isAwaited = leader.reads.inRound.length > 0 || leader.transfer !== undefined || differsAt > 0 ||
+    suspicion !== undefined;
+  return !isSettled || isAwaited || state.nowMs - lastContactMs >= state.options.electionTimeoutMs.min / 2;
 }

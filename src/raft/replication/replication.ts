@@ -2,16 +2,18 @@
  * Log replication (section 5.3) and commitment (5.3, 5.4.2): the AppendEntries request and response handlers.
  * `appends.ts` sends the requests.
  *
+ * The paper's algorithm comes first, in the order in which an entry meets it. The steps that it calls in the later
+ * sections can be skipped on a first reading.
+ *
  * @module
  */
 import type { AppendEntriesRequest, AppendEntriesResponse } from "../../../packraft/mod.ts";
 import { checkDivergence, compareStates, lookUpHash } from "../integrity/divergence.ts";
 import { MAX_COUNTER } from "../integrity/range_checks.ts";
 import { lastIndexAfter } from "../log/entry_span.ts";
-import { findMember } from "../membership/configurations.ts";
-import { appendMembers, checkChangeAllowed } from "../membership/membership.ts";
+import { maybePromote } from "../membership/membership.ts";
 import { maybeLeave, maybeMarkRemoved } from "../membership/removal.ts";
-import { maybeDetectLostEntries } from "../rejoin/incarnations.ts";
+import { maybeClearSuspicion, maybeDetectLostEntries } from "../rejoin/incarnations.ts";
 import type { Leader } from "../role.ts";
 import { createRoleReason } from "../role_reasons.ts";
 import type { ServerState } from "../state.ts";
@@ -19,8 +21,8 @@ import { ownClockMs, recordFreshness, recordReading } from "../time/staleness.ts
 import { recordCommit, takeTimestamp } from "../time/timestamps.ts";
 import { appendNoop, becomeFollower, recordLeaderContact } from "../transitions.ts";
 import type { Entry, NodeId, Proposal, RaftEvent } from "../types.ts";
+import { NO_ROUND } from "./appends.ts";
 import { maybeRecordMoves, recordContact } from "./followers.ts";
-import { NO_ROUND } from "./heartbeats.ts";
 import { becomeProbe, maybeAdvance, type Progress, recordLatencies, recordReceived } from "./progress.ts";
 
 /**
@@ -28,26 +30,13 @@ import { becomeProbe, maybeAdvance, type Progress, recordLatencies, recordReceiv
  */
 const CONTRADICTED_TIMEOUTS = 10;
 
-// --------------------------------------------------------------------------------------- the leader
+// ------------------------------------------------------------------------------ the paper's algorithm
 
 /** Appends proposals to the leader's log. Other roles reject them. */
 export function handlePropose(state: ServerState, proposals: readonly Proposal[]): void {
   let isFirst = true;
   for (const { token, count, data } of proposals) {
-    if (state.role.name !== "leader") {
-      state.outbox.reject({ token, reason: "notLeader" });
-      continue;
-    }
-    if (state.role.transfer !== undefined) {
-      state.outbox.reject({ token, reason: "transferring" });
-      continue;
-    }
-    if (state.log.lastIndex > MAX_COUNTER - (count ?? 1)) {
-      const detail =
-        "the log has reached the maximum index; export the data and import it into a new cluster";
-      state.outbox.reject({ token, reason: "failedPrecondition", code: "indexExhausted", detail });
-      continue;
-    }
+    if (maybeRejectProposal(state, token, count ?? 1)) continue;
     const index = state.log.lastIndex + 1;
     const term = state.currentTerm;
     const headers = isFirst ? takeTimestamp(state).headers : undefined;
@@ -57,140 +46,15 @@ export function handlePropose(state: ServerState, proposals: readonly Proposal[]
   }
 }
 
-/** Avoids object spread, which is several times slower. */
-function createEntry(
-  index: number,
-  term: number,
-  count: number | undefined,
-  headers: Uint8Array | undefined,
-  data: Uint8Array,
-): Entry {
-  const kind = "command";
-  if (count === undefined) {
-    return headers === undefined ? { index, term, kind, data } : { index, term, kind, headers, data };
-  }
-  return headers === undefined
-    ? { index, term, kind, count, data }
-    : { index, term, kind, count, headers, data };
-}
-
-/** Appends a timestamped no-op, because the state machine's clock advances only through the log. */
-export function handleLogTime(state: ServerState): void {
-  if (state.role.name !== "leader" || state.role.transfer !== undefined || state.isCounterExhausted()) return;
-  appendNoop(state, takeTimestamp(state));
-}
-
-/**
- * Steps down without responses from a quorum, so that clients can find a new leader (thesis, 6.2). The
- * timeout runs from the pending request, not the last response: an idle leader rarely polls, so a short stall
- * could otherwise depose it.
- */
-export function checkQuorum(state: ServerState, leader: Leader): void {
-  const { electionTimeout, nowMs, monotonicMs } = state;
-  const roundTripsMs = state.isVoter ? [0] : [];
-  for (const [node, { lastContactMs, requestedMs, roundTripMs }] of leader.progress) {
-    const silentMs = nowMs - Math.max(lastContactMs, requestedMs);
-    if (silentMs <= electionTimeout.maxMs && state.isCounted(node)) roundTripsMs.push(roundTripMs);
-  }
-  const active = roundTripsMs.length;
-  const quorumRoundTripMs = roundTripsMs.sort((a, b) => a - b)[state.quorum - 1];
-  if (quorumRoundTripMs !== undefined) electionTimeout.recordDelay(quorumRoundTripMs, monotonicMs);
-  else {
-    // If a response arrives after all, the gap will show that this was a false alarm.
-    electionTimeout.recordContact(state.currentTerm, monotonicMs - electionTimeout.maxMs);
-    becomeFollower(
-      state,
-      state.currentTerm,
-      0,
-      createRoleReason("quorumLost", active, state.voters.length),
-    );
-  }
-}
-
-export function handleAppendEntriesResponse(
-  state: ServerState,
-  from: NodeId,
-  response: AppendEntriesResponse,
-): void {
-  if (state.role.name !== "leader") {
-    return state.electionTimeout.recordContact(response.requestTerm, state.monotonicMs);
-  }
-  if (!state.rules.countsForTerm(response.requestTerm, state.currentTerm)) return;
-  const progress = state.role.progress.get(from);
-  if (progress === undefined) return;
-  if (Math.max(response.matchIndex, response.prevLogIndex) > state.log.lastIndex) {
-    state.outbox.emitIgnored(from, "AppendEntriesResponse", "refers to entries that were never sent");
-    return;
-  }
-  if (response.readRound > state.role.reads.round) {
-    state.outbox.emitIgnored(from, "AppendEntriesResponse", "refers to a round that was never started");
-    return;
-  }
-  if (!state.rules.isFromCurrentIncarnation(response.readRound, progress.sinceRound)) return;
-  recordContact(state, progress);
-  if (response.readRound >= progress.readRound) progress.level = state.levels.get(from);
-  progress.readRound = Math.max(progress.readRound, response.readRound);
-  if (response.hashIndex > 0) progress.keptUpMs = state.nowMs;
-  progress.isWatched = response.isWatched;
-  recordReading(state.role, progress.readings, response.clockMs);
-  compareStates(state, state.role, from, response);
-  if (state.rules.acknowledges(response.success)) {
-    if (response.readRound >= (progress.suspicion?.round ?? Infinity)) progress.suspicion = undefined;
-    if (maybeAdvance(progress, response.matchIndex)) maybeCommit(state);
-    recordReceived(progress, response.prevLogIndex);
-    if (state.role.name === "leader") maybePromote(state, state.role, from, progress);
-  } else {
-    maybeDetectLostEntries(state, state.role, from, progress, response);
-    maybeBackUp(state, progress, response);
-  }
-  recordLatencies(progress, response.readRound, state.nowMs);
-}
-
-/** Commits the highest index replicated on a quorum (section 5.3), if it is from this term (5.4.2). */
-export function maybeCommit(state: ServerState): void {
-  if (state.role.name !== "leader") return;
-  const { role: { progress }, log } = state;
-  const matchIndexes = state.voters.map((voter) =>
-    voter === state.id
-      ? state.rules.ownMatchIndex(log.durableIndex, log.lastIndex)
-      : progress.get(voter)?.matchIndex ?? 0
-  );
-  const index = state.rules.quorumIndex(matchIndexes, state.quorum);
-  if (!state.rules.mayCommit(state.log.termAt(index) ?? 0, state.currentTerm)) return;
-  const before = state.committedConfiguration;
-  advanceCommit(state, index);
-  maybeRecordMoves(state, state.role, before);
-  maybeLeave(state);
-}
-
-/**
- * Lowers `nextIndex` after a rejection, unless the rejection is stale. Never goes below `matchIndex`: a
- * follower that rejects acknowledged entries has lost data (`incarnations.ts`), and resending would cause a
- * busy loop.
- */
-function maybeBackUp(state: ServerState, progress: Progress, response: AppendEntriesResponse): void {
-  if (response.prevLogIndex <= progress.matchIndex || progress.mode === "snapshot") return;
-  if (progress.mode === "probe" && response.prevLogIndex !== progress.nextIndex - 1) return;
-  const lastIndexOfTerm = state.log.lastIndexOfTerm(response.conflictTerm, response.prevLogIndex);
-  const nextIndex = state.rules.nextIndexAfter(response, lastIndexOfTerm);
-  becomeProbe(progress, state.log.batchStart(nextIndex)); // batches are never split
-}
-
-// ------------------------------------------------------------------------------------- the follower
-
-/** Appends the leader's entries or reports the conflict. The request's term is at most currentTerm. */
+/** The follower's side (Figure 2, AppendEntries). The request's term is at most currentTerm. */
 export function handleAppendEntriesRequest(
   state: ServerState,
   from: NodeId,
   request: AppendEntriesRequest,
 ): void {
-  if (request.term < state.currentTerm) {
-    reject(state, from, request, "staleTerm");
-    return;
-  }
+  if (request.term < state.currentTerm) return reject(state, from, request, "staleTerm");
   if (state.role.name === "leader") {
-    state.outbox.emitIgnored(from, request.type, "two leaders in one term");
-    return;
+    return state.outbox.emitIgnored(from, request.type, "two leaders in one term");
   }
   if (state.rules.yieldsToLeader(state.role.name)) {
     becomeFollower(state, request.term, from, createRoleReason("leaderFound", from, request.term));
@@ -203,8 +67,7 @@ export function handleAppendEntriesRequest(
   // Compacted entries are committed, so they match every leader's log.
   const isCompacted = request.prevLogIndex < state.log.base.index;
   if (!isCompacted && !state.rules.prevMatches(ownTerm, request.prevLogTerm)) {
-    reject(state, from, request, ownTerm === undefined ? "logTooShort" : "termConflict");
-    return;
+    return reject(state, from, request, ownTerm === undefined ? "logTooShort" : "termConflict");
   }
   if (!appendNew(state, from, request.entries)) return;
   const matchIndex = state.rules.matchIndexAfter(
@@ -216,9 +79,41 @@ export function handleAppendEntriesRequest(
   maybeMarkRemoved(state, request.leaderCommit);
   checkDivergence(state, request);
   recordFreshness(state, request.currentAtMs, request.leaderCommit);
-  if (request.entries.length === 0 && request.readRound === NO_ROUND) return;
-  // A heartbeat response must not wait for entries to be fsynced.
+  acknowledge(state, from, request, matchIndex);
+}
+
+/**
+ * Truncates conflicting entries and appends new ones (Figure 2, AppendEntries, steps 3 and 4). Returns false
+ * without changes if that would split a batch or remove a committed entry.
+ */
+function appendNew(state: ServerState, from: NodeId, entries: readonly Entry[]): boolean {
+  const firstNew = entries.findIndex((entry) => {
+    if (entry.index <= state.log.base.index) return false;
+    const ownTerm = state.log.termAt(entry.index);
+    return ownTerm === undefined || state.rules.conflicts(ownTerm, entry.term);
+  });
+  const first = firstNew < 0 ? undefined : entries[firstNew]; // indexing with -1 is very slow
+  if (first === undefined) return true;
+  if (!checkWritable(state, from, first.index)) return false;
+  if (first.index <= state.log.lastIndex) {
+    const lastLogIndex = state.log.lastIndex;
+    state.truncateAfter(first.index - 1);
+    state.outbox.emit({ kind: "truncated", after: first.index - 1, lastLogIndex });
+  }
+  for (const entry of entries.slice(firstNew)) state.appendEntry(entry);
+  state.clocks.stampedMs = state.clocks.runningMs;
+  return true;
+}
+
+/** Entries are acknowledged once durable. A heartbeat must not wait for a slow disk, so it reports what already is. */
+function acknowledge(
+  state: ServerState,
+  from: NodeId,
+  request: AppendEntriesRequest,
+  matchIndex: number,
+): void {
   const hasEntries = request.entries.length > 0;
+  if (!hasEntries && request.readRound === NO_ROUND) return;
   const { hashIndex, stateHash } = lookUpHash(state, request.hashIndex);
   const message = {
     type: "AppendEntriesResponse",
@@ -237,57 +132,6 @@ export function handleAppendEntriesRequest(
   } as const;
   if (hasEntries) state.outbox.sendAfterPersist({ to: from, message });
   else state.outbox.sendAfterHardState({ to: from, message });
-}
-
-/**
- * Truncates conflicting entries and appends new ones (Figure 2, AppendEntries, steps 3 and 4). Returns false
- * without changes if that would split a batch or remove a committed entry.
- */
-function appendNew(state: ServerState, from: NodeId, entries: readonly Entry[]): boolean {
-  const firstNew = entries.findIndex((entry) => {
-    if (entry.index <= state.log.base.index) return false;
-    const ownTerm = state.log.termAt(entry.index);
-    return ownTerm === undefined || state.rules.conflicts(ownTerm, entry.term);
-  });
-  const first = firstNew < 0 ? undefined : entries[firstNew]; // indexing with -1 is very slow
-  if (first === undefined) return true;
-  if (state.log.batchStart(first.index) !== first.index) {
-    state.outbox.emitIgnored(
-      from,
-      "AppendEntriesRequest",
-      `would split the batch that contains entry ${first.index}`,
-    );
-    return false;
-  }
-  if (first.index <= state.commitIndex) {
-    state.outbox.emitIgnored(from, "AppendEntriesRequest", `conflicts with committed entry ${first.index}`);
-    recordContradiction(state, from, first.index);
-    return false;
-  }
-  if (first.index <= state.log.lastIndex) {
-    const lastLogIndex = state.log.lastIndex;
-    state.truncateAfter(first.index - 1);
-    state.outbox.emit({ kind: "truncated", after: first.index - 1, lastLogIndex });
-  }
-  for (const entry of entries.slice(firstNew)) state.appendEntry(entry);
-  state.clocks.stampedMs = state.clocks.runningMs;
-  return true;
-}
-
-/**
- * A single conflict with a committed entry may be a corrupt message. A persistent one means that the other
- * servers were restored from older data and have a different log. Report it, or this server would wait
- * forever.
- */
-function recordContradiction(state: ServerState, leader: NodeId, index: number): void {
-  if (state.role.name !== "follower") return;
-  const { role: { contradiction: last }, nowMs } = state;
-  const limitMs = CONTRADICTED_TIMEOUTS * state.options.electionTimeoutMs.max;
-  const sinceMs = last?.index === index && nowMs - last.reportedMs < limitMs ? last.sinceMs : nowMs;
-  state.role.contradiction = { index, sinceMs, reportedMs: nowMs };
-  if (nowMs - sinceMs < limitMs) return;
-  state.outbox.emit({ kind: "contradicted", leader, index });
-  state.role.contradiction = undefined;
 }
 
 function reject(
@@ -320,12 +164,61 @@ function reject(
   });
 }
 
-function countIndexes(entries: readonly Entry[]): number {
-  const [first] = entries;
-  return first === undefined ? 0 : lastIndexAfter(first, entries) - first.index + 1;
+/** Advances `matchIndex` on success, and otherwise backs up `nextIndex` (Figure 2, "Leaders"). */
+export function handleAppendEntriesResponse(
+  state: ServerState,
+  from: NodeId,
+  response: AppendEntriesResponse,
+): void {
+  if (state.role.name !== "leader") {
+    return state.electionTimeout.recordContact(response.requestTerm, state.monotonicMs);
+  }
+  if (!state.rules.countsForTerm(response.requestTerm, state.currentTerm)) return;
+  const progress = state.role.progress.get(from);
+  if (progress === undefined || !checkSolicited(state, state.role, from, response)) return;
+  if (!state.rules.isFromCurrentIncarnation(response.readRound, progress.sinceRound)) return;
+  recordStatus(state, state.role, from, progress, response);
+  if (state.rules.acknowledges(response.success)) {
+    maybeClearSuspicion(progress, response);
+    if (maybeAdvance(progress, response.matchIndex)) maybeCommit(state);
+    recordReceived(progress, response.prevLogIndex);
+    if (state.role.name === "leader") maybePromote(state, state.role, from, progress);
+  } else {
+    maybeDetectLostEntries(state, state.role, from, progress, response);
+    maybeBackUp(state, progress, response);
+  }
+  recordLatencies(progress, response.readRound, state.nowMs);
 }
 
-// --------------------------------------------------------------------------------------------- both
+/**
+ * Lowers `nextIndex` after a rejection, unless the rejection is stale. Never goes below `matchIndex`: a
+ * follower that rejects acknowledged entries has lost data (`incarnations.ts`), and resending would cause a
+ * busy loop.
+ */
+function maybeBackUp(state: ServerState, progress: Progress, response: AppendEntriesResponse): void {
+  if (response.prevLogIndex <= progress.matchIndex || progress.mode === "snapshot") return;
+  if (progress.mode === "probe" && response.prevLogIndex !== progress.nextIndex - 1) return;
+  const lastIndexOfTerm = state.log.lastIndexOfTerm(response.conflictTerm, response.prevLogIndex);
+  const nextIndex = state.rules.nextIndexAfter(response, lastIndexOfTerm);
+  becomeProbe(progress, state.log.batchStart(nextIndex)); // batches are never split
+}
+
+/** Commits the highest index replicated on a quorum (section 5.3), if it is from this term (5.4.2). */
+export function maybeCommit(state: ServerState): void {
+  if (state.role.name !== "leader") return;
+  const { role: { progress }, log } = state;
+  const matchIndexes = state.voters.map((voter) =>
+    voter === state.id
+      ? state.rules.ownMatchIndex(log.durableIndex, log.lastIndex)
+      : progress.get(voter)?.matchIndex ?? 0
+  );
+  const index = state.rules.quorumIndex(matchIndexes, state.quorum);
+  if (!state.rules.mayCommit(state.log.termAt(index) ?? 0, state.currentTerm)) return;
+  const before = state.committedConfiguration;
+  advanceCommit(state, index);
+  maybeRecordMoves(state, state.role, before);
+  maybeLeave(state);
+}
 
 function advanceCommit(state: ServerState, index: number): void {
   const upTo = state.log.lastBatchEnd(Math.min(index, state.log.lastIndex));
@@ -335,32 +228,138 @@ function advanceCommit(state: ServerState, index: number): void {
   state.outbox.emit({ kind: "committed", upTo });
 }
 
+// --------------------------------------------------------------------- slow and unreachable followers
+
+/** Records what a response says besides the log: for reads, upgrades, backlogs, watches, clocks and state hashes. */
+function recordStatus(
+  state: ServerState,
+  leader: Leader,
+  from: NodeId,
+  progress: Progress,
+  response: AppendEntriesResponse,
+): void {
+  recordContact(state, progress);
+  if (response.readRound >= progress.readRound) progress.level = state.levels.get(from);
+  progress.readRound = Math.max(progress.readRound, response.readRound);
+  if (response.hashIndex > 0) progress.keptUpMs = state.nowMs;
+  progress.isWatched = response.isWatched;
+  recordReading(leader, progress.readings, response.clockMs);
+  compareStates(state, leader, from, response);
+}
+
 /**
- * Promotes a learner to voter once it has caught up, so that a quorum never waits for a server that is still
- * loading the log.
- *
- * Its state hash must also match the leader's. A diverged learner just stops, whereas a diverged second voter
- * would stop the leader (`divergence.ts`).
+ * Steps down without responses from a quorum, so that clients can find a new leader (thesis, 6.2). The
+ * timeout runs from the pending request, not the last response: an idle leader rarely polls, so a short stall
+ * could otherwise depose it.
  */
-function maybePromote(state: ServerState, leader: Leader, node: NodeId, progress: Progress): void {
-  const member = findMember(state.configuration, node);
-  // Require an entry from this term. A voter that cannot vote yet would only enlarge the quorum.
-  if (member?.role !== "learner" || progress.matchIndex < leader.termStartIndex) return;
-  const { matchIndex, catchUp: { upTo, startedMs } } = progress;
-  const passMs = state.nowMs - startedMs;
-  if (matchIndex >= upTo) progress.catchUp = { upTo: state.log.lastIndex, startedMs: state.nowMs };
-  // Even a learner that has caught up needs a round trip, and two fsyncs if one was in progress.
-  const limitMs = state.electionTimeout.minMs + progress.roundTripMs + 2 * state.diskLatencyMs;
-  if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, limitMs)) return;
-  const { agreesUpTo, differsAt, notifiedIndex } = progress.comparison;
-  if (differsAt > 0 || notifiedIndex > 0 || !state.rules.trustsState(agreesUpTo, member.incarnation)) return;
-  // An unverified address change may be wrong, and with this voter there might be no quorum to correct it.
-  if (progress.readRound < progress.movedRound) return;
-  if (leader.transfer !== undefined || checkChangeAllowed(state, leader) !== undefined) return;
-  const { members } = state.configuration;
-  appendMembers(
-    state,
-    leader,
-    members.map((each) => each.id === node ? { ...each, role: "voter" } : each),
-  );
+export function checkQuorum(state: ServerState, leader: Leader): void {
+  const { electionTimeout, nowMs, monotonicMs } = state;
+  const roundTripsMs = state.isVoter ? [0] : [];
+  for (const [node, { lastContactMs, requestedMs, roundTripMs }] of leader.progress) {
+    const silentMs = nowMs - Math.max(lastContactMs, requestedMs);
+    if (silentMs <= electionTimeout.maxMs && state.isCounted(node)) roundTripsMs.push(roundTripMs);
+  }
+  const active = roundTripsMs.length;
+  const quorumRoundTripMs = roundTripsMs.sort((a, b) => a - b)[state.quorum - 1];
+  if (quorumRoundTripMs !== undefined) electionTimeout.recordDelay(quorumRoundTripMs, monotonicMs);
+  else {
+    // If a response arrives after all, the gap will show that this was a false alarm.
+    electionTimeout.recordContact(state.currentTerm, monotonicMs - electionTimeout.maxMs);
+    becomeFollower(
+      state,
+      state.currentTerm,
+      0,
+      createRoleReason("quorumLost", active, state.voters.length),
+    );
+  }
+}
+
+// ------------------------------------------------------------- corrupt messages and restored clusters
+
+/** Whether this leader can have sent the request that `response` answers. */
+function checkSolicited(
+  state: ServerState,
+  leader: Leader,
+  from: NodeId,
+  response: AppendEntriesResponse,
+): boolean {
+  if (Math.max(response.matchIndex, response.prevLogIndex) > state.log.lastIndex) {
+    state.outbox.emitIgnored(from, response.type, "refers to entries that were never sent");
+  } else if (response.readRound > leader.reads.round) {
+    state.outbox.emitIgnored(from, response.type, "refers to a round that was never started");
+  } else return true;
+  return false;
+}
+
+/** Whether the leader may write at `index`. A correct one never splits a batch or replaces a committed entry. */
+function checkWritable(state: ServerState, from: NodeId, index: number): boolean {
+  if (state.log.batchStart(index) !== index) {
+    state.outbox.emitIgnored(
+      from,
+      "AppendEntriesRequest",
+      `would split the batch that contains entry ${index}`,
+    );
+    return false;
+  }
+  if (index > state.commitIndex) return true;
+  state.outbox.emitIgnored(from, "AppendEntriesRequest", `conflicts with committed entry ${index}`);
+  recordContradiction(state, from, index);
+  return false;
+}
+
+/**
+ * A single conflict with a committed entry may be a corrupt message. A persistent one means that the other
+ * servers were restored from older data and have a different log. Report it, or this server would wait
+ * forever.
+ */
+function recordContradiction(state: ServerState, leader: NodeId, index: number): void {
+  if (state.role.name !== "follower") return;
+  const { role: { contradiction: last }, nowMs } = state;
+  const limitMs = CONTRADICTED_TIMEOUTS * state.options.electionTimeoutMs.max;
+  const sinceMs = last?.index === index && nowMs - last.reportedMs < limitMs ? last.sinceMs : nowMs;
+  state.role.contradiction = { index, sinceMs, reportedMs: nowMs };
+  if (nowMs - sinceMs < limitMs) return;
+  state.outbox.emit({ kind: "contradicted", leader, index });
+  state.role.contradiction = undefined;
+}
+
+// ------------------------------------------------------------------------ proposals, batches and time
+
+/** Only a leader accepts proposals, and not while it hands over or once it has run out of indexes. */
+function maybeRejectProposal({ role, log, outbox }: ServerState, token: number, count: number): boolean {
+  if (role.name !== "leader") outbox.reject({ token, reason: "notLeader" });
+  else if (role.transfer !== undefined) outbox.reject({ token, reason: "transferring" });
+  else if (log.lastIndex > MAX_COUNTER - count) {
+    const detail = "the log has reached the maximum index; export the data and import it into a new cluster";
+    outbox.reject({ token, reason: "failedPrecondition", code: "indexExhausted", detail });
+  } else return false;
+  return true;
+}
+
+/** Avoids object spread, which is several times slower. */
+function createEntry(
+  index: number,
+  term: number,
+  count: number | undefined,
+  headers: Uint8Array | undefined,
+  data: Uint8Array,
+): Entry {
+  const kind = "command";
+  if (count === undefined) {
+    return headers === undefined ? { index, term, kind, data } : { index, term, kind, headers, data };
+  }
+  return headers === undefined
+    ? { index, term, kind, count, data }
+    : { index, term, kind, count, headers, data };
+}
+
+function countIndexes(entries: readonly Entry[]): number {
+  const [first] = entries;
+  return first === undefined ? 0 : lastIndexAfter(first, entries) - first.index + 1;
+}
+
+/** Appends a timestamped no-op, because the state machine's clock advances only through the log. */
+export function handleLogTime(state: ServerState): void {
+  if (state.role.name !== "leader" || state.role.transfer !== undefined || state.isCounterExhausted()) return;
+  appendNoop(state, takeTimestamp(state));
 }

@@ -202,7 +202,7 @@ browserTest(
     await button("Start the tour").press("Enter");
     await see("h1", "Why Raft?");
     await page.getByRole("link", { name: "Double vote" }).press("Enter");
-    await see(".source li", "mayVoteFor: (candidate, votedFor) =>");
+    await see(".source li", "mayVoteFor: (candidate: NodeId, votedFor: NodeId): boolean =>");
     await see(".source code", "mayVoteFor: () => true");
     assertEquals(missing, []);
   },

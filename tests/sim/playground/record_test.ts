@@ -186,7 +186,8 @@ Deno.test("a disk stays slow through a pause and a restart, until it is restored
 Deno.test("each bug shows the code that runs with and without it, under the right line numbers", async () => {
   const { lessons } = await record("");
   // Transpiling changes the layout and removes types.
-  const normalize = (code: string) => code.replace(/(:| as) (readonly )?number(\[\])?|[\s()]/g, "");
+  const normalize = (code: string) =>
+    code.replace(/(:| as) (readonly )?(number|boolean|NodeId|LogEnd)(\[\]| \| undefined)?|[\s()]/g, "");
   for (const { name } of BUGS) {
     const source = lessons.find((lesson) => lesson.name === name)?.source;
     const [rule, broken] = Object.entries(findMutant(name)?.rules ?? {})[0] ?? [];
@@ -197,6 +198,7 @@ Deno.test("each bug shows the code that runs with and without it, under the righ
     for (const { firstLine, lines } of source.excerpts) {
       const actual = RULES.split("\n").slice(firstLine - 1, firstLine - 1 + lines.length);
       assertEquals(lines.map((line) => line.trim()), actual.map((line) => line.trim()));
+      assert(!actual.includes("};"), `${name} shows more than its rule`);
     }
   }
 });

@@ -51,7 +51,7 @@ export default [{
   test: "tests/storage/wal/failed_sync_test.ts",
 }, {
   name: "voter-fenced-without-quorum",
-  file: "src/raft/rejoin/rejoin_requests.ts",
+  file: "src/raft/rejoin/rejoin.ts",
   find: "leader.reads.round + 1",
   replace: "0",
   test: "tests/raft/rejoin/incarnations_test.ts",
