@@ -10,7 +10,7 @@ import {
   MAX_PORT,
   MAX_TOKEN_BYTES,
 } from "../../packraft/mod.ts";
-import { RequestError } from "./errors.ts";
+import { RequestError } from "../calls/errors.ts";
 import {
   type ClientPlatform,
   formatServerAddress,
@@ -22,7 +22,7 @@ import { type CredentialProvider, keepLastValid } from "./transport/credential_p
 import type { TokenSource } from "./transport/handshake.ts";
 import { runtimePlatform } from "./transport/runtimes.ts";
 import { checkedTls, tlsPlatform } from "./transport/tls.ts";
-import { type OptionSchema, validateOptions } from "./validation.ts";
+import { type OptionSchema, validateOptions } from "../calls/validation.ts";
 
 /** Literal addresses and "localhost" only: any other name, such as 127.example.com, may resolve to another host. */
 const LOOPBACK = /^(localhost|::1|(0:){7}1|(::ffff:)?127(\.(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3})$/i;

@@ -51,7 +51,7 @@ export {
   TimeoutError,
   UnauthenticatedError,
   UnreachableError,
-} from "./errors.ts";
+} from "../calls/errors.ts";
 export type { Cluster, ClusterAddress, ClusterMember, ClusterStatus, MemberList } from "./cluster.ts";
 export * from "./deno_kv/mod.ts";
 export type {
@@ -61,7 +61,7 @@ export type {
   ReadOptions,
   StateMachineCallOptions,
 } from "./options.ts";
-export type { EventBatch, QueryResult, ReadAge } from "./read_results.ts";
+export type { EventBatch, QueryResult, ReadAge } from "../calls/read_results.ts";
 export type { StateMachineClient } from "./state_machine.ts";
 export * from "./store/mod.ts";
 export type {

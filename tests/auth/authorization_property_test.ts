@@ -9,7 +9,7 @@ import {
   type StoreQueries,
 } from "../../packraft/mod.ts";
 import { AccessPolicy, type Identity } from "../../src/auth/mod.ts";
-import { toHistoryRead } from "../../src/client/history/requests.ts";
+import { toHistoryRead } from "../../src/calls/history/requests.ts";
 import fc from "../support/fast_check.ts";
 import { MUTATION_KINDS } from "../support/kv/sample_commands.ts";
 import {

@@ -11,7 +11,7 @@ import {
   type ReadMode,
 } from "../../packraft/mod.ts";
 import { Caller } from "../../src/client/routing/caller.ts";
-import type { ClientError } from "../../src/client/errors.ts";
+import type { ClientError } from "../../src/calls/errors.ts";
 import type {
   ConnectCallbacks,
   EventPlatform,

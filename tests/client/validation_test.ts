@@ -3,7 +3,7 @@
  */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { Client, connect, Kv, openKv, RequestError, RpcClient, StoreCalls } from "../../src/client/mod.ts";
-import { suggestOption } from "../../src/client/validation.ts";
+import { suggestOption } from "../../src/calls/validation.ts";
 import { FakeTime } from "../support/client/fake_time.ts";
 
 const servers = [{ host: "localhost", port: 1 }];

@@ -6,4 +6,4 @@
 export { ClientAudit } from "./client_audit.ts";
 export { ClientConnection } from "./client_connection.ts";
 export { ClientListener, ClientRequester } from "./client_listener.ts";
-export { type LocalNode, LocalRequests, type Requester } from "./local_requests.ts";
+export { type LocalNode, LocalRequests, type Requester } from "../../service/requests/local_requests.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { DEFAULT_QUEUE, MAX_CLAIMS, type Range } from "../../../packraft/mod.ts";
-import type { ReadResult, StoreCalls } from "../store/calls.ts";
+import type { ReadResult, StoreCalls } from "../../calls/store_calls.ts";
 import { AtomicOperation, COMMIT_VERSIONSTAMP } from "./atomic_operation.ts";
 import { decodeValue, encodeKey, singleKeyRange, toKvEntryMaybe } from "./entries.ts";
 import { checkRanges, checkReadKey, checkWatchedKeys } from "./limits.ts";

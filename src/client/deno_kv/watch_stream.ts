@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { CompactedError } from "../errors.ts";
+import { CompactedError } from "../../calls/errors.ts";
 import { interruptible } from "../interruptible.ts";
-import type { StoreCalls } from "../store/calls.ts";
+import type { StoreCalls } from "../../calls/store_calls.ts";
 import { pause } from "../store/pause.ts";
 import { isRetryable, ResumableWatch, type WatchOptions, type WatchStatus } from "../store/watch.ts";
 import { singleKeyRange, toKvEntryMaybe } from "./entries.ts";

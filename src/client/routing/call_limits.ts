@@ -5,7 +5,7 @@
  */
 import { onAbort } from "../abort_listeners.ts";
 import { type CallOptions, checkedTimeout } from "../options.ts";
-import { isSignal } from "../validation.ts";
+import { isSignal } from "../../calls/validation.ts";
 
 export interface CallLimits {
   /** On the platform's monotonic clock. */

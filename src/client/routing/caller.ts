@@ -9,7 +9,7 @@ import { isFinal, isWrite, needsLeader } from "./response_types.ts";
 import { BurstLimits, type CallLimits, callStartMs, createCallLimits } from "./call_limits.ts";
 import type { Outcome } from "../transport/connection.ts";
 import { RetryPolicy } from "./retry_policy.ts";
-import { clientClosed, type ClientError, RequestError } from "../errors.ts";
+import { clientClosed, type ClientError, RequestError } from "../../calls/errors.ts";
 import { Forwarding } from "./forwarding.ts";
 import { LeaderSearch } from "./leader_search.ts";
 import type { CallOptions } from "../options.ts";

@@ -22,7 +22,7 @@ import {
   SessionLostError,
   UnauthenticatedError,
   UnreachableError,
-} from "../errors.ts";
+} from "../../calls/errors.ts";
 import { formatServerAddress, isSameServer, type ServerAddress } from "../transport/platform.ts";
 
 /** The result of one attempt. */

@@ -4,12 +4,12 @@
  * @module
  */
 import { RpcClient } from "../client.ts";
-import { RequestError } from "../errors.ts";
+import { RequestError } from "../../calls/errors.ts";
 import { CLIENT_OPTIONS, type ClientOptions } from "../options.ts";
 import type { ServerAddress } from "../transport/platform.ts";
 import { runtimePlatform } from "../transport/runtimes.ts";
-import { type OptionSchema, validateOptions } from "../validation.ts";
-import { StoreCalls } from "./calls.ts";
+import { type OptionSchema, validateOptions } from "../../calls/validation.ts";
+import { StoreCalls } from "../../calls/store_calls.ts";
 import { Client } from "./store.ts";
 
 const DEFAULT_PORT = 9_001;

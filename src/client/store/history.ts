@@ -4,14 +4,14 @@
  * @module
  */
 import { DEFAULT_RETENTION, ETCD_DATABASE, LOCK_DATABASE, QUEUE_DATABASE } from "../../../packraft/mod.ts";
-import { RequestError } from "../errors.ts";
-import { HistoryClient } from "../history/client.ts";
-import { historyError, isRejection } from "../history/errors.ts";
+import { RequestError } from "../../calls/errors.ts";
+import { HistoryClient } from "../../calls/history/history_client.ts";
+import { historyError, isRejection } from "../../calls/history/errors.ts";
 import { CALL_OPTIONS, type CallOptions, checkInteger, pickCallOptions } from "../options.ts";
-import { type OptionSchema, validateOptions } from "../validation.ts";
-import type { StoreCalls } from "./calls.ts";
-import { type Key, keyBytes } from "./keys.ts";
-import { futureError } from "../history/reads.ts";
+import { type OptionSchema, validateOptions } from "../../calls/validation.ts";
+import type { StoreCalls } from "../../calls/store_calls.ts";
+import { type Key, keyBytes } from "../../calls/keys.ts";
+import { futureError } from "../../calls/history/reads.ts";
 import { toWatchEvent, type WatchEvent } from "./watch.ts";
 
 /** Even a page of the largest values stays within the size limit of a response. */

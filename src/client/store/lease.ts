@@ -4,11 +4,11 @@
  * @module
  */
 import { onAbort } from "../abort_listeners.ts";
-import { LeaseLostError, RejectedError } from "../errors.ts";
+import { LeaseLostError, RejectedError } from "../../calls/errors.ts";
 import { type CallOptions, checkInteger, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
-import type { StoreCalls } from "./calls.ts";
+import type { StoreCalls } from "../../calls/store_calls.ts";
 import { pause } from "./pause.ts";
-import { toRejectedError } from "./rejections.ts";
+import { toRejectedError } from "../../calls/rejections.ts";
 
 /** Options for `client.lease()`. */
 export interface LeaseOptions extends CallOptions {

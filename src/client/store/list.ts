@@ -5,10 +5,10 @@
  */
 import { formatVersionstamp, type Range } from "../../../packraft/mod.ts";
 import { checkInteger, pickReadOptions } from "../options.ts";
-import type { StoreCalls } from "./calls.ts";
-import { Entry, type EntryFields } from "./entry.ts";
-import { nextKey, type Selector, selectorBounds } from "./keys.ts";
-import { type GetOptions, type ParsedPoint, parsePoint, readPast } from "../history/reads.ts";
+import type { StoreCalls } from "../../calls/store_calls.ts";
+import { Entry, type EntryFields } from "../../calls/entry.ts";
+import { nextKey, type Selector, selectorBounds } from "../../calls/keys.ts";
+import { type GetOptions, type ParsedPoint, parsePoint, readPast } from "../../calls/history/reads.ts";
 
 /** Options for `client.list()`. */
 export interface ListOptions extends GetOptions {

@@ -27,16 +27,16 @@ import {
   QuotaExceededError,
   RejectedError,
   RequestError,
-} from "../errors.ts";
+} from "../../calls/errors.ts";
 import { interruptible } from "../interruptible.ts";
 import { type CallOptions, checkedTimeout, describeKind, pickCallOptions } from "../options.ts";
-import { AtomicOperation } from "./atomic_operation.ts";
-import type { StoreCalls } from "./calls.ts";
-import { nextKey } from "./keys.ts";
+import { AtomicOperation } from "../../calls/atomic_operation.ts";
+import type { StoreCalls } from "../../calls/store_calls.ts";
+import { nextKey } from "../../calls/keys.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { pause } from "./pause.ts";
 import { ResumableWatch } from "./watch.ts";
-import { isTransient } from "./rejections.ts";
+import { isTransient } from "../../calls/rejections.ts";
 
 const MAX_NAME_BYTES = 1_024;
 const RETRY_PAUSE_MS = 100;

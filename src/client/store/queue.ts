@@ -18,19 +18,19 @@ import {
   type QueueMessage,
 } from "../../../packraft/mod.ts";
 import { encodeQueueName, encodeV8, QueueKeys, type QueueState } from "../../formats/deno_kv/mod.ts";
-import { RequestError } from "../errors.ts";
+import { RequestError } from "../../calls/errors.ts";
 import { CALL_OPTIONS, type CallOptions, checkInteger, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
-import { describeType, type OptionSchema, validateOptions } from "../validation.ts";
-import type { StoreCalls } from "./calls.ts";
-import { decodeData } from "./entry.ts";
-import { type EncodedValue, type Key, keyBytes } from "./keys.ts";
+import { describeType, type OptionSchema, validateOptions } from "../../calls/validation.ts";
+import type { StoreCalls } from "../../calls/store_calls.ts";
+import { decodeData } from "../../calls/entry.ts";
+import { type EncodedValue, type Key, keyBytes } from "../../calls/keys.ts";
 import {
   checkedQueueState,
   describeMessage,
   MIN_CLAIM_TTL_MS,
   QueueCalls,
   type QueueStats,
-} from "./queue_calls.ts";
+} from "../../calls/queue_calls.ts";
 import { type Job, type ListenOptions, QueueConsumer } from "./queue_consumer.ts";
 
 /** When a message is delivered, and what happens if its handler throws. */

@@ -12,12 +12,17 @@ import {
   type QueueMessage,
 } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import { ClaimLostError, CompactedError } from "../errors.ts";
+import { ClaimLostError, CompactedError } from "../../calls/errors.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
-import type { StoreCalls } from "./calls.ts";
+import type { StoreCalls } from "../../calls/store_calls.ts";
 import { pause } from "./pause.ts";
-import { formatJobError, formatMessageId, type MessageRecord, type QueueCalls } from "./queue_calls.ts";
-import { isTransient } from "./rejections.ts";
+import {
+  formatJobError,
+  formatMessageId,
+  type MessageRecord,
+  type QueueCalls,
+} from "../../calls/queue_calls.ts";
+import { isTransient } from "../../calls/rejections.ts";
 import { ResumableWatch } from "./watch.ts";
 
 /** One delivery of a message, as passed to the handler and to `onError`. */

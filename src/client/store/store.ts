@@ -14,7 +14,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { Cluster } from "../cluster.ts";
 import type { StateMachineClient } from "../state_machine.ts";
-import { RequestError, TimeoutError } from "../errors.ts";
+import { RequestError, TimeoutError } from "../../calls/errors.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
@@ -23,7 +23,7 @@ import {
   pickReadOptions,
   type ReadOptions,
 } from "../options.ts";
-import { type OptionSchema, validateOptions } from "../validation.ts";
+import { type OptionSchema, validateOptions } from "../../calls/validation.ts";
 import {
   AtomicOperation,
   commitIncrement,
@@ -31,9 +31,9 @@ import {
   commitTouch,
   EXPIRY_OPTIONS,
   type ExpiryOptions,
-} from "./atomic_operation.ts";
-import type { StoreCalls } from "./calls.ts";
-import { Entry } from "./entry.ts";
+} from "../../calls/atomic_operation.ts";
+import type { StoreCalls } from "../../calls/store_calls.ts";
+import { Entry } from "../../calls/entry.ts";
 import { DatabaseHistory } from "./history.ts";
 import {
   boundsToDelete,
@@ -48,16 +48,16 @@ import {
   SELECTOR_OPTIONS,
   selectorBounds,
   type Value,
-} from "./keys.ts";
+} from "../../calls/keys.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { EntryList, type ListOptions } from "./list.ts";
 import { type Lock, type LockHolder, type LockOptions, Locks } from "./lock.ts";
-import { toRejectedError } from "./rejections.ts";
+import { toRejectedError } from "../../calls/rejections.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../formats/deno_kv/mod.ts";
 import { Queue } from "./queue.ts";
 import { WatchedContents } from "./watched_contents.ts";
 import { backOff, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
-import { type GetOptions, parsePoint, type PointInTime, readPast } from "../history/reads.ts";
+import { type GetOptions, parsePoint, type PointInTime, readPast } from "../../calls/history/reads.ts";
 
 const READ_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", ...CALL_OPTIONS };
 const GET_OPTIONS: OptionSchema<GetOptions> = { at: "any", ...READ_OPTIONS };

@@ -6,14 +6,19 @@
  */
 import { formatVersionstamp, type Watch } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import { ClientError, CompactedError, FailedPreconditionError, SlowConsumerError } from "../errors.ts";
+import {
+  ClientError,
+  CompactedError,
+  FailedPreconditionError,
+  SlowConsumerError,
+} from "../../calls/errors.ts";
 import { interruptible } from "../interruptible.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
-import type { StoreCalls, WatchResponse } from "./calls.ts";
-import { Entry } from "./entry.ts";
+import type { StoreCalls, WatchResponse } from "../../calls/store_calls.ts";
+import { Entry } from "../../calls/entry.ts";
 import { pause } from "./pause.ts";
 import { type WatchChange, type WatchedContents } from "./watched_contents.ts";
-import { aheadError, findWatchStart, type PointInTime } from "../history/reads.ts";
+import { aheadError, findWatchStart, type PointInTime } from "../../calls/history/reads.ts";
 
 const FIRST_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 1_000;

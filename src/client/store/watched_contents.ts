@@ -10,8 +10,8 @@ import {
   type Watch,
   type WatchEvents,
 } from "../../../packraft/mod.ts";
-import type { StoreCalls } from "./calls.ts";
-import { keyBounds } from "./keys.ts";
+import type { StoreCalls } from "../../calls/store_calls.ts";
+import { keyBounds } from "../../calls/keys.ts";
 
 /** A change with the entry that it replaced. One that comes from a read has its own version. */
 export type WatchChange = WatchEvents["changes"][number] & {

@@ -12,7 +12,7 @@ import {
   OutcomeUnknownError,
   RequestError,
   SessionLostError,
-} from "../../../src/client/errors.ts";
+} from "../../../src/calls/errors.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
 
 const [A, B, C] = ["a", "b", "c"].map((host) => ({ host, port: 1 })) as [Server, Server, Server];

@@ -3,7 +3,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import fc from "../../support/fast_check.ts";
 import { NO_REVISIONS, type Watch, type WatchEvents } from "../../../packraft/mod.ts";
 import { CompactedError, TimeoutError, Watcher } from "../../../src/client/mod.ts";
-import type { WatchResponse } from "../../../src/client/store/calls.ts";
+import type { WatchResponse } from "../../../src/calls/store_calls.ts";
 import { ResumableWatch, type WatchSource } from "../../../src/client/store/watch.ts";
 import { FakeTime } from "../../support/client/fake_time.ts";
 import { goldenFile } from "../../support/golden.ts";

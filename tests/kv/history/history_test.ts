@@ -11,7 +11,7 @@ import {
   type WatchEvents,
 } from "../../../packraft/mod.ts";
 import { findMissingPermission } from "../../../src/auth/authorization.ts";
-import { toHistoryRead } from "../../../src/client/history/requests.ts";
+import { toHistoryRead } from "../../../src/calls/history/requests.ts";
 import { HistoryClient } from "../../../src/client/mod.ts";
 import { HOLD_MS, REVERT_WINDOW_MS } from "../../../src/kv/history/history.ts";
 import { KeyValueMachine, Store } from "../../../src/kv/mod.ts";

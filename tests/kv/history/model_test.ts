@@ -1,6 +1,6 @@
 /** Compares a database with history against the simulator's model, without a cluster. */
 import { assertEquals } from "@std/assert";
-import type { KeySpan, RangeResponse } from "../../../src/client/history/requests.ts";
+import type { KeySpan, RangeResponse } from "../../../src/calls/history/requests.ts";
 import fc from "../../support/fast_check.ts";
 import { nextKey } from "../../../packraft/mod.ts";
 import { Random } from "../../../sim/platform/mod.ts";

@@ -14,16 +14,16 @@ import {
   type Mutation,
   MUTATION_DEFAULTS,
   parseVersionstamp,
-} from "../../../packraft/mod.ts";
-import { decodeV8Number, encodeU64, encodeV8Number } from "../../formats/deno_kv/mod.ts";
-import { ProtocolError, RequestError } from "../errors.ts";
-import { CALL_OPTIONS, type CallOptions, pickCallOptions } from "../options.ts";
-import { describeType, type OptionSchema, validateOptions } from "../validation.ts";
-import { type StoreCalls, type WriteResult } from "./calls.ts";
+} from "../../packraft/mod.ts";
+import { decodeV8Number, encodeU64, encodeV8Number } from "../formats/deno_kv/mod.ts";
+import { ProtocolError, RequestError } from "./errors.ts";
+import { CALL_OPTIONS, type CallOptions, pickCallOptions } from "../client/options.ts";
+import { describeType, type OptionSchema, validateOptions } from "./validation.ts";
+import { type StoreCalls, type WriteResult } from "./store_calls.ts";
 import { boundsToDelete, type DeleteSelector, encodedValue, type Key, keyBytes, type Value } from "./keys.ts";
-import { Lease } from "./lease.ts";
+import { Lease } from "../client/store/lease.ts";
 import { toRejectedError } from "./rejections.ts";
-import { createEnqueue, encodePayload, ENQUEUE_OPTIONS, type EnqueueOptions } from "./queue.ts";
+import { createEnqueue, encodePayload, ENQUEUE_OPTIONS, type EnqueueOptions } from "../client/store/queue.ts";
 
 /** When a key expires. Specify at most one option; by default it never expires. */
 export interface ExpiryOptions {

@@ -25,12 +25,12 @@ import {
   type Range,
   type StoreCommands,
   type StoredEntry,
-} from "../../../packraft/mod.ts";
-import { QUEUE_STATES, QueueKeys, type QueueState } from "../../formats/deno_kv/mod.ts";
-import { RequestError } from "../errors.ts";
-import type { CallOptions } from "../options.ts";
-import { describeType } from "../validation.ts";
-import { decodeResult, type StoreCalls } from "./calls.ts";
+} from "../../packraft/mod.ts";
+import { QUEUE_STATES, QueueKeys, type QueueState } from "../formats/deno_kv/mod.ts";
+import { RequestError } from "./errors.ts";
+import type { CallOptions } from "../client/options.ts";
+import { describeType } from "./validation.ts";
+import { decodeResult, type StoreCalls } from "./store_calls.ts";
 import { MAX_DATE_MS } from "./entry.ts";
 import { keyBounds } from "./keys.ts";
 import { toRejectedError } from "./rejections.ts";

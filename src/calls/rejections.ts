@@ -9,8 +9,8 @@ import {
   MAX_LEASES,
   MAX_LEASES_PER_OWNER,
   MAX_NON_ADMIN_LEASES,
-} from "../../../packraft/mod.ts";
-import { ClientError, RejectedError, SessionLostError } from "../errors.ts";
+} from "../../packraft/mod.ts";
+import { ClientError, RejectedError, SessionLostError } from "./errors.ts";
 
 export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = {
   none: "the store rejected the write",

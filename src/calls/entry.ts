@@ -9,7 +9,7 @@ import {
   hasPlainKeys,
   type RevisionFields,
   type StoredEntry,
-} from "../../../packraft/mod.ts";
+} from "../../packraft/mod.ts";
 import {
   decodeTupleKey,
   decodeU64,
@@ -18,8 +18,8 @@ import {
   type KeyPart,
   previewV8,
   tryDecodeTupleKey,
-} from "../../formats/deno_kv/mod.ts";
-import { RequestError } from "../errors.ts";
+} from "../formats/deno_kv/mod.ts";
+import { RequestError } from "./errors.ts";
 
 const PREVIEW_LENGTH = 1_000;
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });

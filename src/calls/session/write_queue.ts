@@ -8,7 +8,7 @@
  * @module
  */
 import { Fifo } from "../../../packraft/mod.ts";
-import type { EventPlatform } from "../transport/event_platform.ts";
+import type { EventPlatform } from "../../client/transport/event_platform.ts";
 
 /** The minimum interval between expiry scans. A timeout can be late by this much. */
 const MIN_SWEEP_MS = 20;

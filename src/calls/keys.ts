@@ -14,7 +14,7 @@ import {
   nextKey,
   prefixEnd,
   type Range,
-} from "../../../packraft/mod.ts";
+} from "../../packraft/mod.ts";
 import {
   decodeTupleKey,
   encodeTupleKey,
@@ -22,11 +22,11 @@ import {
   parseKeyText,
   type TupleKey,
   tuplePrefixRange,
-} from "../../formats/deno_kv/mod.ts";
-import { formatCause, RequestError } from "../errors.ts";
-import { checkedBytes } from "../inputs.ts";
-import { describeKind } from "../options.ts";
-import { describeType, type OptionSchema, validateOptions } from "../validation.ts";
+} from "../formats/deno_kv/mod.ts";
+import { formatCause, RequestError } from "./errors.ts";
+import { checkedBytes } from "./inputs.ts";
+import { describeKind } from "../client/options.ts";
+import { describeType, type OptionSchema, validateOptions } from "./validation.ts";
 import { Entry } from "./entry.ts";
 
 /**

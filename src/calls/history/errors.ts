@@ -10,7 +10,7 @@ import {
   MAX_VALUE_BYTES,
 } from "../../../packraft/mod.ts";
 import { RejectedError } from "../errors.ts";
-import { REJECTION_MESSAGES } from "../store/rejections.ts";
+import { REJECTION_MESSAGES } from "../rejections.ts";
 
 /** etcd's limits. */
 export const MAX_BRANCH_OPERATIONS = 128;

@@ -11,14 +11,14 @@ import type { RaftView } from "../../raft/mod.ts";
 import type { Replica, WatchStream } from "../../replica/mod.ts";
 import type { ReplicatedState } from "../../state_machine/mod.ts";
 import type { EventLoop } from "../../runtime/mod.ts";
-import { toPrincipal } from "./client_connection.ts";
+import { toPrincipal } from "../../api/packraft/client_connection.ts";
 import {
   type ClientListener,
   type ClientListenerOptions,
   type ClientRequester,
   estimateRequestBytes,
-} from "./client_listener.ts";
-import { createRejection } from "./client_rejections.ts";
+} from "../../api/packraft/client_listener.ts";
+import { createRejection } from "../../api/packraft/client_rejections.ts";
 
 /** A node as `src/service` sees it. Callbacks run inside the replica, so they may only schedule work. */
 export interface LocalNode {

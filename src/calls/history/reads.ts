@@ -14,9 +14,9 @@ import {
   type Watch,
 } from "../../../packraft/mod.ts";
 import { CompactedError, RejectedError, RequestError } from "../errors.ts";
-import { checkInteger, type ReadOptions } from "../options.ts";
+import { checkInteger, type ReadOptions } from "../../client/options.ts";
 import type { QueryResult } from "../read_results.ts";
-import { decodeResult, type StoreCalls } from "../store/calls.ts";
+import { decodeResult, type StoreCalls } from "../store_calls.ts";
 import { describeType, validateOptions } from "../validation.ts";
 import { historyError } from "./errors.ts";
 

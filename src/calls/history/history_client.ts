@@ -14,8 +14,8 @@ import {
   type HistoryResult,
   type Retention,
 } from "../../../packraft/mod.ts";
-import type { CallOptions, ReadOptions } from "../options.ts";
-import { decodeResult, type StoreCalls } from "../store/calls.ts";
+import type { CallOptions, ReadOptions } from "../../client/options.ts";
+import { decodeResult, type StoreCalls } from "../store_calls.ts";
 import { historyError } from "./errors.ts";
 import { checkKey, type RangeRequest, type RangeResponse, toUnsigned } from "./requests.ts";
 import { decodePastPages, type PastPage } from "./reads.ts";

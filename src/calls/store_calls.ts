@@ -29,13 +29,13 @@ import {
   type Watch,
   WATCH_EVENTS,
   type WatchEvents,
-} from "../../../packraft/mod.ts";
-import type { RpcClient } from "../client.ts";
-import { clientClosed, ProtocolError, RequestError } from "../errors.ts";
-import type { CallOptions, ReadOptions, StateMachineCallOptions } from "../options.ts";
-import type { QueryResult } from "../read_results.ts";
-import type { ResponseStream, StreamOptions } from "../routing/page_stream.ts";
-import type { ClientPlatform } from "../transport/platform.ts";
+} from "../../packraft/mod.ts";
+import type { RpcClient } from "../client/client.ts";
+import { clientClosed, ProtocolError, RequestError } from "./errors.ts";
+import type { CallOptions, ReadOptions, StateMachineCallOptions } from "../client/options.ts";
+import type { QueryResult } from "./read_results.ts";
+import type { ResponseStream, StreamOptions } from "../client/routing/page_stream.ts";
+import type { ClientPlatform } from "../client/transport/platform.ts";
 
 /** One page of a read. */
 export interface RangePage {

@@ -1,8 +1,8 @@
 import { assert, assertEquals, fail } from "@std/assert";
-import fc from "../../support/fast_check.ts";
-import { NO_RESULT, Sessions } from "../../../src/state_machine/mod.ts";
-import { type WriteSession, WriteWindow } from "../../../src/client/session/write_window.ts";
-import { FakeTime } from "../../support/client/fake_time.ts";
+import fc from "../support/fast_check.ts";
+import { NO_RESULT, Sessions } from "../../src/state_machine/mod.ts";
+import { type WriteSession, WriteWindow } from "../../src/calls/session/write_window.ts";
+import { FakeTime } from "../support/client/fake_time.ts";
 
 /** Small enough that a few hundred steps often fill the window. */
 const MAX_SPAN = 8;
