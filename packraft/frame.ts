@@ -44,7 +44,8 @@ export const FRAME_HEADER_BYTES = 16;
 export const MAGIC = [0x70, 0x6b, 0x72, 0x66] as const;
 const MAGIC_NUMBER = 0x706b7266;
 const VERSION_OFFSET = 4;
-const TYPE_OFFSET = 5;
+/** Where the header has the number of the message. */
+export const TYPE_OFFSET = 5;
 const LOW_FLAGS_OFFSET = 7;
 const BODY_BYTES_OFFSET = 8;
 const CRC_OFFSET = 12;

@@ -60,3 +60,4 @@ export * from "./messages/store_fields.ts";
 export * from "./messages/store_messages.ts";
 export * from "./messages/versionstamps.ts";
 export * from "./messages/queue_messages.ts";
+export * from "./messages/proposal_messages.ts";

@@ -11,7 +11,7 @@
 import { ByteArena } from "./bytes/byte_arena.ts";
 import { Fifo } from "./bytes/fifo.ts";
 import { PackraftError } from "./errors.ts";
-import { checkHeaderStart, decodeFrame, FRAME_HEADER_BYTES, frameBytes } from "./frame.ts";
+import { checkHeaderStart, decodeFrame, FRAME_HEADER_BYTES, frameBytes, TYPE_OFFSET } from "./frame.ts";
 import { MAX_FRAME_BYTES } from "./limits.ts";
 import type { Packet } from "./messages/messages.ts";
 
@@ -84,6 +84,11 @@ export class PacketReader {
   /** The number of buffered bytes not yet returned as packets; 0 after an error. */
   get pendingBytes(): number {
     return this.#partialBytes + this.#unreadBytes;
+  }
+
+  /** The type number of the incomplete frame, once its header has arrived. */
+  get pendingType(): number | undefined {
+    return this.#totalBytes === 0 ? undefined : this.#partial[TYPE_OFFSET];
   }
 
   /** Whether there is input that {@linkcode PacketReader.next} has not examined. */

@@ -8,7 +8,7 @@ import type { ClientRequest, ClientResponse, Entry, PeerMessage } from "../packr
 import type { EventPlatform, RetryPolicy } from "../src/client/mod.ts";
 import type { Store } from "../src/kv/mod.ts";
 import type { ByteStream, Platform } from "../src/runtime/mod.ts";
-import type { LocalNode, Requester } from "../src/api/packraft/mod.ts";
+import type { LocalRequests, Requester } from "../src/service/requests/mod.ts";
 import type { NodeId, Persist, RaftView, Recovered, Rules } from "../src/raft/mod.ts";
 import type { Replica } from "../src/replica/mod.ts";
 import type { SimDisk } from "./platform/mod.ts";
@@ -56,8 +56,8 @@ export interface MutantHooks {
   readonly platform?: (platform: Platform) => Platform;
   /** Wraps each client connection. */
   readonly clientStream?: (stream: ByteStream) => ByteStream;
-  /** Wraps the way in which the node's service reaches its replica. */
-  readonly localRequest?: (request: LocalNode["request"]) => LocalNode["request"];
+  /** Modifies the way in which the node's service reaches the log. */
+  readonly localRequests?: (node: LocalRequests) => void;
   /** Modifies each of the service's etcd watch streams. */
   readonly watchSession?: (session: Pick<WatchSession<{ length: number }>, "take">) => void;
   /** Creates a faulty state machine. */

@@ -11,7 +11,7 @@ import { createBundle, writeScript } from "./build.ts";
 
 const ROOT = new URL("../", import.meta.url);
 /** The client, its dependencies and test clusters. */
-const FOLDERS = ["src/client", "src/formats/deno_kv", "src/testing", "packraft"] as const;
+const FOLDERS = ["src/client", "src/calls", "src/formats/deno_kv", "src/testing", "packraft"] as const;
 /** It needs the state machine's runtime, which only the Deno package has. */
 const CONFORMANCE_KIT = "src/testing/conformance";
 const WORKAROUNDS = "src/runtime/deno/workarounds/node_sockets.ts";

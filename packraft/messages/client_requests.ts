@@ -53,7 +53,12 @@ export type SessionFields = {
   /** The client has the responses to all writes up to this sequence, so their results can be evicted. */
   readonly acknowledgedUpTo: number;
 };
-const SESSION_FIELDS = {
+/** The fields that deduplicate a write. */
+export const SESSION_FIELDS: {
+  readonly clientId: Schema<Uint8Array>;
+  readonly sequence: Schema<number>;
+  readonly acknowledgedUpTo: Schema<number>;
+} = {
   clientId: CLIENT_ID,
   sequence: varint,
   acknowledgedUpTo: varint,

@@ -44,8 +44,10 @@ export type ErrorResponse = {
   readonly reason: string;
 };
 
-/** Schema for {@linkcode ErrorResponse}. */
-export const ERROR_RESPONSE: Schema<Omit<ErrorResponse, "type">> = record({
+/** The fields of an {@linkcode ErrorResponse}. */
+export const ERROR_FIELDS: {
+  readonly [Name in Exclude<keyof ErrorResponse, "type">]: Schema<ErrorResponse[Name]>;
+} = {
   code: oneOf(
     "noLeader",
     "leadershipLost",
@@ -64,4 +66,7 @@ export const ERROR_RESPONSE: Schema<Omit<ErrorResponse, "type">> = record({
   retryAfterMs: varint,
   message: text({ max: MAX_ERROR_TEXT_BYTES }),
   reason: text({ max: MAX_ERROR_REASON_BYTES }),
-});
+};
+
+/** Schema for {@linkcode ErrorResponse}. */
+export const ERROR_RESPONSE: Schema<Omit<ErrorResponse, "type">> = record(ERROR_FIELDS);

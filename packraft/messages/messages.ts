@@ -15,6 +15,7 @@ import { MAX_CLUSTER_ID_BYTES, MAX_HOST_BYTES, MAX_LUID_BYTES } from "../limits.
 import type { PeerMessage } from "./peer_messages.ts";
 import { CLUSTER_UID, PORT } from "./records.ts";
 import { record, type Schema, text, varint } from "../schema.ts";
+import type { ProposalMessage } from "./proposal_messages.ts";
 
 export * from "./client_requests.ts";
 export * from "./client_responses.ts";
@@ -96,6 +97,10 @@ export type ClientResponseOf<Name extends ClientResponse["type"]> = Extract<Clie
 
 /** The contents of one frame: a message and its envelope. */
 export type Packet =
-  | { readonly family: "peer"; readonly envelope: PeerEnvelope; readonly message: PeerMessage }
+  | {
+    readonly family: "peer";
+    readonly envelope: PeerEnvelope;
+    readonly message: PeerMessage | ProposalMessage;
+  }
   | { readonly family: "request"; readonly envelope: ClientEnvelope; readonly message: ClientRequest }
   | { readonly family: "response"; readonly envelope: ClientEnvelope; readonly message: ClientResponse };

@@ -19,6 +19,7 @@ import {
   type VoteRejection,
 } from "./records.ts";
 import { bool, bytes, list, record, type Schema, varint, varintUpTo } from "../schema.ts";
+import { PROPOSAL_MESSAGES, type ProposalMessage } from "./proposal_messages.ts";
 
 /** Schema for a list of log entries. */
 export const ENTRIES: Schema<readonly Entry[]> = list(ENTRY, { max: MAX_ENTRIES_PER_MESSAGE });
@@ -246,7 +247,7 @@ export type ReadIndexResponse = {
 };
 
 /**
- * Any peer message, discriminated by `type`.
+ * Any of Raft's peer messages, discriminated by `type`.
  *
  * @internal
  */
@@ -268,7 +269,7 @@ export type PeerMessage =
   | ReadIndexResponse;
 
 /** The type number and schema of each peer message. */
-export const PEER_MESSAGES: MessageTable<PeerMessage> = {
+export const PEER_MESSAGES: MessageTable<PeerMessage | ProposalMessage> = {
   PreVoteRequest: { number: 0x01, schema: record(VOTE_REQUEST) },
   PreVoteResponse: { number: 0x02, schema: record(VOTE_RESPONSE) },
   RequestVoteRequest: {
@@ -387,4 +388,5 @@ export const PEER_MESSAGES: MessageTable<PeerMessage> = {
       readIndex: varint,
     }),
   },
+  ...PROPOSAL_MESSAGES,
 };

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { encodePacket, type PeerMessage } from "../../packraft/mod.ts";
+import { encodePacket, isProposalMessage, type PeerMessage } from "../../packraft/mod.ts";
 import type { WriteInterceptor } from "../platform/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import { decodePackets } from "../workload/raw_client.ts";
@@ -17,7 +17,7 @@ export interface InterceptedMessage {
   readonly send: (replacement?: PeerMessage) => void;
 }
 
-/** Decodes peer traffic and forwards each message unless `intercept` returns true. */
+/** Decodes peer traffic and forwards each message, unless it is Raft's and `intercept` returns true. */
 export function interceptMessages(intercept: (intercepted: InterceptedMessage) => boolean): WriteInterceptor {
   return (from, to, bytes, send) => {
     if (from === 0 || to === 0) return send(bytes); // client traffic
@@ -25,7 +25,7 @@ export function interceptMessages(intercept: (intercepted: InterceptedMessage) =
       if (packet.family !== "peer") continue;
       const { message } = packet;
       const forward = (replacement = message) => send(encodePacket({ ...packet, message: replacement }));
-      if (!intercept({ from, to, message, send: forward })) forward();
+      if (isProposalMessage(message) || !intercept({ from, to, message, send: forward })) forward();
     }
   };
 }

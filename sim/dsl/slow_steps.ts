@@ -4,7 +4,7 @@
  * @module
  */
 import { type ClientRequest, type ClientResponse, STORE_COMMANDS } from "../../packraft/mod.ts";
-import { encodeQuery } from "../../src/client/mod.ts";
+import { encodeQuery } from "../../src/calls/mod.ts";
 import type { Random } from "../platform/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import { Violation } from "../checkers/violation.ts";

@@ -20,7 +20,7 @@ import {
   type StoreCommands,
   WATCH_EVENTS,
 } from "../../packraft/mod.ts";
-import { encodeQuery, toHistoryRead } from "../../src/client/mod.ts";
+import { encodeQuery, toHistoryRead } from "../../src/calls/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import { FlatTransaction, type RequestOp } from "../../src/service/mod.ts";
 import type { SimClient } from "../workload/client.ts";

@@ -4,13 +4,8 @@
  * @module
  */
 import type { HistoryEntry } from "../../packraft/mod.ts";
-import {
-  type HistoryClient,
-  type KeySpan,
-  type RangeRequest,
-  RejectedError,
-  type WatchRequest,
-} from "../../src/client/mod.ts";
+import type { HistoryClient, KeySpan, RangeRequest, WatchRequest } from "../../src/calls/mod.ts";
+import { RejectedError } from "../../src/client/mod.ts";
 import type { Random } from "../platform/mod.ts";
 import type { EtcdService, RequestOp, TxnRequest } from "../../src/service/mod.ts";
 import type { HistoryModel } from "./model.ts";

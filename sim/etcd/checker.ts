@@ -5,12 +5,8 @@
  * @module
  */
 import { ATOMIC_RESULT, ByteReader, type Entry, ETCD_DATABASE, HISTORY_REPORT } from "../../packraft/mod.ts";
-import {
-  type ClientError,
-  encodeQuery,
-  type RevisionEvent,
-  type WatchRequest,
-} from "../../src/client/mod.ts";
+import type { ClientError } from "../../src/client/mod.ts";
+import { encodeQuery, type RevisionEvent, type WatchRequest } from "../../src/calls/mod.ts";
 import type { Store } from "../../src/kv/mod.ts";
 import { LoggedCommand, type WriteResult } from "../../src/state_machine/mod.ts";
 import { Violation } from "../checkers/violation.ts";

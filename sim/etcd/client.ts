@@ -13,11 +13,10 @@ import {
   ProtocolError,
   RequestError,
   ResumableWatch,
+  RpcCalls,
   RpcClient,
-  StoreCalls,
-  toWatchedRange,
-  type WatchRequest,
 } from "../../src/client/mod.ts";
+import { toWatchedRange, type WatchRequest } from "../../src/calls/mod.ts";
 import { Random } from "../platform/mod.ts";
 import { copyEntries, EtcdService, StoreService } from "../../src/service/mod.ts";
 import { Violation } from "../checkers/violation.ts";
@@ -102,7 +101,7 @@ export class EtcdClient {
   }
 
   #connect(): Session | undefined {
-    const { servers, clusterUid } = this.#world.clientConfiguration();
+    const { clusterUid } = this.#world.clientConfiguration();
     const hosts = this.#world.hosts.filter(({ service, replica }) =>
       service && replica?.clusterUid === clusterUid
     );
@@ -111,14 +110,17 @@ export class EtcdClient {
     const service = host.service!;
     const id = this.platform.process.randomBytes(16);
     const store = new StoreService(service.replica, ANONYMOUS, {
-      ...TIMEOUTS,
-      servers: [servers[this.#world.hosts.indexOf(host)]!],
-      cluster: { uid: clusterUid },
+      timeoutMs: TIMEOUTS.timeoutMs,
       clientId: id,
-      platform: service.platform,
     });
     const etcd = new EtcdService(store, copyEntries);
-    return { id, service, store, etcd, [Symbol.dispose]: () => void service.call(() => store.close()) };
+    return {
+      id,
+      service,
+      store,
+      etcd,
+      [Symbol.dispose]: () => void service.call(() => Promise.resolve(store.close())),
+    };
   }
 
   /** Gives up on a node that is dead, paused or cut off. */
@@ -197,13 +199,13 @@ export class EtcdClient {
     let cancel = schedule();
     try {
       const request = { ...this.#generator.watch(), noPut: false, noDelete: false };
-      await this.#checkWatch(new StoreCalls(rpc, this.platform), request, closing.signal);
+      await this.#checkWatch(new RpcCalls(rpc, this.platform), request, closing.signal);
     } finally {
       cancel();
     }
   }
 
-  async #checkWatch(calls: StoreCalls, request: WatchRequest, signal: AbortSignal): Promise<void> {
+  async #checkWatch(calls: RpcCalls, request: WatchRequest, signal: AbortSignal): Promise<void> {
     const { etcd } = this.#world.checker;
     const range = toWatchedRange(request);
     const watch = new ResumableWatch(calls, {

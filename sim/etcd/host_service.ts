@@ -3,12 +3,12 @@
  *
  * @module
  */
-import type { RevisionEvent } from "../../src/client/mod.ts";
-import type { LocalNode } from "../../src/api/packraft/mod.ts";
+import type { RevisionEvent } from "../../src/calls/mod.ts";
 import type { Process } from "../platform/mod.ts";
 import { EventCache, LocalReplica } from "../../src/service/mod.ts";
 import type { MutantHooks } from "../mutant.ts";
 import { VirtualClientPlatform } from "../workload/library_platform.ts";
+import type { LocalRequests } from "../../src/service/requests/mod.ts";
 
 export class HostService {
   readonly platform: VirtualClientPlatform;
@@ -18,15 +18,18 @@ export class HostService {
   /** The log index of the last write that it acknowledged. */
   acknowledgedIndex = 0;
 
-  constructor(node: LocalNode, process: Process, hooks: MutantHooks) {
+  constructor(node: LocalRequests, process: Process, hooks: MutantHooks) {
     const platform = this.platform = new VirtualClientPlatform(process);
     this.hooks = hooks;
+    hooks.localRequests?.(node);
     // Promises continue between the process's iterations, so their requests must start one.
-    const original = node.request.bind(node);
-    const request = hooks.localRequest?.(original) ?? original;
-    node.request = (...args) => process.handle(() => request(...args));
+    const [write, readIndex] = [node.write.bind(node), node.readIndex.bind(node)];
+    node.write = (...args) => process.handle(() => write(...args));
+    node.readIndex = (onDone) => process.handle(() => readIndex(onDone));
     this.replica = new LocalReplica(node, {
       now: platform.now,
+      random: () => process.random(),
+      randomBytes: (count) => process.randomBytes(count),
       after: (delayMs, run) => platform.after(delayMs, run),
       soon: (run) => this.#run(run),
     });

@@ -12,7 +12,7 @@ import type {
   RangeResponse,
   RevisionEvent,
   WatchRequest,
-} from "../../src/client/mod.ts";
+} from "../../src/calls/mod.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,

@@ -4,16 +4,37 @@
  * @module
  */
 
-import { ByteWriter, ETCD_DATABASE, STORE_COMMANDS } from "../../packraft/mod.ts";
-import { ANONYMOUS } from "../../src/auth/mod.ts";
-import { EventCache, FlatTransaction, StoreService, WatchSession } from "../../src/service/mod.ts";
+import { ETCD_DATABASE, LEASE_REPORT } from "../../packraft/mod.ts";
+import { ANONYMOUS, type Identity } from "../../src/auth/mod.ts";
+import {
+  EventCache,
+  FlatTransaction,
+  type LocalReplica,
+  StoreService,
+  WatchSession,
+} from "../../src/service/mod.ts";
 import { type Scenario, scenario } from "../dsl/scenario.ts";
 import { ALL_KEYS } from "./calls.ts";
 import { takeStreamed } from "./watch_stream.ts";
+import { decodeResult, encodeCommand, encodeQuery } from "../../src/calls/mod.ts";
 
 const OPTIONS = { nodes: 3, source: "etcd's API guarantees", settings: { etcdClients: 1 } };
 
 const put = (key: string) => ({ put: { key: new TextEncoder().encode(key) } });
+
+/** Starts the first write of a session. The returned list gets the type of its outcome. */
+function write({ node }: LocalReplica, identity: Identity, command: Uint8Array): string[] {
+  const outcomes: string[] = [];
+  const session = { clientId: new Uint8Array(16).fill(7), sequence: 1, acknowledgedUpTo: 0 };
+  const limits = { deadlineMs: Infinity, signal: new AbortController().signal };
+  node.write(
+    identity,
+    { type: "SubmitRequest", ...session, command },
+    limits,
+    ({ type }) => outcomes.push(type),
+  );
+  return outcomes;
+}
 
 export const SERVICE_SCENARIOS: readonly Scenario[] = [
   scenario("etcd-watch-stream", {
@@ -24,9 +45,8 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
     c.elect(1);
     c.settle();
     const { replica, platform, hooks } = c.service(2);
-    const servers = [{ host: "unused", port: 1 }];
     let chargeCount = 0;
-    const session = new WatchSession(new StoreService(replica, ANONYMOUS, { servers, platform }), {
+    const session = new WatchSession(new StoreService(replica, ANONYMOUS), {
       cache: new EventCache<string>(platform.now),
       encode: ({ kv }) => new TextDecoder().decode(kv.key),
       measure: ({ kv }) => kv.key.length,
@@ -58,19 +78,14 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
   scenario("service-on-deposed-leader", {
     ...OPTIONS,
     description:
-      "a deposed leader's service reads nothing stale, and its pending write can be retried at the next leader",
+      "a deposed leader's service reads nothing stale, and forwards its pending write to the next leader",
   }, (c) => {
     c.elect(1);
     c.settle();
     const at = (node: number) => c.service(node).replica;
     const readRevision = (node: number) => at(node).machine.histories.get(ETCD_DATABASE)?.revision;
-    const { number, schema } = STORE_COMMANDS.transaction;
-    const writer = new ByteWriter();
-    writer.u16(number);
-    schema.write(writer, { ...new FlatTransaction({ success: [put("x")] }), database: ETCD_DATABASE });
-    const session = { clientId: new Uint8Array(16).fill(7), sequence: 1, acknowledgedUpTo: 0 };
-    const request = { type: "SubmitRequest", ...session, command: writer.finish() } as const;
-    at(1).propose(ANONYMOUS, request, { deadlineMs: Infinity }, () => {});
+    const transaction = { ...new FlatTransaction({ success: [put("x")] }), database: ETCD_DATABASE };
+    const outcomes = write(at(1), ANONYMOUS, encodeCommand("transaction", transaction));
     c.advance(0.7); // the entry has reached the followers, and their responses have not left yet
     c.isolate(1);
     c.elect(2);
@@ -79,9 +94,28 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
     c.heal();
     c.advance(2_000);
     c.expectEqual("the revision that a read at node 1 saw", revision, 2);
-    at(2).propose(ANONYMOUS, request, { deadlineMs: Infinity }, () => {});
-    c.advance(100);
-    c.expectEqual("the revision after the retry", readRevision(2), 2);
+    c.expectEqual("the outcome of the write", outcomes, ["SubmitResponse"]);
+    c.expectEqual("the revision after its retry", readRevision(2), 2);
+  }),
+
+  scenario("forwarded-write", {
+    ...OPTIONS,
+    description:
+      "a follower's write outlives the leader that it was sent to, and applies once in its caller's name",
+  }, (c) => {
+    c.elect(1);
+    c.settle();
+    const alice = { ...ANONYMOUS, name: "alice" };
+    const outcomes = write(c.service(3).replica, alice, encodeCommand("grantLease", { ttlMs: 60_000 }));
+    c.advance(1.2); // the entry has reached the followers, and their responses have not left yet
+    c.crash(1);
+    c.elect(2);
+    c.advance(1_000);
+    c.expectEqual("the outcome of the write", outcomes, ["SubmitResponse"]);
+    const leases = [...c.service(2).replica.machine.query(encodeQuery("leases", {}))];
+    c.expectEqual("the leases' owners", leases.map((lease) => decodeResult(LEASE_REPORT, lease).owner), [
+      "alice",
+    ]);
   }),
 
   scenario("etcd-lease-through-outages", {

@@ -4,7 +4,7 @@
  * @module
  */
 import { ByteReader, READ_RESULT } from "../../packraft/mod.ts";
-import { encodeQuery } from "../../src/client/mod.ts";
+import { encodeQuery } from "../../src/calls/mod.ts";
 import type { ScenarioContext } from "../dsl/context.ts";
 import { type Scenario, scenario } from "../dsl/scenario.ts";
 import { setMutation } from "../dsl/store_steps.ts";

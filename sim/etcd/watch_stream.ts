@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isRejection, type RevisionEvent, type WatchRequest } from "../../src/client/mod.ts";
+import { isRejection, type RevisionEvent, type WatchRequest } from "../../src/calls/mod.ts";
 import type { Random } from "../platform/mod.ts";
 import { copyEntries, type StoreService, type WatchMessage, WatchSession } from "../../src/service/mod.ts";
 import { Violation } from "../checkers/violation.ts";

@@ -6,6 +6,7 @@
 import {
   ByteReader,
   ETCD_DATABASE,
+  type ProposeRequest,
   STORE_COMMANDS,
   type Transaction,
   WATCH_EVENTS,
@@ -23,6 +24,16 @@ function inject(tamper: (machine: KeyValueMachine) => void): Pick<Mutant, "hooks
     hooks: () => ({ createStore: storeWith(tamper) }),
     settings,
   };
+}
+
+function alterForwarded(alter: (request: ProposeRequest) => ProposeRequest): Mutant["hooks"] {
+  return () => ({
+    localRequests({ proposals }) {
+      const receive = proposals.receive.bind(proposals);
+      proposals.receive = (from, message) =>
+        receive(from, message.type === "ProposeRequest" ? alter(message) : message);
+    },
+  });
 }
 
 /** Alters the slices of events that are read a second time. */
@@ -164,25 +175,21 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     summary: "the service reads the local store without a ReadIndex",
     origin: "a direct path to the store",
     settings,
-    hooks: () => ({
-      localRequest: (send) => (identity, request, respond) =>
-        send(identity, request.type === "QueryRequest" ? { ...request, mode: "stale" } : request, respond),
-    }),
+    hooks: () => ({ localRequests: (node) => void (node.readIndex = (onDone) => onDone(undefined)) }),
   },
   {
     name: "service-renumbers-write",
     summary:
-      "a deposed leader forwards its pending write with a new sequence number, so that it is applied twice",
+      "a leader gives a forwarded write a sequence number of its own, so that a retry applies it twice",
     origin: "separate sessions for local and forwarded writes",
     settings: { ...settings, clients: 0, storeClients: 0, nodes: 3, thinkMs: 100, faults: { partition: 30 } },
-    hooks: () => ({
-      localRequest: (send) => (identity, request, respond) =>
-        send(identity, request, (response) => {
-          if ("sequence" in request && "code" in response && response.code === "leadershipLost") {
-            Object.assign(request, { sequence: request.sequence + 1_000 });
-          }
-          respond(response);
-        }),
-    }),
+    hooks: alterForwarded((request) => ({ ...request, sequence: request.sequence + request.id })),
+  },
+  {
+    name: "forwarded-write-loses-identity",
+    summary: "a leader logs a forwarded write as its own, so that the lease it grants has no owner",
+    origin: "a proxy that calls with its own credentials",
+    scenario: "forwarded-write",
+    hooks: alterForwarded((request) => ({ ...request, principal: "" })),
   },
 ];

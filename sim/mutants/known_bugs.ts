@@ -158,6 +158,7 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "resume-repeats-events": { scenario: "etcd-watch-stream", violates: "expectation" },
   "service-skips-barrier": { scenario: "service-on-deposed-leader", violates: "expectation" },
   "service-renumbers-write": { scenario: "service-on-deposed-leader", violates: "expectation" },
+  "forwarded-write-loses-identity": { scenario: "forwarded-write", violates: "expectation" },
   "states-not-compared": { scenario: "diverged-follower", violates: "expectation" },
   "leader-is-always-right": { scenario: "diverged-leader", violates: "no-false-divergence" },
   "old-divergence-notice-trusted": { scenario: "late-divergence-notice", violates: "no-false-divergence" },

@@ -3,7 +3,13 @@
  *
  * @module
  */
-import { type Entry, type Packet, type PeerMessage, splitBatches } from "../../packraft/mod.ts";
+import {
+  type Entry,
+  isProposalMessage,
+  type Packet,
+  type PeerMessage,
+  splitBatches,
+} from "../../packraft/mod.ts";
 import { decodeCommand } from "../../src/kv/mod.ts";
 import {
   formatClientRequest,
@@ -32,6 +38,11 @@ export function describePacket(packet: Packet, from: number): Description | unde
   const kind = type.startsWith("Hello") ? "other" : "client";
   switch (packet.family) {
     case "peer":
+      if (isProposalMessage(packet.message)) {
+        return describe(type === "ProposeRequest" ? "forwarded write" : "outcome of a forwarded write", {
+          kind,
+        });
+      }
       return describe(formatPeerMessage(packet.message), describePeerMessage(packet.message, from));
     case "request":
       return describe(formatClientRequest(packet.message), { kind });

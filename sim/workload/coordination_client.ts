@@ -12,11 +12,11 @@ import {
   createClient,
   type Lease,
   type Lock,
-  parsePoint,
   pause,
   ProtocolError,
   RequestError,
 } from "../../src/client/mod.ts";
+import { parsePoint } from "../../src/calls/mod.ts";
 import { Random, type Stream } from "../platform/mod.ts";
 import { WatchChecker } from "../checkers/store_checker.ts";
 import { Violation } from "../checkers/violation.ts";

@@ -12,7 +12,7 @@ export { HttpAuthenticator } from "./http/authenticator.ts";
 export { systemClock } from "./http/gateway/clock.ts";
 export { GatewayResources } from "./http/gateway/resources.ts";
 export { AccessGuard } from "./http/guard.ts";
-export { withHttpUrls } from "./http/members.ts";
+export { ClusterClients, withHttpUrls } from "./http/members.ts";
 export type { RequiredRole, Route } from "./http/route.ts";
 export { type Gateway, HttpRouter } from "./http/router.ts";
 export { JsonApi } from "./json/mod.ts";

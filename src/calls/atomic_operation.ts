@@ -14,16 +14,23 @@ import {
   type Mutation,
   MUTATION_DEFAULTS,
   parseVersionstamp,
+  type StoreCommands,
 } from "../../packraft/mod.ts";
 import { decodeV8Number, encodeU64, encodeV8Number } from "../formats/deno_kv/mod.ts";
 import { ProtocolError, RequestError } from "./errors.ts";
-import { CALL_OPTIONS, type CallOptions, pickCallOptions } from "../client/options.ts";
-import { describeType, type OptionSchema, validateOptions } from "./validation.ts";
+import {
+  CALL_OPTIONS,
+  type CallOptions,
+  describeType,
+  type OptionSchema,
+  pickCallOptions,
+  validateOptions,
+} from "./validation.ts";
 import { type StoreCalls, type WriteResult } from "./store_calls.ts";
 import { boundsToDelete, type DeleteSelector, encodedValue, type Key, keyBytes, type Value } from "./keys.ts";
 import { Lease } from "../client/store/lease.ts";
 import { toRejectedError } from "./rejections.ts";
-import { createEnqueue, encodePayload, ENQUEUE_OPTIONS, type EnqueueOptions } from "../client/store/queue.ts";
+import { createEnqueue, encodePayload, ENQUEUE_OPTIONS, type EnqueueOptions } from "./queue_calls.ts";
 
 /** When a key expires. Specify at most one option; by default it never expires. */
 export interface ExpiryOptions {
@@ -31,8 +38,8 @@ export interface ExpiryOptions {
   readonly ttlMs?: number | undefined;
   /** The expiry time, by the leader's wall clock. */
   readonly expiresAt?: Date | undefined;
-  /** Deletes the key when this lease expires or is revoked. */
-  readonly lease?: Lease | undefined;
+  /** Deletes the key when this `Lease` expires or is revoked. */
+  readonly lease?: { readonly id: number } | undefined;
 }
 
 export const EXPIRY_OPTIONS: OptionSchema<ExpiryOptions> = { ttlMs: "any", expiresAt: "any", lease: "any" };
@@ -236,7 +243,7 @@ export function versionToCheck(versionstamp: string | null): number {
 
 function encodeExpiry(expiry: ExpiryOptions): ExpiryFields {
   const { ttlMs = 0, expiresAt, lease } = expiry;
-  if (lease !== undefined && !(lease instanceof Lease)) {
+  if (lease !== undefined && typeof lease?.id !== "number") {
     throw new RequestError(
       `option "lease" must be a Lease, got ${describeType(lease)}; pass the result of await client.lease()`,
       "invalidOption",
@@ -331,4 +338,15 @@ export async function commitTouch(
     [key],
     1,
   );
+}
+
+/** Resolves to the number of keys deleted. */
+export async function commitDeleteRange(
+  calls: StoreCalls,
+  range: StoreCommands["deleteRange"],
+  options?: CallOptions,
+): Promise<number> {
+  const { result } = await calls.command("deleteRange", range, options);
+  if (result.status !== "done") throw toRejectedError(result);
+  return result.deletedCount;
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyError, type Fault } from "../../packraft/mod.ts";
+import { DraftyError, type ErrorResponse, type Fault } from "../../packraft/mod.ts";
 
 /** The values of `ClientError.code`. */
 export type ClientErrorCode =
@@ -333,3 +333,37 @@ export function formatCause(error: unknown): string {
   const plain = text.replace(/ \(os error \d+\)/, "").split("\n")[0] ?? "";
   return plain.charAt(0).toLowerCase() + plain.slice(1);
 }
+
+/**
+ * The error for a response after which a request is not retried.
+ *
+ * @param isRetry whether an earlier attempt may have taken effect
+ */
+export function toClientError(
+  { code, outcome, message, reason }: ErrorResponse,
+  isRetry = false,
+): ClientError {
+  // The outcome of this code describes the session, not the write.
+  if (code === "staleSequence") return new SessionLostError(`outcome unknown: ${message}`, isRetry);
+  // This is the write's recorded result, so no earlier attempt can have taken effect.
+  if (code === "quotaExceeded") return new QuotaExceededError(message);
+  // The leader abandoned the transfer, but the target may still be elected.
+  if (reason === "transferTimeout" && outcome === "unknown") {
+    return new FailedPreconditionError(message, reason, true);
+  }
+  if (isRetry || outcome === "unknown") return new OutcomeUnknownError(`outcome unknown: ${message}`, reason);
+  return new ERROR_CLASSES[code](message, reason);
+}
+
+const ERROR_CLASSES = {
+  badRequest: RequestError,
+  busy: TimeoutError,
+  clusterMismatch: ClusterMismatchError,
+  failedPrecondition: FailedPreconditionError,
+  forbidden: ForbiddenError,
+  leadershipLost: NoLeaderError,
+  noLeader: NoLeaderError,
+  noSpace: NoSpaceError,
+  shuttingDown: NoLeaderError,
+  unauthenticated: UnauthenticatedError,
+};

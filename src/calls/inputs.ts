@@ -15,7 +15,7 @@ import {
   MIN_KEY_BYTES,
 } from "../../packraft/mod.ts";
 import { RequestError } from "./errors.ts";
-import { describeKind } from "../client/options.ts";
+import { describeKind } from "./validation.ts";
 
 export function checkedKey(key: Uint8Array | string): Uint8Array {
   const bytes = toBytes(key, "key");

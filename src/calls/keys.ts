@@ -25,8 +25,7 @@ import {
 } from "../formats/deno_kv/mod.ts";
 import { formatCause, RequestError } from "./errors.ts";
 import { checkedBytes } from "./inputs.ts";
-import { describeKind } from "../client/options.ts";
-import { describeType, type OptionSchema, validateOptions } from "./validation.ts";
+import { describeKind, describeType, type OptionSchema, validateOptions } from "./validation.ts";
 import { Entry } from "./entry.ts";
 
 /**

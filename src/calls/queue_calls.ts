@@ -9,14 +9,23 @@ import {
   type ClaimUpdate,
   compareBytes,
   type Consume,
+  DEFAULT_BACKOFF_SCHEDULE_MS,
   DELIVERIES,
   type Deliveries,
+  encodeQueueMessage,
   FAILURE_TOTALS,
   formatVersionstamp,
+  MAX_BACKOFF_INTERVAL_MS,
+  MAX_BACKOFF_INTERVALS,
   MAX_CHANGED_MESSAGES,
+  MAX_QUEUE_DELAY_MS,
   MAX_QUEUE_ERROR_BYTES,
+  MAX_QUEUE_KEY_BYTES,
+  MAX_QUEUE_PAYLOAD_BYTES,
+  MAX_UNDELIVERED_KEYS,
   type MessageId,
   type Mutation,
+  MUTATION_DEFAULTS,
   QUEUE_DATABASE,
   QUEUE_MESSAGE,
   QUEUE_RESULT,
@@ -26,13 +35,18 @@ import {
   type StoreCommands,
   type StoredEntry,
 } from "../../packraft/mod.ts";
-import { QUEUE_STATES, QueueKeys, type QueueState } from "../formats/deno_kv/mod.ts";
+import {
+  encodeQueueName,
+  encodeV8,
+  QUEUE_STATES,
+  QueueKeys,
+  type QueueState,
+} from "../formats/deno_kv/mod.ts";
 import { RequestError } from "./errors.ts";
-import type { CallOptions } from "../client/options.ts";
-import { describeType } from "./validation.ts";
+import { type CallOptions, checkInteger, describeType, type OptionSchema } from "./validation.ts";
 import { decodeResult, type StoreCalls } from "./store_calls.ts";
 import { MAX_DATE_MS } from "./entry.ts";
-import { keyBounds } from "./keys.ts";
+import { type EncodedValue, type Key, keyBounds, keyBytes } from "./keys.ts";
 import { toRejectedError } from "./rejections.ts";
 
 /** The depth and age of a queue. */
@@ -70,11 +84,11 @@ const POSITION_DIGITS = 4;
 const MAX_CAUSES = 8;
 const MAX_STACK_FRAMES = 5;
 
-export class QueueCalls {
-  readonly calls: StoreCalls;
+export class QueueCalls<Calls extends StoreCalls = StoreCalls> {
+  readonly calls: Calls;
   readonly keys: QueueKeys;
 
-  constructor(calls: StoreCalls, keys: QueueKeys) {
+  constructor(calls: Calls, keys: QueueKeys) {
     this.calls = calls;
     this.keys = keys;
   }
@@ -296,4 +310,90 @@ function formatThrown(error: unknown): string {
   } catch {
     return describeType(error);
   }
+}
+
+/** When a message is delivered, and what happens if its handler throws. */
+export interface EnqueueOptions {
+  /** Delays the first delivery by up to 30 days, by the cluster's clock. */
+  readonly delayMs?: number | undefined;
+  /** The delay before each retry: up to ten, of at most an hour. Default: 100, 1,000, 5,000, 30,000 and 60,000. */
+  readonly backoffScheduleMs?: readonly number[] | undefined;
+  /** Up to ten dead-letter keys, which are set to the message if it fails for good. */
+  readonly keysIfUndelivered?: readonly Key[] | undefined;
+}
+
+export const ENQUEUE_OPTIONS: OptionSchema<EnqueueOptions> = {
+  delayMs: "any",
+  backoffScheduleMs: "any",
+  keysIfUndelivered: "any",
+};
+
+/** @throws RequestError if the name is invalid */
+export function createQueueCalls<Calls extends StoreCalls>(
+  calls: Calls,
+  database: string,
+  name: string,
+): QueueCalls<Calls> {
+  return new QueueCalls(calls, new QueueKeys(database, checkedQueueName(database, name)));
+}
+
+export function encodePayload(message: unknown): EncodedValue {
+  try {
+    return { value: encodeV8(message), encoding: "v8" };
+  } catch (error) {
+    throw new RequestError(
+      `enqueue(): cannot serialize the message: ${error instanceof Error ? error.message : error}`,
+    );
+  }
+}
+
+/** Builds the mutation that adds a message to a queue. @throws RequestError */
+export function createEnqueue(
+  database: string,
+  name: string,
+  { value, encoding }: EncodedValue,
+  options: EnqueueOptions = {},
+): Mutation {
+  const { delayMs = 0, backoffScheduleMs = DEFAULT_BACKOFF_SCHEDULE_MS, keysIfUndelivered = [] } = options;
+  checkInteger("delayMs", delayMs, 0, MAX_QUEUE_DELAY_MS);
+  checkList("backoffScheduleMs", backoffScheduleMs, MAX_BACKOFF_INTERVALS);
+  for (const ms of backoffScheduleMs) checkInteger("a backoff interval", ms, 0, MAX_BACKOFF_INTERVAL_MS);
+  checkList("keysIfUndelivered", keysIfUndelivered, MAX_UNDELIVERED_KEYS);
+  if (value.length > MAX_QUEUE_PAYLOAD_BYTES) {
+    throw new RequestError(
+      `message must be at most ${MAX_QUEUE_PAYLOAD_BYTES} bytes, got ${value.length}; store the data and enqueue its key`,
+    );
+  }
+  return {
+    ...MUTATION_DEFAULTS,
+    kind: "enqueue",
+    key: checkedQueueName(database, name),
+    value: encodeQueueMessage({
+      value,
+      encoding,
+      backoffScheduleMs,
+      keysIfUndelivered: keysIfUndelivered.map((key) => keyBytes(database, key)),
+    }),
+    ttlMs: delayMs,
+  };
+}
+
+function checkList(name: string, list: unknown, maxLength: number): void {
+  if (Array.isArray(list) && list.length <= maxLength) return;
+  const got = Array.isArray(list) ? list.length : describeType(list);
+  throw new RequestError(
+    `${name} must be an array of at most ${maxLength} items, got ${got}`,
+    "invalidOption",
+  );
+}
+
+function checkedQueueName(database: string, name: string): Uint8Array {
+  if (typeof name !== "string" || name === "") {
+    throw new RequestError(
+      `queue name must be a non-empty string, got ${name === "" ? '""' : describeType(name)}`,
+    );
+  }
+  const key = encodeQueueName(database, name);
+  if (key.length <= MAX_QUEUE_KEY_BYTES) return key;
+  throw new RequestError(`queue name must encode to at most ${MAX_QUEUE_KEY_BYTES} bytes, got ${key.length}`);
 }

@@ -1,5 +1,5 @@
 /**
- * Typed key-value store requests on top of the byte-oriented `RpcClient`.
+ * Typed key-value store requests, and their encoding.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import {
   type Codec,
   DATABASE_REPORT,
   type DatabaseReport,
-  KEY_VALUE_NAME,
+  type HistoryEntry,
   LEASE_REPORT,
   type LeaseReport,
   MAX_RANGES,
@@ -26,16 +26,11 @@ import {
   type StoreCommands,
   type StoredEntry,
   type StoreQueries,
-  type Watch,
-  WATCH_EVENTS,
   type WatchEvents,
 } from "../../packraft/mod.ts";
-import type { RpcClient } from "../client/client.ts";
-import { clientClosed, ProtocolError, RequestError } from "./errors.ts";
-import type { CallOptions, ReadOptions, StateMachineCallOptions } from "../client/options.ts";
+import { ProtocolError, RequestError } from "./errors.ts";
+import type { CallOptions, ReadOptions } from "./validation.ts";
 import type { QueryResult } from "./read_results.ts";
-import type { ResponseStream, StreamOptions } from "../client/routing/page_stream.ts";
-import type { ClientPlatform } from "../client/transport/platform.ts";
 
 /** One page of a read. */
 export interface RangePage {
@@ -53,6 +48,13 @@ export interface ReadResult {
   readonly version: number;
   /** In request order. */
   readonly ranges: readonly Omit<RangePage, "range">[];
+}
+
+export interface SubmitOptions extends CallOptions {
+  /** Skips the queue of writes that wait for the session's window. For keepalives. */
+  readonly urgent?: boolean;
+  /** Makes this the only write of the session with this id (16 bytes), so that any client of the identity can retry it. */
+  readonly requestId?: Uint8Array | undefined;
 }
 
 export interface WriteResult {
@@ -73,66 +75,32 @@ const COMMAND_MARKER = 0;
 
 const MAX_CONCURRENT_READS = 100;
 
-/** Short, because the lease expires anyway, but long enough to try another node if the leader does not respond. */
-const REVOKE_TIMEOUT_MS = 3_000;
-
 /**
- * Encodes the commands and queries of the key-value store.
+ * The commands and queries of the key-value store. A subclass decides how they reach it.
  *
  * @internal
  */
-export class StoreCalls {
-  /** The underlying RPC client. */
-  readonly client: RpcClient;
-  /** The clock and random source. */
-  readonly platform: ClientPlatform;
-  /** The lease ids of the locks that this client holds or waits for. `close()` revokes them. */
-  readonly lockLeases: Set<number> = new Set();
-  readonly #closing = new AbortController();
-  #releasing: Promise<void> | undefined;
+export abstract class StoreCalls {
+  /** Sends a command and returns its encoded result. */
+  abstract submit<Name extends keyof StoreCommands>(
+    name: Name,
+    fields: StoreCommands[Name],
+    options?: SubmitOptions,
+  ): Promise<{ result: Uint8Array; index: number }>;
 
-  /** `platform` must be the one that `client` uses. */
-  constructor(client: RpcClient, platform: ClientPlatform) {
-    this.client = client;
-    this.platform = platform;
-  }
+  /** Sends a query and returns its encoded results. */
+  abstract query<Name extends keyof StoreQueries>(
+    name: Name,
+    fields: StoreQueries[Name],
+    options?: ReadOptions,
+  ): Promise<QueryResult>;
 
-  /** The number of configured servers. */
-  get serverCount(): number {
-    return this.client.serverCount;
-  }
-
-  /** Aborted when the client is closed. */
-  get closed(): AbortSignal {
-    return this.#closing.signal;
-  }
-
-  /** Closes the client immediately. Resolves when its locks are released, or the attempt has timed out. */
-  close(): Promise<void> {
-    // The revocations are sent asynchronously, so lock holders see the abort first.
-    this.#releasing ??= this.#releaseLocks();
-    this.#closing.abort(clientClosed());
-    this.client.close();
-    return this.#releasing;
-  }
-
-  /** Revokes a lease on a best-effort basis. Never rejects. */
-  async revokeLease(lease: number): Promise<void> {
-    try {
-      await this.command("revokeLease", { lease }, { timeoutMs: REVOKE_TIMEOUT_MS });
-    } catch {
-      // The lease will expire.
-    }
-    this.lockLeases.delete(lease);
-  }
-
-  /** Uses a second client: keeping this one open would let it retry pending writes after their lock is released. */
-  async #releaseLocks(): Promise<void> {
-    if (this.lockLeases.size === 0) return;
-    const calls = new StoreCalls(this.client.clone(), this.platform);
-    await Promise.all([...this.lockLeases].map((lease) => calls.revokeLease(lease)));
-    await calls.close();
-  }
+  /** Like `query()`, but yields the results as they arrive. */
+  abstract queryStream<Name extends keyof StoreQueries>(
+    name: Name,
+    fields: StoreQueries[Name],
+    options?: ReadOptions,
+  ): AsyncGenerator<QueryResult, void>;
 
   /** Commits a transaction exactly once. */
   write(atomic: Atomic, options?: CallOptions): Promise<WriteResult> {
@@ -143,40 +111,10 @@ export class StoreCalls {
   async command<Name extends Exclude<keyof StoreCommands, "delete">>(
     name: Name,
     fields: StoreCommands[Name],
-    options?: CallOptions & { readonly urgent?: boolean; readonly requestId?: Uint8Array | undefined },
+    options?: SubmitOptions,
   ): Promise<WriteResult> {
     const { result, index } = await this.submit(name, fields, options);
     return { version: index, result: decodeResult(ATOMIC_RESULT, result) };
-  }
-
-  /** Sends a command and returns its encoded result. */
-  submit<Name extends keyof StoreCommands>(
-    name: Name,
-    fields: StoreCommands[Name],
-    options?: CallOptions & { readonly urgent?: boolean },
-  ): Promise<{ result: Uint8Array; index: number }> {
-    const { number } = STORE_COMMANDS[name];
-    const schema = STORE_COMMANDS[name].schema as unknown as Codec<typeof fields>;
-    const bytes = ARENA.copy(encodeRequest(number, schema, fields));
-    return this.client.submit(bytes, forStore(options));
-  }
-
-  /** Sends a query and returns its encoded results. */
-  query<Name extends keyof StoreQueries>(
-    name: Name,
-    fields: StoreQueries[Name],
-    options?: ReadOptions,
-  ): Promise<QueryResult> {
-    return this.client.query(encodeQuery(name, fields), forStore(options));
-  }
-
-  /** Like `query()`, but yields the results as they arrive. */
-  queryStream<Name extends keyof StoreQueries>(
-    name: Name,
-    fields: StoreQueries[Name],
-    options?: ReadOptions,
-  ): AsyncGenerator<QueryResult, void> {
-    return this.client.queryStream(encodeQuery(name, fields), forStore(options));
   }
 
   /** Reads several ranges at a single point in time. */
@@ -227,11 +165,6 @@ export class StoreCalls {
     }
   }
 
-  /** Streams events from one node. Throws if it fails; the caller can resume on another. */
-  subscribe(watch: Watch, options?: StreamOptions): ResponseStream<WatchResponse> {
-    return this.client.openSubscription(encodeQuery("watch", watch), forStore(options), decodeWatchResponse);
-  }
-
   /** Lists all databases, including internal ones. */
   async databases(options?: CallOptions): Promise<DatabaseReport[]> {
     const { results } = await this.query("databases", {}, options);
@@ -251,17 +184,6 @@ export class StoreCalls {
   }
 }
 
-/** Names the state machine, so that a custom one rejects the request instead of misinterpreting it. */
-function forStore<Options extends CallOptions>(
-  options: Options | undefined,
-): Partial<Options> & StateMachineCallOptions {
-  return { ...options, machine: KEY_VALUE_NAME } as Partial<Options> & StateMachineCallOptions;
-}
-
-function decodeWatchResponse(events: readonly Uint8Array[], progressVersion: number): WatchResponse {
-  return { events: events.map((event) => decodeResult(WATCH_EVENTS, event)), progressVersion };
-}
-
 export function decodeResult<T>(codec: Pick<Codec<T>, "read">, result: Uint8Array): T {
   try {
     return codec.read(new ByteReader(result));
@@ -269,6 +191,14 @@ export function decodeResult<T>(codec: Pick<Codec<T>, "read">, result: Uint8Arra
     if (!(error instanceof PackraftError)) throw error;
     throw new ProtocolError(`invalid key-value store response: ${error.message}`);
   }
+}
+
+export function encodeCommand<Name extends keyof StoreCommands>(
+  name: Name,
+  fields: StoreCommands[Name],
+): Uint8Array {
+  const { number, schema } = STORE_COMMANDS[name];
+  return ARENA.copy(encodeRequest(number, schema as unknown as Codec<typeof fields>, fields));
 }
 
 export function encodeQuery<Name extends keyof StoreQueries>(
@@ -296,3 +226,9 @@ function encodeRequest<T>(opcode: number, codec: Codec<T>, fields: T): Uint8Arra
   }
   return WRITER.view();
 }
+
+/** A change with the entry that it replaced. One that comes from a read has its own version. */
+export type WatchChange = WatchEvents["changes"][number] & {
+  readonly version?: number;
+  readonly previous?: HistoryEntry | undefined;
+};

@@ -104,3 +104,45 @@ function isSimilar(a: string, b: string): boolean {
   return x.slice(1) === y.slice(1) || x.slice(1) === y || x === y.slice(1) ||
     x.charAt(1) + x.charAt(0) + x.slice(2) === y;
 }
+
+/** The options of a single call. */
+export interface CallOptions {
+  /** The timeout for this call, including retries. Default: the client's `timeoutMs`. */
+  readonly timeoutMs?: number | undefined;
+  /** Aborts the call, which rejects with the signal's reason. A write already sent may still take effect. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The options of a read. */
+export interface ReadOptions extends CallOptions {
+  /** Reads a node's local state, which works without a quorum but may miss recent writes. */
+  readonly stale?: boolean | undefined;
+}
+
+export const CALL_OPTIONS: OptionSchema<CallOptions> = { timeoutMs: "any", signal: "AbortSignal" };
+
+/** Drops a call's own options, so that the rest can be passed to the layer below. */
+export function pickCallOptions({ timeoutMs, signal }: CallOptions = {}): CallOptions {
+  return { timeoutMs, signal };
+}
+
+export function pickReadOptions({ timeoutMs, signal, stale }: ReadOptions): ReadOptions {
+  return { timeoutMs, signal, stale };
+}
+
+export function checkInteger(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): void {
+  if (Number.isSafeInteger(value) && value >= min && value <= max) return;
+  throw new RequestError(`${name} must be an integer from ${min} to ${max}, got ${formatValue(value)}`);
+}
+
+/** Quotes strings, to distinguish "1" from 1. */
+export function formatValue(value: unknown): string {
+  return typeof value === "string" ? JSON.stringify(value) : String(value);
+}
+
+/** Describes a value for error messages: "a number", "an array", "null". */
+export function describeKind(value: unknown): string {
+  if (value === undefined || value === null) return `${value}`;
+  const kind = Array.isArray(value) ? "array" : typeof value;
+  return `${/^[aeiou]/.test(kind) ? "an" : "a"} ${kind}`;
+}

@@ -22,28 +22,38 @@ import {
   type SnapshotResponse,
   type StatusResponse,
 } from "../../packraft/mod.ts";
-import { FailedPreconditionError, OutcomeUnknownError } from "../calls/errors.ts";
-import { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } from "../calls/inputs.ts";
-import { interruptible } from "./interruptible.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
+  checkedBytes,
+  checkedKey,
+  checkedLine,
+  checkedMachine,
+  checkedValue,
+  checkInteger,
+  type EventBatch,
+  FailedPreconditionError,
+  type OptionSchema,
+  OutcomeUnknownError,
+  type QueryResult,
+  readAge,
+  type ReadOptions,
+  validateOptions,
+} from "../calls/mod.ts";
+import { interruptible } from "./interruptible.ts";
+import {
   checkedOptions,
   checkHost,
-  checkInteger,
   type ClientOptions,
   type QueryOptions,
-  type ReadOptions,
   type StateMachineCallOptions,
 } from "./options.ts";
-import { type EventBatch, type QueryResult, readAge } from "../calls/read_results.ts";
 import { type CallLimits, unlessAborted } from "./routing/call_limits.ts";
 import { Caller, type CallerOptions } from "./routing/caller.ts";
 import { PageStream, type ResponseStream, type StreamOptions } from "./routing/page_stream.ts";
 import { expectResponse } from "./routing/response_types.ts";
 import { DELETE, PUT, submitTo, Write, Writer } from "./session/writes.ts";
 import { toEventPlatform } from "./transport/event_platform.ts";
-import { type OptionSchema, validateOptions } from "../calls/validation.ts";
 
 const STATUS_OPTIONS: OptionSchema = { ...CALL_OPTIONS, includeActivity: "boolean" };
 const MACHINE_OPTIONS: OptionSchema<StateMachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };

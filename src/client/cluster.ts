@@ -6,8 +6,7 @@
  */
 import type { MembersResponse } from "../../packraft/mod.ts";
 import type { RpcClient } from "./client.ts";
-import { CALL_OPTIONS, type CallOptions } from "./options.ts";
-import { type OptionSchema, validateOptions } from "../calls/validation.ts";
+import { CALL_OPTIONS, type CallOptions, type OptionSchema, validateOptions } from "../calls/mod.ts";
 
 /** Where a node listens. */
 export interface ClusterAddress {

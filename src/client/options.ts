@@ -10,7 +10,16 @@ import {
   MAX_PORT,
   MAX_TOKEN_BYTES,
 } from "../../packraft/mod.ts";
-import { RequestError } from "../calls/errors.ts";
+import {
+  type CallOptions,
+  checkInteger,
+  describeKind,
+  formatValue,
+  type OptionSchema,
+  type ReadOptions,
+  RequestError,
+  validateOptions,
+} from "../calls/mod.ts";
 import {
   type ClientPlatform,
   formatServerAddress,
@@ -22,7 +31,6 @@ import { type CredentialProvider, keepLastValid } from "./transport/credential_p
 import type { TokenSource } from "./transport/handshake.ts";
 import { runtimePlatform } from "./transport/runtimes.ts";
 import { checkedTls, tlsPlatform } from "./transport/tls.ts";
-import { type OptionSchema, validateOptions } from "../calls/validation.ts";
 
 /** Literal addresses and "localhost" only: any other name, such as 127.example.com, may resolve to another host. */
 const LOOPBACK = /^(localhost|::1|(0:){7}1|(::ffff:)?127(\.(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3})$/i;
@@ -71,24 +79,10 @@ export interface ClientOptions {
   readonly platform?: ClientPlatform | undefined;
 }
 
-/** The options of a single call. */
-export interface CallOptions {
-  /** The timeout for this call, including retries. Default: the client's `timeoutMs`. */
-  readonly timeoutMs?: number | undefined;
-  /** Aborts the call, which rejects with the signal's reason. A write already sent may still take effect. */
-  readonly signal?: AbortSignal | undefined;
-}
-
 /** The options of a state machine command or query. */
 export interface StateMachineCallOptions extends CallOptions {
   /** The expected state machine's name. If set, any other one rejects the call with reason `otherMachine`. */
   readonly machine?: string | undefined;
-}
-
-/** The options of a read. */
-export interface ReadOptions extends CallOptions {
-  /** Reads a node's local state, which works without a quorum but may miss recent writes. */
-  readonly stale?: boolean | undefined;
 }
 
 /** The options of a state machine query. */
@@ -108,17 +102,6 @@ export const CLIENT_OPTIONS: OptionSchema<ClientOptions> = {
   onRedirect: "function",
   platform: "any",
 };
-
-export const CALL_OPTIONS: OptionSchema<CallOptions> = { timeoutMs: "any", signal: "AbortSignal" };
-
-/** Drops a call's own options, so that the rest can be passed to the layer below. */
-export function pickCallOptions({ timeoutMs, signal }: CallOptions = {}): CallOptions {
-  return { timeoutMs, signal };
-}
-
-export function pickReadOptions({ timeoutMs, signal, stale }: ReadOptions): ReadOptions {
-  return { timeoutMs, signal, stale };
-}
 
 /** Validates the options and applies defaults. */
 export function checkedOptions(options: ClientOptions) {
@@ -227,11 +210,6 @@ export function checkedTimeout(name: string, ms: number): number {
   );
 }
 
-export function checkInteger(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): void {
-  if (Number.isSafeInteger(value) && value >= min && value <= max) return;
-  throw new RequestError(`${name} must be an integer from ${min} to ${max}, got ${formatValue(value)}`);
-}
-
 export function checkHost(name: string, host: string): void {
   const isValid = typeof host === "string" && host !== "" && host.isWellFormed() &&
     new TextEncoder().encode(host).length <= MAX_HOST_BYTES;
@@ -240,18 +218,6 @@ export function checkHost(name: string, host: string): void {
   throw new RequestError(
     `${name} must be a host name or IP address of 1 to ${MAX_HOST_BYTES} bytes, got ${given}`,
   );
-}
-
-/** Quotes strings, to distinguish "1" from 1. */
-function formatValue(value: unknown): string {
-  return typeof value === "string" ? JSON.stringify(value) : String(value);
-}
-
-/** Describes a value for error messages: "a number", "an array", "null". */
-export function describeKind(value: unknown): string {
-  if (value === undefined || value === null) return `${value}`;
-  const kind = Array.isArray(value) ? "array" : typeof value;
-  return `${/^[aeiou]/.test(kind) ? "an" : "a"} ${kind}`;
 }
 
 /**

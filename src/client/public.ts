@@ -28,12 +28,14 @@ export {
   type TupleKey,
 } from "../formats/deno_kv/mod.ts";
 export {
+  type CallOptions,
   ClaimLostError,
   ClientClosedError,
   ClientError,
   type ClientErrorCode,
   ClusterMismatchError,
   CompactedError,
+  type EventBatch,
   FailedPreconditionError,
   ForbiddenError,
   LeaseLostError,
@@ -43,7 +45,10 @@ export {
   OutcomeUnknownError,
   PermissionError,
   ProtocolError,
+  type QueryResult,
   QuotaExceededError,
+  type ReadAge,
+  type ReadOptions,
   RejectedError,
   RequestError,
   SessionLostError,
@@ -51,17 +56,10 @@ export {
   TimeoutError,
   UnauthenticatedError,
   UnreachableError,
-} from "../calls/errors.ts";
+} from "../calls/mod.ts";
 export type { Cluster, ClusterAddress, ClusterMember, ClusterStatus, MemberList } from "./cluster.ts";
 export * from "./deno_kv/mod.ts";
-export type {
-  CallOptions,
-  ClientOptions,
-  QueryOptions,
-  ReadOptions,
-  StateMachineCallOptions,
-} from "./options.ts";
-export type { EventBatch, QueryResult, ReadAge } from "../calls/read_results.ts";
+export type { ClientOptions, QueryOptions, StateMachineCallOptions } from "./options.ts";
 export type { StateMachineClient } from "./state_machine.ts";
 export * from "./store/mod.ts";
 export type {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { QueryOptions, StateMachineCallOptions } from "./options.ts";
-import type { EventBatch, QueryResult } from "../calls/read_results.ts";
+import type { EventBatch, QueryResult } from "../calls/mod.ts";
 
 /**
  * Calls to a custom state machine: `client.stateMachine`. Strings are sent as UTF-8. A command or query that

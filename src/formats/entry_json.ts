@@ -17,7 +17,7 @@
  * @module
  */
 import { compareBytes, DEFAULT_DATABASE, hasPlainKeys } from "../../packraft/mod.ts";
-import type { EncodedValue, Entry, ExpiryOptions } from "../client/mod.ts";
+import type { EncodedValue, Entry, ExpiryOptions } from "../calls/mod.ts";
 import { bytesToJson, tryDecodeUtf8 } from "../observability/diagnostics/explain/json.ts";
 import {
   checkKeySize,

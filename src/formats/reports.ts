@@ -19,7 +19,7 @@ import {
   type MessageRecord,
   QueueCalls,
   type StoreCalls,
-} from "../client/mod.ts";
+} from "../calls/mod.ts";
 import { QueueKeys, type QueueState, type Sliced } from "./deno_kv/mod.ts";
 import { formatWithValue } from "./values.ts";
 

@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { AtomicOperation, EncodedValue, ExpiryOptions } from "../client/mod.ts";
+import type { AtomicOperation, EncodedValue, ExpiryOptions } from "../calls/mod.ts";
 import type { Sliced } from "./deno_kv/mod.ts";
 import {
   expiryFromJson,

@@ -4,7 +4,7 @@
  * @module
  */
 import { type HistoryEntry, type StoredEntry } from "../../packraft/mod.ts";
-import { type EncodedValue, Entry } from "../client/mod.ts";
+import { type EncodedValue, Entry } from "../calls/mod.ts";
 import { bytesToJson, tryDecodeUtf8 } from "../observability/diagnostics/mod.ts";
 import { decodeU64, decodeV8String, formatV8AsJsonInSlices, previewV8, type Sliced } from "./deno_kv/mod.ts";
 import { keyToLosslessJson } from "./entry_json.ts";

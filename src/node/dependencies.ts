@@ -8,7 +8,7 @@ import type { Log } from "../observability/console/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import type { Outgoing } from "../observability/metrics/mod.ts";
 import type { HostInfo, Replica, ReplicaOptions, ReplicaOutput } from "../replica/mod.ts";
-import type { Requester } from "../api/packraft/mod.ts";
+import type { Requester } from "../service/requests/mod.ts";
 import type { NodeAddresses } from "./lifecycle/node_addresses.ts";
 import type { NodeExit } from "./node_options.ts";
 import type { Platform } from "../runtime/mod.ts";

@@ -18,10 +18,12 @@ import {
   encodeMachineName,
   encodeMembership,
   encodeQuota,
+  isProposalMessage,
   KEY_VALUE_NAME,
   MAX_LEVEL_CHECKSUMS,
   type PeerEnvelope,
   type PeerMessage,
+  type ProposalMessage,
 } from "../../packraft/mod.ts";
 import { AccessPolicy } from "../auth/mod.ts";
 import { ADDRESS_BOOK, isReachableAt, isWildcardAddress } from "../config/addresses/mod.ts";
@@ -60,14 +62,8 @@ import {
   PeerListener,
   TokenComparison,
 } from "../net/mod.ts";
-import {
-  ClientAudit,
-  ClientListener,
-  type ClientRequester,
-  type LocalNode,
-  LocalRequests,
-  type Requester,
-} from "../api/packraft/mod.ts";
+import { ClientAudit, ClientListener, type ClientRequester } from "../api/packraft/mod.ts";
+import { type LocalNode, LocalRequests, type Requester } from "../service/requests/mod.ts";
 import type { NodeDependencies, ReplicaFactory } from "./dependencies.ts";
 import {
   createInitialConfiguration,
@@ -354,6 +350,7 @@ export class Node {
   #disconnect(graceMs: number, disconnected: () => void): void {
     this.#loop.stop();
     this.#links.close();
+    this.local.proposals.stop();
     let remaining = 2;
     const onClosed = () => {
       if (--remaining > 0) return;
@@ -366,9 +363,10 @@ export class Node {
 
   // Inbound
 
-  readonly #receive = (envelope: PeerEnvelope, message: PeerMessage): void => {
+  readonly #receive = (envelope: PeerEnvelope, message: PeerMessage | ProposalMessage): void => {
     const { from, luid } = envelope;
     if (this.#options.isPeerBlocked?.(from)) return;
+    if (isProposalMessage(message)) return this.local.proposals.receive(from, message);
     this.#messageLogger.received(from, message, luid);
     this.#activity.received(from, message);
     this.#foreignNodes.recordMember(from);
@@ -435,7 +433,7 @@ export class Node {
     else this.#links.send(to, frame);
   }
 
-  #encodeFrame(to: number, message: PeerMessage, luid: string): Uint8Array {
+  #encodeFrame(to: number, message: PeerMessage | ProposalMessage, luid: string): Uint8Array {
     const { host, peerPort, addressIndex } = this.#advertiser.current;
     const headers = message.type === "AppendEntriesResponse" ? this.#appendResponseHeaders : this.#ownHeaders;
     // Avoid object spread here: it took a third of a follower's CPU time per heartbeat.
@@ -600,6 +598,13 @@ export class Node {
       listener: clientListener,
       loop: this.#loop,
       logger: this.#messageLogger,
+      platform: {
+        now: () => this.#clock.now(),
+        after: this.#clock.after.bind(this.#clock),
+        random: () => this.#platform.random(),
+      },
+      send: (to: number, message: ProposalMessage, onUnsent?: () => void) =>
+        this.#links.sendProposal(to, this.#encodeFrame(to, message, ""), onUnsent),
     };
     return [
       peerListener,

@@ -11,7 +11,7 @@ import type { StateMachine } from "../state_machine/mod.ts";
 import type { MetricsProvider } from "../observability/metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
 import type { LocalConnection } from "./local_port.ts";
-import type { LocalNode } from "../api/packraft/mod.ts";
+import type { LocalNode } from "../service/requests/mod.ts";
 import type { Capacity, CertificateVerification, NodeCertificate, Platform, Port } from "../runtime/mod.ts";
 
 /** Options for running a node. */

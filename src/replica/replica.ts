@@ -368,6 +368,14 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#requests.cluster.transferLeadership(onDone, 0);
   }
 
+  /**
+   * Calls `onDone` from a flush, once the state has every write that was committed before this call, or with the
+   * reason why no leader confirmed that.
+   */
+  readIndex(onDone: (failure: string | undefined) => void): void {
+    this.#requests.cluster.readIndex(onDone);
+  }
+
   /** While anything observes the state, a follower learns of each commit without waiting for a heartbeat. */
   countObservers(delta: 1 | -1): void {
     this.#requests.countObservers(delta);

@@ -4,20 +4,16 @@
  *
  * @module
  */
-import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
-import { type Identity, IN_PROCESS } from "../auth/mod.ts";
 import {
   clientClosed,
-  encodeQuery,
   NoLeaderError,
-  type Outcome,
   OutcomeUnknownError,
   type ReadOptions,
   TimeoutError,
-} from "../client/mod.ts";
+} from "../calls/mod.ts";
 import type { KeyValueMachine } from "../kv/mod.ts";
-import { GatedBudget, LoopBudget, Semaphore, type Timers } from "../runtime/mod.ts";
-import type { LocalNode } from "../api/packraft/mod.ts";
+import { GatedBudget, LoopBudget, type Platform, Semaphore, type Timers } from "../runtime/mod.ts";
+import type { LocalNode } from "./requests/mod.ts";
 
 /** Must be below typical proxy timeouts (30 s or more), whose 5xx would make clients resend a write. */
 export const REQUEST_TIMEOUT_MS = 20_000;
@@ -31,13 +27,6 @@ const KEEP_ALIVES_PER_SECOND = 2_000;
 const MAX_KEEP_ALIVE_MS = 25_000;
 /** A node that lags by more than this, because of its disk for example, acknowledges writes before it applies them. */
 const MAX_APPLY_WAIT_MS = { etcd: 500, other: 40 };
-/** It reads nothing. Once it succeeds, the local state has every write that was committed before it started. */
-const BARRIER = {
-  type: "QueryRequest",
-  mode: "any",
-  query: encodeQuery("read", { database: "", ranges: [] }),
-} as const;
-
 /**
  * When a node that is cut off forwards a write, either the write or later stale reads must wait. etcd's clients rely on
  * stale reads, and Deno KV's, which cannot choose another node, on writes. Leases count as "etcd".
@@ -51,9 +40,11 @@ interface Wait {
   readonly isReady?: () => boolean;
 }
 
+export type ServicePlatform = Timers & Pick<Platform, "random" | "randomBytes">;
+
 export class LocalReplica {
   readonly node: LocalNode;
-  readonly timers: Timers;
+  readonly platform: ServicePlatform;
   /** See `EtcdService.exportState`. */
   readonly exports = new Semaphore(1);
   /** Separate, so that small reads never wait behind the slices of large ones. */
@@ -63,22 +54,21 @@ export class LocalReplica {
   #nextReads = new Set<Wait>();
   #barrierReads = new Set<Wait>();
   #barrier: "idle" | "running" | "rejected" = "idle";
-  readonly #proposals = new Set<Wait>();
   /** Checked after every flush. */
   readonly #conditions = new Set<Wait>();
   /** The newest write that was acknowledged before it was applied here. */
   readonly #acknowledgedVersions = { etcd: 0, other: 0 };
   #cancelSweep: (() => void) | undefined;
 
-  constructor(node: LocalNode, timers: Timers) {
+  constructor(node: LocalNode, platform: ServicePlatform) {
     this.node = node;
-    this.timers = timers;
+    this.platform = platform;
     this.#budgets = {
-      small: new GatedBudget(node.store.slicer, Infinity, timers, 0, WORK_MS_PER_ITERATION),
-      large: new GatedBudget(node.store.slicer, Infinity, timers, 0, WORK_MS_PER_ITERATION),
+      small: new GatedBudget(node.store.slicer, Infinity, platform, 0, WORK_MS_PER_ITERATION),
+      large: new GatedBudget(node.store.slicer, Infinity, platform, 0, WORK_MS_PER_ITERATION),
     };
-    this.#wakes = new LoopBudget(WAKES_PER_ITERATION, timers);
-    node.onFlush = () => this.#conditions.size > 0 && timers.soon(this.#checkConditions);
+    this.#wakes = new LoopBudget(WAKES_PER_ITERATION, platform);
+    node.onFlush = () => this.#conditions.size > 0 && platform.soon(this.#checkConditions);
   }
 
   /**
@@ -105,7 +95,7 @@ export class LocalReplica {
   ): Promise<Result> {
     return new Promise((resolve, fail) => {
       const { node } = this;
-      const limits = { deadlineMs: this.timers.now() + timeoutMs, signal };
+      const limits = { deadlineMs: this.platform.now() + timeoutMs, signal };
       const version = Math.max(this.#acknowledgedVersions.etcd, this.#acknowledgedVersions[keyspace]);
       const usesLocal = () => orLocal === true && node.view.isCutOff && node.view.isStateComplete;
       // A rejoining node may have lost data.
@@ -125,7 +115,7 @@ export class LocalReplica {
   /** Waits through an election, but no longer than it takes this node to fall out of sync. */
   whenLeaderKnown(timeoutMs: number): Promise<void> {
     const isReady = () => this.node.view.leader !== 0 || this.node.view.isOutOfSync;
-    const limits = { deadlineMs: this.timers.now() + timeoutMs };
+    const limits = { deadlineMs: this.platform.now() + timeoutMs };
     return new Promise((resume, fail) => this.#add(this.#conditions, { limits, fail, resume, isReady }));
   }
 
@@ -149,24 +139,6 @@ export class LocalReplica {
     );
   }
 
-  /** One attempt at a write. A follower responds with a redirect. */
-  propose(
-    identity: Identity,
-    request: ClientRequest,
-    limits: Wait["limits"],
-    onDone: (outcome: Outcome) => void,
-  ): void {
-    const wait = {
-      limits,
-      fail: () => onDone({ kind: "noResponse", reason: "not committed in time", isLate: true }),
-    };
-    this.#add(this.#proposals, wait);
-    this.node.request(identity, request, (response) => {
-      if (!this.#proposals.delete(wait)) return;
-      this.timers.soon(() => onDone({ kind: "responded", responses: [response as ClientResponse] }));
-    });
-  }
-
   /**
    * Resolves when a forwarded write may be acknowledged. If it has not been applied by then, stale reads wait for it,
    * and without a quorum they would wait until the cluster recovers.
@@ -175,10 +147,10 @@ export class LocalReplica {
     const acknowledged = this.#acknowledgedVersions;
     const lateMs = this.version < acknowledged[keyspace]
       ? -Infinity
-      : this.timers.now() + MAX_APPLY_WAIT_MS[keyspace];
+      : this.platform.now() + MAX_APPLY_WAIT_MS[keyspace];
     const isReady = () =>
       this.version >= version ||
-      (this.node.view.leader === 0 ? keyspace === "other" : this.timers.now() >= lateMs);
+      (this.node.view.leader === 0 ? keyspace === "other" : this.platform.now() >= lateMs);
     const acknowledge = () => void (acknowledged[keyspace] = Math.max(acknowledged[keyspace], version));
     if (isReady()) return Promise.resolve(acknowledge());
     return new Promise((resolve, reject) =>
@@ -201,13 +173,9 @@ export class LocalReplica {
   #startBarrier(): void {
     this.#barrier = this.#nextReads.size === 0 ? "idle" : "running";
     if (this.#barrier === "idle") return;
-    this.timers.soon(() => {
+    this.platform.soon(() => {
       [this.#barrierReads, this.#nextReads] = [this.#nextReads, this.#barrierReads];
-      this.node.request(
-        IN_PROCESS,
-        BARRIER,
-        (response) => this.timers.soon(() => this.#endBarrier("results" in response)),
-      );
+      this.node.readIndex((failure) => this.platform.soon(() => this.#endBarrier(failure === undefined)));
     });
   }
 
@@ -227,14 +195,14 @@ export class LocalReplica {
 
   #add(waits: Set<Wait>, wait: Wait): void {
     waits.add(wait);
-    this.#cancelSweep ??= this.timers.after(SWEEP_MS, this.#sweep);
+    this.#cancelSweep ??= this.platform.after(SWEEP_MS, this.#sweep);
   }
 
   readonly #sweep = (): void => {
     this.#cancelSweep = undefined;
     [this.#conditions, this.#barrierReads, this.#nextReads].forEach(resumeReady);
     const pendingCount = this.#expire(
-      this.timers.now(),
+      this.platform.now(),
       () =>
         this.node.view.leader === 0
           ? new NoLeaderError(
@@ -243,13 +211,13 @@ export class LocalReplica {
           : new TimeoutError("the read timed out: this node could not confirm that its state is current"),
     );
     if (this.#barrier === "rejected") this.#startBarrier();
-    if (pendingCount > 0) this.#cancelSweep ??= this.timers.after(SWEEP_MS, this.#sweep);
+    if (pendingCount > 0) this.#cancelSweep ??= this.platform.after(SWEEP_MS, this.#sweep);
   };
 
   /** Returns how many waits remain. */
   #expire(nowMs: number, createError: () => Error): number {
     let error: Error | undefined;
-    return [this.#barrierReads, this.#nextReads, this.#proposals, this.#conditions].reduce((count, waits) => {
+    return [this.#barrierReads, this.#nextReads, this.#conditions].reduce((count, waits) => {
       for (const wait of waits) {
         const { deadlineMs, signal } = wait.limits;
         if ((nowMs >= deadlineMs || signal?.aborted) && waits.delete(wait)) {

@@ -4,7 +4,7 @@
  * @module
  */
 import { QUEUE_DATABASE } from "../../packraft/mod.ts";
-import type { QueueCalls } from "../client/mod.ts";
+import type { QueueCalls } from "../calls/mod.ts";
 import type { StoreService } from "./store_service.ts";
 
 /** Resolves to the claim's version, or to undefined if no message becomes ready within `waitMs` or before `ended`. */
@@ -15,7 +15,7 @@ export async function claimMessage(
   ended: AbortSignal,
 ): Promise<number | undefined> {
   const timeout = new AbortController();
-  const cancelTimer = queue.calls.platform.after(waitMs, () => timeout.abort());
+  const cancelTimer = store.replica.platform.after(waitMs, () => timeout.abort());
   const signal = AbortSignal.any([ended, timeout.signal]);
   try {
     do {

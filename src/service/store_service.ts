@@ -1,13 +1,14 @@
 /**
- * The store as one identity sees it. Reads and watches use the local state. Writes use the client's sessions and routing,
- * so that one keeps its sequence number whether an attempt is proposed here or forwarded to the leader.
+ * The store as one identity sees it. Reads and watches use the local state, and writes go through the identity's session.
  *
  * @module
  */
 import {
+  CLIENT_ID_BYTES,
   ETCD_DATABASE,
   LEASE_REPORT,
   type LeaseReport,
+  MAX_COMMAND_BYTES,
   type StoreCommands,
   type StoreQueries,
   type Watch,
@@ -15,23 +16,26 @@ import {
 import type { Identity } from "../auth/mod.ts";
 import {
   type CallOptions,
-  type ClientOptions,
-  type ClientPlatform,
+  clientClosed,
   decodeResult,
+  encodeCommand,
   encodeQuery,
   ForbiddenError,
-  isSameServer,
   type QueryResult,
   type ReadOptions,
-  RpcClient,
-  type ServerAddress,
+  RequestError,
   StoreCalls,
+  type SubmitOptions,
   TimeoutError,
-} from "../client/mod.ts";
+  toClientError,
+  type WriteSession,
+  WriteWindow,
+} from "../calls/mod.ts";
 import { Semaphore } from "../runtime/mod.ts";
 import { PAUSE } from "../state_machine/mod.ts";
 import { type Keyspace, type LocalReplica, REQUEST_TIMEOUT_MS } from "./local_replica.ts";
 import { WatchCursor } from "./watch_cursor.ts";
+import type { WriteOutcome } from "./requests/mod.ts";
 
 /** Work that is queued for longer is shed. It would probably time out, and under overload all work would be wasted. */
 const MAX_QUEUE_MS = 15_000;
@@ -41,8 +45,6 @@ const PAGE_RESULTS = 1_024;
 export class StoreService extends StoreCalls {
   readonly identity: Identity;
   readonly replica: LocalReplica;
-  /** Its only server is the local node. */
-  readonly clientOptions: ClientOptions & { readonly platform: ClientPlatform };
   /** These bound the results that have been read but not yet charged to a response pool. */
   readonly pools = {
     scans: new Semaphore(2),
@@ -55,23 +57,34 @@ export class StoreService extends StoreCalls {
     queries: new Semaphore(4),
   };
 
-  /** @param options must have the identity's credentials, which the leader checks for a forwarded write */
-  constructor(replica: LocalReplica, identity: Identity, options: StoreService["clientOptions"]) {
-    const clientOptions = { timeoutMs: REQUEST_TIMEOUT_MS, ...options };
-    const own = options.servers[0] as ServerAddress;
-    const client = new RpcClient(clientOptions, undefined, (server, request, limits, onDone) => {
-      if ("query" in request) {
-        throw new Error("the service must read through query(), queryStream() or watch()");
-      }
-      const isLocal = request.type === "SubmitRequest" &&
-        (replica.node.view.role === "leader" || isSameServer(server, own));
-      if (isLocal) replica.propose(identity, request, limits, onDone);
-      return isLocal;
-    });
-    super(client, options.platform);
+  readonly #closing = new AbortController();
+  readonly #timeoutMs: number;
+  /** The session. It bounds the writes in flight, so that the cluster has the result of any that is retried. */
+  #window: WriteWindow;
+
+  constructor(
+    replica: LocalReplica,
+    identity: Identity,
+    { timeoutMs = REQUEST_TIMEOUT_MS, clientId }: {
+      readonly timeoutMs?: number;
+      readonly clientId?: Uint8Array;
+    } = {},
+  ) {
+    super();
     this.identity = identity;
     this.replica = replica;
-    this.clientOptions = clientOptions;
+    this.#timeoutMs = timeoutMs;
+    this.#window = this.#createWindow(clientId);
+  }
+
+  /** Aborted once the identity is revoked or the node stops. */
+  get closed(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  /** Fails the requests in progress and all later ones. */
+  close(): void {
+    this.#closing.abort(clientClosed());
   }
 
   /** Throws if the identity has been revoked since a read was authorized. */
@@ -92,13 +105,13 @@ export class StoreService extends StoreCalls {
   override async submit<Name extends keyof StoreCommands>(
     name: Name,
     fields: StoreCommands[Name],
-    options?: CallOptions & { readonly urgent?: boolean },
+    options: SubmitOptions = {},
   ) {
     const { replica } = this;
-    const deadlineMs = replica.timers.now() + (options?.timeoutMs ?? REQUEST_TIMEOUT_MS);
+    const deadlineMs = replica.platform.now() + (options.timeoutMs ?? this.#timeoutMs);
     replica.node.countObservers(1);
     try {
-      const written = await super.submit(name, fields, options);
+      const written = await this.#write(encodeCommand(name, fields), deadlineMs, options);
       if (replica.version < written.index) {
         await replica.whenApplied(written.index, deadlineMs, findKeyspace(fields));
       }
@@ -154,9 +167,9 @@ export class StoreService extends StoreCalls {
     task: (options: { timeoutMs: number }) => Promise<Result>,
     urgent = false,
   ): Promise<Result> {
-    const startMs = this.platform.now();
+    const startMs = this.replica.platform.now();
     return pool.run(weight, () => {
-      const queuedMs = this.platform.now() - startMs;
+      const queuedMs = this.replica.platform.now() - startMs;
       if (queuedMs <= MAX_QUEUE_MS) return task({ timeoutMs: REQUEST_TIMEOUT_MS - queuedMs });
       throw new TimeoutError(`read timed out after ${MAX_QUEUE_MS / 1_000} s in the queue`);
     }, urgent);
@@ -168,7 +181,54 @@ export class StoreService extends StoreCalls {
       const controller = new AbortController();
       const abort = () =>
         controller.abort(new TimeoutError(`read timed out after ${REQUEST_TIMEOUT_MS / 1_000} s`));
-      return scan(controller.signal).finally(this.platform.after(timeoutMs, abort));
+      return scan(controller.signal).finally(this.replica.platform.after(timeoutMs, abort));
+    });
+  }
+
+  #createWindow(clientId = this.replica.platform.randomBytes(CLIENT_ID_BYTES) as Uint8Array): WriteWindow {
+    return new WriteWindow(clientId, this.replica.platform);
+  }
+
+  /** Waits for a sequence number, and then for the outcome. */
+  #write(
+    command: Uint8Array,
+    deadlineMs: number,
+    options: SubmitOptions,
+    isResent = false,
+  ): Promise<{ result: Uint8Array; index: number }> {
+    const { replica: { node, platform }, identity, closed: signal } = this;
+    const { urgent = false, requestId } = options;
+    const window = requestId === undefined ? this.#window : this.#createWindow(requestId);
+    const sizeBytes = command.length;
+    if (sizeBytes > MAX_COMMAND_BYTES) {
+      throw new RequestError(`command must be at most ${MAX_COMMAND_BYTES} bytes, got ${sizeBytes}`);
+    }
+    return new Promise((resolve, reject) => {
+      const expire = () =>
+        reject(new TimeoutError("the write timed out behind earlier ones; nothing was changed"));
+      const finish = (sequence: number, outcome: WriteOutcome, isInDoubt: boolean) => {
+        window.finish(sequence, outcome.type === "SubmitResponse", sizeBytes);
+        if (outcome.type === "SubmitResponse") return resolve(outcome);
+        const isEvicted = outcome.code === "staleSequence" && requestId === undefined;
+        if (isEvicted && window === this.#window) this.#window = this.#createWindow();
+        // The cluster forgot an idle session. The write cannot have been applied, so it starts the next one.
+        if (isEvicted && !isInDoubt && !isResent) resolve(this.#write(command, deadlineMs, options, true));
+        else reject(toClientError(outcome, isInDoubt));
+      };
+      const start = ({ clientId, sequence, acknowledgedUpTo }: WriteSession) => {
+        if (signal.aborted || platform.now() >= deadlineMs) {
+          window.finish(sequence, false, sizeBytes);
+          return signal.aborted ? reject(signal.reason) : expire();
+        }
+        const request = { type: "SubmitRequest", clientId, sequence, acknowledgedUpTo, command } as const;
+        node.write(
+          identity,
+          request,
+          { deadlineMs, signal },
+          (outcome, isInDoubt) => platform.soon(() => finish(sequence, outcome, isInDoubt)),
+        );
+      };
+      window.add({ deadlineMs, urgent, sizeBytes, start, expire });
     });
   }
 

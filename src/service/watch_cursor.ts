@@ -5,15 +5,7 @@
  */
 import { type ClientResponse, type Watch, WATCH_EVENTS } from "../../packraft/mod.ts";
 import type { Identity } from "../auth/mod.ts";
-import {
-  clientClosed,
-  decodeResult,
-  encodeQuery,
-  ForbiddenError,
-  NoLeaderError,
-  RequestError,
-  type WatchResponse,
-} from "../client/mod.ts";
+import { clientClosed, decodeResult, encodeQuery, toClientError, type WatchResponse } from "../calls/mod.ts";
 import type { WatchStream } from "../replica/mod.ts";
 import type { LocalReplica } from "./local_replica.ts";
 
@@ -28,9 +20,10 @@ export class WatchCursor {
   #wake = () => {};
 
   constructor(replica: LocalReplica, identity: Identity, watch: Watch) {
-    let result = undefined as ClientResponse | WatchStream | undefined;
-    const request = { type: "SubscribeRequest", query: encodeQuery("watch", watch) } as const;
-    replica.node.request(identity, request, (response) => result = response);
+    const result = replica.node.subscribe(identity, {
+      type: "SubscribeRequest",
+      query: encodeQuery("watch", watch),
+    });
     if (result === undefined || "type" in result) throw toError(result);
     const { onClose } = this.#stream = result;
     this.#replica = replica;
@@ -52,7 +45,7 @@ export class WatchCursor {
     if (!stream.hasEvents && !stream.isClosed) {
       const cancelTimer = maxWaitMs === undefined
         ? undefined
-        : this.#replica.timers.after(this.#replica.scaleKeepAliveMs(maxWaitMs), () => this.#wake());
+        : this.#replica.platform.after(this.#replica.scaleKeepAliveMs(maxWaitMs), () => this.#wake());
       await new Promise<void>((wake) => this.#wake = wake);
       cancelTimer?.();
     }
@@ -71,9 +64,7 @@ export class WatchCursor {
 }
 
 function toError(response: ClientResponse | undefined): Error {
-  if (response?.type !== "ErrorResponse") return clientClosed();
-  if (response.code === "forbidden") return new ForbiddenError(response.message);
-  return new (response.code === "badRequest" ? RequestError : NoLeaderError)(response.message);
+  return response?.type === "ErrorResponse" ? toClientError(response) : clientClosed();
 }
 
 /** Recently encoded events, for the other watchers that get the same bytes. */

@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { checkInteger, connect, RequestError, RpcClient, validateOptions } from "../client/mod.ts";
+import { checkInteger, validateOptions } from "../calls/mod.ts";
+import { connect, RequestError, RpcClient } from "../client/mod.ts";
 import type { CallOptions, Client, ClientOptions } from "../client/public.ts";
 import { type NodeProcess, spawnNode, TestClusterError } from "./node_process.ts";
 

@@ -17,7 +17,7 @@ import type {
   EventPlatform,
   StreamEvents,
 } from "../../src/client/transport/event_platform.ts";
-import type { CallOptions } from "../../src/client/options.ts";
+import type { CallOptions } from "../../src/calls/validation.ts";
 import { PageQueue } from "../../src/client/transport/page_queue.ts";
 import { EventQueue } from "../../sim/platform/event_queue.ts";
 import { Random } from "../../sim/platform/random.ts";

@@ -2,7 +2,7 @@
  * Every client call rejects invalid options before it sends anything.
  */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { Client, connect, Kv, openKv, RequestError, RpcClient, StoreCalls } from "../../src/client/mod.ts";
+import { Client, connect, Kv, openKv, RequestError, RpcCalls, RpcClient } from "../../src/client/mod.ts";
 import { suggestOption } from "../../src/calls/validation.ts";
 import { FakeTime } from "../support/client/fake_time.ts";
 
@@ -10,7 +10,7 @@ const servers = [{ host: "localhost", port: 1 }];
 // The client is closed, so a call that passes validation fails with a different error.
 const client = new RpcClient({ servers });
 client.close();
-const calls = new StoreCalls(client, new FakeTime());
+const calls = new RpcCalls(client, new FakeTime());
 const store = new Client(calls);
 const address = { host: "h", peerPort: 1, clientPort: 2 };
 

@@ -10,8 +10,8 @@ import {
   type Job,
   pause,
   type Queue,
+  RpcCalls,
   RpcClient,
-  StoreCalls,
 } from "../../src/client/mod.ts";
 import { Random } from "../../sim/platform/mod.ts";
 import { HEALTHY_NETWORK } from "../../sim/platform/network.ts";
@@ -90,7 +90,7 @@ class Application {
       rpc.submit = (...args) => this.#time(submit(...args));
       rpc.query = (...args) => this.#time(query(...args));
     }
-    this.client = new Client(new StoreCalls(rpc, platform));
+    this.client = new Client(new RpcCalls(rpc, platform));
     this.queue = this.client.queue("jobs");
   }
 

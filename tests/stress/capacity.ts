@@ -17,14 +17,8 @@ import { assertEquals } from "@std/assert";
 import { concat } from "@std/bytes";
 import { parseArgs } from "@std/cli/parse-args";
 import { type ClientRequest, encodePacket, parseVersionstamp } from "../../packraft/mod.ts";
-import {
-  Client,
-  encodeQuery,
-  RpcClient,
-  runtimePlatform,
-  StoreCalls,
-  tlsPlatform,
-} from "../../src/client/mod.ts";
+import { Client, RpcCalls, RpcClient, runtimePlatform, tlsPlatform } from "../../src/client/mod.ts";
+import { encodeQuery } from "../../src/calls/store_calls.ts";
 import { WatchRequestSchema } from "../../src/api/etcd/etcd_pb.ts";
 import { GRPC } from "../../src/api/etcd/grpc.ts";
 import { deriveDatabaseId } from "../../src/api/kv_connect/mod.ts";
@@ -144,7 +138,7 @@ export class CapacityCluster extends TestCluster {
   readonly #stack = new DisposableStack();
   #caCerts: string[] | undefined;
   #http!: Deno.HttpClient;
-  #calls!: StoreCalls;
+  #calls!: RpcCalls;
 
   constructor(readonly report: (line: string) => void, nodeCount = 3) {
     super({ hasHttp: true, clusterId: CLUSTER_ID, nodeCount });
@@ -164,7 +158,7 @@ export class CapacityCluster extends TestCluster {
     const platform = tls ? tlsPlatform({ ca: tls.ca }, CLUSTER_ID) : runtimePlatform();
     this.#caCerts = tls && [tls.ca];
     this.#http = this.#stack.use(Deno.createHttpClient({ caCerts: this.#caCerts ?? [] }));
-    this.#calls = new StoreCalls(
+    this.#calls = new RpcCalls(
       this.#stack.use(new RpcClient({ servers, platform, token: TOKEN, timeoutMs: TIMEOUT_MS })),
       platform,
     );

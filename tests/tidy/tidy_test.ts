@@ -24,6 +24,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "src/raft": [],
   "src/state_machine": [],
   "src/formats/deno_kv": [],
+  "src/calls": ["src/formats/deno_kv"],
   "src/kv": ["src/formats/deno_kv", "src/state_machine"],
   "src/storage": ["src/raft"],
   "src/formats/etcd_snapshot": ["src/kv", "src/storage"],
@@ -59,6 +60,15 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/runtime",
     "src/net",
   ],
+  "src/service/requests": [
+    "src/raft",
+    "src/state_machine",
+    "src/auth",
+    "src/replica",
+    "src/observability",
+    "src/runtime",
+    "src/api/packraft",
+  ],
   "src/node": [
     "src/raft",
     "src/state_machine",
@@ -71,21 +81,22 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/runtime",
     "src/net",
     "src/api/packraft",
+    "src/service/requests",
   ],
-  "src/client": ["src/formats/deno_kv", "src/runtime/deno/workarounds/node_sockets.ts"],
+  "src/client": ["src/formats/deno_kv", "src/runtime/deno/workarounds/node_sockets.ts", "src/calls"],
   "src/testing": ["src/client"],
   "src/testing/conformance": ["src/state_machine"],
   "src/observability/diagnostics": ["src/client", "src/raft/role_reasons.ts"],
-  "src/formats": ["src/formats/deno_kv", "src/client", "src/observability/diagnostics"],
-  "src/net/http": ["src/auth", "src/observability", "src/runtime", "src/net", "src/client"],
+  "src/formats": ["src/formats/deno_kv", "src/observability/diagnostics", "src/calls"],
+  "src/net/http": ["src/auth", "src/observability", "src/runtime", "src/net", "src/calls"],
   "src/service": [
     "src/state_machine",
     "src/kv",
     "src/auth",
     "src/replica",
     "src/runtime",
-    "src/api/packraft",
-    "src/client",
+    "src/calls",
+    "src/service/requests",
   ],
   "src/api/web": [],
   "src/api": [
@@ -103,6 +114,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/net/http",
     "src/service",
     "src/api/web",
+    "src/calls",
   ],
   "src/node/deno": [
     "src/raft",
@@ -120,6 +132,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/net/http",
     "src/service",
     "src/api",
+    "src/calls",
   ],
   "src/cli": [
     "src/state_machine",
@@ -139,6 +152,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/formats",
     "src/api/web",
     "src/node/deno",
+    "src/calls",
   ],
   "sim/platform": ["src/storage", "src/runtime", "src/net"],
   "sim": [
@@ -157,6 +171,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/client",
     "src/service",
     "sim/platform",
+    "src/calls",
+    "src/service/requests",
   ],
   "sim/playground": ["src/raft", "src/kv", "src/observability", "src/api/web", "sim/platform", "sim"],
   "sim/cli": ["src/cli", "sim"],
@@ -179,6 +195,7 @@ const CORE = [
   "src/runtime",
   "src/net",
   "src/api/packraft",
+  "src/service/requests",
   "src/node",
   "src/testing/conformance",
 ];
@@ -331,6 +348,17 @@ tidyTest("the HTTP APIs do not import each other", () => {
       .map((target) => `${file.path} imports ${target}`)
   );
   assertEquals(violations, []);
+});
+
+tidyTest("nothing that serves a read, a write or a watch imports the client library", () => {
+  const importers = sourceFiles(["src/api", "src/service", "src/net", "src/formats"])
+    .filter((file) => findRelativeImports(file).some((target) => layerOf(target) === "src/client"));
+  // These serve membership, leadership transfers and the status of other nodes.
+  assertEquals(importers.map(({ path }) => path).sort(), [
+    "src/api/etcd/cluster.ts",
+    "src/api/http/members.ts",
+    "src/api/json/cluster.ts",
+  ]);
 });
 
 tidyTest("src has at most 18 folders, each a layer with a mod.ts and a folder of tests", () => {

@@ -35,7 +35,7 @@ export const MEMBER_LIST = defineMethod({
   output: pb.MemberListResponseSchema,
   async handle({ linearizable }, { principal, member }, { timeoutMs }) {
     const { members } = linearizable
-      ? await principal.store.client.members({ timeoutMs })
+      ? await member.clients.get(principal).members({ timeoutMs })
       : member.report.configuration;
     return {
       header: member.createHeader(),
@@ -116,7 +116,7 @@ export const MAINTENANCE_METHODS = [
     async handle({ targetID }, { principal, member }, { timeoutMs }) {
       const target = member.report.configuration.members.find(({ id }) => BigInt(id) === targetID);
       if (target?.role !== "voter") throw etcdError("badTransferee");
-      await principal.store.client.transfer(target.id, { timeoutMs });
+      await member.clients.get(principal).transfer(target.id, { timeoutMs });
       return {};
     },
   }),

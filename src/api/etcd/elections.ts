@@ -5,7 +5,7 @@
  * @module
  */
 import { create, type DescMessage, type MessageShape } from "@bufbuild/protobuf";
-import { isRejection } from "../../client/mod.ts";
+import { isRejection } from "../../calls/mod.ts";
 import { etcdError, GrpcError, toGrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import { parseTimeoutMs } from "./grpc.ts";
@@ -123,7 +123,7 @@ function defineWaitingMethod<Input extends DescMessage, Output extends DescMessa
       const expire = () => stream.end(etcdError("deadlineExceeded"));
       const timeoutMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
       if (timeoutMs < MAX_TIMER_MS) {
-        request.onClose(call.principal.store.replica.timers.after(timeoutMs, expire));
+        request.onClose(call.principal.store.replica.platform.after(timeoutMs, expire));
       }
       request.onHangUp(expire);
       let message: MessageShape<Input> | undefined;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { ClientError } from "../../client/mod.ts";
+import { ClientError } from "../../calls/mod.ts";
 import { HttpError } from "../../net/http/mod.ts";
 
 /** Each status's number, and its HTTP status on the JSON gateway. */

@@ -4,7 +4,7 @@
  * @module
  */
 import type { DescMessage } from "@bufbuild/protobuf";
-import { NoLeaderError } from "../../client/mod.ts";
+import { NoLeaderError } from "../../calls/mod.ts";
 import { Elections, EtcdService, EventCache, REQUEST_TIMEOUT_MS, ScanPermit } from "../../service/mod.ts";
 import type { DatabaseMetrics } from "../http/admin/metrics.ts";
 import type { HttpAudit } from "../http/audit.ts";

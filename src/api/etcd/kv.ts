@@ -4,7 +4,7 @@
  * @module
  */
 import type { HistoryEntry } from "../../../packraft/mod.ts";
-import type { RangeRequest, RangeResponse } from "../../client/mod.ts";
+import type { RangeRequest, RangeResponse } from "../../calls/mod.ts";
 import type {
   Compare,
   DeleteRangeResponse,

@@ -9,6 +9,7 @@ import type { ClusterConfig } from "../../config/mod.ts";
 import type { NodeReport } from "../../observability/diagnostics/mod.ts";
 import type { LocalReplica } from "../../service/mod.ts";
 import type { Clock } from "../http/gateway/clock.ts";
+import type { ClusterClients } from "../http/members.ts";
 
 /** Every response needs the term, and a report costs more than a small request. */
 const REPORT_CACHE_MS = 20;
@@ -16,6 +17,7 @@ const REPORT_CACHE_MS = 20;
 export interface MemberOptions {
   readonly config: ClusterConfig;
   readonly clock: Clock;
+  readonly clients: ClusterClients;
   readonly authenticator: { readonly access: AccessPolicy };
   readonly getReport: () => NodeReport;
   readonly replica: LocalReplica;
@@ -31,6 +33,10 @@ export class LocalMember {
   constructor(options: MemberOptions) {
     this.config = options.config;
     this.#options = options;
+  }
+
+  get clients(): ClusterClients {
+    return this.#options.clients;
   }
 
   get access(): AccessPolicy {

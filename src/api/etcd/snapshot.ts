@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { NoLeaderError, TimeoutError } from "../../client/mod.ts";
+import { NoLeaderError, TimeoutError } from "../../calls/mod.ts";
 import { explainNotReady } from "../../observability/diagnostics/mod.ts";
 import { encodeEtcdSnapshot, type SnapshotChunk } from "../../formats/etcd_snapshot/mod.ts";
 import { GrpcError } from "./errors.ts";
@@ -20,7 +20,7 @@ export const SNAPSHOT = defineMethod({
   input: pb.EmptyRequestSchema,
   output: pb.SnapshotResponseSchema,
   async serve(stream, { etcd, principal, member }) {
-    const { timers } = principal.store.replica;
+    const { platform } = principal.store.replica;
     const chunks: SnapshotChunk[] = [];
     const ended = new AbortController();
     stream.onEnd = () => ended.abort();
@@ -31,7 +31,7 @@ export const SNAPSHOT = defineMethod({
     const write = async (chunk: SnapshotChunk | undefined) => {
       if (chunk === undefined || (chunks.push(chunk) < BUFFERED_CHUNKS && chunk.remainingBytes > 0)) return;
       stream.wake();
-      await stream.until(() => chunks.length === 0).finally(timers.after(MAX_STALL_MS, onStall));
+      await stream.until(() => chunks.length === 0).finally(platform.after(MAX_STALL_MS, onStall));
     };
     const onLocal = (revision: number) =>
       member.warn(

@@ -4,7 +4,7 @@
  * @module
  */
 import type { DescField } from "@bufbuild/protobuf";
-import { isRejection } from "../../client/mod.ts";
+import { isRejection } from "../../calls/mod.ts";
 import type { RetainedRead } from "../../service/mod.ts";
 import { SMALL_RESPONSE_BYTES } from "../http/gateway/resources.ts";
 import type { HttpResponse } from "../../net/http/mod.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isRejection, type RevisionEvent } from "../../client/mod.ts";
+import { isRejection, type RevisionEvent } from "../../calls/mod.ts";
 import { type WatchMessage, WatchSession } from "../../service/mod.ts";
 import * as pb from "./etcd_pb.ts";
 import { toKeyValue } from "./kv.ts";

@@ -17,7 +17,7 @@ import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts
 import type { Clock } from "../http/gateway/clock.ts";
 import type { Principal } from "../http/gateway/principals.ts";
 import { HttpError } from "../../net/http/mod.ts";
-import { withHttpUrls } from "../http/members.ts";
+import { type ClusterClients, withHttpUrls } from "../http/members.ts";
 import { jsonContent, jsonReply, type Operation, type Reply } from "./operation.ts";
 import { type ApiRequest, requireInteger } from "./request.ts";
 import { array, INTEGER, object, ref, type Schema, STRING } from "./schemas.ts";
@@ -32,6 +32,7 @@ export interface ClusterOptions {
   readonly self: Target & { readonly node: number };
   readonly config: ClusterConfig;
   readonly clock: Clock;
+  readonly clients: ClusterClients;
   readonly advise: ClusterAdviser | undefined;
 }
 
@@ -108,7 +109,7 @@ export function createStatusOperations(
   ];
 }
 
-export function createMemberOperations({ self, config }: ClusterOptions): readonly Operation[] {
+export function createMemberOperations({ self, config, clients }: ClusterOptions): readonly Operation[] {
   const response = jsonContent(object({ leader: INTEGER, members: array(ref("Member")) }));
   return [{
     id: "listMembers",
@@ -117,7 +118,7 @@ export function createMemberOperations({ self, config }: ClusterOptions): readon
     summary: "List the members",
     role: "read",
     response,
-    handle: async (request) => membersReply(config, await getClient(request).members()),
+    handle: async (request) => membersReply(config, await clients.get(request.principal).members()),
   }, {
     id: "addMember",
     method: "POST",
@@ -130,7 +131,7 @@ export function createMemberOperations({ self, config }: ClusterOptions): readon
       }),
     ),
     response,
-    handle: async (request) => membersReply(config, await addMember(request)),
+    handle: async (request) => membersReply(config, await addMember(clients, request)),
   }, {
     id: "removeMember",
     method: "DELETE",
@@ -140,7 +141,7 @@ export function createMemberOperations({ self, config }: ClusterOptions): readon
     parameters: ["id"],
     response,
     handle: async (request) =>
-      membersReply(config, await getClient(request).deregister(request.integer("id") ?? 0)),
+      membersReply(config, await clients.get(request.principal).deregister(request.integer("id") ?? 0)),
   }, {
     id: "transferLeadership",
     method: "POST",
@@ -149,7 +150,7 @@ export function createMemberOperations({ self, config }: ClusterOptions): readon
     role: "admin",
     body: jsonContent(object({}, { node: INTEGER })),
     response: jsonContent(object({ leader: INTEGER })),
-    handle: async (request) => jsonReply(await getClient(request).transfer(parseNode(request))),
+    handle: async (request) => jsonReply(await clients.get(request.principal).transfer(parseNode(request))),
   }, {
     id: "takeSnapshot",
     method: "POST",
@@ -161,17 +162,16 @@ export function createMemberOperations({ self, config }: ClusterOptions): readon
     statuses: { 404: "The node is not a member." },
     async handle(request) {
       const node = parseNode(request) ?? self.node;
-      const server = node === self.node ? self.address : await findAddress(request, node);
+      const server = node === self.node ? self.address : await findAddress(clients, request, node);
       // The principal's client would send the request to whichever node responds.
-      using client = new RpcClient({ ...request.principal.store.clientOptions, servers: [server] });
+      using client = new RpcClient({
+        ...clients.getOptions(request.principal.credentials),
+        servers: [server],
+      });
       const { index, totalBytes } = await client.snapshot();
       return jsonReply({ node, index, bytes: totalBytes });
     },
   }];
-}
-
-function getClient({ principal }: ApiRequest): RpcClient {
-  return principal.store.client;
 }
 
 function parseNode(request: ApiRequest): number | undefined {
@@ -179,13 +179,13 @@ function parseNode(request: ApiRequest): number | undefined {
   return node === undefined ? undefined : requireInteger("node", node, MAX_NODE_ID);
 }
 
-async function findAddress(request: ApiRequest, node: number) {
-  const member = (await getClient(request).members()).members.find(({ id }) => id === node);
+async function findAddress(clients: ClusterClients, request: ApiRequest, node: number) {
+  const member = (await clients.get(request.principal).members()).members.find(({ id }) => id === node);
   if (member === undefined) throw new HttpError("notFound", `node ${node} is not a member; see /v1/members`);
   return { host: member.host, port: member.clientPort };
 }
 
-async function addMember(request: ApiRequest): Promise<MembersResponse> {
+async function addMember(clients: ClusterClients, request: ApiRequest): Promise<MembersResponse> {
   const body = request.json("node", "host", "peer_port", "client_port", "http_port");
   const port = (name: string) => requireInteger(name, body[name], MAX_PORT);
   if (typeof body.host !== "string") {
@@ -197,7 +197,10 @@ async function addMember(request: ApiRequest): Promise<MembersResponse> {
     clientPort: port("client_port"),
     ...body.http_port !== undefined && { endpoints: [{ name: "http", port: port("http_port") }] },
   };
-  return await getClient(request).register(requireInteger("node", body.node, MAX_NODE_ID), address);
+  return await clients.get(request.principal).register(
+    requireInteger("node", body.node, MAX_NODE_ID),
+    address,
+  );
 }
 
 function membersReply(config: ClusterConfig, { leader, members }: MembersResponse): Reply {
@@ -230,8 +233,8 @@ export class ClusterWatchers {
   }
 
   get(principal: Principal): ClusterWatcher {
-    const { self, clock, advise } = this.#options;
-    const { clientOptions } = principal.store;
+    const { self, clock, advise, clients } = this.#options;
+    const clientOptions = clients.getOptions(principal.credentials);
     const known = this.#entries.get(principal);
     const watcher = known?.watcher ??
       new ClusterWatcher({

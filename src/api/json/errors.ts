@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ClientError } from "../../client/mod.ts";
+import { ClientError } from "../../calls/mod.ts";
 import { redactTokens } from "../../config/mod.ts";
 import { UsageError } from "../../formats/mod.ts";
 import { HttpError, toHttpError } from "../../net/http/mod.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { type Range, type StoreQueries } from "../../../packraft/mod.ts";
-import { type CallOptions, decodePastPages, readPast, toPastRead } from "../../client/mod.ts";
+import { type CallOptions, decodePastPages, readPast, toPastRead } from "../../calls/mod.ts";
 import type { ApiRequest } from "./request.ts";
 
 export const HISTORY_STATUSES = {

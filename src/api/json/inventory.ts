@@ -4,7 +4,7 @@
  * @module
  */
 import { LOCK_DATABASE, QUEUE_DATABASE, type StoredEntry } from "../../../packraft/mod.ts";
-import { HistoryClient, selectorBounds, toRejectedError } from "../../client/mod.ts";
+import { HistoryClient, selectorBounds, toRejectedError } from "../../calls/mod.ts";
 import { leaseToJson, locksToJson, readEtcdLocks } from "../../formats/mod.ts";
 import { HttpError } from "../../net/http/mod.ts";
 import { PAGE_BYTES } from "./list.ts";

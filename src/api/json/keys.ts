@@ -22,7 +22,8 @@ import {
 } from "../../../packraft/mod.ts";
 import {
   AtomicOperation,
-  Client,
+  boundsToDelete,
+  commitDeleteRange,
   commitIncrement,
   type EncodedValue,
   keyBounds,
@@ -30,7 +31,7 @@ import {
   toRejectedError,
   versionToCheck,
   type WriteResult,
-} from "../../client/mod.ts";
+} from "../../calls/mod.ts";
 import type { Sliced } from "../../formats/deno_kv/mod.ts";
 import {
   addStep,
@@ -263,7 +264,8 @@ async function deleteRange(request: ApiRequest): Promise<Reply> {
   const selector = bytes
     ? { prefix: requirePrefix({ database, bytes }, "all=true").bytes }
     : { all: true } as const;
-  return jsonReply({ deleted: await new Client(store, database).deleteRange(selector) });
+  const range = { database, ...boundsToDelete(database, selector) };
+  return jsonReply({ deleted: await commitDeleteRange(store, range) });
 }
 
 async function incrementKey(request: ApiRequest): Promise<Reply> {

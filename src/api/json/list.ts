@@ -13,7 +13,7 @@ import {
   type Range,
   type StoredEntry,
 } from "../../../packraft/mod.ts";
-import { keyBounds, selectorBounds } from "../../client/mod.ts";
+import { keyBounds, selectorBounds } from "../../calls/mod.ts";
 import { encodeTupleKey, type Sliced, tryDecodeTupleKey } from "../../formats/deno_kv/mod.ts";
 import { formatEntry, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
 import { HISTORY_STATUSES, readRange, streamRange } from "./history.ts";

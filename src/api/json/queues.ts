@@ -24,7 +24,7 @@ import {
   MIN_CLAIM_TTL_MS,
   parseMessageId,
   type QueueCalls,
-} from "../../client/mod.ts";
+} from "../../calls/mod.ts";
 import type { Sliced } from "../../formats/deno_kv/mod.ts";
 import {
   findQueues,

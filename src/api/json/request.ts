@@ -4,7 +4,7 @@
  * @module
  */
 import { CLIENT_ID_BYTES, hasPlainKeys } from "../../../packraft/mod.ts";
-import { checkedDatabase, parsePoint } from "../../client/mod.ts";
+import { checkedDatabase, parsePoint } from "../../calls/mod.ts";
 import { tryDecodeUtf8 } from "../../observability/diagnostics/mod.ts";
 import {
   encodeKeyText,

@@ -13,7 +13,7 @@ import {
   parseVersionstamp,
   type Watch,
 } from "../../../packraft/mod.ts";
-import { aheadError, CompactedError, Entry, findWatchStart, type WatchChange } from "../../client/mod.ts";
+import { aheadError, CompactedError, Entry, findWatchStart, type WatchChange } from "../../calls/mod.ts";
 import type { Sliced } from "../../formats/deno_kv/mod.ts";
 import {
   formatEntry,

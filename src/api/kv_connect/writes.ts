@@ -9,7 +9,7 @@ import {
   DEFAULT_QUEUE,
   type Mutation as StoreMutation,
 } from "../../../packraft/mod.ts";
-import { createEnqueue, RequestError, versionToCheck } from "../../client/mod.ts";
+import { createEnqueue, RequestError, versionToCheck } from "../../calls/mod.ts";
 import type { StoreService } from "../../service/mod.ts";
 import type { ChargeBytes } from "../http/limits/bodies.ts";
 import { badRequest, type HttpError } from "../../net/http/mod.ts";

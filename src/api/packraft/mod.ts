@@ -4,6 +4,11 @@
  * @module
  */
 export { ClientAudit } from "./client_audit.ts";
-export { ClientConnection } from "./client_connection.ts";
-export { ClientListener, ClientRequester } from "./client_listener.ts";
-export { type LocalNode, LocalRequests, type Requester } from "../../service/requests/local_requests.ts";
+export { ClientConnection, toPrincipal } from "./client_connection.ts";
+export {
+  ClientListener,
+  type ClientListenerOptions,
+  ClientRequester,
+  estimateRequestBytes,
+} from "./client_listener.ts";
+export { createRejection } from "./client_rejections.ts";

@@ -14,7 +14,7 @@ import {
   type HistoryResult,
   type Retention,
 } from "../../../packraft/mod.ts";
-import type { CallOptions, ReadOptions } from "../../client/options.ts";
+import type { CallOptions, ReadOptions } from "../validation.ts";
 import { decodeResult, type StoreCalls } from "../store_calls.ts";
 import { historyError } from "./errors.ts";
 import { checkKey, type RangeRequest, type RangeResponse, toUnsigned } from "./requests.ts";

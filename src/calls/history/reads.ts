@@ -14,10 +14,9 @@ import {
   type Watch,
 } from "../../../packraft/mod.ts";
 import { CompactedError, RejectedError, RequestError } from "../errors.ts";
-import { checkInteger, type ReadOptions } from "../../client/options.ts";
+import { checkInteger, describeType, type ReadOptions, validateOptions } from "../validation.ts";
 import type { QueryResult } from "../read_results.ts";
 import { decodeResult, type StoreCalls } from "../store_calls.ts";
-import { describeType, validateOptions } from "../validation.ts";
 import { historyError } from "./errors.ts";
 
 /** A point in the past: a version (20 hex digits), or a revision of a database with history. */

@@ -8,7 +8,6 @@
  * @module
  */
 import { Fifo } from "../../../packraft/mod.ts";
-import type { EventPlatform } from "../../client/transport/event_platform.ts";
 
 /** The minimum interval between expiry scans. A timeout can be late by this much. */
 const MIN_SWEEP_MS = 20;
@@ -21,7 +20,10 @@ export interface QueuedWrite {
   expire(): void;
 }
 
-export type QueueClock = Pick<EventPlatform, "now" | "after">;
+export interface QueueClock {
+  now(): number;
+  after(delayMs: number, run: () => void): () => void;
+}
 
 export class WriteQueue<Write extends QueuedWrite> {
   readonly #clock: QueueClock;

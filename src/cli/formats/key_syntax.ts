@@ -9,7 +9,7 @@ import type { Arguments } from "../arguments.ts";
 import { UsageError } from "../errors.ts";
 import { encodeKeyText, keyToJson, type ParsedKey } from "../../formats/mod.ts";
 import { escapeBytes, jsonText, unescapeBytes } from "./render.ts";
-import { checkedDatabase } from "../../client/mod.ts";
+import { checkedDatabase } from "../../calls/mod.ts";
 
 type OptionArgs = Pick<Arguments, "flags" | "values">;
 

@@ -11,8 +11,7 @@ import {
   type Mutation,
 } from "../../../packraft/mod.ts";
 import { decodeV8Number } from "../../formats/deno_kv/mod.ts";
-import { versionToCheck } from "../../calls/atomic_operation.ts";
-import type { WriteResult } from "../../calls/store_calls.ts";
+import { versionToCheck, type WriteResult } from "../../calls/mod.ts";
 import { encodeKey, encodeValue } from "./entries.ts";
 import { checkCounts, checkWrite } from "./limits.ts";
 import { validateKvOptions } from "./options.ts";

@@ -11,8 +11,7 @@ import {
   MAX_QUEUE_PAYLOAD_BYTES,
   type Mutation,
 } from "../../../packraft/mod.ts";
-import { RequestError } from "../../calls/errors.ts";
-import { createEnqueue } from "../store/queue.ts";
+import { createEnqueue, RequestError } from "../../calls/mod.ts";
 import { encodeKey, encodeValue } from "./entries.ts";
 import { validateKvOptions } from "./options.ts";
 import type { KvEnqueueOptions } from "./types.ts";

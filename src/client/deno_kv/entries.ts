@@ -11,7 +11,7 @@ import {
   encodeU64,
   type TupleKey,
 } from "../../formats/deno_kv/mod.ts";
-import { nextKey } from "../../calls/keys.ts";
+import { nextKey } from "../../calls/mod.ts";
 import { deserialize, serialize } from "./runtime.ts";
 import type { KvEntry, KvEntryMaybe, KvKey } from "./types.ts";
 import { createU64, isU64 } from "./u64.ts";

@@ -4,7 +4,8 @@
  * @module
  */
 import { DEFAULT_QUEUE, MAX_CLAIMS, type Range } from "../../../packraft/mod.ts";
-import type { ReadResult, StoreCalls } from "../../calls/store_calls.ts";
+import { createQueueCalls, type ReadResult } from "../../calls/mod.ts";
+import type { RpcCalls } from "../store/rpc_calls.ts";
 import { AtomicOperation, COMMIT_VERSIONSTAMP } from "./atomic_operation.ts";
 import { decodeValue, encodeKey, singleKeyRange, toKvEntryMaybe } from "./entries.ts";
 import { checkRanges, checkReadKey, checkWatchedKeys } from "./limits.ts";
@@ -22,7 +23,6 @@ import type {
 } from "./types.ts";
 import type { WatchStatus } from "../store/watch.ts";
 import { watchEntries } from "./watch_stream.ts";
-import { createQueueCalls } from "../store/queue.ts";
 import { QueueConsumer } from "../store/queue_consumer.ts";
 
 /**
@@ -38,11 +38,11 @@ import { QueueConsumer } from "../store/queue_consumer.ts";
  * ```
  */
 export class Kv implements Disposable {
-  readonly #calls: StoreCalls;
+  readonly #calls: RpcCalls;
   readonly #database: string;
 
   /** Use `openKv()`. */
-  constructor(calls: StoreCalls, database: string) {
+  constructor(calls: RpcCalls, database: string) {
     this.#calls = calls;
     this.#database = database;
   }

@@ -6,7 +6,7 @@
 import { DEFAULT_DATABASE } from "../../../packraft/mod.ts";
 import { CLIENT_OPTIONS, type ClientOptions } from "../options.ts";
 import { connectStore, mergeOptions } from "../store/connect.ts";
-import { checkedDatabase } from "../../calls/keys.ts";
+import { checkedDatabase } from "../../calls/mod.ts";
 import { AtomicOperation } from "./atomic_operation.ts";
 import { Kv } from "./kv.ts";
 import { KvListIterator } from "./list_iterator.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { describeType, suggestOption } from "../../calls/validation.ts";
+import { describeType, suggestOption } from "../../calls/mod.ts";
 
 /**
  * Rejects options that look like a misspelling, an expiry or a condition. Other unknown options are ignored, as Deno

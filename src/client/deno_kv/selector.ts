@@ -5,7 +5,7 @@
  */
 import { tuplePrefixRange } from "../../formats/deno_kv/mod.ts";
 import { compareBytes } from "../../../packraft/mod.ts";
-import { nextKey } from "../../calls/keys.ts";
+import { nextKey } from "../../calls/mod.ts";
 import { encodeKey } from "./entries.ts";
 import type { KvKey, KvListSelector } from "./types.ts";
 

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { CompactedError } from "../../calls/errors.ts";
+import { CompactedError } from "../../calls/mod.ts";
 import { interruptible } from "../interruptible.ts";
-import type { StoreCalls } from "../../calls/store_calls.ts";
+import type { RpcCalls } from "../store/rpc_calls.ts";
 import { pause } from "../store/pause.ts";
 import { isRetryable, ResumableWatch, type WatchOptions, type WatchStatus } from "../store/watch.ts";
 import { singleKeyRange, toKvEntryMaybe } from "./entries.ts";
@@ -22,7 +22,7 @@ interface WatchedKeys {
 const RETRY_PAUSE_MS = 200;
 
 export function watchEntries(
-  calls: StoreCalls,
+  calls: RpcCalls,
   watched: WatchedKeys,
 ): ReadableStream<readonly KvEntryMaybe<unknown>[]> {
   const cancellation = new AbortController();
@@ -47,7 +47,7 @@ export function watchEntries(
 
 /** Retries transient errors until the signal is aborted. */
 async function* watchStates(
-  calls: StoreCalls,
+  calls: RpcCalls,
   { database, keys, isRaw, onStatus }: WatchedKeys,
   signal: AbortSignal,
 ): AsyncGenerator<readonly KvEntryMaybe<unknown>[], void> {

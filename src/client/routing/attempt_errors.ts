@@ -12,7 +12,7 @@ import {
   OutcomeUnknownError,
   TimeoutError,
   UnreachableError,
-} from "../../calls/errors.ts";
+} from "../../calls/mod.ts";
 
 /** An attempt that has been pending this long says more about a delay than the failures before it. */
 export const SIGNIFICANT_WAIT_MS = 500;

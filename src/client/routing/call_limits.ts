@@ -4,8 +4,8 @@
  * @module
  */
 import { onAbort } from "../abort_listeners.ts";
-import { type CallOptions, checkedTimeout } from "../options.ts";
-import { isSignal } from "../../calls/validation.ts";
+import { type CallOptions, isSignal } from "../../calls/mod.ts";
+import { checkedTimeout } from "../options.ts";
 
 export interface CallLimits {
   /** On the platform's monotonic clock. */

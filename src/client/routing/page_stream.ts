@@ -6,7 +6,7 @@
  */
 import type { ClientRequest } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import type { CallOptions } from "../options.ts";
+import type { CallOptions } from "../../calls/mod.ts";
 import { type Page, PageQueue } from "../transport/page_queue.ts";
 import type { CallLimits } from "./call_limits.ts";
 import type { Caller } from "./caller.ts";

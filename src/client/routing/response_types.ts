@@ -6,7 +6,7 @@
 import type { ClientRequest, ClientResponse, ClientResponseOf, ReadMode } from "../../../packraft/mod.ts";
 import type { Outcome } from "../transport/connection.ts";
 import type { Attempt } from "./retry_policy.ts";
-import { ProtocolError } from "../../calls/errors.ts";
+import { ProtocolError } from "../../calls/mod.ts";
 
 const RESPONSE_TYPES: Readonly<Record<ClientRequest["type"], ClientResponse["type"]>> = {
   HelloRequest: "HelloResponse",

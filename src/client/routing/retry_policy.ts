@@ -13,16 +13,11 @@ import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts"
 import {
   type ClientError,
   ClusterMismatchError,
-  FailedPreconditionError,
-  ForbiddenError,
   NoSpaceError,
   OutcomeUnknownError,
-  QuotaExceededError,
-  RequestError,
-  SessionLostError,
-  UnauthenticatedError,
+  toClientError,
   UnreachableError,
-} from "../../calls/errors.ts";
+} from "../../calls/mod.ts";
 import { formatServerAddress, isSameServer, type ServerAddress } from "../transport/platform.ts";
 
 /** The result of one attempt. */
@@ -174,48 +169,27 @@ export class RetryPolicy {
   }
 
   #afterError(server: ServerAddress, response: ClientResponseOf<"ErrorResponse">): Decision {
-    // Read before the update below: the outcome of "staleSequence" describes the session, not this write.
     const isRetry = this.#mayHaveTakenEffect;
     if (response.outcome === "unknown") this.#mayHaveTakenEffect ||= this.#isWrite;
     switch (response.code) {
       case "badRequest":
-        // Another node may have accepted an earlier attempt.
-        return { kind: "fail", error: this.#failure(RequestError, response.message, response.reason) };
       case "staleSequence":
-        return {
-          kind: "fail",
-          error: new SessionLostError(`outcome unknown: ${response.message}`, isRetry),
-        };
+      case "quotaExceeded":
+      case "failedPrecondition":
+      case "unauthenticated":
+      case "forbidden":
+        return { kind: "fail", error: toClientError(response, isRetry) };
       case "noSpace":
         // Writes retry: space may be freed, or another node may become leader.
         if (!this.#isWrite) {
           return { kind: "fail", error: new NoSpaceError(response.message, response.reason) };
         }
         return { ...this.#pause(server), pauseMs: response.retryAfterMs };
-      case "quotaExceeded":
-        // This is the write's recorded result, so no earlier attempt can have taken effect.
-        return { kind: "fail", error: new QuotaExceededError(response.message) };
       case "busy": {
         const stays = this.#isForLeader || ++this.#busyCount % MAX_BUSY_RESPONSES > 0;
         const next = stays ? server : this.#listedAfter(server);
         return { ...this.#pause(next), pauseMs: response.retryAfterMs * (1 + this.#random() / 2) };
       }
-      case "failedPrecondition":
-        // The leader abandoned the transfer, but the target may still be elected.
-        if (response.reason === "transferTimeout" && response.outcome === "unknown") {
-          return {
-            kind: "fail",
-            error: new FailedPreconditionError(response.message, response.reason, true),
-          };
-        }
-        return {
-          kind: "fail",
-          error: this.#failure(FailedPreconditionError, response.message, response.reason),
-        };
-      case "unauthenticated":
-        return { kind: "fail", error: this.#failure(UnauthenticatedError, response.message) };
-      case "forbidden":
-        return { kind: "fail", error: this.#failure(ForbiddenError, response.message) };
       case "clusterMismatch":
         return this.#afterClusterMismatch(server, response.message);
       case "noLeader":

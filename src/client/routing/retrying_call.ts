@@ -9,7 +9,7 @@ import { getReadMode, isFinal, isWrite, needsLeader, toAttempt } from "./respons
 import { type CallLimits, callStartMs } from "./call_limits.ts";
 import type { Outcome } from "../transport/connection.ts";
 import { type Attempt, isNotLeader, isSlow, isUnresponsive, type RetryPolicy } from "./retry_policy.ts";
-import { clientClosed, OutcomeUnknownError, RequestError, TimeoutError } from "../../calls/errors.ts";
+import { clientClosed, OutcomeUnknownError, RequestError, TimeoutError } from "../../calls/mod.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
 import type { Forwarding } from "./forwarding.ts";
 import type { LeaderSearch } from "./leader_search.ts";

@@ -13,14 +13,18 @@ import {
   Fifo,
   type MachineField,
 } from "../../../packraft/mod.ts";
-import { SessionLostError } from "../../calls/errors.ts";
+import {
+  type QueueClock,
+  SessionLostError,
+  type SessionWrite,
+  type WriteSession,
+  WriteWindow,
+} from "../../calls/mod.ts";
 import type { CallLimits } from "../routing/call_limits.ts";
 import type { Caller } from "../routing/caller.ts";
 import { expectResponse } from "../routing/response_types.ts";
 import type { CallHandler } from "../routing/retrying_call.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
-import type { QueueClock } from "../../calls/session/write_queue.ts";
-import { type SessionWrite, type WriteSession, WriteWindow } from "../../calls/session/write_window.ts";
 
 /** Builds the request and parses the response for one kind of write. `subject` is the key or command. */
 export interface WriteKind<Result> {

@@ -4,12 +4,11 @@
  * @module
  */
 import { RpcClient } from "../client.ts";
-import { RequestError } from "../../calls/errors.ts";
+import { type OptionSchema, RequestError, validateOptions } from "../../calls/mod.ts";
 import { CLIENT_OPTIONS, type ClientOptions } from "../options.ts";
 import type { ServerAddress } from "../transport/platform.ts";
 import { runtimePlatform } from "../transport/runtimes.ts";
-import { type OptionSchema, validateOptions } from "../../calls/validation.ts";
-import { StoreCalls } from "../../calls/store_calls.ts";
+import { RpcCalls } from "./rpc_calls.ts";
 import { Client } from "./store.ts";
 
 const DEFAULT_PORT = 9_001;
@@ -51,7 +50,7 @@ export function mergeOptions<More extends Omit<ClientOptions, "servers">>(
 }
 
 /** Like `connect()`, but returns the internal layer below `Client`. */
-export async function connectStore(options: ClientOptions): Promise<StoreCalls> {
+export async function connectStore(options: ClientOptions): Promise<RpcCalls> {
   const calls = createStoreCalls(options);
   try {
     await calls.client.ping();
@@ -67,9 +66,9 @@ export function createClient(options: ClientOptions): Client {
   return new Client(createStoreCalls(options));
 }
 
-function createStoreCalls(options: ClientOptions): StoreCalls {
+function createStoreCalls(options: ClientOptions): RpcCalls {
   const platform = options.platform ?? runtimePlatform();
-  return new StoreCalls(new RpcClient({ ...options, platform }), platform);
+  return new RpcCalls(new RpcClient({ ...options, platform }), platform);
 }
 
 function isList(to: readonly string[] | ClientOptions): to is readonly string[] {

@@ -4,14 +4,22 @@
  * @module
  */
 import { DEFAULT_RETENTION, ETCD_DATABASE, LOCK_DATABASE, QUEUE_DATABASE } from "../../../packraft/mod.ts";
-import { RequestError } from "../../calls/errors.ts";
-import { HistoryClient } from "../../calls/history/history_client.ts";
-import { historyError, isRejection } from "../../calls/history/errors.ts";
-import { CALL_OPTIONS, type CallOptions, checkInteger, pickCallOptions } from "../options.ts";
-import { type OptionSchema, validateOptions } from "../../calls/validation.ts";
-import type { StoreCalls } from "../../calls/store_calls.ts";
-import { type Key, keyBytes } from "../../calls/keys.ts";
-import { futureError } from "../../calls/history/reads.ts";
+import {
+  CALL_OPTIONS,
+  type CallOptions,
+  checkInteger,
+  futureError,
+  HistoryClient,
+  historyError,
+  isRejection,
+  type Key,
+  keyBytes,
+  type OptionSchema,
+  pickCallOptions,
+  RequestError,
+  validateOptions,
+} from "../../calls/mod.ts";
+import type { RpcCalls } from "./rpc_calls.ts";
 import { toWatchEvent, type WatchEvent } from "./watch.ts";
 
 /** Even a page of the largest values stays within the size limit of a response. */
@@ -67,7 +75,7 @@ export class DatabaseHistory {
   readonly #database: string;
 
   /** Use `client.history`. */
-  constructor(calls: StoreCalls, database: string) {
+  constructor(calls: RpcCalls, database: string) {
     this.#client = new HistoryClient(calls, database);
     this.#database = database;
   }

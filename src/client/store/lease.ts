@@ -4,11 +4,17 @@
  * @module
  */
 import { onAbort } from "../abort_listeners.ts";
-import { LeaseLostError, RejectedError } from "../../calls/errors.ts";
-import { type CallOptions, checkInteger, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
-import type { StoreCalls } from "../../calls/store_calls.ts";
+import {
+  type CallOptions,
+  checkInteger,
+  LeaseLostError,
+  pickCallOptions,
+  RejectedError,
+  toRejectedError,
+} from "../../calls/mod.ts";
+import { MAX_TIMEOUT_MS } from "../options.ts";
+import type { RpcCalls } from "./rpc_calls.ts";
 import { pause } from "./pause.ts";
-import { toRejectedError } from "../../calls/rejections.ts";
 
 /** Options for `client.lease()`. */
 export interface LeaseOptions extends CallOptions {
@@ -43,7 +49,7 @@ export class Lease implements AsyncDisposable {
   readonly id: number;
   /** The lifetime after the last renewal. */
   readonly ttlMs: number;
-  readonly #calls: StoreCalls;
+  readonly #calls: RpcCalls;
   readonly #lost = new AbortController();
   /** Aborted when the lease is lost or revoked. */
   readonly #stopped = new AbortController();
@@ -60,7 +66,7 @@ export class Lease implements AsyncDisposable {
    * @param isStrict abort `signal` as soon as the lease may have expired, rather than once the cluster
    * confirms it
    */
-  static async grant(calls: StoreCalls, options: LeaseOptions = {}, isStrict = true): Promise<Lease> {
+  static async grant(calls: RpcCalls, options: LeaseOptions = {}, isStrict = true): Promise<Lease> {
     const { ttlMs = DEFAULT_TTL_MS } = options;
     checkInteger("ttlMs", ttlMs, MIN_TTL_MS, MAX_TIMEOUT_MS);
     // Measure from before the request, because the cluster starts the TTL before the response arrives.
@@ -70,7 +76,7 @@ export class Lease implements AsyncDisposable {
     return new Lease(calls, version, ttlMs, sinceMs, isStrict);
   }
 
-  private constructor(calls: StoreCalls, id: number, ttlMs: number, sinceMs: number, isStrict: boolean) {
+  private constructor(calls: RpcCalls, id: number, ttlMs: number, sinceMs: number, isStrict: boolean) {
     this.#calls = calls;
     this.id = id;
     this.ttlMs = ttlMs;

@@ -4,11 +4,20 @@
  * @module
  */
 import { formatVersionstamp, type Range } from "../../../packraft/mod.ts";
-import { checkInteger, pickReadOptions } from "../options.ts";
-import type { StoreCalls } from "../../calls/store_calls.ts";
-import { Entry, type EntryFields } from "../../calls/entry.ts";
-import { nextKey, type Selector, selectorBounds } from "../../calls/keys.ts";
-import { type GetOptions, type ParsedPoint, parsePoint, readPast } from "../../calls/history/reads.ts";
+import {
+  checkInteger,
+  Entry,
+  type EntryFields,
+  type GetOptions,
+  nextKey,
+  type ParsedPoint,
+  parsePoint,
+  pickReadOptions,
+  readPast,
+  type Selector,
+  selectorBounds,
+} from "../../calls/mod.ts";
+import type { RpcCalls } from "./rpc_calls.ts";
 
 /** Options for `client.list()`. */
 export interface ListOptions extends GetOptions {
@@ -44,7 +53,7 @@ const DEFAULT_PAGE_SIZE = 100;
  * ```
  */
 export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
-  readonly #calls: StoreCalls;
+  readonly #calls: RpcCalls;
   readonly #database: string;
   readonly #selector: Selector;
   readonly #options: ListOptions;
@@ -52,7 +61,7 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
   #version = Infinity;
 
   /** Use `client.list()`. */
-  constructor(calls: StoreCalls, database: string, selector: Selector, options: ListOptions) {
+  constructor(calls: RpcCalls, database: string, selector: Selector, options: ListOptions) {
     const { limit, pageSize } = options;
     if (limit !== undefined) checkInteger("limit", limit, 1);
     if (pageSize !== undefined) checkInteger("pageSize", pageSize, 1);

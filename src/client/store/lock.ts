@@ -17,26 +17,30 @@ import {
   type StoredEntry,
   type Watch,
 } from "../../../packraft/mod.ts";
-import { encodeTupleKey, tryDecodeTupleKey, tuplePrefixRange } from "../../formats/deno_kv/mod.ts";
+import { encodeTupleKey, tuplePrefixRange } from "../../formats/deno_kv/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import {
+  AtomicOperation,
+  type CallOptions,
   CompactedError,
+  decodeContender,
+  describeKind,
+  isTransient,
   LeaseLostError,
   LockBusyError,
+  nextKey,
+  pickCallOptions,
   ProtocolError,
   QuotaExceededError,
   RejectedError,
   RequestError,
-} from "../../calls/errors.ts";
+} from "../../calls/mod.ts";
 import { interruptible } from "../interruptible.ts";
-import { type CallOptions, checkedTimeout, describeKind, pickCallOptions } from "../options.ts";
-import { AtomicOperation } from "../../calls/atomic_operation.ts";
-import type { StoreCalls } from "../../calls/store_calls.ts";
-import { nextKey } from "../../calls/keys.ts";
+import { checkedTimeout } from "../options.ts";
+import type { RpcCalls } from "./rpc_calls.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { pause } from "./pause.ts";
 import { ResumableWatch } from "./watch.ts";
-import { isTransient } from "../../calls/rejections.ts";
 
 const MAX_NAME_BYTES = 1_024;
 const RETRY_PAUSE_MS = 100;
@@ -128,10 +132,10 @@ interface LockGrant {
 }
 
 export class Locks {
-  readonly #calls: StoreCalls;
+  readonly #calls: RpcCalls;
   readonly #database: string;
 
-  constructor(calls: StoreCalls, database: string) {
+  constructor(calls: RpcCalls, database: string) {
     this.#database = database;
     this.#calls = calls;
   }
@@ -402,23 +406,6 @@ function toHolder({ version, value }: StoredEntry): LockHolder {
   return { fencingToken: formatVersionstamp(version), value: decodeContender(value).value };
 }
 
-/** Decodes the JSON value of a queue entry. Any writer can store other bytes there, which are returned as text. */
-export function decodeContender(
-  bytes: Uint8Array,
-): { value: string; host: string | null; pid: number | null } {
-  const text = new TextDecoder().decode(bytes);
-  try {
-    const { value, host, pid } = JSON.parse(text);
-    return {
-      value: typeof value === "string" ? value : text,
-      host: typeof host === "string" ? host : null,
-      pid: Number.isSafeInteger(pid) ? pid : null,
-    };
-  } catch {
-    return { value: text, host: null, pid: null };
-  }
-}
-
 /**
  * Like `AbortSignal.any`, but detachable. The built-in is unsuitable for a signal handed to the application:
  * its sources retain all its listeners forever, and Deno before 2.8 retains none.
@@ -452,14 +439,6 @@ function queuePrefix(database: string, name: string): Uint8Array {
   const length = name === "" ? 0 : key.length - encodeTupleKey([database, ""]).length;
   if (length >= 1 && length <= MAX_NAME_BYTES) return key;
   throw new RequestError(`lock name must be 1 to ${MAX_NAME_BYTES} bytes, got ${length}`);
-}
-
-/** The lock that a queue entry belongs to. Any writer can store other keys there, whose name is returned as text. */
-export function decodeLockKey(key: Uint8Array): { database: string; name: string } {
-  const [database = "", name] = tryDecodeTupleKey(key) ?? [];
-  const bytes = name instanceof Uint8Array ? name : key;
-  const parts = hasPlainKeys(`${database}`) ? undefined : tryDecodeTupleKey(bytes);
-  return { database: `${database}`, name: parts?.join("/") ?? new TextDecoder().decode(bytes) };
 }
 
 /** The queue key created by the write with this version. */

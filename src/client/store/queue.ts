@@ -3,45 +3,32 @@
  *
  * @module
  */
+import { MAX_CLAIMS, type QueueMessage } from "../../../packraft/mod.ts";
+import type { QueueState } from "../../formats/deno_kv/mod.ts";
 import {
-  DEFAULT_BACKOFF_SCHEDULE_MS,
-  encodeQueueMessage,
-  MAX_BACKOFF_INTERVAL_MS,
-  MAX_BACKOFF_INTERVALS,
-  MAX_CLAIMS,
-  MAX_QUEUE_DELAY_MS,
-  MAX_QUEUE_KEY_BYTES,
-  MAX_QUEUE_PAYLOAD_BYTES,
-  MAX_UNDELIVERED_KEYS,
-  type Mutation,
-  MUTATION_DEFAULTS,
-  type QueueMessage,
-} from "../../../packraft/mod.ts";
-import { encodeQueueName, encodeV8, QueueKeys, type QueueState } from "../../formats/deno_kv/mod.ts";
-import { RequestError } from "../../calls/errors.ts";
-import { CALL_OPTIONS, type CallOptions, checkInteger, MAX_TIMEOUT_MS, pickCallOptions } from "../options.ts";
-import { describeType, type OptionSchema, validateOptions } from "../../calls/validation.ts";
-import type { StoreCalls } from "../../calls/store_calls.ts";
-import { decodeData } from "../../calls/entry.ts";
-import { type EncodedValue, type Key, keyBytes } from "../../calls/keys.ts";
-import {
+  CALL_OPTIONS,
+  type CallOptions,
   checkedQueueState,
+  checkInteger,
+  createEnqueue,
+  createQueueCalls,
+  decodeData,
   describeMessage,
+  describeType,
+  encodePayload,
+  ENQUEUE_OPTIONS,
+  type EnqueueOptions,
   MIN_CLAIM_TTL_MS,
+  type OptionSchema,
+  pickCallOptions,
   QueueCalls,
   type QueueStats,
-} from "../../calls/queue_calls.ts";
+  RequestError,
+  validateOptions,
+} from "../../calls/mod.ts";
+import { MAX_TIMEOUT_MS } from "../options.ts";
+import type { RpcCalls } from "./rpc_calls.ts";
 import { type Job, type ListenOptions, QueueConsumer } from "./queue_consumer.ts";
-
-/** When a message is delivered, and what happens if its handler throws. */
-export interface EnqueueOptions {
-  /** Delays the first delivery by up to 30 days, by the cluster's clock. */
-  readonly delayMs?: number | undefined;
-  /** The delay before each retry: up to ten, of at most an hour. Default: 100, 1,000, 5,000, 30,000 and 60,000. */
-  readonly backoffScheduleMs?: readonly number[] | undefined;
-  /** Up to ten dead-letter keys, which are set to the message if it fails for good. */
-  readonly keysIfUndelivered?: readonly Key[] | undefined;
-}
 
 /** A message, as listed by `queue.list()`. */
 export interface QueuedMessage<T = unknown> {
@@ -59,11 +46,6 @@ export interface QueuedMessage<T = unknown> {
   readonly time: Date | undefined;
 }
 
-export const ENQUEUE_OPTIONS: OptionSchema<EnqueueOptions> = {
-  delayMs: "any",
-  backoffScheduleMs: "any",
-  keysIfUndelivered: "any",
-};
 const LISTEN_OPTIONS: OptionSchema<ListenOptions> = {
   concurrency: "any",
   claimTtlMs: "any",
@@ -90,10 +72,10 @@ const LISTEN_OPTIONS: OptionSchema<ListenOptions> = {
 export class Queue<T = unknown> {
   /** The name of the queue within its database. */
   readonly name: string;
-  readonly #queue: QueueCalls;
+  readonly #queue: QueueCalls<RpcCalls>;
 
   /** Use `client.queue()`. */
-  constructor(calls: StoreCalls, database: string, name: string) {
+  constructor(calls: RpcCalls, database: string, name: string) {
     this.name = name;
     this.#queue = createQueueCalls(calls, database, name);
   }
@@ -246,72 +228,6 @@ export class Queue<T = unknown> {
   }
 }
 
-/** @throws RequestError if the name is invalid */
-export function createQueueCalls(calls: StoreCalls, database: string, name: string): QueueCalls {
-  return new QueueCalls(calls, new QueueKeys(database, checkedQueueName(database, name)));
-}
-
 function decodePayload<T>({ value, encoding }: QueueMessage): T {
   return decodeData(value, encoding) as T;
-}
-
-export function encodePayload(message: unknown): EncodedValue {
-  try {
-    return { value: encodeV8(message), encoding: "v8" };
-  } catch (error) {
-    throw new RequestError(
-      `enqueue(): cannot serialize the message: ${error instanceof Error ? error.message : error}`,
-    );
-  }
-}
-
-/** Builds the mutation that adds a message to a queue. @throws RequestError */
-export function createEnqueue(
-  database: string,
-  name: string,
-  { value, encoding }: EncodedValue,
-  options: EnqueueOptions = {},
-): Mutation {
-  const { delayMs = 0, backoffScheduleMs = DEFAULT_BACKOFF_SCHEDULE_MS, keysIfUndelivered = [] } = options;
-  checkInteger("delayMs", delayMs, 0, MAX_QUEUE_DELAY_MS);
-  checkList("backoffScheduleMs", backoffScheduleMs, MAX_BACKOFF_INTERVALS);
-  for (const ms of backoffScheduleMs) checkInteger("a backoff interval", ms, 0, MAX_BACKOFF_INTERVAL_MS);
-  checkList("keysIfUndelivered", keysIfUndelivered, MAX_UNDELIVERED_KEYS);
-  if (value.length > MAX_QUEUE_PAYLOAD_BYTES) {
-    throw new RequestError(
-      `message must be at most ${MAX_QUEUE_PAYLOAD_BYTES} bytes, got ${value.length}; store the data and enqueue its key`,
-    );
-  }
-  return {
-    ...MUTATION_DEFAULTS,
-    kind: "enqueue",
-    key: checkedQueueName(database, name),
-    value: encodeQueueMessage({
-      value,
-      encoding,
-      backoffScheduleMs,
-      keysIfUndelivered: keysIfUndelivered.map((key) => keyBytes(database, key)),
-    }),
-    ttlMs: delayMs,
-  };
-}
-
-function checkList(name: string, list: unknown, maxLength: number): void {
-  if (Array.isArray(list) && list.length <= maxLength) return;
-  const got = Array.isArray(list) ? list.length : describeType(list);
-  throw new RequestError(
-    `${name} must be an array of at most ${maxLength} items, got ${got}`,
-    "invalidOption",
-  );
-}
-
-function checkedQueueName(database: string, name: string): Uint8Array {
-  if (typeof name !== "string" || name === "") {
-    throw new RequestError(
-      `queue name must be a non-empty string, got ${name === "" ? '""' : describeType(name)}`,
-    );
-  }
-  const key = encodeQueueName(database, name);
-  if (key.length <= MAX_QUEUE_KEY_BYTES) return key;
-  throw new RequestError(`queue name must encode to at most ${MAX_QUEUE_KEY_BYTES} bytes, got ${key.length}`);
 }

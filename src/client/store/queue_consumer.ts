@@ -12,17 +12,18 @@ import {
   type QueueMessage,
 } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
-import { ClaimLostError, CompactedError } from "../../calls/errors.ts";
-import type { ClientPlatform } from "../transport/platform.ts";
-import type { StoreCalls } from "../../calls/store_calls.ts";
-import { pause } from "./pause.ts";
 import {
+  ClaimLostError,
+  CompactedError,
   formatJobError,
   formatMessageId,
+  isTransient,
   type MessageRecord,
   type QueueCalls,
-} from "../../calls/queue_calls.ts";
-import { isTransient } from "../../calls/rejections.ts";
+} from "../../calls/mod.ts";
+import type { ClientPlatform } from "../transport/platform.ts";
+import type { RpcCalls } from "./rpc_calls.ts";
+import { pause } from "./pause.ts";
 import { ResumableWatch } from "./watch.ts";
 
 /** One delivery of a message, as passed to the handler and to `onError`. */
@@ -122,8 +123,8 @@ interface Update<T> extends ClaimUpdate {
 }
 
 export class QueueConsumer<T> {
-  readonly #queue: QueueCalls;
-  readonly #calls: StoreCalls;
+  readonly #queue: QueueCalls<RpcCalls>;
+  readonly #calls: RpcCalls;
   readonly #decode: (message: QueueMessage) => T;
   readonly #handler: (message: T, job: Job<T>) => unknown;
   readonly #options: ListenOptions<T>;
@@ -154,7 +155,7 @@ export class QueueConsumer<T> {
   #wake = () => {};
 
   constructor(
-    queue: QueueCalls,
+    queue: QueueCalls<RpcCalls>,
     decode: (message: QueueMessage) => T,
     handler: (message: T, job: Job<T>) => unknown,
     options: ListenOptions<T> = {},

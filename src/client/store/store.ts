@@ -10,54 +10,55 @@ import {
   LOCK_DATABASE,
   QUEUE_DATABASE,
   type Range,
-  type StoreCommands,
 } from "../../../packraft/mod.ts";
 import { Cluster } from "../cluster.ts";
 import type { StateMachineClient } from "../state_machine.ts";
-import { RequestError, TimeoutError } from "../../calls/errors.ts";
-import {
-  CALL_OPTIONS,
-  type CallOptions,
-  describeKind,
-  pickCallOptions,
-  pickReadOptions,
-  type ReadOptions,
-} from "../options.ts";
-import { type OptionSchema, validateOptions } from "../../calls/validation.ts";
 import {
   AtomicOperation,
+  boundsToDelete,
+  CALL_OPTIONS,
+  type CallOptions,
+  checkedDatabase,
+  commitDeleteRange,
   commitIncrement,
   type CommitResult,
   commitTouch,
-  EXPIRY_OPTIONS,
-  type ExpiryOptions,
-} from "../../calls/atomic_operation.ts";
-import type { StoreCalls } from "../../calls/store_calls.ts";
-import { Entry } from "../../calls/entry.ts";
-import { DatabaseHistory } from "./history.ts";
-import {
-  boundsToDelete,
-  checkedDatabase,
   type DeleteSelector,
+  describeKind,
   encodedValue,
   encodeJson,
+  Entry,
+  EXPIRY_OPTIONS,
+  type ExpiryOptions,
+  type GetOptions,
   type Key,
   keyBounds,
   keyBytes,
+  type OptionSchema,
+  parsePoint,
+  pickCallOptions,
+  pickReadOptions,
+  type PointInTime,
+  type ReadOptions,
+  readPast,
+  RequestError,
   type Selector,
   SELECTOR_OPTIONS,
   selectorBounds,
+  TimeoutError,
+  toRejectedError,
+  validateOptions,
   type Value,
-} from "../../calls/keys.ts";
+} from "../../calls/mod.ts";
+import type { RpcCalls } from "./rpc_calls.ts";
+import { DatabaseHistory } from "./history.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { EntryList, type ListOptions } from "./list.ts";
 import { type Lock, type LockHolder, type LockOptions, Locks } from "./lock.ts";
-import { toRejectedError } from "../../calls/rejections.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../formats/deno_kv/mod.ts";
 import { Queue } from "./queue.ts";
 import { WatchedContents } from "./watched_contents.ts";
 import { backOff, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
-import { type GetOptions, parsePoint, type PointInTime, readPast } from "../../calls/history/reads.ts";
 
 const READ_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", ...CALL_OPTIONS };
 const GET_OPTIONS: OptionSchema<GetOptions> = { at: "any", ...READ_OPTIONS };
@@ -154,11 +155,11 @@ export class Client implements AsyncDisposable {
   readonly cluster: Cluster;
   /** Calls to a cluster that runs a custom state machine instead of the key-value store. */
   readonly stateMachine: StateMachineClient;
-  readonly #calls: StoreCalls;
+  readonly #calls: RpcCalls;
   #history: DatabaseHistory | undefined;
 
   /** Use `connect()`. */
-  constructor(calls: StoreCalls, databaseName = "") {
+  constructor(calls: RpcCalls, databaseName = "") {
     const rpc = calls.client;
     this.#calls = calls;
     this.databaseName = databaseName;
@@ -235,10 +236,10 @@ export class Client implements AsyncDisposable {
       options,
     );
     if (result.status !== "done") throw toRejectedError(result);
-    await this.#deleteRange(
-      { database: QUEUE_DATABASE, ...tuplePrefixRange(queueKeyPrefix(name)) },
-      options,
-    );
+    await commitDeleteRange(this.#calls, {
+      database: QUEUE_DATABASE,
+      ...tuplePrefixRange(queueKeyPrefix(name)),
+    }, options);
   }
 
   /**
@@ -470,13 +471,7 @@ export class Client implements AsyncDisposable {
   async deleteRange(selector: DeleteSelector, options?: CallOptions): Promise<number> {
     validateOptions("deleteRange()", options, CALL_OPTIONS);
     const range = { database: this.databaseName, ...boundsToDelete(this.databaseName, selector) };
-    return await this.#deleteRange(range, options);
-  }
-
-  async #deleteRange(range: StoreCommands["deleteRange"], options?: CallOptions): Promise<number> {
-    const { result } = await this.#calls.command("deleteRange", range, options);
-    if (result.status !== "done") throw toRejectedError(result);
-    return result.deletedCount;
+    return await commitDeleteRange(this.#calls, range, options);
   }
 
   /**

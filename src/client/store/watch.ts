@@ -7,18 +7,22 @@
 import { formatVersionstamp, type Watch } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import {
+  aheadError,
   ClientError,
   CompactedError,
+  Entry,
   FailedPreconditionError,
+  findWatchStart,
+  type PointInTime,
   SlowConsumerError,
-} from "../../calls/errors.ts";
+  type WatchChange,
+  type WatchResponse,
+} from "../../calls/mod.ts";
 import { interruptible } from "../interruptible.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
-import type { StoreCalls, WatchResponse } from "../../calls/store_calls.ts";
-import { Entry } from "../../calls/entry.ts";
+import type { RpcCalls } from "./rpc_calls.ts";
 import { pause } from "./pause.ts";
-import { type WatchChange, type WatchedContents } from "./watched_contents.ts";
-import { aheadError, findWatchStart, type PointInTime } from "../../calls/history/reads.ts";
+import type { WatchedContents } from "./watched_contents.ts";
 
 const FIRST_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 1_000;
@@ -87,8 +91,8 @@ const STABLE_MS = 1_000;
  */
 const SUBSCRIBE_GRACE_MS = 100;
 
-export type WatchSource = Pick<StoreCalls, "platform" | "serverCount" | "version" | "query" | "subscribe"> & {
-  readonly client: Pick<StoreCalls["client"], "holdWrites">;
+export type WatchSource = Pick<RpcCalls, "platform" | "serverCount" | "version" | "query" | "subscribe"> & {
+  readonly client: Pick<RpcCalls["client"], "holdWrites">;
 };
 
 /** All changes of one version, or the contents as of that version. */

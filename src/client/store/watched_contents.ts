@@ -3,21 +3,9 @@
  *
  * @module
  */
-import {
-  type HistoryEntry,
-  NO_METADATA,
-  type StoredEntry,
-  type Watch,
-  type WatchEvents,
-} from "../../../packraft/mod.ts";
-import type { StoreCalls } from "../../calls/store_calls.ts";
-import { keyBounds } from "../../calls/keys.ts";
-
-/** A change with the entry that it replaced. One that comes from a read has its own version. */
-export type WatchChange = WatchEvents["changes"][number] & {
-  readonly version?: number;
-  readonly previous?: HistoryEntry | undefined;
-};
+import { NO_METADATA, type StoredEntry, type Watch } from "../../../packraft/mod.ts";
+import type { RpcCalls } from "./rpc_calls.ts";
+import { keyBounds, type WatchChange } from "../../calls/mod.ts";
 
 const EMPTY = new Uint8Array();
 
@@ -31,13 +19,13 @@ export class WatchedContents {
   readonly resync: boolean;
   /** Whether the watch must read before it subscribes. */
   needsRead = true;
-  readonly #calls: StoreCalls;
+  readonly #calls: RpcCalls;
   /** The delivered version of each existing key. */
   readonly #versions = new Map<string, number>();
   /** The versions of entries that the subscription will repeat, because a read can take several requests. */
   readonly #readAhead = new Map<string, number>();
 
-  constructor(calls: StoreCalls, resync: boolean) {
+  constructor(calls: RpcCalls, resync: boolean) {
     this.#calls = calls;
     this.resync = resync;
   }

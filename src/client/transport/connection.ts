@@ -20,7 +20,7 @@ import {
   PacketReader,
   PackraftError,
 } from "../../../packraft/mod.ts";
-import { ClientError, formatCause } from "../../calls/errors.ts";
+import { ClientError, formatCause } from "../../calls/mod.ts";
 import type { Attempt } from "../routing/retry_policy.ts";
 import type { EventPlatform, EventStream, StreamEvents } from "./event_platform.ts";
 import { type ExpectedCluster, Handshake, HELLO_ID, type TokenSource } from "./handshake.ts";

@@ -7,7 +7,7 @@ import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { verifyCertificate } from "../../../packraft/mod.ts";
 import { keepNetPermission, startTls, waitUntilOpen } from "../../runtime/deno/workarounds/node_sockets.ts";
-import { PermissionError, RequestError } from "../../calls/errors.ts";
+import { PermissionError, RequestError } from "../../calls/mod.ts";
 import { type ByteStream, formatServerAddress, type ServerAddress, type ServerCheck } from "./platform.ts";
 
 const INVALID_CERTIFICATE = "server certificate has expired or is not signed by a CA in tls.ca";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
-import { SlowConsumerError } from "../../calls/errors.ts";
+import { SlowConsumerError } from "../../calls/mod.ts";
 
 export type Page = ClientResponseOf<"DataResponse" | "QueryResponse" | "SubscribeResponse">;
 

@@ -5,7 +5,7 @@
  */
 import { registerNativeCrc32 } from "../../../packraft/mod.ts";
 import { openConnection } from "../../runtime/deno/workarounds/node_sockets.ts";
-import { PermissionError } from "../../calls/errors.ts";
+import { PermissionError } from "../../calls/mod.ts";
 import { type ClientPlatform, formatServerAddress } from "./platform.ts";
 
 const COMMON = {

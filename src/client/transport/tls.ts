@@ -4,12 +4,11 @@
  * @module
  */
 import { formatCertificateIdentity, parseCertificateIdentity } from "../../../packraft/mod.ts";
-import { RequestError } from "../../calls/errors.ts";
+import { RequestError, validateOptions } from "../../calls/mod.ts";
 import { type ClientPlatform, type TlsOptions, withConnect } from "./platform.ts";
 import { type CredentialProvider, keepLastValid } from "./credential_provider.ts";
 import { HandshakeError, requireMatchingKey } from "./node_socket.ts";
 import { runtimePlatform } from "./runtimes.ts";
-import { validateOptions } from "../../calls/validation.ts";
 
 /** Requires all servers to be nodes of one cluster, so that a redirect cannot leak the token to another. */
 class ClusterCheck {

@@ -4,7 +4,7 @@
  * @module
  */
 import { DraftyError, type Fault } from "../../../packraft/mod.ts";
-import { ClientError } from "../../client/mod.ts";
+import { ClientError } from "../../calls/mod.ts";
 import type { Share } from "../../runtime/mod.ts";
 
 /** HTTP status and responsible party for each error code. Keep docs/reference/errors.md in sync. */

@@ -61,6 +61,7 @@ export class PeerLink implements StreamHandler {
   readonly #options: PeerLinkOptions;
   #queue = new ByteWriter();
   #queuedCount = 0;
+  readonly #unsentListeners: (() => void)[] = [];
   /** The write in flight. It is swapped with `#queue`, so that sending does not allocate. */
   #currentWrite = new ByteWriter();
   #isClosed = false;
@@ -86,13 +87,18 @@ export class PeerLink implements StreamHandler {
     this.#rejection = new Uint8Array(options.lingerMs > 0 ? MAX_REJECTION_BYTES : 0);
   }
 
-  /** Sends a frame on a best-effort basis. The frame is copied before this returns. */
-  send(frame: Uint8Array): void {
-    if (this.#isClosed) return;
+  /**
+   * Sends a frame on a best-effort basis. The frame is copied before this returns.
+   *
+   * @param onUnsent called if the frame is dropped before any of it was written, so that it cannot arrive
+   */
+  send(frame: Uint8Array, onUnsent?: () => void): void {
+    if (this.#isClosed) return onUnsent?.();
     if (this.#queue.length + frame.length > this.#options.maxQueuedBytes) {
       this.#options.onLoss(`send queue is full (${this.#queue.length} B)`, 1);
-      return;
+      return onUnsent?.();
     }
+    if (onUnsent !== undefined) this.#unsentListeners.push(onUnsent);
     this.#queue.raw(frame);
     this.#queuedCount++;
     if (this.#inFlightCount > 0) return;
@@ -192,7 +198,7 @@ export class PeerLink implements StreamHandler {
       this.#lastWriteMs + this.#options.stallMs * SLOW_WRITE_FACTOR,
     );
     this.#inFlightCount = this.#queuedCount;
-    this.#queuedCount = 0;
+    this.#queuedCount = this.#unsentListeners.length = 0;
     this.#armTimer();
     stream.write(frames.view());
   }
@@ -270,6 +276,7 @@ export class PeerLink implements StreamHandler {
   #dropQueue(): void {
     this.#queue = resetWriter(this.#queue);
     this.#queuedCount = 0;
+    for (const onUnsent of this.#unsentListeners.splice(0)) onUnsent();
   }
 }
 

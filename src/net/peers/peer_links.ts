@@ -61,6 +61,8 @@ const ONE_SHOT_RATE_LIMIT = { count: 16, perMs: 100 };
 interface LinkEntry {
   readonly address: PeerAddress;
   readonly link: PeerLink;
+  /** Forwarded writes have their own connection, so that no Raft message waits behind one. */
+  proposalLink?: PeerLink;
 }
 
 export class PeerLinks {
@@ -77,7 +79,9 @@ export class PeerLinks {
 
   /** Records contact from `node` and the address it advertised. Port 0 means none. */
   recordContact(node: number, address: AdvertisedAddress): void {
-    this.#links.get(node)?.link.recordContact();
+    const entry = this.#links.get(node);
+    entry?.link.recordContact();
+    entry?.proposalLink?.recordContact();
     if (address.peerPort === 0 || address.host === "") return;
     // Maintain LRU order only as the cache fills up. Reinserting on every message makes the map rehash
     // constantly.
@@ -93,7 +97,15 @@ export class PeerLinks {
   /** Sends a frame on a best-effort basis. */
   send(node: number, frame: Uint8Array): void {
     const address = this.#resolveAddress(node);
-    if (address !== undefined) this.#getOrCreateLink(node, address).send(frame);
+    if (address !== undefined) this.#getOrCreate(node, address).link.send(frame);
+  }
+
+  /** Sends a forwarded write or its outcome. See `PeerLink.send`. */
+  sendProposal(node: number, frame: Uint8Array, onUnsent?: () => void): void {
+    const address = this.#resolveAddress(node);
+    if (address === undefined) return onUnsent?.();
+    const entry = this.#getOrCreate(node, address);
+    (entry.proposalLink ??= this.#createLink(node, address)).send(frame, onUnsent);
   }
 
   /**
@@ -104,7 +116,7 @@ export class PeerLinks {
     const address = this.#resolveAddress(node);
     if (address === undefined) return;
     if (this.#tryAcquireOneShot()) this.#sendOnce(address, frame, node);
-    else this.#getOrCreateLink(node, address).send(frame);
+    else this.#getOrCreate(node, address).link.send(frame);
   }
 
   /** Sends one frame to an arbitrary address on a one-shot connection. */
@@ -140,7 +152,7 @@ export class PeerLinks {
   #evict(node: number): void {
     this.#advertised.delete(node);
     if (this.#options.addressOf(node) !== undefined) return;
-    this.#links.get(node)?.link.close();
+    closeLinks(this.#links.get(node));
     this.#links.delete(node);
   }
 
@@ -166,17 +178,21 @@ export class PeerLinks {
   }
 
   close(): void {
-    for (const { link } of this.#links.values()) link.close();
+    for (const entry of this.#links.values()) closeLinks(entry);
   }
 
-  #getOrCreateLink(node: number, address: PeerAddress): PeerLink {
-    const entry = this.#links.get(node);
-    if (entry?.address.host === address.host && entry.address.peerPort === address.peerPort) {
-      return entry.link;
-    }
-    entry?.link.close();
+  #getOrCreate(node: number, address: PeerAddress): LinkEntry {
+    const known = this.#links.get(node);
+    if (known?.address.host === address.host && known.address.peerPort === address.peerPort) return known;
+    closeLinks(known);
+    const entry = { address, link: this.#createLink(node, address) };
+    this.#links.set(node, entry);
+    return entry;
+  }
+
+  #createLink(node: number, address: PeerAddress): PeerLink {
     const { platform, lingerMs, stallMs, maxQueuedBytes, verifyPeer, onLoss } = this.#options;
-    const link = new PeerLink({
+    return new PeerLink({
       host: address.host,
       port: address.peerPort,
       platform,
@@ -189,9 +205,12 @@ export class PeerLinks {
         onLoss(node, address, reason, messageCount, code);
       },
     });
-    this.#links.set(node, { address, link });
-    return link;
   }
+}
+
+function closeLinks(entry: LinkEntry | undefined): void {
+  entry?.link.close();
+  entry?.proposalLink?.close();
 }
 
 /** Whether `index` could hold a valid configuration that this node has not adopted yet. */

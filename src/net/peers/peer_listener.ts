@@ -12,12 +12,14 @@
  */
 import {
   encodePacket,
+  isProposalMessage,
   MAX_NODE_ID,
   type Packet,
   PacketReader,
   type PackraftError,
   type PeerEnvelope,
   type PeerMessage,
+  type ProposalMessage,
 } from "../../../packraft/mod.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
 import { type Cluster, formatClusterName, isSameCluster, senderMachineName } from "../../replica/mod.ts";
@@ -74,7 +76,7 @@ export interface PeerListenerOptions {
   readonly budgetTimers?: Timers;
   readonly pools: MemoryPools;
   readonly limits: NodeLimits;
-  readonly receive: (envelope: PeerEnvelope, message: PeerMessage) => void;
+  readonly receive: (envelope: PeerEnvelope, message: PeerMessage | ProposalMessage) => void;
   /** Called for a message from a node of another cluster or with a different state machine. */
   readonly receiveForeign: (envelope: PeerEnvelope, message: PeerMessage) => void;
 }
@@ -212,7 +214,7 @@ class PeerConnection extends TrackedConnection<ByteStream> implements StreamHand
       receive(envelope, message);
       return true;
     }
-    if (mismatch !== undefined) receiveForeign(envelope, message);
+    if (mismatch !== undefined && !isProposalMessage(message)) receiveForeign(envelope, message);
     this.#logClose("identity", `identity: ${problem}`);
     this.close();
     return false;

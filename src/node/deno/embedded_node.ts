@@ -3,14 +3,8 @@
  *
  * @module
  */
-import {
-  type Client,
-  CLIENT_OPTIONS,
-  type ClientOptions,
-  connect,
-  RequestError,
-  validateOptions,
-} from "../../client/mod.ts";
+import { type Client, CLIENT_OPTIONS, type ClientOptions, connect, RequestError } from "../../client/mod.ts";
+import { validateOptions } from "../../calls/mod.ts";
 import { createLocalPlatform } from "./local_clients.ts";
 import type { HttpServer } from "./http_server.ts";
 import type { BareNode, NodeExit, NodeOptions, RunningNode } from "../mod.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { AccessPolicy, Credentials, Identity } from "../../auth/mod.ts";
+import type { AccessPolicy, Identity } from "../../auth/mod.ts";
 import type { ClientPlatform } from "../../client/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import { type ClusterAdviser, fetchReport, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
@@ -12,9 +12,10 @@ import type { BareNode } from "../mod.ts";
 import type { Log } from "../../observability/console/mod.ts";
 import { ThrottledLog } from "../../observability/mod.ts";
 import { probeHttp } from "../../runtime/deno/mod.ts";
-import { LocalReplica, StoreService } from "../../service/mod.ts";
+import { LocalReplica, REQUEST_TIMEOUT_MS, StoreService } from "../../service/mod.ts";
 import {
   AccessGuard,
+  ClusterClients,
   DASHBOARD_ROUTES,
   DatabaseMetrics,
   deriveDatabaseId,
@@ -79,13 +80,13 @@ export async function startHttpServer(
   const shared = {
     authenticator,
     audit,
-    // The node's configuration decides whether traffic between members uses TLS.
-    createStore: (identity: Identity, credentials: Credentials) =>
-      new StoreService(replica, identity, {
-        ...delegate(credentials),
-        servers: [own.address],
-        insecure: true,
-      }),
+    createStore: (identity: Identity) => new StoreService(replica, identity),
+    clients: new ClusterClients((credentials) => ({
+      ...delegate(credentials),
+      servers: [own.address],
+      timeoutMs: REQUEST_TIMEOUT_MS,
+      insecure: true, // the node's configuration decides whether traffic between members uses TLS
+    })),
     ...node.capacity,
     clock: systemClock,
     metrics,

@@ -16,8 +16,8 @@ export class ClusterRequests<Requester> {
     number,
     { readonly requester: Requester; readonly type: ClusterRequest["type"] }
   >();
-  /** Callbacks for the transfers that the node itself initiated. */
-  readonly #transferring = new Map<number, (failure: string | undefined) => void>();
+  /** Callbacks for the transfers and read indexes that the node itself requested. */
+  readonly #callbacks = new Map<number, (failure: string | undefined) => void>();
 
   constructor(context: RequestContext<Requester>) {
     this.#context = context;
@@ -59,8 +59,15 @@ export class ClusterRequests<Requester> {
     const { raft, nextToken } = this.#context;
     if (!raft.isLeader) return onDone(undefined);
     const token = nextToken();
-    this.#transferring.set(token, onDone);
+    this.#callbacks.set(token, onDone);
     raft.step({ kind: "transfer", token, to });
+  }
+
+  /** See `Replica.readIndex`. */
+  readIndex(onDone: (failure: string | undefined) => void): void {
+    const token = this.#context.nextToken();
+    this.#callbacks.set(token, onDone);
+    this.#context.raft.step({ kind: "read", token, allowFollower: true });
   }
 
   /** Once a membership change is in the log, it is tracked as a pending write. */
@@ -74,13 +81,13 @@ export class ClusterRequests<Requester> {
 
   /** Removes a request that the Raft core rejected and returns its requester, if any. */
   takeRejected({ token, reason, detail }: Rejected): readonly Requester[] {
-    this.#finishTransfer(token, detail ?? reason);
+    this.#callBack(token, detail ?? reason);
     const pending = this.#take(token);
     return pending === undefined ? [] : [pending.requester];
   }
 
   transferred({ token, leader }: Transferred): void {
-    this.#finishTransfer(token, undefined);
+    this.#callBack(token, undefined);
     const pending = this.#take(token);
     if (pending !== undefined) {
       this.#context.respond(pending.requester, [{ type: "TransferResponse", leader }]);
@@ -89,6 +96,7 @@ export class ClusterRequests<Requester> {
 
   readable(token: number): void {
     const { raft, clusterId, respond } = this.#context;
+    this.#callBack(token, undefined);
     const pending = this.#take(token);
     if (pending?.type === "MembersRequest") {
       respond(pending.requester, [membersResponse(clusterId, raft.view())]);
@@ -104,9 +112,9 @@ export class ClusterRequests<Requester> {
     this.#pending.clear();
   }
 
-  #finishTransfer(token: number, failure: string | undefined): void {
-    const onDone = this.#transferring.get(token);
-    this.#transferring.delete(token);
+  #callBack(token: number, failure: string | undefined): void {
+    const onDone = this.#callbacks.get(token);
+    this.#callbacks.delete(token);
     onDone?.(failure);
   }
 

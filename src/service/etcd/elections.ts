@@ -14,7 +14,7 @@ import {
   RejectedError,
   toHistoryRead,
   toKeyRange,
-} from "../../client/mod.ts";
+} from "../../calls/mod.ts";
 import { RangeRead } from "../../kv/mod.ts";
 import type { StoreService } from "../store_service.ts";
 import type { Compare } from "./requests.ts";
@@ -254,7 +254,7 @@ export class Elections {
   }
 
   async #pause(signal: AbortSignal): Promise<void> {
-    await new Promise<void>((resume) => this.#store.replica.timers.after(RETRY_MS, resume));
+    await new Promise<void>((resume) => this.#store.replica.platform.after(RETRY_MS, resume));
     signal.throwIfAborted();
   }
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { ETCD_DATABASE, MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
-import type { RevisionEvent, WatchRequest } from "../../client/mod.ts";
+import type { RevisionEvent, WatchRequest } from "../../calls/mod.ts";
 import { type Change, type HistoryWatcher, isDeletion } from "../../kv/mod.ts";
 import type { StoreService } from "../store_service.ts";
 import type { EventCache } from "../watch_cursor.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Comparison, HistoryEntry } from "../../../packraft/mod.ts";
-import type { KeySpan, RangeRequest, RangeResponse } from "../../client/mod.ts";
+import type { KeySpan, RangeRequest, RangeResponse } from "../../calls/mod.ts";
 
 export interface PutRequest {
   readonly key: Uint8Array;

@@ -15,7 +15,7 @@ import {
   TimeoutError,
   toHistoryRead,
   toUnsigned,
-} from "../../client/mod.ts";
+} from "../../calls/mod.ts";
 import { RangeRead } from "../../kv/mod.ts";
 import type { ScanPermit, StoreService } from "../store_service.ts";
 import { readKeys, readPage, readRange, ReadSize, RetainedRead, type SliceReader } from "./retained_read.ts";

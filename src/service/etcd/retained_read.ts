@@ -5,7 +5,7 @@
  * @module
  */
 import { ETCD_DATABASE, type HistoryEntry } from "../../../packraft/mod.ts";
-import { clientClosed, EMPTY, historyError } from "../../client/mod.ts";
+import { clientClosed, EMPTY, historyError } from "../../calls/mod.ts";
 import type { History, RangeRead } from "../../kv/mod.ts";
 import type { StoreService } from "../store_service.ts";
 

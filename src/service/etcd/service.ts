@@ -29,7 +29,7 @@ import {
   type RangeResponse,
   type ReadOptions,
   retryIfCompacted,
-} from "../../client/mod.ts";
+} from "../../calls/mod.ts";
 import { Heap, type RevisionView } from "../../kv/mod.ts";
 import { cannotServeError, REQUEST_TIMEOUT_MS } from "../local_replica.ts";
 import type { StoreService } from "../store_service.ts";
@@ -144,7 +144,7 @@ export class EtcdService<Kv> {
   async grantLease(id: bigint, ttlSeconds: number, options?: CallOptions): Promise<LeaseResponse> {
     if (ttlSeconds > MAX_TTL_SECONDS) throw historyError("ttlTooLarge", ttlSeconds);
     const ttlMs = Math.max(ttlSeconds, MIN_TTL_SECONDS) * 1_000;
-    const randomBits = () => BigInt(Math.floor(this.#store.platform.random() * 2 ** 31));
+    const randomBits = () => BigInt(Math.floor(this.#store.replica.platform.random() * 2 ** 31));
     for (let alias = id || (randomBits() << 31n) + randomBits() + 1n;; alias++) {
       try {
         return await this.#changeLease("grant", alias, ttlMs, options);

@@ -22,7 +22,7 @@ import {
   type RangeResponse,
   toKeyRange,
   toUnsigned,
-} from "../../client/mod.ts";
+} from "../../calls/mod.ts";
 import type { PutRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./requests.ts";
 
 /** An upper bound for the encoded size of a step's other fields, and of the transaction's header. */

@@ -5,7 +5,7 @@
  * @module
  */
 import { ETCD_DATABASE, Fifo } from "../../../packraft/mod.ts";
-import { RejectedError, toUnsigned, toWatchedRange, type WatchRequest } from "../../client/mod.ts";
+import { RejectedError, toUnsigned, toWatchedRange, type WatchRequest } from "../../calls/mod.ts";
 import type { HistoryWatch, HistoryWatcher } from "../../kv/mod.ts";
 import type { StoreService } from "../store_service.ts";
 import { type BatchEvents, EventBatch, type EventSink } from "./event_batch.ts";
@@ -114,7 +114,7 @@ export class WatchSession<Event extends { readonly length: number }> {
     replica.node.watchCount++;
     replica.node.countObservers(1);
     this.#enqueue(watch);
-    if (request.progressNotify) this.#cancelTick ??= replica.timers.after(TICK_MS, this.#tick);
+    if (request.progressNotify) this.#cancelTick ??= replica.platform.after(TICK_MS, this.#tick);
     return this.#send({ watchId: id, created: true });
   }
 
@@ -248,7 +248,7 @@ export class WatchSession<Event extends { readonly length: number }> {
   }
 
   readonly #tick = (): void => {
-    this.#cancelTick = this.#store.replica.timers.after(TICK_MS, this.#tick);
+    this.#cancelTick = this.#store.replica.platform.after(TICK_MS, this.#tick);
     for (const watch of this.#watches.values()) {
       if (watch.request.progressNotify && ++watch.idleTicks >= 2) this.#enqueue(watch);
     }

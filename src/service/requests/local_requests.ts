@@ -4,21 +4,22 @@
  *
  * @module
  */
-import type { ClientRequest, ClientResponse, ErrorResponse } from "../../../packraft/mod.ts";
-import { type Identity, IN_PROCESS } from "../../auth/mod.ts";
+import type { ClientRequest, ClientRequestOf, ClientResponse, ErrorResponse } from "../../../packraft/mod.ts";
+import type { Identity } from "../../auth/mod.ts";
 import type { MessageLogger } from "../../observability/console/mod.ts";
 import type { RaftView } from "../../raft/mod.ts";
 import type { Replica, WatchStream } from "../../replica/mod.ts";
-import type { ReplicatedState } from "../../state_machine/mod.ts";
+import type { Principal, ReplicatedState } from "../../state_machine/mod.ts";
 import type { EventLoop } from "../../runtime/mod.ts";
-import { toPrincipal } from "../../api/packraft/client_connection.ts";
 import {
   type ClientListener,
   type ClientListenerOptions,
   type ClientRequester,
+  createRejection,
   estimateRequestBytes,
-} from "../../api/packraft/client_listener.ts";
-import { createRejection } from "../../api/packraft/client_rejections.ts";
+  toPrincipal,
+} from "../../api/packraft/mod.ts";
+import { type OnOutcome, Proposals, type ProposalsHost, type WriteLimits } from "./proposals.ts";
 
 /** A node as `src/service` sees it. Callbacks run inside the replica, so they may only schedule work. */
 export interface LocalNode {
@@ -36,20 +37,32 @@ export interface LocalNode {
   authorize(identity: Identity, request: ClientRequest): ErrorResponse | undefined;
   /** Logs such a request if it requires the admin role. Separate, because it needs the request's bytes. */
   audit(identity: Identity, request: ClientRequest): void;
-  /** Authorizes a request and passes it to the replica. A subscription gets its result before this returns. */
-  request(identity: Identity, request: ClientRequest, respond: LocalRequester["respond"]): void;
+  /** Authorizes a write and retries it at the leader, whichever node that is, until it has an outcome. */
+  write(
+    identity: Identity,
+    request: ClientRequestOf<"SubmitRequest">,
+    limits: WriteLimits,
+    onOutcome: OnOutcome,
+  ): void;
+  /** See `Replica.readIndex`. */
+  readIndex(onDone: (failure: string | undefined) => void): void;
+  /** Returns undefined if the node has stopped. */
+  subscribe(
+    identity: Identity,
+    request: ClientRequestOf<"SubscribeRequest">,
+  ): ClientResponse | WatchStream | undefined;
   /** See `Replica.countObservers`. */
   countObservers(delta: 1 | -1): void;
 }
 
 interface LocalRequester extends Pick<ClientRequester, "luid" | "principal" | "timed"> {
-  readonly identity: Identity;
   readonly respond: (result: ClientResponse | WatchStream) => void;
 }
 
 export type Requester = ClientRequester | LocalRequester;
 
-interface LocalRequestsOptions extends Pick<ClientListenerOptions, "access" | "audit"> {
+interface LocalRequestsOptions
+  extends Pick<ClientListenerOptions, "access" | "audit">, Pick<ProposalsHost, "platform" | "send"> {
   readonly replica: Replica<Requester>;
   readonly listener: ClientListener;
   readonly loop: EventLoop;
@@ -60,6 +73,7 @@ const IN_LOG = { luid: "local-request" };
 
 export class LocalRequests implements LocalNode {
   readonly store: ReplicatedState;
+  readonly proposals: Proposals;
   watchCount = 0;
   onFlush = () => {};
   readonly #options: LocalRequestsOptions;
@@ -68,6 +82,8 @@ export class LocalRequests implements LocalNode {
   constructor(options: LocalRequestsOptions) {
     this.store = options.replica.store;
     this.#options = options;
+    const { platform, send } = options;
+    this.proposals = new Proposals({ platform, send, view: () => this.view, propose: this.#propose });
   }
 
   get isStopped(): boolean {
@@ -84,12 +100,12 @@ export class LocalRequests implements LocalNode {
 
   endIteration(): void {
     this.#view = undefined;
+    this.proposals.followLeader();
     this.onFlush();
   }
 
   authorize(identity: Identity, request: ClientRequest): ErrorResponse | undefined {
     const { access, audit, listener, logger } = this.#options;
-    if (identity === IN_PROCESS) return undefined; // a read barrier, whose reads have been counted
     const denied = access.authorize(identity, request, this.store.nativeRequests !== undefined);
     if (denied === undefined) return void logger.logRequest(IN_LOG, request);
     const rejection = createRejection(denied.code, denied.message);
@@ -102,25 +118,59 @@ export class LocalRequests implements LocalNode {
     this.#options.audit?.onAccepted({ identity, principal: undefined }, request);
   }
 
-  request(identity: Identity, request: ClientRequest, respond: LocalRequester["respond"]): void {
-    const { audit, listener, loop, replica } = this.#options;
-    const bytes = estimateRequestBytes(request);
-    const memory = listener.requestMemory.share(identity);
-    const rejection = this.authorize(identity, request) ?? listener.checkOverdraft(memory, bytes);
+  write(
+    identity: Identity,
+    request: ClientRequestOf<"SubmitRequest">,
+    limits: WriteLimits,
+    onOutcome: OnOutcome,
+  ): void {
+    const rejection = this.authorize(identity, request);
+    if (rejection !== undefined) return onOutcome(rejection, false);
+    const principal = toPrincipal(identity);
+    const auditResponse = this.#options.audit?.onAccepted({ identity, principal }, request);
+    this.proposals.add(principal, request, limits, (outcome, isInDoubt) => {
+      auditResponse?.(outcome);
+      onOutcome(outcome, isInDoubt);
+    });
+  }
+
+  readIndex(onDone: (failure: string | undefined) => void): void {
+    const { loop, replica } = this.#options;
+    loop.handle("a read", () => replica.readIndex(onDone));
+  }
+
+  subscribe(
+    identity: Identity,
+    request: ClientRequestOf<"SubscribeRequest">,
+  ): ClientResponse | WatchStream | undefined {
+    let result: ClientResponse | WatchStream | undefined = this.authorize(identity, request);
+    if (result === undefined) this.#request(undefined, request, (response) => result = response);
+    return result;
+  }
+
+  /** A write from this node's callers and one that a follower forwarded count against the same share. */
+  readonly #propose: ProposalsHost["propose"] = (principal, write, respond) => {
+    const { listener } = this.#options;
+    const bytes = estimateRequestBytes(write);
+    const holder = principal &&
+      { name: principal.name, role: principal.isAdmin ? "admin" : "write" } as const;
+    const memory = listener.requestMemory.share(holder);
+    const rejection = listener.checkOverdraft(memory, bytes);
     if (rejection !== undefined) return respond(rejection);
-    const requester: LocalRequester = {
-      luid: IN_LOG.luid,
-      identity,
-      principal: toPrincipal(identity),
-      timed: undefined,
-      respond(result) {
-        memory.adjust(-bytes);
-        if ("type" in result) auditResponse?.(result);
-        respond(result);
-      },
-    };
-    const auditResponse = audit?.onAccepted(requester, request);
     memory.adjust(bytes);
+    this.#request(principal, write, (response) => {
+      memory.adjust(-bytes);
+      respond(response as ClientResponse);
+    });
+  };
+
+  #request(
+    principal: Principal | undefined,
+    request: ClientRequest,
+    respond: LocalRequester["respond"],
+  ): void {
+    const { loop, replica } = this.#options;
+    const requester = { luid: IN_LOG.luid, principal, timed: undefined, respond };
     loop.handle(request.type, () => replica.request(requester, request));
   }
 

@@ -5,9 +5,9 @@ import {
   Client,
   FailedPreconditionError,
   ForbiddenError,
+  RpcCalls,
   RpcClient,
   runtimePlatform,
-  StoreCalls,
   UnauthenticatedError,
 } from "../../../src/client/mod.ts";
 import { MIN_MEMORY_BYTES } from "../../../src/config/mod.ts";
@@ -40,7 +40,7 @@ async function startNode(limits = "") {
   const timeouts = { timeoutMs: WAIT_TIMEOUT_MS, attemptTimeoutMs: WAIT_TIMEOUT_MS };
   const connect = ({ token }: Token) =>
     stack.adopt(
-      new StoreCalls(new RpcClient({ servers, token, ...timeouts }), runtimePlatform()),
+      new RpcCalls(new RpcClient({ servers, token, ...timeouts }), runtimePlatform()),
       (calls) => calls.close(),
     );
   const first = connect(ADMIN);
@@ -93,7 +93,7 @@ async function startNode(limits = "") {
   };
 }
 
-async function watchPrefix(calls: StoreCalls) {
+async function watchPrefix(calls: RpcCalls) {
   const ranges = [{ from: Uint8Array.of(1), before: Uint8Array.of(2) }];
   const watch = calls.subscribe({ database: "", keys: [], ranges, afterVersion: 0 }, { serverIndex: 0 });
   await watch.next();

@@ -1,7 +1,8 @@
 /** Holds the served OpenAPI document to the server: all that happens is documented, and all that is documented happens. */
 import { assert, assertEquals } from "@std/assert";
 import { Ajv2020 } from "ajv/2020";
-import { connect, HistoryClient, RpcClient, runtimePlatform, StoreCalls } from "../../../src/client/mod.ts";
+import { connect, RpcCalls, RpcClient, runtimePlatform } from "../../../src/client/mod.ts";
+import { HistoryClient } from "../../../src/calls/history/history_client.ts";
 import { ApiCluster, type Call, readChanges } from "../../support/api/api_cluster.ts";
 import { slowTest } from "../../support/slow.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
@@ -211,7 +212,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
 
   for (const body of ["one", "two", "three"]) await call(200, "PUT /v1/kv/a?db=etcd", { body });
   using rpc = new RpcClient({ servers: cluster.servers, token: "admin-token" });
-  await new HistoryClient(new StoreCalls(rpc, runtimePlatform())).compact(3);
+  await new HistoryClient(new RpcCalls(rpc, runtimePlatform())).compact(3);
   assertEquals((await call(200, "GET /v1/databases")).databases.at(-1).history, {
     revision: 4,
     compacted_revision: 3,

@@ -7,7 +7,7 @@ import {
   LockBusyError,
   RejectedError,
   RequestError,
-  StoreCalls,
+  RpcCalls,
 } from "../../../src/client/mod.ts";
 import { VirtualHost, VirtualStore } from "../../support/client/virtual_store.ts";
 import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
@@ -147,7 +147,7 @@ virtualTest("sum() is signed and returns its first 64 results", async (client) =
 virtualTest(
   "a watch starts with the contents and delivers the differences after compaction",
   async (client, host) => {
-    const calls = new StoreCalls(host.rpc, host);
+    const calls = new RpcCalls(host.rpc, host);
     const subscribe = calls.subscribe.bind(calls);
     let compactedVersion = 0;
     calls.subscribe = async function* (watch, options) {

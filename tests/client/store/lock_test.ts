@@ -12,8 +12,8 @@ import {
   QuotaExceededError,
   RejectedError,
   RequestError,
+  RpcCalls,
   RpcClient,
-  StoreCalls,
 } from "../../../src/client/mod.ts";
 import { parseAddresses } from "../../../src/client/store/connect.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
@@ -151,7 +151,7 @@ lockTest(
   async (cluster, newClient) => {
     const platform = new SocketTime();
     const rpc = new RpcClient({ servers: parseAddresses(cluster.addresses), platform });
-    await using client = new Client(new StoreCalls(rpc, platform));
+    await using client = new Client(new RpcCalls(rpc, platform));
     const other = await newClient();
     const lock = await client.lock("deploy", { ttlMs: 10_000 });
     const waiting = other.lock("deploy", { ttlMs: 60_000 });

@@ -7,15 +7,14 @@ import { coversKey, coversRange, type Identity } from "../../../src/auth/identit
 import {
   ClaimLostError,
   type Client,
-  createQueueCalls,
   type Job,
   Kv,
-  parseMessageId,
   pause,
   RejectedError,
   RequestError,
-  StoreCalls,
+  RpcCalls,
 } from "../../../src/client/mod.ts";
+import { createQueueCalls, parseMessageId } from "../../../src/calls/queue_calls.ts";
 import { encodeQueueName, QueueKeys } from "../../../src/formats/deno_kv/mod.ts";
 import { checkQuotaResult, KeyValueMachine } from "../../../src/kv/mod.ts";
 import { atomic, mutation, queueMessage } from "../../support/kv/store_commands.ts";
@@ -51,7 +50,7 @@ const QUIET = { onError: () => {} };
 
 queueTest("both APIs share a queue, and enqueue only if the checks pass", async ({ host, client, wait }) => {
   const db = client.database();
-  const kv = new Kv(new StoreCalls(host.rpc, host), db.databaseName);
+  const kv = new Kv(new RpcCalls(host.rpc, host), db.databaseName);
   for (const n of [1, 2]) await db.atomic().check(["a"], null).set(["a"], "").enqueue("default", n).commit();
   await kv.atomic().check({ key: ["a"], versionstamp: null }).enqueue(3).commit();
   await kv.atomic().enqueue(4).enqueue(5).commit();
@@ -217,7 +216,7 @@ Deno.test("a token can read a queue exactly if its scope covers the key of the s
 
 /** A consumer that a test drives by hand. Its claims last for 100 ms. */
 function manualConsumer(host: VirtualHost, id: string) {
-  const queue = createQueueCalls(new StoreCalls(host.rpc, host), "", "default");
+  const queue = createQueueCalls(new RpcCalls(host.rpc, host), "", "default");
   return {
     claim: async () =>
       (await queue.consume({ updates: [], limit: 1, acceptsSuspect: true, ttlMs: 100 })).version,
@@ -354,7 +353,7 @@ queueTest(
     void other.client.database().queue().listen(() => (count++, hang()));
     await wait(100);
     assertEquals(count, 5);
-    using kv = new Kv(new StoreCalls(host.rpc, host), db.databaseName);
+    using kv = new Kv(new RpcCalls(host.rpc, host), db.databaseName);
     void kv.listenQueue(async (...args) => void await (count += args.length, hang()));
     await wait(100);
     assertEquals(count, 105);

@@ -1,7 +1,8 @@
 /** Tests streaming of paged responses. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
-import { readAge, RpcClient, TimeoutError } from "../../../src/client/mod.ts";
+import { readAge } from "../../../src/calls/read_results.ts";
+import { RpcClient, TimeoutError } from "../../../src/client/mod.ts";
 import { FakeServer, type Handler } from "../../support/client/fake_server.ts";
 import { SocketTime } from "../../support/client/fake_time.ts";
 import { streamAll } from "../../support/client/raw_reads.ts";

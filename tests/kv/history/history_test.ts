@@ -12,7 +12,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { findMissingPermission } from "../../../src/auth/authorization.ts";
 import { toHistoryRead } from "../../../src/calls/history/requests.ts";
-import { HistoryClient } from "../../../src/client/mod.ts";
+import { HistoryClient } from "../../../src/calls/history/history_client.ts";
 import { HOLD_MS, REVERT_WINDOW_MS } from "../../../src/kv/history/history.ts";
 import { KeyValueMachine, Store } from "../../../src/kv/mod.ts";
 import { copyEntries, EtcdService, type RequestOp } from "../../../src/service/mod.ts";

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { DEFAULT_RETENTION, HISTORY_PAGE } from "../../../packraft/mod.ts";
-import { decodeResult } from "../../../src/client/mod.ts";
+import { decodeResult } from "../../../src/calls/store_calls.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { encodeStoreCommand, encodeStoreQuery } from "../../support/kv/store_commands.ts";
 

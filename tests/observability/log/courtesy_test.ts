@@ -1,13 +1,14 @@
 /** The classroom preset has a courteous phrase for every message. */
 import { assert, assertEquals } from "@std/assert";
-import type { PeerMessage } from "../../../packraft/mod.ts";
+import { isProposalMessage, type PeerMessage } from "../../../packraft/mod.ts";
 import { politePeerMessage, politeRequest, politeResponse } from "../../../src/observability/log/courtesy.ts";
 import { VALID_VECTORS } from "../../support/packraft/vectors.ts";
 
 for (const { name, packet } of VALID_VECTORS) {
+  if (isProposalMessage(packet.message)) continue; // logged as the request that it carries
   Deno.test(`there is a courteous phrase for ${name}`, () => {
     const phrase = packet.family === "peer"
-      ? politePeerMessage(packet.message)
+      ? politePeerMessage(packet.message as PeerMessage)
       : packet.family === "request"
       ? politeRequest(packet.message)
       : politeResponse(packet.message);

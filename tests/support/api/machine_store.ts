@@ -11,11 +11,11 @@ export class MachineStore extends StoreService {
   failure: Error | undefined;
 
   constructor(readonly node = new FakeNode()) {
-    super(node.replica, ANONYMOUS, node.clientOptions);
+    super(node.replica, ANONYMOUS);
   }
 
   /** Tests share it between tokens. */
-  override async close() {}
+  override close() {}
 
   get watchCount(): number {
     return this.node.watchCount;

@@ -1,13 +1,9 @@
 /**
  * The wire-level reads behind `drafty client data` and `get --stale`.
  */
-import {
-  type CallOptions,
-  checkedKey,
-  readAge,
-  type ReadOptions,
-  type RpcClient,
-} from "../../../src/client/mod.ts";
+import type { CallOptions, ReadOptions, RpcClient } from "../../../src/client/mod.ts";
+import { checkedKey } from "../../../src/calls/inputs.ts";
+import { readAge } from "../../../src/calls/read_results.ts";
 
 export async function readAll(client: RpcClient, options?: ReadOptions) {
   const mode = options?.stale ? "stale" : client.readFrom;

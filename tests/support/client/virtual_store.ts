@@ -7,8 +7,8 @@ import {
   type ByteStream,
   Client,
   type ClientPlatform,
+  RpcCalls,
   RpcClient,
-  StoreCalls,
 } from "../../../src/client/mod.ts";
 import { EventQueue } from "../../../sim/platform/event_queue.ts";
 import { decodePackets } from "../../../sim/workload/raw_client.ts";
@@ -64,7 +64,7 @@ export class VirtualHost implements ClientPlatform {
     this.#store = store;
     this.#clockRate = clockRate;
     this.rpc = new RpcClient({ servers: [{ host: "virtual", port: 1 }], platform: this });
-    this.client = new Client(new StoreCalls(this.rpc, this));
+    this.client = new Client(new RpcCalls(this.rpc, this));
   }
 
   now = () => this.#store.events.nowMs * this.#clockRate;

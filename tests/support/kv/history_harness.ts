@@ -1,12 +1,13 @@
 /** The service, wired directly to two replicas of the state machine, one of which is restored at will. */
 import { assertEquals, assertLessOrEqual } from "@std/assert";
 import { ByteReader, MAX_RESULT_BYTES, WATCH_EVENTS, type WatchEvents } from "../../../packraft/mod.ts";
-import { Client, type ClientError } from "../../../src/client/mod.ts";
+import { Client, type ClientError, type RpcCalls } from "../../../src/client/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { copyEntries, EtcdService } from "../../../src/service/mod.ts";
 import { hashBytes, type Principal, type Subscription } from "../../../src/state_machine/mod.ts";
 import { FakeNode } from "../service/fake_node.ts";
 import { encodeStoreQuery } from "./store_commands.ts";
+import type { StoreCalls } from "../../../src/calls/mod.ts";
 
 export const ALL = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 const EMPTY = new Uint8Array();
@@ -17,7 +18,8 @@ export class Harness {
   readonly replica = new KeyValueMachine(2);
   readonly calls = this.node.createService();
   readonly etcd = new EtcdService(this.calls, copyEntries);
-  readonly client = new Client(this.calls);
+  /** Only for calls that need no connection of their own. */
+  readonly client = new Client(this.calls as StoreCalls as RpcCalls);
   index = 1;
   elapsedMs = 1;
   principal: Principal | undefined;

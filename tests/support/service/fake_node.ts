@@ -4,7 +4,7 @@ import { AccessPolicy, ANONYMOUS, type Identity } from "../../../src/auth/mod.ts
 import type { ClientPlatform } from "../../../src/client/mod.ts";
 import { checkQuotaResult, KeyValueMachine, type Store } from "../../../src/kv/mod.ts";
 import { createRejection } from "../../../src/api/packraft/client_rejections.ts";
-import type { LocalNode } from "../../../src/api/packraft/mod.ts";
+import type { LocalNode } from "../../../src/service/requests/mod.ts";
 import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
 import { LocalReplica, StoreService } from "../../../src/service/mod.ts";
 
@@ -27,7 +27,6 @@ export class FakeNode implements LocalNode {
   };
   cannotServe = false;
   readonly replica: LocalReplica;
-  readonly clientOptions;
   readonly #streams: WatchStream[] = [];
   #isolatedCount = 0;
   readonly isStopped = false;
@@ -38,18 +37,17 @@ export class FakeNode implements LocalNode {
 
   /** By default, no timer fires. */
   constructor(time: Time = { now: () => 0, after: () => () => {} }) {
-    const timers = {
+    this.replica = new LocalReplica(this, {
       now: () => time.now(),
       after: time.after.bind(time),
-      soon: (run: () => void) => queueMicrotask(run),
-    };
-    this.replica = new LocalReplica(this, timers);
-    const platform = { ...timers, random: () => 0, connect: () => new Promise<never>(() => {}) };
-    this.clientOptions = { servers: [{ host: "localhost", port: 1 }], platform };
+      soon: (run) => queueMicrotask(run),
+      random: () => 0,
+      randomBytes: (count) => new Uint8Array(count),
+    });
   }
 
   createService(identity = ANONYMOUS): StoreService {
-    return new StoreService(this.replica, identity, this.clientOptions);
+    return new StoreService(this.replica, identity);
   }
 
   apply(command: Uint8Array): Uint8Array {
@@ -69,31 +67,26 @@ export class FakeNode implements LocalNode {
     return denied && createRejection(denied.code, denied.message);
   }
 
-  request(...[identity, request, respond]: Parameters<LocalNode["request"]>): void {
+  write(...[identity, request, _limits, onOutcome]: Parameters<LocalNode["write"]>): void {
     const rejection = this.authorize(identity, request);
-    if (rejection !== undefined) respond(rejection);
-    else if (request.type === "SubmitRequest") {
-      const result = this.apply(request.command);
-      respond(checkQuotaResult(result) ?? { type: "SubmitResponse", index: this.store.lastApplied, result });
-    } else if (request.type === "SubscribeRequest") {
-      const { length } = this.#streams;
-      this.#streams.push(
-        new WatchStream(this.store as Store, request.query, () => length < this.#isolatedCount),
-      );
-      respond(this.#streams[length]!);
-    } else {
-      const confirm = () =>
-        respond({
-          type: "QueryResponse",
-          more: false,
-          appliedIndex: 0,
-          isAgeKnown: true,
-          ageMs: 0,
-          results: [],
-        });
-      if ("mode" in request && request.mode === "stale") confirm();
-      else this.onBarrier(confirm);
-    }
+    if (rejection !== undefined) return onOutcome(rejection, false);
+    const result = this.apply(request.command);
+    const overQuota = checkQuotaResult(result) as ErrorResponse | undefined;
+    onOutcome(overQuota ?? { type: "SubmitResponse", index: this.store.lastApplied, result }, false);
+  }
+
+  readIndex(onDone: (failure: undefined) => void): void {
+    this.onBarrier(() => onDone(undefined));
+  }
+
+  subscribe(...[identity, request]: Parameters<LocalNode["subscribe"]>): ErrorResponse | WatchStream {
+    const rejection = this.authorize(identity, request);
+    if (rejection !== undefined) return rejection;
+    const { length } = this.#streams;
+    this.#streams.push(
+      new WatchStream(this.store as Store, request.query, () => length < this.#isolatedCount),
+    );
+    return this.#streams[length]!;
   }
 
   audit(): void {}

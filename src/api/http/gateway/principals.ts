@@ -12,6 +12,8 @@ import { type StreamPools, Streams } from "./streams.ts";
 
 export interface Principal {
   readonly identity: Identity;
+  /** Empty if authentication is off. */
+  readonly credentials: Credentials;
   readonly store: StoreService;
   readonly streams: Streams;
 }
@@ -19,8 +21,7 @@ export interface Principal {
 export interface PrincipalsOptions {
   readonly authenticator: HttpAuthenticator;
   readonly clock: Clock;
-  /** The credentials are empty if authentication is off. */
-  readonly createStore: (identity: Identity, credentials: Credentials) => StoreService;
+  readonly createStore: (identity: Identity) => StoreService;
 }
 
 export class Principals {
@@ -68,8 +69,12 @@ export class Principals {
 
   #register(identity: Identity, credentials: Credentials): Principal {
     const { authenticator, clock, createStore } = this.#options;
-    const store = createStore(identity, authenticator.access.isOpen ? {} : credentials);
-    const principal = { identity, store, streams: new Streams(identity, this.#pools, clock) };
+    const principal = {
+      identity,
+      credentials: authenticator.access.isOpen ? {} : credentials,
+      store: createStore(identity),
+      streams: new Streams(identity, this.#pools, clock),
+    };
     this.#byIdentity.set(identity, principal);
     return principal;
   }

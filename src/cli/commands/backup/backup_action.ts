@@ -4,7 +4,8 @@
  * @module
  */
 import { formatVersionstamp } from "../../../../packraft/mod.ts";
-import { ClientError, readAge, runtimePlatform } from "../../../client/mod.ts";
+import { ClientError, runtimePlatform } from "../../../client/mod.ts";
+import { readAge } from "../../../calls/mod.ts";
 import { formatDuration } from "../../../observability/diagnostics/explain/phrases.ts";
 import { decodeHeaderPage } from "../../../state_machine/mod.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";

@@ -3,12 +3,8 @@
  *
  * @module
  */
-import {
-  type EncodedValue,
-  type EnqueueOptions,
-  type ExpiryOptions,
-  MAX_DATE_MS,
-} from "../../../client/mod.ts";
+import type { EncodedValue, EnqueueOptions, ExpiryOptions } from "../../../client/mod.ts";
+import { MAX_DATE_MS } from "../../../calls/mod.ts";
 import { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "../../../formats/deno_kv/mod.ts";
 import { UsageError } from "../../errors.ts";
 import { IoError } from "../../terminal/io.ts";

@@ -12,17 +12,15 @@ import {
   type Read,
   READ_RESULT,
 } from "../../../../packraft/mod.ts";
+import { CompactedError, type PointInTime, RejectedError } from "../../../client/mod.ts";
 import {
-  CompactedError,
   decodePastPages,
   decodeResult,
   encodeQuery,
   historyError,
   parsePoint,
-  type PointInTime,
-  RejectedError,
   toPastRead,
-} from "../../../client/mod.ts";
+} from "../../../calls/mod.ts";
 import { durationToMs } from "../../../formats/mod.ts";
 import { Store } from "../../../kv/mod.ts";
 import { PAUSE } from "../../../state_machine/mod.ts";

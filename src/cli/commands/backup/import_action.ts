@@ -19,13 +19,12 @@ import {
 import { runToEnd } from "../../../formats/deno_kv/mod.ts";
 import {
   checkedDatabase,
-  ClientError,
   createEnqueue,
   encodedValue,
   keyBytes,
-  RequestError,
   toRejectedError,
-} from "../../../client/mod.ts";
+} from "../../../calls/mod.ts";
+import { ClientError, RequestError } from "../../../client/mod.ts";
 import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import type { ActionContext } from "../client/client_context.ts";
 import {

@@ -14,7 +14,7 @@ import {
   QUEUE_DATABASE,
   type StoredEntry,
 } from "../../../../packraft/mod.ts";
-import { keyBounds, keyBytes, MAX_DATE_MS, selectorBounds, toRejectedError } from "../../../client/mod.ts";
+import { keyBounds, keyBytes, MAX_DATE_MS, selectorBounds, toRejectedError } from "../../../calls/mod.ts";
 import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import { keyToJson, previewValue } from "../../../formats/mod.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";

@@ -12,15 +12,12 @@ import {
 import {
   checkedDatabase,
   commitIncrement,
-  type CommitResult,
-  Entry,
-  type ExpiryOptions,
   keyBytes,
-  type ReadAge,
   readAge,
   toRejectedError,
   versionToCheck,
-} from "../../../client/mod.ts";
+} from "../../../calls/mod.ts";
+import { type CommitResult, Entry, type ExpiryOptions, type ReadAge } from "../../../client/mod.ts";
 import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";

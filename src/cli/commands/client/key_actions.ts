@@ -4,7 +4,7 @@
  * @module
  */
 import { formatVersionstamp, MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
-import { readAge } from "../../../client/mod.ts";
+import { readAge } from "../../../calls/mod.ts";
 import { AYE } from "../../../observability/log/courtesy.ts";
 import type { ActionContext } from "./client_context.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";

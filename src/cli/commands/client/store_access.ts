@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Client, ForbiddenError, type ReadAge, runtimePlatform, StoreCalls } from "../../../client/mod.ts";
+import { Client, ForbiddenError, type ReadAge, RpcCalls, runtimePlatform } from "../../../client/mod.ts";
 import { probeOptions } from "./client_targets.ts";
 import type { ActionContext } from "./client_context.ts";
 
@@ -13,8 +13,8 @@ export function createStore(context: Pick<ActionContext, "client">, database = "
   return database === "" ? store : store.database(database);
 }
 
-export function createStoreCalls({ client }: Pick<ActionContext, "client">): StoreCalls {
-  return new StoreCalls(client, runtimePlatform());
+export function createStoreCalls({ client }: Pick<ActionContext, "client">): RpcCalls {
+  return new RpcCalls(client, runtimePlatform());
 }
 
 /** Fails fast if there is no leader. */

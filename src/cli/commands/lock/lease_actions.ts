@@ -4,7 +4,7 @@
  * @module
  */
 import { ETCD_DATABASE, type LeaseReport, LOCK_DATABASE } from "../../../../packraft/mod.ts";
-import { checkedDatabase, type StoreCalls, toRejectedError } from "../../../client/mod.ts";
+import { checkedDatabase, type StoreCalls, toRejectedError } from "../../../calls/mod.ts";
 import { formatCount, formatDuration } from "../../../observability/diagnostics/explain/phrases.ts";
 import { leaseToJson, locksToJson, readEtcdLocks } from "../../../formats/mod.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";

@@ -18,7 +18,7 @@ import {
   type MessageRecord,
   parseMessageId,
   type QueueCalls,
-} from "../../../client/mod.ts";
+} from "../../../calls/mod.ts";
 import { formatDuration } from "../../../observability/diagnostics/explain/phrases.ts";
 import { QUEUE_STATES, type QueueState, runToEnd } from "../../../formats/deno_kv/mod.ts";
 import {

@@ -5,7 +5,7 @@ import { LOCK_DATABASE } from "../../../../packraft/mod.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import { readLines } from "../../../../src/cli/terminal/lines.ts";
 import { createStore } from "../../../../src/cli/commands/client/store_access.ts";
-import { encodeV8, RpcClient, runtimePlatform, StoreCalls } from "../../../../src/client/mod.ts";
+import { encodeV8, RpcCalls, RpcClient, runtimePlatform } from "../../../../src/client/mod.ts";
 import { encodeTupleKey, tuplePrefixRange } from "../../../../src/formats/deno_kv/mod.ts";
 import { programCommand } from "../../../support/processes/program.ts";
 import { eventually } from "../../../support/waiting.ts";
@@ -316,7 +316,7 @@ processTest("losing the lock stops the program even if stderr is blocked", async
   const holder = fixture.spawn("lock", "full", "--db", "shop", "--ttl", "6s", "--", "sh", "-c", script);
   const lines = readLines(holder.stdout)[Symbol.asyncIterator]();
   const pid = Number((await lines.next()).value);
-  const calls = new StoreCalls(fixture.client, runtimePlatform());
+  const calls = new RpcCalls(fixture.client, runtimePlatform());
   const range = {
     ...tuplePrefixRange(encodeTupleKey(["shop", encodeTupleKey(["full"])])),
     limit: 1,

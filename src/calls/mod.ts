@@ -1,0 +1,145 @@
+/**
+ * Typed calls on the key-value store, with their validation, sessions and errors. It opens no connection: the client
+ * sends these calls over packraft, and a node's service makes them on its own replica.
+ *
+ * @module
+ */
+export {
+  AtomicOperation,
+  commitDeleteRange,
+  commitIncrement,
+  type CommitResult,
+  commitTouch,
+  EXPIRY_OPTIONS,
+  type ExpiryOptions,
+  versionToCheck,
+} from "./atomic_operation.ts";
+export { decodeData, Entry, type EntryFields, MAX_DATE_MS } from "./entry.ts";
+export {
+  ClaimLostError,
+  clientClosed,
+  ClientClosedError,
+  ClientError,
+  type ClientErrorCode,
+  ClusterMismatchError,
+  CompactedError,
+  FailedPreconditionError,
+  ForbiddenError,
+  formatCause,
+  LeaseLostError,
+  LockBusyError,
+  NoLeaderError,
+  NoSpaceError,
+  OutcomeUnknownError,
+  PermissionError,
+  ProtocolError,
+  QuotaExceededError,
+  RejectedError,
+  RequestError,
+  SessionLostError,
+  SlowConsumerError,
+  TimeoutError,
+  toClientError,
+  UnauthenticatedError,
+  UnreachableError,
+} from "./errors.ts";
+export {
+  historyError,
+  type HistoryReason,
+  isRejection,
+  MAX_BRANCH_OPERATIONS,
+  MAX_SORTED_KEYS,
+  MAX_SORTED_VALUE_BYTES,
+  MAX_TTL_SECONDS,
+  retryIfCompacted,
+} from "./history/errors.ts";
+export { decodeHistoryResult, HistoryClient } from "./history/history_client.ts";
+export {
+  aheadError,
+  decodePastPages,
+  findWatchStart,
+  futureError,
+  type GetOptions,
+  type ParsedPoint,
+  parsePoint,
+  type PointInTime,
+  readPast,
+  toPastRead,
+} from "./history/reads.ts";
+export {
+  checkKey,
+  EMPTY,
+  type KeySpan,
+  type RangeRequest,
+  type RangeResponse,
+  type RevisionEvent,
+  toHistoryRead,
+  toKeyRange,
+  toUnsigned,
+  toWatchedRange,
+  type WatchRequest,
+} from "./history/requests.ts";
+export { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } from "./inputs.ts";
+export {
+  boundsToDelete,
+  checkedDatabase,
+  type DeleteSelector,
+  type EncodedValue,
+  encodedValue,
+  encodeJson,
+  type Key,
+  keyBounds,
+  keyBytes,
+  nextKey,
+  type Selector,
+  SELECTOR_OPTIONS,
+  selectorBounds,
+  type Value,
+} from "./keys.ts";
+export { decodeContender, decodeLockKey } from "./lock_entries.ts";
+export {
+  checkedQueueState,
+  createEnqueue,
+  createQueueCalls,
+  describeMessage,
+  encodePayload,
+  ENQUEUE_OPTIONS,
+  type EnqueueOptions,
+  formatJobError,
+  formatMessageId,
+  type MessageRecord,
+  MIN_CLAIM_TTL_MS,
+  parseMessageId,
+  QueueCalls,
+  type QueueStats,
+} from "./queue_calls.ts";
+export { type EventBatch, type QueryResult, type ReadAge, readAge } from "./read_results.ts";
+export { isTransient, toRejectedError } from "./rejections.ts";
+export type { QueueClock } from "./session/write_queue.ts";
+export { type SessionWrite, type WriteSession, WriteWindow } from "./session/write_window.ts";
+export {
+  decodeResult,
+  encodeCommand,
+  encodeQuery,
+  type ReadResult,
+  StoreCalls,
+  type SubmitOptions,
+  type WatchChange,
+  type WatchResponse,
+  type WriteResult,
+} from "./store_calls.ts";
+export {
+  CALL_OPTIONS,
+  type CallOptions,
+  checkInteger,
+  describeKind,
+  describeType,
+  formatValue,
+  isSignal,
+  type OptionSchema,
+  pickCallOptions,
+  pickReadOptions,
+  type ReadOptions,
+  suggestOption,
+  validateOptions,
+} from "./validation.ts";

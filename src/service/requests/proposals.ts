@@ -1,0 +1,246 @@
+/**
+ * Gets the writes of this node's own callers into the log. The leader proposes them itself, and a follower forwards
+ * them as peer messages. Every attempt has the same session and sequence number, so a write applies once, however many
+ * leaders receive it (docs/internals/design/request-path.md).
+ *
+ * @module
+ */
+import type {
+  ClientRequestOf,
+  ClientResponse,
+  ClientResponseOf,
+  ErrorResponse,
+  ProposalMessage,
+  ProposeRequest,
+} from "../../../packraft/mod.ts";
+import { createRejection } from "../../api/packraft/mod.ts";
+import type { RaftView } from "../../raft/mod.ts";
+import type { Platform } from "../../runtime/mod.ts";
+import type { Principal } from "../../state_machine/mod.ts";
+
+/** How often deadlines and retries are checked. */
+const SWEEP_MS = 20;
+/** A forwarded attempt without a response is repeated after this long, and then after twice as long each time. */
+const RESEND_MS = 1_000;
+/** It gets more time for the bytes ahead of it, which a link is assumed to send at least this fast. */
+const MIN_BYTES_PER_MS = 250;
+/** The leader's process has probably stopped, and an election takes longer than this. */
+const UNREACHABLE_RETRY_MS = 100;
+/** A response to an attempt of an earlier process must match none of this one's. */
+const MAX_FIRST_ID = 2 ** 48;
+
+const RETRYABLE: readonly ErrorResponse["code"][] = [
+  "noLeader",
+  "leadershipLost",
+  "busy",
+  "noSpace",
+  "shuttingDown",
+];
+const NO_LEADER = createRejection(
+  "noLeader",
+  "no leader: a majority of the nodes must be running and able to reach each other",
+);
+const NO_RESPONSE = createRejection(
+  "noLeader",
+  "the write was not committed in time, and may still take effect",
+);
+
+type Write = ClientRequestOf<"SubmitRequest">;
+export type WriteOutcome = ClientResponseOf<"SubmitResponse"> | ErrorResponse;
+
+export interface WriteLimits {
+  readonly deadlineMs: number;
+  /** Once it is aborted, no further attempt is made. */
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Runs inside the replica, so it may only schedule work.
+ *
+ * @param isInDoubt whether an attempt other than the one that ended with `outcome` may have taken effect
+ */
+export type OnOutcome = (outcome: WriteOutcome, isInDoubt: boolean) => void;
+
+export interface ProposalsHost {
+  readonly platform: Pick<Platform, "now" | "after" | "random">;
+  view(): Pick<RaftView, "id" | "leader" | "currentTerm" | "configuration">;
+  /** Hands a write to this node's replica, charged to its principal. */
+  propose(principal: Principal | undefined, write: Write, respond: (response: ClientResponse) => void): void;
+  /** See `PeerLink.send`. */
+  send(to: number, message: ProposalMessage, onUnsent?: () => void): void;
+}
+
+interface Proposal {
+  readonly principal: Principal | undefined;
+  readonly write: Write;
+  readonly limits: WriteLimits;
+  readonly onOutcome: OnOutcome;
+  /** The attempts without a response. A slow one may succeed after its successor was sent. */
+  readonly openIds: number[];
+  /** Whether an attempt ended with an unknown outcome. */
+  isInDoubt: boolean;
+  /** What is reported at the deadline. */
+  failure: ErrorResponse;
+  retryAtMs: number;
+}
+
+export class Proposals {
+  readonly #host: ProposalsHost;
+  readonly #pending = new Set<Proposal>();
+  readonly #byAttempt = new Map<number, Proposal>();
+  #pendingBytes = 0;
+  #lastId: number | undefined;
+  /** The leader that the pending writes were sent to. */
+  #leader = 0;
+  #term = 0;
+  #cancelSweep: (() => void) | undefined;
+
+  constructor(host: ProposalsHost) {
+    this.#host = host;
+  }
+
+  /** Calls `onOutcome` once. The write must have been authorized, and must not change until then. */
+  add(principal: Principal | undefined, write: Write, limits: WriteLimits, onOutcome: OnOutcome): void {
+    if (this.#pending.size === 0) this.#updateLeader();
+    const proposal = {
+      principal,
+      write,
+      limits,
+      onOutcome,
+      openIds: [],
+      isInDoubt: false,
+      failure: NO_LEADER,
+      retryAtMs: Infinity,
+    };
+    this.#pending.add(proposal);
+    this.#pendingBytes += write.command.length;
+    this.#cancelSweep ??= this.#host.platform.after(SWEEP_MS, this.#sweep);
+    this.#attempt(proposal);
+  }
+
+  /** Call after each flush. A new leader gets all pending writes at once. */
+  followLeader(): void {
+    if (this.#pending.size === 0 || !this.#updateLeader()) return;
+    for (const proposal of this.#pending) this.#attempt(proposal);
+  }
+
+  receive(from: number, message: ProposalMessage): void {
+    if (!this.#host.view().configuration.members.some(({ id }) => id === from)) return;
+    switch (message.type) {
+      case "ProposeRequest":
+        return this.#accept(from, message);
+      case "ProposeResponse":
+        return this.#onResponse(message.id, {
+          type: "SubmitResponse",
+          index: message.index,
+          result: message.result,
+        });
+      case "ProposeRejection":
+        return this.#onResponse(message.id, { ...message, type: "ErrorResponse" });
+    }
+  }
+
+  /** Fails all pending writes. */
+  stop(): void {
+    this.#cancelSweep?.();
+    for (const proposal of this.#pending) {
+      this.#finish(proposal, createRejection("shuttingDown", "this node is shutting down; try another node"));
+    }
+  }
+
+  /** Returns whether it changed. */
+  #updateLeader(): boolean {
+    const { leader, currentTerm } = this.#host.view();
+    if (leader === this.#leader && currentTerm === this.#term) return false;
+    [this.#leader, this.#term] = [leader, currentTerm];
+    return true;
+  }
+
+  #attempt(proposal: Proposal): void {
+    const { platform } = this.#host;
+    const { principal, write, openIds, limits } = proposal;
+    proposal.retryAtMs = Infinity;
+    if (this.#leader === 0) return void (proposal.failure = NO_LEADER);
+    if (limits.signal.aborted) return;
+    const id = this.#lastId = (this.#lastId ?? Math.floor(platform.random() * MAX_FIRST_ID)) + 1;
+    this.#byAttempt.set(id, proposal);
+    openIds.push(id);
+    proposal.failure = NO_RESPONSE;
+    // The replica always responds, so only a message needs a timeout.
+    if (this.#leader === this.#host.view().id) {
+      return this.#host.propose(principal, write, (response) => this.#onResponse(id, toOutcome(response)));
+    }
+    const waitMs = (RESEND_MS + this.#pendingBytes / MIN_BYTES_PER_MS) * 2 ** (openIds.length - 1);
+    proposal.retryAtMs = platform.now() + waitMs;
+    const { clientId, sequence, acknowledgedUpTo, command } = write;
+    this.#host.send(this.#leader, {
+      type: "ProposeRequest",
+      id,
+      term: this.#term,
+      principal: principal?.name ?? "",
+      isAdmin: principal?.isAdmin ?? false,
+      clientId,
+      sequence,
+      acknowledgedUpTo,
+      command,
+    }, () => this.#onResponse(id, { ...NO_LEADER, retryAfterMs: UNREACHABLE_RETRY_MS }));
+  }
+
+  #onResponse(id: number, outcome: WriteOutcome): void {
+    const proposal = this.#byAttempt.get(id);
+    if (proposal === undefined) return;
+    const { openIds } = proposal;
+    const isLatest = id === openIds.at(-1);
+    this.#byAttempt.delete(id);
+    openIds.splice(openIds.indexOf(id), 1);
+    if (outcome.type === "SubmitResponse" || !RETRYABLE.includes(outcome.code)) {
+      return this.#finish(proposal, outcome);
+    }
+    proposal.isInDoubt ||= outcome.outcome === "unknown";
+    if (!isLatest) return;
+    proposal.failure = outcome;
+    proposal.retryAtMs = this.#host.platform.now() + outcome.retryAfterMs;
+  }
+
+  #finish(proposal: Proposal, outcome: WriteOutcome): void {
+    const { openIds, write, isInDoubt } = proposal;
+    this.#pending.delete(proposal);
+    this.#pendingBytes -= write.command.length;
+    for (const id of openIds) this.#byAttempt.delete(id);
+    proposal.onOutcome(outcome, isInDoubt || openIds.length > 0);
+  }
+
+  readonly #sweep = (): void => {
+    const { platform } = this.#host;
+    const nowMs = platform.now();
+    for (const proposal of this.#pending) {
+      const { deadlineMs, signal } = proposal.limits;
+      if (nowMs >= deadlineMs || signal.aborted) this.#finish(proposal, proposal.failure);
+      else if (nowMs >= proposal.retryAtMs) this.#attempt(proposal);
+    }
+    this.#cancelSweep = this.#pending.size > 0 ? platform.after(SWEEP_MS, this.#sweep) : undefined;
+  };
+
+  /** The leader's side. It keeps nothing but the pending request, and never forwards again. */
+  #accept(from: number, request: ProposeRequest): void {
+    const { id, term, principal: name, isAdmin, clientId, sequence, acknowledgedUpTo, command } = request;
+    const respond = (response: ClientResponse) => {
+      const outcome = toOutcome(response);
+      this.#host.send(
+        from,
+        outcome.type === "SubmitResponse"
+          ? { type: "ProposeResponse", id, index: outcome.index, result: outcome.result }
+          : { ...outcome, type: "ProposeRejection", id },
+      );
+    };
+    // Bounds how late a message can take effect: its sender may have given up, or restarted.
+    if (term !== this.#host.view().currentTerm) return respond(NO_LEADER);
+    const write = { type: "SubmitRequest", clientId, sequence, acknowledgedUpTo, command } as const;
+    this.#host.propose(name === "" ? undefined : { name, isAdmin }, write, respond);
+  }
+}
+
+/** The only other response to a write is a redirect, from a node that no longer leads. */
+function toOutcome(response: ClientResponse): WriteOutcome {
+  return response.type === "SubmitResponse" || response.type === "ErrorResponse" ? response : NO_LEADER;
+}
