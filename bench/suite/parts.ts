@@ -10,7 +10,7 @@ import { fillKv, runKvLoad } from "./kv_load.ts";
 import { connect, openKv } from "../../src/client/public.ts";
 import { sleep } from "../../tests/support/waiting.ts";
 import { FloorCluster } from "../floor/cluster.ts";
-import { readMemoryBytes } from "../process_usage.ts";
+import { readMemoryBytes } from "../../tests/support/processes/process_usage.ts";
 import { DraftyCluster } from "./drafty_cluster.ts";
 import { measureEtcdApi, measureKubernetes } from "./etcd_api.ts";
 import { EtcdCluster } from "./etcd_cluster.ts";

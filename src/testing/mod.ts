@@ -4,7 +4,7 @@
  *
  * @module
  */
-export { TestClusterError } from "./node_process.ts";
+export { TestClusterError } from "./controlled_node.ts";
 export {
   startTestCluster,
   type TestCluster,

@@ -6,7 +6,7 @@
  */
 import { checkInteger, connect, RequestError, RpcClient, validateOptions } from "../client/mod.ts";
 import type { CallOptions, Client, ClientOptions } from "../client/public.ts";
-import { type NodeProcess, spawnNode, TestClusterError } from "./node_process.ts";
+import { type NodeProcess, spawnNode, TestClusterError } from "./controlled_node.ts";
 
 const HOST = "127.0.0.1";
 const MAX_NODES = 7;

@@ -3,7 +3,7 @@
  * a successful response proves that the token was not sent in plaintext.
  */
 import { assertEquals } from "@std/assert";
-import { TlsFiles } from "../../bench/tls_files.ts";
+import { TlsFiles } from "../support/tls_files.ts";
 import { clusterToml } from "../../src/cli/commands/demo/local_cluster.ts";
 import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
 import { testOnProcesses } from "../support/registration.ts";

@@ -11,7 +11,7 @@ import {
   type RawKvRequest,
   watchRequest,
 } from "../support/processes/non_reading_clients.ts";
-import type { NodeProcess } from "../support/processes/node_process.ts";
+import type { NodeProcess } from "../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 

@@ -5,7 +5,7 @@
  */
 import { assertLess } from "@std/assert";
 import { withCluster } from "../support/processes/cluster.ts";
-import type { NodeProcess } from "../support/processes/node_process.ts";
+import type { NodeProcess } from "../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../support/registration.ts";
 import { eventually, sleep } from "../support/waiting.ts";
 import { RawConnection, requestFrame } from "./raw_connection.ts";

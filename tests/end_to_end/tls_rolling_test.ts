@@ -1,7 +1,7 @@
 /** Enables TLS and then rotates the CA under write load. */
 import { assertEquals } from "@std/assert";
 import { programCommand } from "../support/processes/program.ts";
-import { TlsFiles } from "../../bench/tls_files.ts";
+import { TlsFiles } from "../support/tls_files.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient, type StatusResponse, type TlsOptions } from "../../src/client/mod.ts";
 import { eventually } from "../support/waiting.ts";

@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { clusterToml } from "../../src/cli/commands/demo/local_cluster.ts";
 import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
 import { withCluster } from "../support/processes/cluster.ts";
-import { draftyCommand } from "../support/processes/node_process.ts";
+import { draftyCommand } from "../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../support/registration.ts";
 import { WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { type BUGS, FLOODING_SIGNAL } from "./buggy_node.ts";

@@ -30,13 +30,13 @@ import { GRPC } from "../../src/api/etcd/grpc.ts";
 import { deriveDatabaseId } from "../../src/api/kv_connect/mod.ts";
 import { TestCluster } from "../support/processes/cluster.ts";
 import { PREFACE, requestFrames } from "../support/api/http2_frames.ts";
-import type { NodeProcess } from "../support/processes/node_process.ts";
+import type { NodeProcess } from "../support/processes/supervised_node.ts";
 import { watchRequest } from "../support/processes/non_reading_clients.ts";
 import { eventually } from "../support/waiting.ts";
 import { writeTokens } from "../support/api/token_files.ts";
 import { build } from "../../tools/build.ts";
-import { readMemoryBytes } from "../../bench/process_usage.ts";
-import { TlsFiles } from "../../bench/tls_files.ts";
+import { readMemoryBytes } from "../support/processes/process_usage.ts";
+import { TlsFiles } from "../support/tls_files.ts";
 
 const CLUSTER_ID = "capacity";
 const TOKEN = "capacity-token";

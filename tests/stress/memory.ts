@@ -26,7 +26,7 @@ import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../../src/run
 import { TestCluster } from "../support/processes/cluster.ts";
 import { build } from "../../tools/build.ts";
 import { APIS } from "./capacity.ts";
-import { readMemoryBytes } from "../../bench/process_usage.ts";
+import { readMemoryBytes } from "../support/processes/process_usage.ts";
 
 interface Workload {
   readonly name: string;

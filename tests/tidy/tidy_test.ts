@@ -405,7 +405,7 @@ const CLI_LAYERS = ["src/cli", "sim", "sim/cli"];
  */
 const CLI_FACING_FILES = [
   "src/config/default_cluster.ts",
-  "src/testing/node_process.ts",
+  "src/testing/controlled_node.ts",
   "src/api/etcd/cluster.ts",
 ];
 

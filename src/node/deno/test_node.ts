@@ -1,6 +1,6 @@
 /**
  * The program that each node of a test cluster runs. It reads one JSON command per line from standard input and
- * prints one response for each. The other side is `src/testing/node_process.ts`.
+ * prints one response for each. The other side is `src/testing/controlled_node.ts`.
  *
  * @module
  */

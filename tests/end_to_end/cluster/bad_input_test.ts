@@ -8,7 +8,7 @@ import { assertEquals, assertGreater, assertLessOrEqual } from "@std/assert";
 import { encodePacket } from "../../../packraft/mod.ts";
 import { Random } from "../../../sim/platform/random.ts";
 import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
-import type { NodeProcess } from "../../support/processes/node_process.ts";
+import type { NodeProcess } from "../../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
 import { assertAllAgree } from "../../support/processes/agreement.ts";

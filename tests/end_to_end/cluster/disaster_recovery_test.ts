@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
-import { runDrafty } from "../../support/processes/node_process.ts";
+import { runDrafty } from "../../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
 import { readAll } from "../../support/client/raw_reads.ts";

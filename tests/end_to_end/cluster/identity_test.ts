@@ -10,7 +10,7 @@ import { DenoFileSystem } from "../../../src/runtime/deno/mod.ts";
 import { inspectDirectory } from "../../../src/storage/inspect.ts";
 import { segmentName } from "../../../src/storage/wal/segment_format.ts";
 import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
-import { NodeProcess, type ProcessResult, runDrafty } from "../../support/processes/node_process.ts";
+import { NodeProcess, type ProcessResult, runDrafty } from "../../support/processes/supervised_node.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";

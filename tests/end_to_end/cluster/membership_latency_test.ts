@@ -8,7 +8,7 @@ import { SteadyWriters } from "../../support/processes/steady_writers.ts";
 import type { RpcClient } from "../../../src/client/mod.ts";
 import type { NodeAddress } from "../../../src/config/mod.ts";
 import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
-import { type ProcessResult, runDrafty } from "../../support/processes/node_process.ts";
+import { type ProcessResult, runDrafty } from "../../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually, sleep, transferLeadership } from "../../support/waiting.ts";
 import { assertAllAgree } from "../../support/processes/agreement.ts";

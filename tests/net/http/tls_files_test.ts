@@ -1,7 +1,7 @@
 /** Reloading TLS files on running nodes. */
 import { fileURLToPath } from "node:url";
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { TlsFiles } from "../../../bench/tls_files.ts";
+import { TlsFiles } from "../../support/tls_files.ts";
 import { clusterToml } from "../../../src/cli/commands/demo/local_cluster.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { deriveDatabaseId } from "../../../src/api/kv_connect/mod.ts";

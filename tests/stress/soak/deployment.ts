@@ -12,7 +12,7 @@ import type { TlsOptions } from "../../../src/client/public.ts";
 import { createBundle } from "../../../tools/build.ts";
 import { PERMISSIONS } from "../../../tools/permissions.ts";
 import { TestCluster, type TestClusterOptions } from "../../support/processes/cluster.ts";
-import { draftyCommand } from "../../support/processes/node_process.ts";
+import { draftyCommand } from "../../support/processes/supervised_node.ts";
 import { PROGRAM_PATH } from "../../support/processes/program.ts";
 
 const CLUSTER = "soak";

@@ -6,7 +6,7 @@
 import { assert } from "@std/assert";
 import { type Client, QuotaExceededError } from "../../../src/client/public.ts";
 import type { TestCluster } from "../../support/processes/cluster.ts";
-import type { NodeProcess } from "../../support/processes/node_process.ts";
+import type { NodeProcess } from "../../support/processes/supervised_node.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
 export interface Fault {

@@ -5,7 +5,7 @@
  */
 import { once } from "node:events";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
-import type { NodeProcess } from "../../support/processes/node_process.ts";
+import type { NodeProcess } from "../../support/processes/supervised_node.ts";
 import { WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
 export const PERIOD_COUNT = 6;

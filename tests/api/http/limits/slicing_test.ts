@@ -1,4 +1,4 @@
-/** The largest inputs are converted in slices, or rejected early. `bench/stalls.ts` measures the time. */
+/** The largest inputs are converted in slices, or rejected early. `tests/stress/stalls.ts` measures the time. */
 import { assertEquals, assertGreater, assertLessOrEqual, assertRejects, assertThrows } from "@std/assert";
 import { setImmediate } from "node:timers/promises";
 import fc from "../../../support/fast_check.ts";

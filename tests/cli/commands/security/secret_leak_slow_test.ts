@@ -1,7 +1,7 @@
 /** Searches for leaks of a token and the nodes' private keys while real processes are using them. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { createPrivateKey } from "node:crypto";
-import { TlsFiles } from "../../../../bench/tls_files.ts";
+import { TlsFiles } from "../../../support/tls_files.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../../../../src/client/mod.ts";
 import { programCommand } from "../../../support/processes/program.ts";

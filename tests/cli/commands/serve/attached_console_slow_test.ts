@@ -1,6 +1,6 @@
 /** Tests a node with an attached console. `script` (util-linux) provides the pty. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { TlsFiles } from "../../../../bench/tls_files.ts";
+import { TlsFiles } from "../../../support/tls_files.ts";
 import { FEATURE_LEVELS } from "../../../../packraft/mod.ts";
 import { clusterToml } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import { killAll, processTree } from "../../../../src/cli/commands/lock/process_tree.ts";

@@ -2,16 +2,16 @@
  * Sends each parser and converter its most expensive input, and prints the longest resulting stall of the event loop.
  * A stall is the CPU time that the node's main thread used while one health check waited. Linux only.
  *
- * Usage: deno run -A bench/stalls.ts [PATTERN]
+ * Usage: deno run -A tests/stress/stalls.ts [PATTERN]
  *
  * @module
  */
 import { concat } from "@std/bytes";
-import { encodePacket, MAX_RESULTS_PER_MESSAGE } from "../packraft/mod.ts";
-import { connect } from "../src/client/mod.ts";
-import { encodeV8 } from "../src/formats/deno_kv/mod.ts";
-import { TestCluster } from "../tests/support/processes/cluster.ts";
-import { sleep } from "../tests/support/waiting.ts";
+import { encodePacket, MAX_RESULTS_PER_MESSAGE } from "../../packraft/mod.ts";
+import { connect } from "../../src/client/mod.ts";
+import { encodeV8 } from "../../src/formats/deno_kv/mod.ts";
+import { TestCluster } from "../support/processes/cluster.ts";
+import { sleep } from "../support/waiting.ts";
 
 /** Just below the limits on a header section, a value and a body. */
 const [HEAD, VALUE, BODY] = [65_000, 1_570_000, 1_999_000];

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { createCa, issue } from "../src/cli/commands/security/certificate_authority.ts";
-import { CertificateFiles } from "../src/cli/commands/security/certificate_files.ts";
+import { createCa, issue } from "../../src/cli/commands/security/certificate_authority.ts";
+import { CertificateFiles } from "../../src/cli/commands/security/certificate_files.ts";
 
 const DAYS = 2;
 

@@ -2,7 +2,7 @@
  * Compares the cost of puts and gets between this checkout and another. Linux only.
  *
  *     git worktree add /tmp/before REVISION
- *     deno run -A bench/versions.ts /tmp/before [--pairs 1] [--rounds 15] [--warm-seconds 2] [--work put,get]
+ *     deno run -A tools/versions.ts /tmp/before [--pairs 1] [--rounds 15] [--warm-seconds 2] [--work put,get]
  *       [--inflight 1,64,256] [--connections N] [--deno-kv] [--json]
  *
  * Each request in flight has its own connection, unless `--connections` sets a lower limit.
@@ -46,7 +46,7 @@ class Version implements AsyncDisposable {
         "--no-lock",
         "--config",
         `${checkout}/deno.json`,
-        `${HERE}bench/versions_worker.ts`,
+        `${HERE}tools/versions_worker.ts`,
         checkout,
         ...(tokens ? [tokens] : []),
       ],

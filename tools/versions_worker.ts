@@ -8,7 +8,7 @@
  */
 import { existsSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
-import { readCpuTimeNs } from "./process_usage.ts";
+import { readCpuTimeNs } from "../tests/support/processes/process_usage.ts";
 
 export interface Load {
   readonly work: "put" | "get";

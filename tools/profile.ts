@@ -2,7 +2,7 @@
  * Profiles three nodes under load with V8's sampling profiler and prints the time per stage, file and
  * function.
  *
- *     deno run -A bench/profile.ts [--work put] [--deno-kv] [--inflight 256] [--connections 1] [--seconds 5]
+ *     deno run -A tools/profile.ts [--work put] [--deno-kv] [--inflight 256] [--connections 1] [--seconds 5]
  *       [--save FOLDER]
  *
  * `--deno-kv` sends the load to node 1 with the Deno KV client. `--save` keeps `.cpuprofile` files for Chrome
@@ -16,7 +16,7 @@ import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../src/client/mod.ts";
 import { freePorts } from "../src/runtime/deno/net/free_ports.ts";
 import { eventually } from "../tests/support/waiting.ts";
-import { draftyCommand } from "./self_command.ts";
+import { draftyCommand } from "../bench/self_command.ts";
 
 const HOST = "127.0.0.1";
 const KEYS = 100_000;
