@@ -22,13 +22,14 @@ const DEFAULTS = { rounds: 3, seconds: 1.5, keys: 100_000, megabytes: 850, pods:
 /** Debian installs Go libraries in GOPATH layout, not as modules. */
 const GO_ENVIRONMENT = { GOPATH: "/usr/share/gocode", GO111MODULE: "off" };
 const PART_LINES = Object.entries(PARTS).map(([name, { title, optIn }]) =>
-  `  ${name.padEnd(19)}${title}${optIn ? " (only with --only)" : ""}`
+  `  ${name.padEnd(19)}${title}${optIn ? " (only if named)" : ""}`
 );
-const HELP = `Usage: deno task bench [OPTIONS]
+const HELP = `Usage: deno task bench [NAME...] [OPTIONS]
+
+Measures the named parts, and keeps the results of the others.
 
   --etcd PATH        the etcd binary (default: etcd on the PATH)
   --baseline PATH    another drafty executable, to compare with in "etcd-api" and "kubernetes"
-  --only PART[,...]  measure these parts, and keep the results of the others
   --rounds N         interleaved rounds (default: ${DEFAULTS.rounds})
   --seconds N        duration of each load, excluding its warm-up (default: ${DEFAULTS.seconds})
   --keys N           number of keys (default: ${DEFAULTS.keys})
@@ -42,8 +43,8 @@ ${PART_LINES.join("\n")}
 
 Examples:
   deno task bench --etcd /opt/etcd/etcd
-  deno task bench --only etcd-api --rounds 1 --baseline ../before/drafty --out scratch
-  deno task bench --only deno-kv,queues --rounds 1 --out scratch`;
+  deno task bench etcd-api --rounds 1 --baseline ../before/drafty --out scratch
+  deno task bench deno-kv queues --rounds 1 --out scratch`;
 
 function exitWithUsage(message: string): never {
   console.error(`${message}; see deno task bench --help`);
@@ -156,17 +157,17 @@ async function publish(results: Results, out: string): Promise<void> {
 
 async function main(): Promise<void> {
   const flags = parseArgs(Deno.args, {
-    string: ["etcd", "baseline", "only", "out", ...Object.keys(DEFAULTS)],
+    string: ["etcd", "baseline", "out", ...Object.keys(DEFAULTS)],
     boolean: ["help", "render"],
-    unknown: (argument: string) => exitWithUsage(`unknown argument ${argument}`),
+    unknown: (argument: string) => !argument.startsWith("-") || exitWithUsage(`unknown argument ${argument}`),
   });
   if (flags.help) return console.log(HELP);
   const out = `${flags.out ?? ROOT.slice(0, -1)}`;
   const saved = `${out}/${RESULTS_PATH}`;
   const results: Results = existsSync(saved) ? JSON.parse(Deno.readTextFileSync(saved)) : {};
   if (flags.render) return await publish(results, out);
-  const parts = typeof flags.only === "string"
-    ? flags.only.split(",").map((name) =>
+  const parts = flags._.length > 0
+    ? flags._.map(String).map((name) =>
       [name, PARTS[name] ?? exitWithUsage(`unknown part "${name}"`)] as const
     )
     : Object.entries(PARTS).filter(([, { optIn }]) => !optIn);
@@ -205,7 +206,7 @@ async function main(): Promise<void> {
   }
   log(`results are in ${out}/bench/results/latest.md`);
   if (failed.length === 0) return;
-  log(`to repeat the failed parts, use --only ${failed.join()}`);
+  log(`to repeat the failed parts, run deno task bench ${failed.join(" ")}`);
   Deno.exitCode = 1;
 }
 

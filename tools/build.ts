@@ -64,7 +64,9 @@ export async function build(output: string, log = console.log): Promise<void> {
 async function compileFor(target: string, output: string): Promise<void> {
   const problem = await compile(await createBundle(), output, "--target", target);
   if (problem !== undefined) throw new Error(`deno compile failed for ${target}: ${problem}`);
-  console.log(`${output}: compiled for ${target}; test it on that platform with deno task smoke ${output}`);
+  console.log(
+    `${output}: compiled for ${target}; test it on that platform with deno run -A tools/smoke.ts ${output}`,
+  );
 }
 
 /** Returns the reason on failure. */

@@ -1,5 +1,5 @@
 /**
- * `deno task fixtures`: records this version's disk and wire formats in `tests/fixtures` for compatibility
+ * `deno task gen fixtures`: records this version's disk and wire formats in `tests/fixtures` for compatibility
  * tests. Fails once the version is released, because a regenerated fixture would hide format changes.
  *
  * @module

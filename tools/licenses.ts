@@ -1,5 +1,5 @@
 /**
- * `deno task licenses`: writes `src/api/web/licenses.txt`, the notices of everything that a release contains.
+ * `deno task gen licenses`: writes `src/api/web/licenses.txt`, the notices of everything that a release contains.
  *
  * The packages come from the bundler's output, because the lock file also lists test libraries and unused dependencies.
  *

@@ -1,5 +1,5 @@
 /**
- * `deno task npm`: builds the client and server packages in `build/npm` and `build/npm-server`, and packs them into
+ * `deno task package`: builds the client and server packages in `build/npm` and `build/npm-server`, and packs them into
  * `build/*.tgz`. With a folder as its argument, it builds only the unpacked client there.
  *
  * Deno emits the JavaScript and declarations, so the output depends only on the pinned Deno version.

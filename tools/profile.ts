@@ -16,7 +16,7 @@ import { LocalCluster } from "../src/cli/commands/demo/local_cluster.ts";
 import { RpcClient } from "../src/client/mod.ts";
 import { freePorts } from "../src/runtime/deno/net/free_ports.ts";
 import { eventually } from "../tests/support/waiting.ts";
-import { draftyCommand } from "../bench/self_command.ts";
+import { programCommand } from "../tests/support/processes/program.ts";
 
 const HOST = "127.0.0.1";
 const KEYS = 100_000;
@@ -102,7 +102,7 @@ const folder = await Deno.makeTempDir({ prefix: "drafty-profile-" });
 const ports = freePorts(HOST, 3);
 let started = 0;
 const cluster = new LocalCluster(folder, 3, (args) => {
-  const { program, args: all } = draftyCommand(args);
+  const { program, args: all } = programCommand(args);
   const [verb, ...rest] = all;
   return { program, args: [verb ?? "run", `--inspect=${HOST}:${ports[started++]}`, ...rest] };
 });

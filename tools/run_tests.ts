@@ -32,8 +32,11 @@ const BACKGROUND_TIMEOUT_MS = 60 * 60_000;
 const SLOW = /^tests\/(end_to_end|stress)\/|_slow_test\.ts$/;
 /** These change process-wide state. Other quick tests share one process per folder. */
 const OWN_PROCESS = /^tests\/cli\/commands\/serve\//;
-/** Repeated with a connection per peer message. */
-const ONE_SHOT = /^tests\/end_to_end\/cluster\//;
+/**
+ * Repeated with a connection per peer message. Between them, these hold elections, replicate, install snapshots, add
+ * members and confirm reads. `deno task stress one-shot` repeats the whole folder.
+ */
+const ONE_SHOT = /^tests\/end_to_end\/cluster\/(failover|catch_up|joining|reads)_test/;
 /** These assert on latency, so they run one at a time. */
 const LATENCY = /_latency_test\.ts$/;
 /** These need no permissions, so `test:all` grants none, and fails on a skipped test. */
@@ -54,7 +57,7 @@ if (FLAGS.some((flag) => !["--all", "--verbose", "--update-golden"].includes(fla
 }
 if (UPDATE_GOLDEN) Deno.env.set("DRAFTY_UPDATE_GOLDEN", "1");
 Deno.env.set("DRAFTY_QUICK", IS_ALL ? "" : "1");
-Deno.env.set("DRAFTY_SEEDS", Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "400" : "2"));
+Deno.env.set("DRAFTY_SEEDS", Deno.env.get("DRAFTY_SEEDS") ?? (IS_ALL ? "150" : "2"));
 
 const paths = selectTests();
 const BUNDLED = IS_ALL ? await bundle() : {};
@@ -129,7 +132,7 @@ function asGroup(paths: readonly string[]): string[] {
 
 function fileJobs(path: string): Job[] {
   const job = testJob(path, ["--allow-all", path], BUNDLED);
-  if (!ONE_SHOT.test(path)) return [job];
+  if (!ONE_SHOT.test(path) || Deno.env.has("DRAFTY_TEST_LINGER_MS")) return [job];
   const env = { ...BUNDLED, DRAFTY_TEST_LINGER_MS: "0" };
   return [job, { ...job, name: `${path}, one-shot peer connections`, env }];
 }

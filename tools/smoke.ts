@@ -1,5 +1,5 @@
 /**
- * `deno task smoke PROGRAM`: checks that an executable is a working drafty. It tests the version, a node, put and get,
+ * `deno run -A tools/smoke.ts PROGRAM`: checks that an executable is a working drafty. It tests the version, a node, put and get,
  * Deno KV, the dashboard and the playground.
  *
  * @module

@@ -1,4 +1,5 @@
-# CI uses fixed seeds, so that a commit always gets the same result. This explores new ones.
+# CI uses fixed seeds, so that a commit always gets the same result. This explores new ones, and runs what
+# takes too long for CI.
 name: Nightly
 
 on:
@@ -40,3 +41,20 @@ jobs:
           node-version: 22
       - run: sudo apt-get update && sudo apt-get install -y spin
       - run: npx --yes deno@2.9.6 task spec
+
+  stress:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        name: [mutants, one-shot]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: npm install --global deno@2.9.6
+      - run: sudo apt-get update && sudo apt-get install -y strace
+      # Root lets strace attach to the nodes.
+      - run: sudo env "PATH=$PATH" deno task stress ${{ matrix.name }}

@@ -37,7 +37,7 @@ jobs:
           program="build/drafty-${GITHUB_REF_NAME#v}-$TARGET"
           deno task build "$program" "$TARGET"
           test "$("$program" --version)" = "drafty ${GITHUB_REF_NAME#v}"
-          deno task smoke "$program"
+          deno run -A tools/smoke.ts "$program"
           "$program" demo
       - uses: actions/upload-artifact@v4
         with:
@@ -79,7 +79,7 @@ jobs:
       - uses: denoland/setup-deno@v2
         with:
           deno-version: ${{ env.DENO_VERSION }}
-      - run: deno task npm
+      - run: deno task package
       - uses: actions/download-artifact@v4
         with:
           path: build

@@ -1,6 +1,6 @@
 // Stores shared application settings in drafty. Runs in Node, Bun and Deno:
 //
-//     npm install ../../build/npm   # after `deno task npm` in the repository root
+//     npm install ../../build/npm   # after `deno task package` in the repository root
 //     node settings.js 127.0.0.1:9001 greeting "good morning"
 //     bun settings.js 127.0.0.1:9001 greeting
 //     deno run --allow-net settings.js 127.0.0.1:9001

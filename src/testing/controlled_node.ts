@@ -1,9 +1,10 @@
 /**
- * Runs `src/node/deno/test_node.ts` as a child process, using only APIs that both Deno and Node have.
+ * A test cluster's node: finds `src/node/deno/test_node.ts`, launches it and sends it commands.
  *
  * @module
  */
 import { DraftyError } from "../../packraft/mod.ts";
+import { loadSpawn, NodeProcess } from "./node_process.ts";
 
 const DENO_FLAGS = [
   "--quiet",
@@ -15,7 +16,6 @@ const DENO_FLAGS = [
   "--allow-env=DRAFTY_PORTS",
   "--allow-sys=statfs,systemMemoryInfo",
 ];
-const KEPT_LOG_LINES = 20;
 
 /** A node of a test cluster could not be started. `cause` has the details. */
 export class TestClusterError extends DraftyError {
@@ -27,52 +27,39 @@ export class TestClusterError extends DraftyError {
   override readonly fault = "operator";
 }
 
-export interface NodeProcess {
-  readonly isRunning: boolean;
+export interface ControlledNode {
+  readonly process: NodeProcess;
   /** Only one call may be in flight. */
   call<Result = void>(command: "findPorts" | "block" | "start", ...args: unknown[]): Promise<Result>;
-  kill(): Promise<void>;
 }
 
-export async function spawnNode(directory: string, log?: (line: string) => void): Promise<NodeProcess> {
-  const { spawn } = await import("node:child_process");
-  const { createInterface } = await import("node:readline");
-  const [deno, ...program] = await findProgram();
-  const child = spawn(deno, ["run", ...DENO_FLAGS, ...program, directory]);
-  let isRunning = true;
-  const exited = new Promise((resolve) => {
-    child.on("error", resolve).on("close", (code, signal) => resolve(signal ?? `code ${code}`));
-  }).finally(() => isRunning = false);
-  child.stdin.on("error", () => {}); // reported as an exit
-  let lastLines: string[] = [];
-  createInterface({ input: child.stderr }).on("line", (line) => {
-    lastLines = [...lastLines, line].slice(-KEPT_LOG_LINES);
-    log?.(line);
+export async function spawnNode(
+  id: number,
+  directory: string,
+  log?: (line: string) => void,
+): Promise<ControlledNode> {
+  const [program, ...script] = await findProgram();
+  const process = new NodeProcess(id, await loadSpawn());
+  let respond = (_line: string) => {};
+  const exited = process.launch({
+    program,
+    args: ["run", ...DENO_FLAGS, ...script, directory],
+    hasInput: true,
+    onLine: (line, stream) => stream === "stdout" ? respond(line) : log?.(line),
   });
-  const responses = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   return {
-    get isRunning() {
-      return isRunning;
-    },
+    process,
     async call(...command) {
-      child.stdin.write(`${JSON.stringify(command)}\n`);
-      const { done, value } = await responses.next();
-      if (done) {
-        throw new TestClusterError(`test node exited (${await exited})`, { cause: lastLines.join("\n") });
+      process.write(`${JSON.stringify(command)}\n`);
+      const response = await Promise.race([new Promise<string>((resolve) => respond = resolve), exited]);
+      if (typeof response !== "string") {
+        throw new TestClusterError(`test node exited (${response.reason})`, {
+          cause: process.recentLines.join("\n"),
+        });
       }
-      const { result, error } = JSON.parse(value);
+      const { result, error } = JSON.parse(response);
       if (error === undefined) return result;
       throw new TestClusterError(`cannot start a test node: ${error.message}`, { cause: error });
-    },
-    async kill() {
-      const { pid, exitCode, signalCode } = child;
-      try {
-        // Deno's `child.kill()` closes stdin first, which the node takes as the signal to delete the data.
-        if (pid && exitCode === null && signalCode === null) globalThis.process.kill(pid, "SIGKILL");
-      } catch (error) {
-        if (Object(error).code !== "ESRCH") throw error;
-      }
-      await exited;
     },
   };
 }

@@ -6,7 +6,7 @@
  */
 import { checkInteger, connect, RequestError, RpcClient, validateOptions } from "../client/mod.ts";
 import type { CallOptions, Client, ClientOptions } from "../client/public.ts";
-import { type NodeProcess, spawnNode, TestClusterError } from "./controlled_node.ts";
+import { type ControlledNode, spawnNode, TestClusterError } from "./controlled_node.ts";
 
 const HOST = "127.0.0.1";
 const MAX_NODES = 7;
@@ -101,7 +101,7 @@ class ProcessCluster implements TestCluster {
   /** Unique, so that a parallel test's node on a killed node's port is never mistaken for it. */
   readonly #clusterId: string;
   readonly #log: TestClusterOptions["log"];
-  readonly #processes = new Map<number, NodeProcess>();
+  readonly #processes = new Map<number, ControlledNode>();
   readonly #clients: Client[] = [];
   readonly #addresses: {
     id: number;
@@ -144,7 +144,7 @@ class ProcessCluster implements TestCluster {
 
   get kvUrl(): string {
     const { nodes } = this;
-    return (nodes.find(({ id }) => this.#processes.get(id)?.isRunning) ?? nodes[0])?.kvUrl ?? "";
+    return (nodes.find(({ id }) => this.#processes.get(id)?.process.isRunning) ?? nodes[0])?.kvUrl ?? "";
   }
 
   async connect(options?: Omit<ClientOptions, "servers">): Promise<Client> {
@@ -166,12 +166,12 @@ class ProcessCluster implements TestCluster {
   }
 
   kill(id: number): Promise<void> {
-    return this.#change([id], async () => await this.#processes.get(id)?.kill());
+    return this.#change([id], async () => await this.#processes.get(id)?.process.kill());
   }
 
   restart(id: number): Promise<void> {
     return this.#change([id], async () => {
-      await this.#processes.get(id)?.kill();
+      await this.#processes.get(id)?.process.kill();
       await this.#startNode(id, await this.#spawn(id));
     });
   }
@@ -185,7 +185,9 @@ class ProcessCluster implements TestCluster {
     }
     await this.#change(ids, async () => {
       this.#groups = groups.map((group) => [...group]);
-      for (const [id, child] of this.#processes) if (child.isRunning) await this.#applyPartition(id, child);
+      for (const [id, child] of this.#processes) {
+        if (child.process.isRunning) await this.#applyPartition(id, child);
+      }
     });
   }
 
@@ -196,7 +198,7 @@ class ProcessCluster implements TestCluster {
   close(): Promise<void> {
     return this.#closed ??= this.#change([], async () => {
       await Promise.allSettled(this.#clients.map((client) => client.close()));
-      await Promise.all([...this.#processes.values()].map((child) => child.kill()));
+      await Promise.all([...this.#processes.values()].map((child) => child.process.kill()));
       const { rm } = await import("node:fs/promises");
       await rm(this.#directory, { recursive: true, force: true });
     });
@@ -217,23 +219,23 @@ class ProcessCluster implements TestCluster {
     if (this.#closed !== undefined) throw new RequestError("the test cluster is closed");
   }
 
-  async #spawn(id: number): Promise<NodeProcess> {
-    const child = await spawnNode(this.#directory, this.#log);
+  async #spawn(id: number): Promise<ControlledNode> {
+    const child = await spawnNode(id, this.#directory, this.#log);
     this.#processes.set(id, child);
     return child;
   }
 
-  async #startNode(id: number, child: NodeProcess): Promise<void> {
+  async #startNode(id: number, child: ControlledNode): Promise<void> {
     try {
       await this.#applyPartition(id, child);
       await child.call("start", id, this.#clusterId, this.#addresses);
     } catch (error) {
-      await child.kill();
+      await child.process.kill();
       throw error;
     }
   }
 
-  #applyPartition(id: number, child: NodeProcess): Promise<void> {
+  #applyPartition(id: number, child: ControlledNode): Promise<void> {
     const findGroup = (node: number) => this.#groups.find((group) => group.includes(node));
     return child.call(
       "block",

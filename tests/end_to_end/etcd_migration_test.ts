@@ -1,4 +1,4 @@
-/** Follows docs/guides/migrating-from-etcd.md. `deno task acceptance:migration` runs it in full. */
+/** Follows docs/guides/migrating-from-etcd.md. `deno task stress migration` runs it in full. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { PROGRAM_PATH, shellLine } from "../support/processes/program.ts";
 import { countFromEnvironment, testOnProcesses } from "../support/registration.ts";
@@ -277,7 +277,5 @@ testOnProcesses(
     assertEquals(await listAll(), onDrafty);
     await change("fourth");
   },
-  IS_ACCEPTANCE
-    ? sandboxProblem(...PROGRAMS, "etcdutl", "kube-apiserver")
-    : "run deno task acceptance:migration",
+  IS_ACCEPTANCE ? sandboxProblem(...PROGRAMS, "etcdutl", "kube-apiserver") : "run deno task stress migration",
 );

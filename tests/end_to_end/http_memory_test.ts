@@ -11,7 +11,7 @@ import {
   type RawKvRequest,
   watchRequest,
 } from "../support/processes/non_reading_clients.ts";
-import type { NodeProcess } from "../support/processes/supervised_node.ts";
+import type { SupervisedNode } from "../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 
@@ -23,7 +23,7 @@ function largeValue(key: string): string {
   return key.padEnd(VALUE_BYTES, key);
 }
 
-async function withDatabase(use: (kv: Deno.Kv, node: NodeProcess) => Promise<void>): Promise<void> {
+async function withDatabase(use: (kv: Deno.Kv, node: SupervisedNode) => Promise<void>): Promise<void> {
   Deno.env.set("DENO_KV_ACCESS_TOKEN", "any-token-will-do");
   await withCluster({ nodeCount: 1, hasHttp: true }, async (cluster) => {
     const node = cluster.node(await cluster.waitForLeader());
@@ -35,7 +35,7 @@ async function withDatabase(use: (kv: Deno.Kv, node: NodeProcess) => Promise<voi
 
 /** Reads a memory pool gauge from `/metrics`. */
 async function readPoolGauge(
-  { address }: NodeProcess,
+  { address }: SupervisedNode,
   name: "used_bytes" | "limit_bytes",
   pool: string,
 ): Promise<number> {
@@ -46,7 +46,7 @@ async function readPoolGauge(
 }
 
 function waitForEmptyPools(
-  node: NodeProcess,
+  node: SupervisedNode,
   pools = ["http_responses", "http_requests", "http_reads", "http_events", "watches"],
 ): Promise<unknown> {
   return eventually("the memory pools to drain", WAIT_TIMEOUT_MS, async () => {

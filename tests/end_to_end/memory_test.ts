@@ -5,7 +5,7 @@
  */
 import { assertLess } from "@std/assert";
 import { withCluster } from "../support/processes/cluster.ts";
-import type { NodeProcess } from "../support/processes/supervised_node.ts";
+import type { SupervisedNode } from "../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../support/registration.ts";
 import { eventually, sleep } from "../support/waiting.ts";
 import { RawConnection, requestFrame } from "./raw_connection.ts";
@@ -115,7 +115,7 @@ testOnProcesses("twenty stalled scans do not pin twenty versions of the data", a
 });
 
 async function withClients(
-  { address }: NodeProcess,
+  { address }: SupervisedNode,
   use: (client: Deno.TcpConn, at: number) => Promise<void>,
 ): Promise<void> {
   const clients: Deno.TcpConn[] = [];

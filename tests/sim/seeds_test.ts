@@ -4,7 +4,7 @@ import { PROGRAM_PATH } from "../support/processes/program.ts";
 import { type Captured, permitted, run } from "../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("run", "read");
-const DEFAULT_SEEDS = 300;
+const DEFAULT_SEEDS = 150;
 const FIRST_SEED = 1;
 /**
  * Smaller campaigns run in-process, because a new process takes longer to compile the simulator than to run

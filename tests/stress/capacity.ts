@@ -7,7 +7,7 @@
  * Last, the token creates leases and lists them. The run fails if there is an election.
  *
  * ```sh
- * deno task acceptance:capacity [--api etcd|native|json|deno-kv] [--connections 10000] [--watches 100000]
+ * deno task stress capacity [--api etcd|native|json|deno-kv] [--connections 10000] [--watches 100000]
  *   [--leases 100000] [--tls] [--program ./drafty]
  * ```
  *
@@ -30,7 +30,7 @@ import { GRPC } from "../../src/api/etcd/grpc.ts";
 import { deriveDatabaseId } from "../../src/api/kv_connect/mod.ts";
 import { TestCluster } from "../support/processes/cluster.ts";
 import { PREFACE, requestFrames } from "../support/api/http2_frames.ts";
-import type { NodeProcess } from "../support/processes/supervised_node.ts";
+import type { SupervisedNode } from "../support/processes/supervised_node.ts";
 import { watchRequest } from "../support/processes/non_reading_clients.ts";
 import { eventually } from "../support/waiting.ts";
 import { writeTokens } from "../support/api/token_files.ts";
@@ -177,7 +177,7 @@ export class CapacityCluster extends TestCluster {
     }
   }
 
-  async readMetric(node: NodeProcess, name: string): Promise<number> {
+  async readMetric(node: SupervisedNode, name: string): Promise<number> {
     return Number(new RegExp(`^drafty_${name} (.*)$`, "m").exec(await this.#fetch(node, "/metrics"))?.[1]);
   }
 
@@ -185,12 +185,12 @@ export class CapacityCluster extends TestCluster {
   async checkWatches(
     api: Api,
     { connections, watches }: { readonly connections: number; readonly watches: number },
-    [first, second]: readonly [NodeProcess, NodeProcess],
+    [first, second]: readonly [SupervisedNode, SupervisedNode],
     fail?: () => Promise<void>,
   ): Promise<void> {
     const client = new Client(this.#calls);
     const length = Math.ceil(watches / connections);
-    const waitForWatches = (node: NodeProcess, count: number) =>
+    const waitForWatches = (node: SupervisedNode, count: number) =>
       eventually(
         `${count} watches`,
         TIMEOUT_MS,
@@ -233,7 +233,7 @@ export class CapacityCluster extends TestCluster {
     }
   }
 
-  async checkLeases(node: NodeProcess, count: number): Promise<void> {
+  async checkLeases(node: SupervisedNode, count: number): Promise<void> {
     const grant = { database: "etcd", action: "grant", ttlMs: 3_600_000 } as const;
     await this.#measure(
       node,
@@ -259,7 +259,7 @@ export class CapacityCluster extends TestCluster {
       : Deno.connect({ hostname: "127.0.0.1", port });
   }
 
-  async #fetch({ address }: NodeProcess, path: string, method = "GET"): Promise<string> {
+  async #fetch({ address }: SupervisedNode, path: string, method = "GET"): Promise<string> {
     const url = `${this.#caCerts ? "https" : "http"}://localhost:${address.httpPort}${path}`;
     const response = await fetch(url, { method, headers: HEADERS, client: this.#http });
     const text = await response.text();
@@ -269,7 +269,7 @@ export class CapacityCluster extends TestCluster {
 
   /** The growth of resident memory includes garbage, so it is an upper bound. */
   async #measure(
-    { id, pid }: NodeProcess,
+    { id, pid }: SupervisedNode,
     count: number,
     what: string,
     step: () => Promise<unknown>,

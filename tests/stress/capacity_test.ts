@@ -1,4 +1,4 @@
-/** A reduced `deno task acceptance:capacity`, on one node. */
+/** A reduced `deno task stress capacity`, on one node. */
 import { APIS, CapacityCluster } from "./capacity.ts";
 import { testOnProcesses } from "../support/registration.ts";
 

@@ -7,7 +7,7 @@
  * While the store fills, one node also has all the watches that it accepts, on up to 10,000 connections.
  *
  * ```sh
- * deno task bench:memory [--limit-mb 400]
+ * deno task stress memory [--limit-mb 400]
  * ```
  *
  * @module

@@ -2,7 +2,7 @@
  * Sends each parser and converter its most expensive input, and prints the longest resulting stall of the event loop.
  * A stall is the CPU time that the node's main thread used while one health check waited. Linux only.
  *
- * Usage: deno run -A tests/stress/stalls.ts [PATTERN]
+ * Usage: deno task stress stalls [PATTERN]
  *
  * @module
  */

@@ -19,6 +19,7 @@ export interface SourceFile {
 
 export const FOLDERS = [
   ".ci",
+  ".github",
   "bench",
   "deploy",
   "docs",
@@ -30,7 +31,8 @@ export const FOLDERS = [
   "tools",
   "types",
 ];
-const TEXT_FILE = /(\.(m?[jt]s|md|golden|json|toml|ya?ml|html|css|go|py|sh|service)|Dockerfile|\.ci\/run)$/;
+const TEXT_FILE =
+  /(\.(m?[jt]s|md|golden|json|toml|ya?ml|html|css|go|py|sh|service|proto)|Dockerfile|\.ci\/\w+)$/;
 /** Local artifacts, and the fixtures of releases, which must not change. */
 const IGNORED = /\/node_modules$|^bench\/results\/(?!latest\.md)|^tests\/fixtures\/\d/;
 

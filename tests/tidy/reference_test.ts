@@ -4,6 +4,6 @@ import configuration from "../../docs/reference/configuration.md" with { type: "
 import { generateCliReference, generateConfigurationReference } from "../../tools/reference.ts";
 
 Deno.test("the generated reference pages are up to date", async () => {
-  assertEquals(cli, await generateCliReference(), "run deno task reference");
-  assertEquals(configuration, generateConfigurationReference(), "run deno task reference");
+  assertEquals(cli, await generateCliReference(), "run deno task gen reference");
+  assertEquals(configuration, generateConfigurationReference(), "run deno task gen reference");
 });

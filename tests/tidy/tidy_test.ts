@@ -139,6 +139,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/formats",
     "src/api/web",
     "src/node/deno",
+    "src/testing/node_process.ts",
   ],
   "sim/platform": ["src/storage", "src/runtime", "src/net"],
   "sim": [
@@ -307,6 +308,7 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
       "src/replica/foreign_nodes.ts",
       "src/node/deno/recover.ts",
       "src/storage/file_system.ts",
+      "src/testing/node_process.ts",
     ],
   },
 ];

@@ -37,7 +37,7 @@ const MAX_DEFAULT_BYTES = 2_600 * MIB;
 const FALLBACK_BYTES = 512 * MIB;
 const FALLBACK_DESCRIPTORS = 65_536;
 
-/** `deno task acceptance:capacity` measures the memory. */
+/** `deno task stress capacity` measures the memory. */
 const CONNECTION_COSTS = {
   plaintext: { bytes: 28 * KIB, descriptors: 1 },
   tls: { bytes: 56 * KIB, descriptors: 2 },

@@ -8,7 +8,7 @@ import { assertEquals, assertGreater, assertLessOrEqual } from "@std/assert";
 import { encodePacket } from "../../../packraft/mod.ts";
 import { Random } from "../../../sim/platform/random.ts";
 import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
-import type { NodeProcess } from "../../support/processes/supervised_node.ts";
+import type { SupervisedNode } from "../../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
 import { assertAllAgree } from "../../support/processes/agreement.ts";
@@ -57,7 +57,11 @@ testOnProcesses("a node closes malformed and idle connections and keeps serving"
 });
 
 /** Sends each message on a separate connection, which the node must close. */
-async function sendBadInputs(node: NodeProcess, port: number, badInputs: readonly BadInput[]): Promise<void> {
+async function sendBadInputs(
+  node: SupervisedNode,
+  port: number,
+  badInputs: readonly BadInput[],
+): Promise<void> {
   for (const { name, messages, expectedLog } of badInputs) {
     for (const message of messages) await assertClosed(port, message, `${name} on port ${port}`);
     await assertLogged(node, expectedLog, { upTo: 2 }); // two if the messages are over 10 s apart
@@ -65,7 +69,11 @@ async function sendBadInputs(node: NodeProcess, port: number, badInputs: readonl
 }
 
 /** Waits for a matching log line, which follows the close, and asserts that there are at most `upTo`. */
-async function assertLogged(node: NodeProcess, filter: LogFilter, { upTo }: { upTo: number }): Promise<void> {
+async function assertLogged(
+  node: SupervisedNode,
+  filter: LogFilter,
+  { upTo }: { upTo: number },
+): Promise<void> {
   await eventually(
     `node ${node.id} to log ${Deno.inspect(filter)}`,
     CLOSE_TIMEOUT_MS,

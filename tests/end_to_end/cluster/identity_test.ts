@@ -10,7 +10,7 @@ import { DenoFileSystem } from "../../../src/runtime/deno/mod.ts";
 import { inspectDirectory } from "../../../src/storage/inspect.ts";
 import { segmentName } from "../../../src/storage/wal/segment_format.ts";
 import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
-import { NodeProcess, type ProcessResult, runDrafty } from "../../support/processes/supervised_node.ts";
+import { type ProcessResult, runDrafty, SupervisedNode } from "../../support/processes/supervised_node.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
@@ -134,10 +134,10 @@ async function withNode(
   address: NodeAddress,
   config: string,
   data: string,
-  use: (node: NodeProcess) => Promise<void>,
+  use: (node: SupervisedNode) => Promise<void>,
 ): Promise<void> {
   const args = ["--node", `${address.id}`, "--config", config, "--data", `${cluster.directory}/${data}`];
-  const node = new NodeProcess(address, args, (message) => cluster.unexpectedExits.push(message));
+  const node = new SupervisedNode(address, args, (message) => cluster.unexpectedExits.push(message));
   await node.start();
   try {
     await use(node);

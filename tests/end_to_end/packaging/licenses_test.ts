@@ -8,7 +8,7 @@ import { testOnProcesses } from "../../support/registration.ts";
 import { run } from "../../support/cli/capture.ts";
 
 testOnProcesses("the notices match the bundles", async () => {
-  assertEquals(LICENSES, await generateLicenses(), "run deno task licenses");
+  assertEquals(LICENSES, await generateLicenses(), "run deno task gen licenses");
 });
 
 Deno.test("the notices cover direct, indirect and browser dependencies, but no test library", () => {

@@ -75,7 +75,7 @@ testOnProcesses(
     const bin = `${project}/node_modules/.bin`;
     assert(Deno.readTextFileSync(`${project}/node_modules/@drafty/server/licenses.txt`).includes("preact"));
     await run(project, "npx", "--offline", "drafty", "help");
-    await run(ROOT, Deno.execPath(), "task", "smoke", `${bin}/drafty`);
+    await run(ROOT, Deno.execPath(), "run", "-A", "tools/smoke.ts", `${bin}/drafty`);
 
     const [peer, client] = freePorts("127.0.0.1", 2);
     write(

@@ -3,7 +3,7 @@
  * connections against a new server, and fails on an internal error, a missing or malformed response, or a leak.
  *
  * ```sh
- * deno task fuzz:http --seed 1 --connections 1000
+ * deno task stress http --seed 1 --connections 1000
  * ```
  *
  * @module
@@ -188,7 +188,7 @@ export async function fuzz(firstSeed: number, connectionCount: number, onProgres
   const counts: Record<string, number> = {};
   for (let seed = firstSeed, count = 0; count < connectionCount; seed++) {
     const outcomes = await runSeed(seed).catch((cause) => {
-      throw new Error(`seed ${seed} failed; replay it with deno task fuzz:http --seed ${seed}`, { cause });
+      throw new Error(`seed ${seed} failed; replay it with deno task stress http --seed ${seed}`, { cause });
     });
     for (const outcome of outcomes) counts[outcome] = (counts[outcome] ?? 0) + 1;
     onProgress(count += CONNECTIONS_PER_SEED);

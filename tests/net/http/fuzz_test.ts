@@ -1,4 +1,4 @@
-/** A short run of `deno task fuzz:http`. */
+/** A short run of `deno task stress http`. */
 import { assertEquals } from "@std/assert";
 import { slowTest } from "../../support/slow.ts";
 import { fuzz } from "./fuzz.ts";

@@ -1,5 +1,5 @@
 /**
- * `deno task acceptance:availability`. The method is in `docs/internals/benchmarks.md`.
+ * `deno task stress availability`. The method is in `docs/internals/benchmarks.md`.
  *
  * @module
  */
@@ -18,7 +18,7 @@ const RESULTS_PATH = "bench/results/availability.json";
 const DOCUMENT_PATH = "docs/concepts/performance.md";
 const LOG_FOLDER = "build/availability";
 const SYSTEM_NAMES = Object.keys(SYSTEMS) as SystemName[];
-const HELP = `Usage: deno task acceptance:availability [OPTIONS]
+const HELP = `Usage: deno task stress availability [OPTIONS]
 
 Runs each row on three real processes. Exits with status 1 if drafty misses a requirement.
 All rows take about six minutes per system, and need an idle host.
@@ -34,14 +34,14 @@ Rows:
 ${Object.entries(ROWS).map(([name, { condition }]) => `  ${name.padEnd(18)}${condition}`).join("\n")}
 
 Examples:
-  deno task acceptance:availability --etcd /opt/etcd/etcd --publish
-  deno task acceptance:availability --system drafty --only leader,rtt-150ms`;
+  deno task stress availability --etcd /opt/etcd/etcd --publish
+  deno task stress availability --system drafty --only leader,rtt-150ms`;
 
 /** By "SYSTEM ROW". */
 type Results = Record<string, { verdict: string; text: string; source: string }>;
 
 function exitWithUsage(message: string): never {
-  console.error(`${message}; see deno task acceptance:availability --help`);
+  console.error(`${message}; see deno task stress availability --help`);
   Deno.exit(2);
 }
 

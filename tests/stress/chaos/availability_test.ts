@@ -1,5 +1,5 @@
 /**
- * Short versions of some rows of `deno task acceptance:availability`. The timeout is long enough for a busy host, so
+ * Short versions of some rows of `deno task stress availability`. The timeout is long enough for a busy host, so
  * they detect a cluster that has stopped serving rather than a slow one.
  *
  * @module

@@ -2,7 +2,7 @@
  * Lock soak test: sixteen processes contend for one lock while nodes and lock holders are killed and paused.
  *
  * ```sh
- * deno task chaos:locks --minutes 10 [--seed S] [--nodes 1|3|5|7]
+ * deno task stress locks --minutes 10 [--seed S] [--nodes 1|3|5|7]
  * ```
  *
  * Exit codes: 0 success, 1 violation, 2 usage error.

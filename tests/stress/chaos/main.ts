@@ -3,7 +3,7 @@
  * history. Every few rounds it stops the cluster, compares the logs on disk and starts a new cluster.
  *
  * ```sh
- * deno task chaos --minutes 30 [--seed S] [--nodes 1|3|5|7]
+ * deno task stress chaos --minutes 30 [--seed S] [--nodes 1|3|5|7]
  * ```
  *
  * Exit codes: 0 success, 1 violation (the seed and history are saved to a file), 2 usage error.

@@ -2,7 +2,7 @@
  * Enqueues 50,000 messages while nodes and consumers are killed, and checks that each is handled or dead-lettered.
  *
  * ```sh
- * deno task chaos:queues --minutes 1 [--seed S] [--nodes 1|3|5|7] [--no-faults]
+ * deno task stress queues --minutes 1 [--seed S] [--nodes 1|3|5|7] [--no-faults]
  * ```
  *
  * With `--no-faults`, a duplicate is a violation too.

@@ -1,5 +1,5 @@
 /**
- * Mutation testing for code that the simulator's mutants do not reach: `deno task mutants:source [TOPIC...]`.
+ * Mutation testing for code that the simulator's mutants do not reach: `deno task stress mutants [TOPIC...]`.
  *
  * Each `tests/stress/mutants/TOPIC.ts` lists realistic bugs as source edits. The runner applies one edit at a time to a
  * temporary copy of the checkout and expects the named test file to fail.

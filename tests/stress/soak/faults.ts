@@ -6,7 +6,7 @@
 import { assert } from "@std/assert";
 import { type Client, QuotaExceededError } from "../../../src/client/public.ts";
 import type { TestCluster } from "../../support/processes/cluster.ts";
-import type { NodeProcess } from "../../support/processes/supervised_node.ts";
+import type { SupervisedNode } from "../../support/processes/supervised_node.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
 export interface Fault {
@@ -69,7 +69,7 @@ function stopNodes(ids: readonly number[], traits: Fault): Fault {
 
 /** Each disk is a tmpfs in its node's own mount namespace, which needs neither root nor cleaning up. */
 function fillDisks(ids: readonly number[], traits: Fault): Fault {
-  const ballastPath = (cluster: TestCluster, { pid }: NodeProcess) =>
+  const ballastPath = (cluster: TestCluster, { pid }: SupervisedNode) =>
     `/proc/${pid}/root${cluster.dataDirectory}/ballast`;
   return {
     ...traits,

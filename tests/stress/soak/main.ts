@@ -1,6 +1,6 @@
 /**
  * Soak test: mixed traffic on all APIs, with snapshots and leader kills, and then faults that last. See
- * `deno task soak --help`.
+ * `deno task stress soak --help`.
  *
  * A kill resets a process's memory and would hide a leak, so under traffic one node, the survivor, is never killed.
  *
@@ -40,7 +40,7 @@ const COLUMNS = [
 const HELD_RESOURCES =
   /^drafty_(watches|leases|locks|lock_waiters|queue_messages|pending_writes|pending_reads)\b.* [1-9]\d*$/gm;
 
-const USAGE = `usage: deno task soak [--minutes 30] [--states traffic,faults] [--rate 1]
+const USAGE = `usage: deno task stress soak [--minutes 30] [--states traffic,faults] [--rate 1]
 
 Runs three nodes with TLS and tokens for --minutes in each state. Linux only.
 
@@ -53,7 +53,7 @@ faults   All of the following side by side, each on its own cluster, with client
 ${CRITERION}
 A run of a few minutes may fail because it is still warming up.
 
-Example: deno task soak --minutes 10 --states no-quorum,full-disk
+Example: deno task stress soak --minutes 10 --states no-quorum,full-disk
 Exit codes: 0 success, 1 failure, 2 usage error.`;
 
 /** Prints a table, and returns the problems. */

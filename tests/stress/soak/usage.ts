@@ -5,7 +5,7 @@
  */
 import { once } from "node:events";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
-import type { NodeProcess } from "../../support/processes/supervised_node.ts";
+import type { SupervisedNode } from "../../support/processes/supervised_node.ts";
 import { WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
 export const PERIOD_COUNT = 6;
@@ -51,7 +51,7 @@ export function averageRate(periods: readonly Pick<Usage, Rate>[], name: Rate): 
 }
 
 /** The node must not have started yet. */
-export function sampleNode(node: NodeProcess): UsageSampler {
+export function sampleNode(node: SupervisedNode): UsageSampler {
   const usage = new UsageSampler(node);
   node.permissions = [...node.permissions, usage.flag];
   return usage;

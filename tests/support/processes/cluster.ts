@@ -7,7 +7,7 @@ import { type ClientOptions, RpcClient, type ServerAddress } from "../../../src/
 import type { ClientResponseOf } from "../../../packraft/mod.ts";
 import { type ClusterConfig, type NodeAddress, parseClusterConfig } from "../../../src/config/mod.ts";
 import { Link } from "./link.ts";
-import { NodeProcess } from "./supervised_node.ts";
+import { SupervisedNode } from "./supervised_node.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import { eventually } from "../waiting.ts";
 import { allocateAddresses, formatNodeTables, HOST } from "../../../src/cli/commands/demo/local_addresses.ts";
@@ -48,7 +48,7 @@ export class TestCluster implements AsyncDisposable {
   readonly #storage: TestClusterOptions["storage"];
   readonly #security: TestClusterOptions["security"];
   readonly #statusClients = new Map<number, RpcClient>();
-  #nodes: readonly NodeProcess[];
+  #nodes: readonly SupervisedNode[];
 
   /** Configures the cluster without starting any node. */
   constructor(options: TestClusterOptions = {}) {
@@ -88,7 +88,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** The current nodes, reflecting later additions and removals. */
-  get nodes(): readonly NodeProcess[] {
+  get nodes(): readonly SupervisedNode[] {
     return this.#nodes;
   }
 
@@ -101,7 +101,7 @@ export class TestCluster implements AsyncDisposable {
     return this.nodes.map(({ address }) => ({ host: address.host, port: address.clientPort }));
   }
 
-  node(id: number): NodeProcess {
+  node(id: number): SupervisedNode {
     const node = this.nodes.find((node) => node.id === id);
     if (node === undefined) throw new RangeError(`unknown node ${id}`);
     return node;
@@ -121,7 +121,7 @@ export class TestCluster implements AsyncDisposable {
    * Adds a node with extra `args` (`--join`, `--listen`), replacing any stopped node with the same id. It
    * uses the initial configuration file and is not started.
    */
-  addNode(address: NodeAddress, args: readonly string[]): NodeProcess {
+  addNode(address: NodeAddress, args: readonly string[]): SupervisedNode {
     const { id } = address;
     if (this.#nodes.some((node) => node.id === id && node.isRunning)) {
       throw new Error(`node ${id} is running; stop it before replacing it`);
@@ -133,12 +133,12 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Creates a second process for node `id` on different ports. The caller must start and stop it. */
-  duplicateNode(id: number, dataDirectory: string): NodeProcess {
+  duplicateNode(id: number, dataDirectory: string): SupervisedNode {
     const address = this.freshAddress(id);
     const others = this.config.nodes.filter((node) => node.id !== id);
     const config = this.writeConfig(`duplicate-${id}.toml`, [...others, address].sort((a, b) => a.id - b.id));
     const args = ["--node", `${id}`, "--config", config, "--data", dataDirectory];
-    return new NodeProcess(address, args, (message) => this.unexpectedExits.push(message));
+    return new SupervisedNode(address, args, (message) => this.unexpectedExits.push(message));
   }
 
   /** Stops tracking a node that has been removed from the cluster and has exited. */
@@ -280,7 +280,7 @@ export class TestCluster implements AsyncDisposable {
     Deno.removeSync(this.directory, { recursive: true });
   };
 
-  #createProcess(address: NodeAddress, configPath: string, args: readonly string[]): NodeProcess {
+  #createProcess(address: NodeAddress, configPath: string, args: readonly string[]): SupervisedNode {
     const allArgs = [
       "--node",
       `${address.id}`,
@@ -290,7 +290,7 @@ export class TestCluster implements AsyncDisposable {
       this.dataDirectory,
       ...args,
     ];
-    return new NodeProcess(address, allArgs, (message) => this.unexpectedExits.push(message));
+    return new SupervisedNode(address, allArgs, (message) => this.unexpectedExits.push(message));
   }
 
   /** The addresses for node `id`'s configuration file: its own real address, and a proxy for each peer. */
@@ -326,7 +326,7 @@ function linksBetween(addresses: readonly NodeAddress[]): Link[] {
 }
 
 /**
- * `tools/run_tests.ts` repeats the tests in one-shot mode (a connection per peer message), to check that
+ * `tools/run_tests.ts` repeats some tests in one-shot mode (a connection per peer message), to check that
  * nothing depends on persistent connections.
  */
 function lingerLine(): string {

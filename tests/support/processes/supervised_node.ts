@@ -1,15 +1,18 @@
 /**
- * Runs a node as a child process, signals it and collects its log.
+ * What tests add to a node's process: a choice of program, a searchable log, pauses, and reports of unexpected exits.
  *
  * @module
  */
 import type { NodeAddress } from "../../../src/config/mod.ts";
 import { formatLogRecord, type LogRecord, parseLogLine } from "../../../src/runtime/deno/log_formats.ts";
+import { NodeProcess, type Signal } from "../../../src/testing/node_process.ts";
 import { PROGRAM_PATH } from "./program.ts";
 import { type LogFilter, matchesFilter } from "../recorded_log.ts";
 
 /** Deliberately minimal, so that tests fail if a node starts to need more. */
 const PERMISSIONS = ["--allow-net", "--allow-read", "--allow-write"];
+const RUN = ["run", "--quiet", "--no-prompt"];
+const ENVIRONMENT = { NO_COLOR: "1" };
 const KEPT_LOG_LINES = 2_000;
 const SHOWN_LOG_LINES = 25;
 const START_TIMEOUT_MS = 30_000;
@@ -19,20 +22,14 @@ export function draftyCommand(
   args: readonly string[],
   program = PROGRAM_PATH,
   permissions = PERMISSIONS,
-  wrapper: readonly string[] = [],
 ): Deno.Command {
   const logArgs = args[0] === "--node" && !args.includes("--log") ? ["--log", "text"] : [];
-  const deno = [Deno.execPath(), "run", "--quiet", "--no-prompt", ...permissions];
-  return createCommand([...wrapper, ...deno, program, ...args, ...logArgs]);
-}
-
-function createCommand([command = "", ...args]: readonly string[]): Deno.Command {
-  return new Deno.Command(command, {
-    args,
+  return new Deno.Command(Deno.execPath(), {
+    args: [...RUN, ...permissions, program, ...args, ...logArgs],
     stdin: "null",
     stdout: "piped",
     stderr: "piped",
-    env: { NO_COLOR: "1" },
+    env: ENVIRONMENT,
   });
 }
 
@@ -52,14 +49,7 @@ export async function runDrafty(args: readonly string[], timeoutMs = 30_000): Pr
   return { code, output: decoder.decode(stdout) + decoder.decode(stderr) };
 }
 
-interface Running {
-  readonly child: Deno.ChildProcess;
-  /** Resolves to the exit code once all output has been read, so that the log is complete. */
-  readonly exited: Promise<number>;
-  readonly isReady: PromiseWithResolvers<void>;
-}
-
-export class NodeProcess {
+export class SupervisedNode extends NodeProcess {
   readonly address: NodeAddress;
   /** Takes effect on the next start. */
   program = PROGRAM_PATH;
@@ -72,31 +62,19 @@ export class NodeProcess {
   logLineCount = 0;
   readonly #args: readonly string[];
   readonly #onUnexpectedExit: (message: string) => void;
-  #running: Running | undefined;
   #isExitExpected = false;
   #isPaused = false;
   #log: LogRecord[] = [];
 
   constructor(address: NodeAddress, args: readonly string[], onUnexpectedExit: (message: string) => void) {
+    super(address.id);
     this.address = address;
     this.#args = args;
     this.#onUnexpectedExit = onUnexpectedExit;
   }
 
-  get id(): number {
-    return this.address.id;
-  }
-
-  get isRunning(): boolean {
-    return this.#running !== undefined;
-  }
-
   get isPaused(): boolean {
     return this.#isPaused;
-  }
-
-  get pid(): number {
-    return this.#requireRunning().child.pid;
   }
 
   /** Current (VmRSS) or peak (VmHWM) resident memory in MiB. Linux only. */
@@ -129,21 +107,28 @@ export class NodeProcess {
 
   /** Resolves once the node is listening. Rejects if it exits first. */
   async start(): Promise<void> {
-    if (this.#running !== undefined) throw new Error(`node ${this.id} is already running`);
-    const args = [...this.#args, "--log", "json"];
-    const command = this.executable === undefined
-      ? draftyCommand(args, this.program, this.permissions, this.wrapper)
-      : createCommand([...this.wrapper, this.executable, ...args]);
-    const child = command.spawn();
+    const drafty = this.executable ?? [Deno.execPath(), ...RUN, ...this.permissions, this.program];
+    const [program = "", ...args] = this.wrapper.concat(drafty, this.#args, "--log", "json");
     const isReady = Promise.withResolvers<void>();
-    // A node prints its first line on stdout once it is listening.
-    const outputs = [this.#collectLog(child.stdout, isReady.resolve), this.#collectLog(child.stderr)];
-    const exited = Promise.all([child.status, ...outputs]).then(([{ code }]) => code);
-    const running: Running = { child, isReady, exited };
-    this.#running = running;
+    const exited = this.launch({
+      program,
+      args,
+      env: ENVIRONMENT,
+      onLine: (line, stream) => {
+        this.#appendLine(line);
+        // A node prints its first line on stdout once it is listening.
+        if (stream === "stdout") isReady.resolve();
+      },
+    });
     this.#isExitExpected = false;
     this.#isPaused = false;
-    void exited.then((code) => this.#onExit(running, code));
+    void exited.then(({ code }) => {
+      isReady.reject(new Error(`node ${this.id} exited with code ${code} during startup`));
+      if (this.#isExitExpected) return;
+      // A node exits with 0 only on request, and the test made none.
+      const hint = code === 0 ? " (signalled by another process?)" : "";
+      this.#onUnexpectedExit(`node ${this.id} exited unexpectedly with code ${code}${hint}`);
+    });
     const timer = setTimeout(() => {
       isReady.reject(new Error(`node ${this.id} did not listen within ${START_TIMEOUT_MS} ms`));
     }, START_TIMEOUT_MS);
@@ -157,30 +142,24 @@ export class NodeProcess {
   /** Marks the next exit as expected, waits for it and returns the exit code. */
   async waitForExit(): Promise<number> {
     this.#isExitExpected = true;
-    return await this.#running?.exited ?? 0;
+    return (await this.exited)?.code ?? 0;
   }
 
-  /** SIGKILL. No-op if not running. */
-  async kill(): Promise<void> {
-    if (this.#running === undefined) return;
+  override stop(signal: Signal): Promise<number> {
     this.#isExitExpected = true;
-    this.#signal("SIGKILL");
-    await this.waitForExit();
+    return super.stop(signal);
   }
 
   /** SIGTERM. Resolves to the exit code. */
-  async terminate(): Promise<number> {
-    this.#requireRunning();
-    this.#isExitExpected = true;
+  terminate(): Promise<number> {
     this.resume();
-    this.#signal("SIGTERM");
-    return await this.waitForExit();
+    return this.stop("SIGTERM");
   }
 
   /** SIGSTOP. */
   pause(): void {
-    this.#requireRunning();
-    this.#signal("SIGSTOP");
+    if (!this.isRunning) throw new Error(`node ${this.id} is not running`);
+    this.signal("SIGSTOP");
     this.#isPaused = true;
   }
 
@@ -188,43 +167,7 @@ export class NodeProcess {
   resume(): void {
     if (!this.#isPaused) return;
     this.#isPaused = false;
-    this.#signal("SIGCONT");
-  }
-
-  #requireRunning(): Running {
-    if (this.#running === undefined) throw new Error(`node ${this.id} is not running`);
-    return this.#running;
-  }
-
-  #signal(signal: Deno.Signal): void {
-    try {
-      this.#running?.child.kill(signal);
-    } catch (error) {
-      // The process has just exited; the exit handler reports that.
-      if (!(error instanceof TypeError) && !(error instanceof Deno.errors.NotFound)) throw error;
-    }
-  }
-
-  #onExit(running: Running, code: number): void {
-    if (this.#running === running) this.#running = undefined;
-    running.isReady.reject(new Error(`node ${this.id} exited with code ${code} during startup`));
-    // Avoid an unhandled rejection if start() is no longer waiting.
-    running.isReady.promise.catch(() => {});
-    if (this.#isExitExpected) return;
-    // A node exits with 0 only on request, and the test made none.
-    const hint = code === 0 ? " (signalled by another process?)" : "";
-    this.#onUnexpectedExit(`node ${this.id} exited unexpectedly with code ${code}${hint}`);
-  }
-
-  async #collectLog(stream: ReadableStream<Uint8Array<ArrayBuffer>>, onOutput?: () => void): Promise<void> {
-    let rest = "";
-    for await (const text of stream.pipeThrough(new TextDecoderStream())) {
-      const lines = (rest + text).split("\n");
-      rest = lines.pop() ?? "";
-      for (const line of lines) this.#appendLine(line);
-      onOutput?.();
-    }
-    if (rest !== "") this.#appendLine(rest);
+    this.signal("SIGCONT");
   }
 
   #appendLine(line: string): void {

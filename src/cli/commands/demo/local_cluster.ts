@@ -12,29 +12,15 @@ import {
   variableName,
 } from "../../../config/mod.ts";
 import { formatLogRecord, type LogRecord, parseLogLine } from "../../../runtime/deno/mod.ts";
-import { readLines } from "../../terminal/lines.ts";
+import { type Launch, NodeProcess, type Signal } from "../../../testing/node_process.ts";
 import { type CommandLine, selfCommand } from "../../self.ts";
 import { allocateAddresses, formatNodeTables, HOST } from "./local_addresses.ts";
 
-/** Log lines retained per node for failure reports. */
-const KEPT_LOG_LINES = 20;
 const EXIT_INTERRUPTED = 130;
 /** Keeps variables that are meant for another cluster away from these nodes. An empty variable counts as unset. */
 const CLEARED_VARIABLES = Object.fromEntries(
   [...SETTING_NAMES, "join", "listen", "log_level", "token_file"].map((name) => [variableName(name), ""]),
 );
-
-export interface LocalNode {
-  readonly address: NodeAddress;
-  /** The client address. */
-  readonly server: ServerAddress;
-  readonly kvUrl: string;
-  readonly isRunning: boolean;
-  /** Undefined while the node is stopped. */
-  readonly pid: number | undefined;
-  /** The last lines of the node's log. */
-  readonly log: readonly string[];
-}
 
 export interface LocalClusterOptions {
   /** The preset in `cluster.toml`. */
@@ -47,7 +33,7 @@ export interface LocalClusterOptions {
 
 export class LocalCluster {
   readonly config: ClusterConfig;
-  readonly #nodes: ReadonlyMap<number, NodeProcess>;
+  readonly #nodes: ReadonlyMap<number, LocalNode>;
 
   /**
    * Configures nodes 1 to `nodeCount` without starting them.
@@ -65,18 +51,15 @@ export class LocalCluster {
     const text = `${formatConfig(allocateAddresses(nodeCount), preset)}\n${tables}`;
     Deno.writeTextFileSync(configPath, text);
     this.config = parseClusterConfig(text, configPath);
+    const forward: Launch["onLine"] = (json, stream) => {
+      if (stream === "stdout") return;
+      const record = parseLogLine(json);
+      onLine(formatLogRecord(record), record);
+    };
     this.#nodes = new Map(this.config.nodes.map((address) => {
-      const logArgs = ["--log", "json"];
-      const args = [
-        "--node",
-        `${address.id}`,
-        "--config",
-        configPath,
-        "--data",
-        `${directory}/data`,
-        ...logArgs,
-      ];
-      return [address.id, new NodeProcess(address, buildCommand(args), onLine)];
+      const args = ["--node", `${address.id}`, "--config", configPath, "--data", `${directory}/data`];
+      const launch = { ...buildCommand([...args, "--log", "json"]), env: CLEARED_VARIABLES, onLine: forward };
+      return [address.id, new LocalNode(address, launch)];
     }));
   }
 
@@ -94,39 +77,32 @@ export class LocalCluster {
   }
 
   /** Signals a node and resolves to its exit code. */
-  async kill(id: number, signal: Deno.Signal): Promise<number> {
-    return await this.#node(id).kill(signal);
+  async kill(id: number, signal: Signal): Promise<number> {
+    return await this.#node(id).stop(signal);
   }
 
   async killAll(): Promise<void> {
-    const running = [...this.#nodes.values()].filter((node) => node.isRunning);
-    await Promise.all(running.map((node) => node.kill("SIGKILL")));
+    await Promise.all(this.nodes.map((node) => node.kill()));
   }
 
-  #node(id: number): NodeProcess {
+  #node(id: number): LocalNode {
     const node = this.#nodes.get(id);
     if (node === undefined) throw new RangeError(`unknown node ${id}`);
     return node;
   }
 }
 
-class NodeProcess implements LocalNode {
+export class LocalNode extends NodeProcess {
   readonly address: NodeAddress;
-  readonly #command: CommandLine;
-  readonly #onLine: (line: string, record: LogRecord) => void;
-  #child: Deno.ChildProcess | undefined;
-  #log: string[] = [];
+  readonly #launch: Launch;
 
-  constructor(
-    address: NodeAddress,
-    command: CommandLine,
-    onLine: (line: string, record: LogRecord) => void,
-  ) {
+  constructor(address: NodeAddress, launch: Launch) {
+    super(address.id);
     this.address = address;
-    this.#command = command;
-    this.#onLine = onLine;
+    this.#launch = launch;
   }
 
+  /** The client address. */
   get server(): ServerAddress {
     return { host: this.address.host, port: this.address.clientPort };
   }
@@ -135,50 +111,13 @@ class NodeProcess implements LocalNode {
     return `http://${this.address.host}:${this.address.httpPort}`;
   }
 
-  get isRunning(): boolean {
-    return this.#child !== undefined;
-  }
-
-  get pid(): number | undefined {
-    return this.#child?.pid;
-  }
-
+  /** The last lines of the node's log. */
   get log(): readonly string[] {
-    return this.#log;
+    return this.recentLines.map((json) => formatLogRecord(parseLogLine(json)));
   }
 
   start(): void {
-    if (this.#child !== undefined) throw new RangeError(`node ${this.address.id} is already running`);
-    const command = new Deno.Command(this.#command.program, {
-      args: [...this.#command.args],
-      env: CLEARED_VARIABLES,
-      stdin: "null",
-      stdout: "null",
-      stderr: "piped",
-    });
-    const child = command.spawn();
-    this.#child = child;
-    void this.#collectLog(child.stderr);
-    void child.status.then(() => {
-      if (this.#child === child) this.#child = undefined;
-    });
-  }
-
-  async kill(signal: Deno.Signal): Promise<number> {
-    const child = this.#child;
-    if (child === undefined) throw new RangeError(`node ${this.address.id} is not running`);
-    child.kill(signal);
-    const { code } = await child.status;
-    return code;
-  }
-
-  async #collectLog(stream: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<void> {
-    for await (const json of readLines(stream)) {
-      const record = parseLogLine(json);
-      const line = formatLogRecord(record);
-      this.#log = [...this.#log, line].slice(-KEPT_LOG_LINES);
-      this.#onLine(line, record);
-    }
+    void this.launch(this.#launch);
   }
 }
 

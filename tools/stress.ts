@@ -1,0 +1,76 @@
+/**
+ * `deno task stress NAME [OPTIONS]`: the runs that take too long for CI.
+ *
+ * @module
+ */
+import { runSubtask, selectSubtask, type Subtasks } from "./subtasks.ts";
+
+const RUN = ["run", "--allow-all"];
+const TEST = ["test", "--allow-all", "--no-check"];
+
+export const STRESS_RUNS: Subtasks = {
+  "chaos": {
+    summary: "Injects faults into real node processes: --minutes 30",
+    args: [...RUN, "tests/stress/chaos/main.ts"],
+  },
+  "locks": {
+    summary: "Contends for a lock while killing nodes and holders: --minutes 10",
+    args: [...RUN, "tests/stress/chaos/locks.ts"],
+  },
+  "queues": {
+    summary: "Delivers 50,000 queue messages while killing nodes and consumers",
+    args: [...RUN, "tests/stress/chaos/queues.ts"],
+  },
+  "soak": {
+    summary: "Checks for leaks under traffic, leader kills and lasting faults: --minutes 30",
+    args: [...RUN, "tests/stress/soak/main.ts"],
+  },
+  "one-shot": {
+    summary: "Runs every cluster test with one connection per peer message",
+    args: ["task", "test:all", "tests/end_to_end/cluster"],
+    env: { DRAFTY_TEST_LINGER_MS: "0" },
+  },
+  "availability": {
+    summary: "Compares with etcd on slow disks, slow links and pauses (needs Linux and cc)",
+    args: [...RUN, "tests/stress/availability/main.ts"],
+  },
+  "capacity": {
+    summary: "Fails over 100,000 watches on 10,000 connections, and creates 100,000 leases",
+    args: [...RUN, "tests/stress/capacity.ts"],
+  },
+  "memory": {
+    summary: "Fills, kills and restarts a cluster, checking peak memory: --limit-mb 400",
+    args: [...RUN, "tests/stress/memory.ts"],
+  },
+  "stalls": {
+    summary: "Measures the event loop's longest stall on each parser's worst input",
+    args: [...RUN, "tests/stress/stalls.ts"],
+  },
+  "http": {
+    summary: "Fuzzes the HTTP server with 100,000 connections: --seed 1",
+    args: ["run", "tests/net/http/fuzz.ts"],
+  },
+  "deploy": {
+    summary: "Follows the operating guides in network namespaces (needs root)",
+    args: [...TEST, "tests/end_to_end/packaging/operations_test.ts"],
+  },
+  "etcd": {
+    summary: "Compares with etcd, and runs its real clients through leader kills (needs root)",
+    args: [...TEST, "tests/api/etcd", "tests/end_to_end/etcd_clients_test.ts"],
+    env: { DRAFTY_ETCD_KILLS: "3", DRAFTY_ETCD_ROUNDS: "100" },
+  },
+  "migration": {
+    summary: "Moves Kubernetes and 500 MB from etcd and back (needs root and etcd 3.5)",
+    args: [...TEST, "tests/formats/etcd_snapshot", "tests/end_to_end/etcd_migration_test.ts"],
+    env: { DRAFTY_MIGRATION_MEGABYTES: "500", DRAFTY_FUZZED_FILES: "20000" },
+  },
+  "mutants": {
+    summary: "Checks that a test catches each source edit in tests/stress/mutants: [TOPIC...]",
+    args: [...RUN, "tests/stress/mutants/main.ts"],
+  },
+};
+
+if (import.meta.main) {
+  const [name, ...options] = Deno.args;
+  Deno.exit(await runSubtask(selectSubtask("deno task stress NAME [OPTIONS]", STRESS_RUNS, name), options));
+}
