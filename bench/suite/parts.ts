@@ -33,7 +33,7 @@ interface Part {
   readonly title: string;
   readonly measure: (settings: Settings) => Promise<void>;
   readonly needsEtcd?: boolean;
-  /** Runs only if `--only` names it. */
+  /** Runs only if the command line names it. */
   readonly optIn?: boolean;
   /** Whether one measurement can take minutes. */
   readonly isLong?: boolean;

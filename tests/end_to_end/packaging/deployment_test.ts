@@ -1,6 +1,6 @@
 /** Validates the files in `deploy/` and runs them, and the deployment guide's commands, without an engine. */
 import { assert, assertEquals, assertNotMatch } from "@std/assert";
-import { shellLine } from "../../support/processes/program.ts";
+import { shellLine, writeBundle } from "../../support/processes/program.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { CHECKOUT, type Container, readShellBlocks, Sandbox, sandboxProblem } from "./sandbox.ts";
 
@@ -242,8 +242,8 @@ testOnProcesses(
   "the units wait for a late name, keep newer tokens, are restored, replace a host without restarts, and take a backup",
   async () => {
     await using sandbox = await Sandbox.create();
+    await writeBundle(`${sandbox.directory}/drafty.js`);
     await sandbox.run(String.raw`
-    deno task --config "$CHECKOUT/deno.json" build "$PWD/drafty.js"
     printf '#!/bin/sh\nexec deno run -A "%s/drafty.js" "$@"' "$PWD" > local/bin/drafty
     chmod +x local/bin/drafty
     drafty init --hosts host1,host2,host3

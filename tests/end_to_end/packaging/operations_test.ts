@@ -3,7 +3,7 @@
  * namespace, and every documented command runs as a non-root user. `ssh` and `scp` are replaced by local equivalents.
  */
 import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
-import { shellLine } from "../../support/processes/program.ts";
+import { shellLine, writeBundle } from "../../support/processes/program.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { readShellBlocks, Sandbox, sandboxProblem } from "./sandbox.ts";
 
@@ -16,8 +16,8 @@ const REMOTE_COMMANDS = String.raw`
 testOnProcesses("the operating guides set up, restore, resize and rotate a secure cluster", async () => {
   await using sandbox = await Sandbox.create();
   sandbox.setHostNames(HOSTS);
+  await writeBundle(`${sandbox.directory}/local/bin/drafty.js`);
   await sandbox.run(String.raw`
-    deno task --config "$CHECKOUT/deno.json" build "$PWD/local/bin/drafty.js"
     printf '#!/bin/sh\nexec deno run --quiet -A "$0.js" "$@"' > local/bin/drafty
     chmod 755 . local/bin/drafty
     install -d -o ${UID} home ${HOSTS.map((host) => `home/${host}`).join(" ")}`);

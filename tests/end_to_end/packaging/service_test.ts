@@ -6,7 +6,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { V8_FLAGS } from "../../../src/cli/self.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
-import { build } from "../../../tools/build.ts";
+import { writeBundle } from "../../support/processes/program.ts";
 import { PERMISSIONS } from "../../../tools/permissions.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { tidyTest } from "../../support/source_files.ts";
@@ -27,7 +27,7 @@ async function runService({ isLinked = false } = {}): Promise<void> {
   const temp = await Deno.makeTempDir({ prefix: "drafty-service-" });
   const [peerPort = 0, clientPort = 0, httpPort = 0] = freePorts(HOST, 3);
   try {
-    await build(`${temp}/drafty.js`);
+    await writeBundle(`${temp}/drafty.js`);
     await Deno.mkdir(`${temp}/${isLinked ? "volume" : "data"}`, { mode: 0o700 });
     if (isLinked) await Deno.symlink("volume", `${temp}/data`);
     await Deno.writeTextFile(

@@ -60,7 +60,7 @@ if (import.meta.main) {
   exitOnSignals();
   const settings = parseSettings(Deno.args);
   if (settings === undefined) {
-    console.error("usage: locks.ts --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7]");
+    console.error("usage: deno task stress locks --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7]");
   }
   Deno.exit(settings === undefined ? 2 : await main(settings));
 }

@@ -21,7 +21,7 @@ import { straceProblem } from "../../support/processes/strace.ts";
 const ROUND_MS = 25_000;
 /** A few minutes: long enough for the logs to grow, short enough to compare them quickly. */
 const ROUNDS_PER_CLUSTER = 8;
-const USAGE = "usage: main.ts --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7]";
+const USAGE = "usage: deno task stress chaos --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7]";
 
 class Totals {
   rounds = 0;

@@ -135,7 +135,9 @@ if (import.meta.main) {
   const args = Deno.args.filter((arg) => arg !== "--no-faults");
   const settings = parseSettings(args.length === 0 ? ["--minutes", "1"] : args);
   if (settings === undefined) {
-    console.error("usage: queues.ts --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7] [--no-faults]");
+    console.error(
+      "usage: deno task stress queues --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7] [--no-faults]",
+    );
   }
   Deno.exit(settings === undefined ? 2 : await main(settings, !Deno.args.includes("--no-faults")));
 }

@@ -22,6 +22,13 @@ export function programCommand(args: readonly string[]): CommandLine {
   });
 }
 
+/** Writes drafty's bundle to `path`. Copies the one that `deno task test:all` has built, if there is one. */
+export async function writeBundle(path: string): Promise<void> {
+  if (PROGRAM_PATH.endsWith(".js")) return await Deno.copyFile(PROGRAM_PATH, path);
+  const { createBundle } = await import("../../../tools/build.ts");
+  await Deno.writeTextFile(path, await createBundle());
+}
+
 /** Quotes and joins shell arguments. The checkout path may contain spaces. */
 export function shellLine(words: readonly string[]): string {
   return words.map(shellQuoted).join(" ");
