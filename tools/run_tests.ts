@@ -40,7 +40,8 @@ const ONE_SHOT = /^tests\/end_to_end\/cluster\/(failover|catch_up|joining|reads)
 /** These assert on latency, so they run one at a time. */
 const LATENCY = /_latency_test\.ts$/;
 /** These need no permissions, so `test:all` grants none, and fails on a skipped test. */
-const PURE = /^tests\/(packraft|raft|state_machine|storage|testing)\//;
+const PURE =
+  /^tests\/(packraft|raft|state_machine|storage|testing|kv(?!\/every_command)|replica(?!\/retained_memory))\//;
 /** These use only virtual time, so `test:all` runs them on the CPU time that the other tests leave idle. */
 const SIMULATOR = /^tests\/sim\//;
 
@@ -69,7 +70,7 @@ const backgroundJobs = groupJobs(
 )
   .map((job) => ({ ...job, env: BUNDLED, isBackground: true, timeoutMs: BACKGROUND_TIMEOUT_MS }));
 const parallelJobs = [
-  ...groupJobs(grouped, (path) => path.split("/", 2).join("/")),
+  ...groupJobs(grouped, (path) => path.split("/", 2).join("/") + (IS_ALL && PURE.test(path) ? ", pure" : "")),
   ...(IS_ALL && PREFIXES.length === 0 ? documentedJobs() : []),
   // File size approximates run time, and slow files should start first.
   ...separate.toSorted((one, other) => Deno.statSync(other).size - Deno.statSync(one).size).flatMap(fileJobs),

@@ -18,7 +18,7 @@ export const STRESS_RUNS: Subtasks = {
     args: [...RUN, "tests/stress/chaos/locks.ts"],
   },
   "queues": {
-    summary: "Delivers 50,000 queue messages while killing nodes and consumers: --minutes 1",
+    summary: "Delivers 50,000 queue messages while killing nodes and consumers",
     args: [...RUN, "tests/stress/chaos/queues.ts"],
   },
   "soak": {

@@ -2,8 +2,8 @@
  * Liveness under partial partitions, for every link graph of three or five nodes. If some majority is fully
  * connected, the leader changes at most once and writes stall for at most two seconds.
  *
- * Graphs that differ only in the numbering of the followers run once. The nightly workflow sets `DRAFTY_GRAPH_SEED`,
- * which runs every numbering.
+ * Graphs that differ only in the numbering of the followers run once, and with five nodes only a sample of those. The
+ * nightly workflow sets `DRAFTY_GRAPH_SEED`, which runs every graph in every numbering.
  *
  * @module
  */
@@ -16,6 +16,7 @@ import { countFromEnvironment } from "../support/registration.ts";
 
 const TIMES = { heartbeatMs: 30, electionTimeoutMs: { min: 180, max: 360 } };
 const FIRST_SEED = await countFromEnvironment("DRAFTY_GRAPH_SEED", 0);
+const SAMPLE_EVERY = 3;
 const WATCHED_MS = 4_000;
 const MAX_GAP_MS = 2_000;
 
@@ -112,7 +113,7 @@ function watch(nodes: number, graph: number, links: readonly Link[]): Outcome {
 
 for (const nodes of [3, 5]) {
   slowTest(
-    `all link graphs of ${nodes} nodes: at most one leader change and no write gap over two seconds`,
+    `link graphs of ${nodes} nodes: at most one leader change and no write gap over two seconds`,
     () => {
       const links = linksOf(nodes);
       const wrong: string[] = [];
@@ -124,6 +125,7 @@ for (const nodes of [3, 5]) {
         const form = canonicalForm(nodes, present);
         if (FIRST_SEED === 0 && seen.has(form)) continue;
         seen.add(form);
+        if (FIRST_SEED === 0 && nodes === 5 && seen.size % SAMPLE_EVERY !== 0) continue;
         watched++;
         const { changes, longestGapMs } = watch(nodes, graph, links);
         if (changes <= 1 && longestGapMs <= MAX_GAP_MS) continue;

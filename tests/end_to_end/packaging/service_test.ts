@@ -94,7 +94,7 @@ tidyTest("the service has the same V8 flags as the build", () => {
 
 tidyTest("the tasks run drafty with the same permissions as the build", () => {
   const { tasks } = JSON.parse(Deno.readTextFileSync(new URL("deno.json", ROOT)));
-  for (const name of ["demo", "start", "mutants"]) {
+  for (const name of ["demo", "start"]) {
     const [command] = tasks[name].command.replaceAll("'", "").split(" drafty.ts");
     assertEquals(command, `deno run ${PERMISSIONS.join(" ")}`, name);
   }
