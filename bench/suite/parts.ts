@@ -10,7 +10,7 @@ import { fillKv, runKvLoad } from "./kv_load.ts";
 import { connect, openKv } from "../../src/client/public.ts";
 import { sleep } from "../../tests/support/waiting.ts";
 import { FloorCluster } from "../floor/cluster.ts";
-import { readMemoryBytes } from "../process_usage.ts";
+import { readMemoryBytes } from "../../tests/support/processes/process_usage.ts";
 import { DraftyCluster } from "./drafty_cluster.ts";
 import { measureEtcdApi, measureKubernetes } from "./etcd_api.ts";
 import { EtcdCluster } from "./etcd_cluster.ts";
@@ -33,7 +33,7 @@ interface Part {
   readonly title: string;
   readonly measure: (settings: Settings) => Promise<void>;
   readonly needsEtcd?: boolean;
-  /** Runs only if `--only` names it. */
+  /** Runs only if the command line names it. */
   readonly optIn?: boolean;
   /** Whether one measurement can take minutes. */
   readonly isLong?: boolean;

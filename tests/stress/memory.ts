@@ -7,7 +7,7 @@
  * While the store fills, one node also has all the watches that it accepts, on up to 10,000 connections.
  *
  * ```sh
- * deno task bench:memory [--limit-mb 400]
+ * deno task stress memory [--limit-mb 400]
  * ```
  *
  * @module
@@ -26,7 +26,7 @@ import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../../src/run
 import { TestCluster } from "../support/processes/cluster.ts";
 import { build } from "../../tools/build.ts";
 import { APIS } from "./capacity.ts";
-import { readMemoryBytes } from "../../bench/process_usage.ts";
+import { readMemoryBytes } from "../support/processes/process_usage.ts";
 
 interface Workload {
   readonly name: string;

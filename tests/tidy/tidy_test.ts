@@ -153,6 +153,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/api/web",
     "src/node/deno",
     "src/calls",
+    "src/testing/node_process.ts",
   ],
   "sim/platform": ["src/storage", "src/runtime", "src/net"],
   "sim": [
@@ -324,6 +325,7 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
       "src/replica/foreign_nodes.ts",
       "src/node/deno/recover.ts",
       "src/storage/file_system.ts",
+      "src/testing/node_process.ts",
     ],
   },
 ];
@@ -433,7 +435,7 @@ const CLI_LAYERS = ["src/cli", "sim", "sim/cli"];
  */
 const CLI_FACING_FILES = [
   "src/config/default_cluster.ts",
-  "src/testing/node_process.ts",
+  "src/testing/controlled_node.ts",
   "src/api/etcd/cluster.ts",
 ];
 

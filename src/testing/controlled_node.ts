@@ -1,0 +1,80 @@
+/**
+ * A test cluster's node: finds `src/node/deno/test_node.ts`, launches it and sends it commands.
+ *
+ * @module
+ */
+import { DraftyError } from "../../packraft/mod.ts";
+import { loadSpawn, NodeProcess } from "./node_process.ts";
+
+const DENO_FLAGS = [
+  "--quiet",
+  "--no-lock",
+  "--no-prompt",
+  "--allow-net",
+  "--allow-read",
+  "--allow-write",
+  "--allow-env=DRAFTY_PORTS",
+  "--allow-sys=statfs,systemMemoryInfo",
+];
+
+/** A node of a test cluster could not be started. `cause` has the details. */
+export class TestClusterError extends DraftyError {
+  /** Identifies the error where `instanceof` is not an option. */
+  override readonly name = "TestClusterError";
+  /** Machine-readable error code. */
+  override readonly code = "testClusterFailed";
+  /** Who can fix the error. */
+  override readonly fault = "operator";
+}
+
+export interface ControlledNode {
+  readonly process: NodeProcess;
+  /** Only one call may be in flight. */
+  call<Result = void>(command: "findPorts" | "block" | "start", ...args: unknown[]): Promise<Result>;
+}
+
+export async function spawnNode(
+  id: number,
+  directory: string,
+  log?: (line: string) => void,
+): Promise<ControlledNode> {
+  const [program, ...script] = await findProgram();
+  const process = new NodeProcess(id, await loadSpawn());
+  let respond = (_line: string) => {};
+  const exited = process.launch({
+    program,
+    args: ["run", ...DENO_FLAGS, ...script, directory],
+    hasInput: true,
+    onLine: (line, stream) => stream === "stdout" ? respond(line) : log?.(line),
+  });
+  return {
+    process,
+    async call(...command) {
+      process.write(`${JSON.stringify(command)}\n`);
+      const response = await Promise.race([new Promise<string>((resolve) => respond = resolve), exited]);
+      if (typeof response !== "string") {
+        throw new TestClusterError(`test node exited (${response.reason})`, {
+          cause: process.recentLines.join("\n"),
+        });
+      }
+      const { result, error } = JSON.parse(response);
+      if (error === undefined) return result;
+      throw new TestClusterError(`cannot start a test node: ${error.message}`, { cause: error });
+    },
+  };
+}
+
+/** The source is next to this file, except in the npm package, where the server is installed separately. */
+async function findProgram(): Promise<[deno: string, ...args: string[]]> {
+  const url: string | undefined = import.meta.url; // undefined in CommonJS
+  if (url?.endsWith(".ts")) return [Deno.execPath(), new URL("../node/deno/test_node.ts", url).href];
+  const { createRequire } = await import("node:module");
+  try {
+    const script = createRequire(url ?? `${globalThis.process.cwd()}/package.json`)
+      .resolve("@drafty/server/test_node.js");
+    // The deno package's bin may be a wrapper, whose child would survive SIGKILL.
+    return [createRequire(script)("deno/install_api.cjs").runInstall(), "--no-config", script];
+  } catch (cause) {
+    throw new TestClusterError("cannot find the drafty server; run npm install -D @drafty/server", { cause });
+  }
+}
