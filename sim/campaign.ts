@@ -9,7 +9,7 @@ import type { Failure, RunResult } from "./run.ts";
 /** Every n-th run, starting with the first, is repeated to check determinism. */
 const RUNS_PER_REPEAT = 50;
 
-/** Runs one seed: as a random run, in a scenario, or through the client's promise API. */
+/** Runs one seed: as a random run or in a scenario. */
 export type Runner = (
   seed: number,
   options: { readonly recordTrace: boolean },

@@ -10,25 +10,39 @@ import type { InvariantName } from "./checkers/invariants.ts";
 import { checkLinearizability, describeViolation } from "./linearizability/linearizability.ts";
 import { isMajority } from "./faults/membership.ts";
 import type { Mutant } from "./mutant.ts";
-import { collectLogs, type NodeLog } from "./report/node_logs.ts";
 import { Random } from "./platform/mod.ts";
-import { generateSettings, type Settings, type SettingsOverride } from "./settings.ts";
+import { generateSettings, NO_ASYNC_CLIENTS, type Settings, type SettingsOverride } from "./settings.ts";
 import type { TraceLine } from "./report/trace.ts";
 import { Violation } from "./checkers/violation.ts";
 import { EtcdClient } from "./etcd/client.ts";
+import { CoordinationClient } from "./workload/coordination_client.ts";
+import { LibraryClient } from "./workload/library_client.ts";
 import type { VirtualClientPlatform } from "./workload/library_platform.ts";
 import { World, type WorldOptions } from "./world.ts";
 
 /** Time allowed for a healed majority to serve a write and converge. */
 const LIVENESS_LIMIT_MS = 60_000;
 const LIVENESS_STEP_MS = 200;
-/** Lower ids belong to the other workloads. */
+/** Time allowed for a library client's write once a majority is healthy. */
+const SERVICE_LIMIT_MS = 20_000;
+/** Lower ids belong to the callback clients. */
+const FIRST_LIBRARY_CLIENT = 101;
+const FIRST_COORDINATION_CLIENT = 151;
 const FIRST_ETCD_CLIENT = 201;
 
 /** A client that uses promises. It makes progress only in `advanceAsync`. */
 interface AsyncClient {
   readonly platform: VirtualClientPlatform;
   readonly counts: { readonly ok: number; readonly unknown: number; readonly retries?: number };
+}
+
+/** An async client of a random run. */
+interface Application extends AsyncClient {
+  start(): void;
+  /** Ends the workload. The client keeps working until it has no `unmetGoal`. */
+  stop(): void;
+  /** What it must still achieve after the faults have ended, such as "acquire the lock". */
+  readonly unmetGoal: string | undefined;
 }
 
 export interface RunOptions extends Pick<WorldOptions, "onCreate"> {
@@ -55,8 +69,6 @@ export interface RunResult {
   readonly traceHash: string;
   /** Empty unless recorded. */
   readonly lines: readonly TraceLine[];
-  /** Each node's final log. Empty unless recorded. */
-  readonly logs: readonly NodeLog[];
   readonly simulatedMs: number;
   readonly events: number;
   readonly faults: Readonly<Record<string, number>>;
@@ -67,23 +79,39 @@ export interface RunResult {
 export async function runSeed(options: RunOptions): Promise<RunResult> {
   const { seed } = options;
   const { world, plan } = prepareRun(options);
-  const etcdClients = Array.from(
-    { length: world.settings.etcdClients },
-    (_, i) => new EtcdClient(FIRST_ETCD_CLIENT + i, seed, world),
-  );
+  const create = <T>(
+    Client: new (id: number, seed: number, world: World) => T,
+    firstId: number,
+    count: number,
+  ) => Array.from({ length: count }, (_, i) => new Client(firstId + i, seed, world));
+  const { libraryClients, coordinationClients, etcdClients } = world.settings;
+  const library = create(LibraryClient, FIRST_LIBRARY_CLIENT, libraryClients);
+  const applications = [
+    ...library,
+    ...create(CoordinationClient, FIRST_COORDINATION_CLIENT, coordinationClients),
+    ...create(EtcdClient, FIRST_ETCD_CLIENT, etcdClients),
+  ];
   let failure: Failure | undefined;
   try {
-    await safetyPhase(world, etcdClients);
-    livenessPhase(world, new Random(seed, "liveness"));
-    const areClientsDone = () => etcdClients.every(({ isDone }) => isDone);
-    if (!await advanceAsync(world, etcdClients, LIVENESS_LIMIT_MS, areClientsDone)) {
-      throw new Violation("availability", `an etcd client did not catch up within ${LIVENESS_LIMIT_MS} ms`);
-    }
+    await safetyPhase(world, applications);
+    livenessPhase(world, new Random(seed, "liveness")); // synchronous, so the applications are paused
+    const healedMs = world.queue.nowMs;
+    const requireGoals = async (clients: readonly Application[], limitMs: number) => {
+      const findUnmetGoal = () => clients.find(({ unmetGoal }) => unmetGoal)?.unmetGoal;
+      const leftMs = healedMs + limitMs - world.queue.nowMs;
+      if (await advanceAsync(world, applications, leftMs, () => findUnmetGoal() === undefined)) return;
+      throw new Violation("availability", `a client did not ${findUnmetGoal()} within ${limitMs} ms`);
+    };
+    for (const client of library) void client.probeAvailability();
+    await requireGoals(library, SERVICE_LIMIT_MS);
+    await requireGoals(applications, LIVENESS_LIMIT_MS);
     checkOperations(world);
   } catch (error) {
     failure = toFailure(error, world);
   }
-  return buildResult(world, seed, plan, failure, etcdClients);
+  const result = buildResult(world, seed, plan, failure, applications);
+  for (const client of library) client.close();
+  return result;
 }
 
 /** Like `World.advanceUntil`, but drains microtasks after each event that reaches one of `clients` or a service. */
@@ -106,8 +134,7 @@ export async function advanceAsync(
 /** Creates the world for a seed and schedules its faults. */
 export function prepareRun(options: RunOptions): { world: World; plan: readonly Action[] } {
   const { seed, mutant } = options;
-  // The etcd workload would only slow down the search for a bug that does not need it.
-  const mutantSettings = mutant && { etcdClients: 0, ...mutant.settings };
+  const mutantSettings = mutant && { ...NO_ASYNC_CLIENTS, ...mutant.settings };
   const settings = generateSettings(seed, { ...mutantSettings, ...options.override });
   const plan = options.plan ?? generatePlan(seed, settings);
   const world = new World({
@@ -127,7 +154,7 @@ export function prepareRun(options: RunOptions): { world: World; plan: readonly 
   return { world, plan };
 }
 
-export function buildResult(
+function buildResult(
   world: World,
   seed: number,
   plan: readonly Action[],
@@ -141,7 +168,6 @@ export function buildResult(
     failure,
     traceHash: world.trace.hash,
     lines: world.trace.lines,
-    logs: world.trace.isRecording ? collectLogs(world) : [],
     simulatedMs: world.queue.nowMs,
     events: world.events,
     faults: countFaults(world),
@@ -160,18 +186,17 @@ export function catchFailure(world: World, phases: () => void): Failure | undefi
 }
 
 /** Rethrows any error that is not a violation. */
-export function toFailure(error: unknown, world: World): Failure {
+function toFailure(error: unknown, world: World): Failure {
   if (!(error instanceof Violation)) throw error;
   return { invariant: error.invariant, detail: error.message, atMs: world.queue.nowMs };
 }
 
-async function safetyPhase(world: World, etcdClients: readonly EtcdClient[]): Promise<void> {
+async function safetyPhase(world: World, applications: readonly Application[]): Promise<void> {
   for (let i = 0; i < world.settings.clients; i++) world.addClient({ hasTcp: i % 2 === 1 }).start();
   for (let i = 0; i < world.settings.storeClients; i++) world.addStoreClient().start();
-  for (const client of etcdClients) client.start();
-  await advanceAsync(world, etcdClients, world.settings.safetyMs);
-  for (const client of etcdClients) client.isStopping = true;
-  for (const client of [...world.clients, ...world.storeClients]) client.stop();
+  for (const client of applications) client.start();
+  await advanceAsync(world, applications, world.settings.safetyMs);
+  for (const client of [...applications, ...world.clients, ...world.storeClients]) client.stop();
 }
 
 /** Heals a majority and requires it to serve requests and converge. */

@@ -62,6 +62,10 @@ export interface Settings {
   readonly storeClients: number;
   /** Number of clients that run the etcd workload. Its model does not support `quotaBytes`. */
   readonly etcdClients: number;
+  /** Number of clients that read and write through the promise API of `RpcClient`. */
+  readonly libraryClients: number;
+  /** Number of applications that use the public client's watches, leases and locks. */
+  readonly coordinationClients: number;
   readonly keys: number;
   /** Mean pause between a client's operations. */
   readonly thinkMs: number;
@@ -99,6 +103,8 @@ export interface Settings {
   readonly isBootstrapped: boolean;
   /** The size of each node's watch buffer. By default, it never fills. */
   readonly changeLogBytes?: number;
+  /** The socket buffer of client connections. By default, writes are never partial. */
+  readonly socketBufferBytes?: number;
   /** The storage quotas of nodes 1, 2 and so on. By default there are none. */
   readonly quotaBytes?: readonly number[];
 }
@@ -142,11 +148,16 @@ export const NO_FAULTS: FaultRates = {
   slowApply: 0,
 };
 
+/** Leaves only the callback clients, for runs that would merely be slowed down by the others. */
+export const NO_ASYNC_CLIENTS = { etcdClients: 0, libraryClients: 0, coordinationClients: 0 } as const;
+
 export function generateSettings(seed: number, override: SettingsOverride = {}): Settings {
   const random = new Random(seed, "settings");
   /** Skewed toward zero, because a run in which everything fails makes no progress. */
   const randomRate = (max: number) => random.chance(0.4) ? 0 : max * random.next() ** 3;
   const heartbeatMs = random.pick([50, 100, 200]);
+  const coordinationClients = override.coordinationClients ??
+    (new Random(seed, "coordination").chance(1 / 8) ? 3 : 0);
   const generated: Omit<Settings, "spares" | "storeClients"> = {
     nodes: random.pick([3, 3, 5]),
     heartbeatMs,
@@ -187,6 +198,13 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
     fileLossRatio: 0.5,
     // Separate random streams, so the seed's other settings are unaffected.
     etcdClients: new Random(seed, "etcd").pick([0, 0, 0, 2]),
+    libraryClients: new Random(seed, "library").pick([0, 0, 0, 2]),
+    coordinationClients,
+    // Small enough to force resyncs of their watches, and at 48 bytes to split most frames.
+    ...(coordinationClients > 0 && {
+      changeLogBytes: 500,
+      socketBufferBytes: new Random(seed, "socket buffers").pick([48, 200, Infinity]),
+    }),
     hasTls: new Random(seed, "tls").chance(0.3),
     leaderIsolation: new Random(seed, "ambushes").pick([0, 0, 0, 0, 0, 0, 0.5, 0.9]),
     loadedLogBytes: new Random(seed, "loaded").pick([0, 1_000, 1_000_000]),

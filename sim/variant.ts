@@ -9,15 +9,12 @@ import { generateStorm } from "./faults/storm.ts";
 import type { Mutant } from "./mutant.ts";
 import { type RunOptions, type RunResult, runSeed } from "./run.ts";
 import { SLOW_RUNS } from "./slow/runs.ts";
-import { runWithLibrary } from "./workload/library_run.ts";
 
 const SLOW_RUN_RATIO = 0.2;
 
 /** Everything besides the seed that determines a run. */
 export interface Variant {
   readonly nodes: number | undefined;
-  /** Whether simulated clients use the async `RpcClient` API. */
-  readonly hasLibrary: boolean;
   /** Whether to inject a few kinds of fault at a much higher rate. */
   readonly hasStorm: boolean;
   readonly scenario: Scenario | undefined;
@@ -32,13 +29,13 @@ export function runVariant(
   const all = { ...toRunOptions(variant, seed), ...options };
   const scenario = selectScenario(variant, seed);
   if (scenario !== undefined) return runScenario(scenario, seed, all);
-  return variant.hasLibrary ? runWithLibrary(all) : runSeed(all);
+  return runSeed(all);
 }
 
 /** The scenario that a seed runs, if any. Some seeds of a campaign without options are slow runs. */
 export function selectScenario(variant: Variant, seed: number): Scenario | undefined {
-  const { scenario, mutant, nodes, hasLibrary, hasStorm } = variant;
-  if ((scenario ?? mutant ?? nodes) !== undefined || hasLibrary || hasStorm) return scenario;
+  const { scenario, mutant, nodes, hasStorm } = variant;
+  if ((scenario ?? mutant ?? nodes) !== undefined || hasStorm) return scenario;
   const random = new Random(seed, "slow run");
   return random.chance(SLOW_RUN_RATIO) ? random.pick(SLOW_RUNS) : undefined;
 }

@@ -112,6 +112,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     this.checker = new Checker(this.nodes, initialConfiguration(settings.nodes));
     this.network = new Network(this.queue, new Random(seed, "network"), settings.network);
     this.streams = new Streams(this.queue, this.network);
+    this.streams.bufferBytes = settings.socketBufferBytes ?? Infinity;
     if (this.trace.isRecording) this.streams.onLost = (...lost) => this.#traceLoss(...lost);
     this.#processRandom = new Random(seed, "processes");
     this.#rawClient = new RawClient(

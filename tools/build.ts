@@ -9,7 +9,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { embedWorker } from "../src/cli/commands/playground/worker_bundle.ts";
+import { embedPlayground } from "../src/cli/commands/playground/playground_files.ts";
 import { shellQuoted } from "../src/cli/formats/shell_quoting.ts";
 import { V8_FLAGS } from "../src/cli/self.ts";
 import { OLDEST_DENO } from "../src/runtime/deno/deno_version.ts";
@@ -117,7 +117,7 @@ export async function createBundle(entry = PROGRAM, ...flags: string[]): Promise
       entry,
     ]);
     if (!ok) throw new Error(`deno bundle failed: ${stderr}`);
-    return await embedWorker(toAscii(await Deno.readTextFile(bundle)));
+    return await embedPlayground(toAscii(await Deno.readTextFile(bundle)));
   } finally {
     await Deno.remove(bundle);
   }

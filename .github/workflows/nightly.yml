@@ -19,7 +19,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [simulator, storm, library, graphs, properties, packraft, http]
+        target: [simulator, storm, graphs, properties, packraft, http]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4

@@ -1,14 +1,12 @@
 /**
- * `drafty sim` runs the deterministic simulator over a range of seeds.
+ * `deno task sim` runs the deterministic simulator over a range of seeds.
  *
  * @module
  */
 import {
   campaign,
   CampaignTotals,
-  type Failure,
   findKnownBug,
-  formatColumns,
   formatReport,
   formatTrace,
   invariantTitle,
@@ -25,7 +23,6 @@ import {
   selectScenario,
   type ShrinkResult,
   shrinkSteps,
-  type TestedProperty,
   toRunOptions,
 } from "../mod.ts";
 import { CLASSIC_BUGS, findMutant, MUTANT_GROUPS, MUTANTS } from "../mutants/mod.ts";
@@ -33,7 +30,6 @@ import { findScenario, runScenario, SCENARIOS } from "../scenarios/mod.ts";
 import type { Arguments } from "../../src/cli/arguments.ts";
 import { UsageError } from "../../src/cli/errors.ts";
 import { jsonLine } from "../../src/cli/formats/json.ts";
-import { selfCommand } from "../../src/cli/self.ts";
 import { type CliIo, ClosedPipe } from "../../src/cli/terminal/io.ts";
 import { readLines } from "../../src/cli/terminal/lines.ts";
 import { Progress } from "../../src/cli/terminal/progress.ts";
@@ -45,9 +41,6 @@ import { MUTANT_SEARCH_SEEDS, parseSimOptions, replayArguments, type SimOptions 
 import { failedList, failureReport, formatSummary, mutantTable, tallyToJson } from "./sim_report.ts";
 
 const EXIT_INTERRUPTED = 130;
-
-/** The width if there is no terminal. */
-const DEFAULT_COLUMNS = 100;
 
 const EXIT_FAILED = 1;
 
@@ -81,7 +74,7 @@ async function simulate(args: Arguments, io: CliIo): Promise<number> {
     if (options.mutant === undefined || result.failure !== undefined) {
       if (options.tracePath !== undefined) saveTrace(options.tracePath, result, io);
       if (options.isJson) io.out(tallyToJson(createTally(result), performance.now() - startMs));
-      else io.out(formatScenarioReport(options.reportedScenario, result, options, io));
+      else io.out(formatScenarioReport(options.reportedScenario, result, options));
       return result.failure === undefined ? 0 : EXIT_FAILED;
     }
   }
@@ -163,7 +156,6 @@ function formatHeader(options: SimOptions): string {
   ];
   if (nodes !== undefined) lines[0] += `, ${nodes} ${nodes === 1 ? "node" : "nodes"}`;
   if (options.hasStorm) lines[0] += seeds === 1 ? ", with a fault storm" : ", with fault storms";
-  if (options.hasLibrary) lines[0] += ", using the async client API";
   if (mutant !== undefined) lines.push(`bug ${mutant.name}: ${mutant.summary} (${mutant.origin})`);
   if (scenario !== undefined) {
     lines.push(`scenario ${scenario.name}: ${scenario.description} (${scenario.source})`);
@@ -184,27 +176,28 @@ async function reportFailures(
     return options.mutant === undefined ? "" : `bug ${options.mutant.name} was not detected\n`;
   }
   const scenario = selectScenario(options, failed.seed);
-  // Scenarios are already minimal, nondeterministic runs cannot be shrunk, and the shrinker lacks --library.
-  const isShrinkable = scenario === undefined && !options.hasLibrary &&
+  // Scenarios are already minimal, and nondeterministic runs cannot be shrunk.
+  const isShrinkable = scenario === undefined &&
     failed.failure.invariant !== "determinism";
   const { result, runs } = isShrinkable
     ? await shrinkWithProgress(toRunOptions(options, failed.seed), first, io, options.isJson)
     : { result: await run(failed.seed, { recordTrace: true }), runs: 0 };
   if (options.tracePath !== undefined) saveTrace(options.tracePath, result, io);
   const replay = (seed: number) => replayCommand("sim", options, seed);
-  const report = formatRun(result, result.failure ?? failed.failure, options, io, scenario);
+  const report = formatReport(result, result.failure ?? failed.failure, scenario);
   const size = { faults: result.plan.length, faultsBefore: first.plan.length, runs };
   return failureReport(failed, size, report, replay(failed.seed)) +
     `${playgroundHint(options, failed.seed)}\n` +
     (others.length === 0 ? "" : `\nOther failures:\n${failedList(others, replay)}`);
 }
 
+/** Runs from source, because a built executable may contain other code, on which the seed is another run. */
 function playgroundHint(options: SimOptions, seed: number): string {
-  return `To step through it: ${replayCommand("playground", options, seed)}`;
+  return `To step through it: ${replayCommand("start playground", options, seed)}`;
 }
 
 function replayCommand(command: string, options: SimOptions, seed: number): string {
-  return [`drafty ${command} --seed ${seed}`, ...replayArguments(options)].join(" ");
+  return [`deno task ${command} --seed ${seed}`, ...replayArguments(options)].join(" ");
 }
 
 function listMutants(io: CliIo, isJson: boolean): number {
@@ -219,7 +212,7 @@ function listMutants(io: CliIo, isJson: boolean): number {
     const list = wrapList(mutants.map(({ name, summary }) => [name, summary]), io.columns ?? Infinity);
     io.out(`${colourize(title, "head", io)}\n${list.trimEnd()}\n\n`);
   }
-  io.out(`To inject a bug and see what it breaks: drafty sim --bug ${CLASSIC_BUGS[0]}\n`);
+  io.out(`To inject a bug and see what it breaks: deno task sim --bug ${CLASSIC_BUGS[0]}\n`);
   return 0;
 }
 
@@ -247,7 +240,7 @@ function listScenarios(io: CliIo, isJson: boolean): number {
 }
 
 async function runMutants(args: Arguments, io: CliIo): Promise<number> {
-  const conflict = ["library", "storm"].find((flag) => args.flags.has(flag)) ?? [...args.values.keys()][0];
+  const conflict = args.flags.has("storm") ? "storm" : [...args.values.keys()][0];
   if (conflict !== undefined) throw new UsageError(`--${conflict} cannot be used with --mutants`);
   const isJson = args.flags.has("json");
   using progress = new Progress(io, { total: MUTANTS.length, quiet: isJson });
@@ -300,18 +293,17 @@ function drawSeed(): number {
  * Splits the seeds across child processes for `--jobs`. `onOutcome` is called in seed order only within each
  * child.
  *
- * Workers are not an option, because a single-file build has no separate entry module for them. Each child
- * runs long enough to amortize JIT warm-up. None outlives this process: terminal signals reach them all, and
- * an orphan exits when it cannot report its next seed.
+ * Each child runs long enough to amortize JIT warm-up. None outlives this process: terminal signals reach them
+ * all, and an orphan exits when it cannot report its next seed.
  */
 async function runInChildProcesses(
   options: SimOptions,
   onOutcome: (outcome: Outcome) => void,
 ): Promise<void> {
-  const children = partitionSeeds(options).map((args) => {
-    const { program, args: all } = selfCommand(args);
-    return new Deno.Command(program, { args: [...all], stdin: "null", stdout: "piped" }).spawn();
-  });
+  const run = ["run", "--quiet", "--no-prompt", import.meta.resolve("./main.ts")];
+  const children = partitionSeeds(options).map((args) =>
+    new Deno.Command(Deno.execPath(), { args: [...run, ...args], stdin: "null", stdout: "piped" }).spawn()
+  );
   const killChildren = () => killAll(children.map(({ pid }) => pid), "SIGKILL");
   using _cleanup = onExitSignal(killChildren);
   try {
@@ -324,7 +316,7 @@ async function runInChildProcesses(
 /** Assigns each child a contiguous range of seeds. */
 function partitionSeeds(options: SimOptions): string[][] {
   const { firstSeed, seeds, jobs } = options;
-  const common = ["sim", "--each", ...replayArguments(options)];
+  const common = ["--each", ...replayArguments(options)];
   return Array.from({ length: jobs }, (_, job) => {
     const [from, upTo] = [job, job + 1].map((index) => Math.floor(index * seeds / jobs)) as [number, number];
     return [...common, "--seed", `${firstSeed + from}`, "--seeds", `${upTo - from}`];
@@ -345,10 +337,9 @@ function recordScenario(scenario: Scenario, { firstSeed, mutant }: SimOptions): 
   return runScenario(scenario, firstSeed, { ...options, recordTrace: true });
 }
 
-function formatScenarioReport(scenario: Scenario, result: RunResult, options: SimOptions, io: CliIo): string {
+function formatScenarioReport(scenario: Scenario, result: RunResult, options: SimOptions): string {
   const { mutant } = options;
   const more = [
-    options.useColumns ? "" : "side by side: --columns",
     options.tracePath === undefined ? "every message: --trace FILE" : "",
     result.failure === undefined ? "on many seeds: --seeds 100" : "",
   ].filter((hint) => hint !== "");
@@ -356,25 +347,13 @@ function formatScenarioReport(scenario: Scenario, result: RunResult, options: Si
     ...(mutant === undefined ? [] : [`bug ${mutant.name}: ${mutant.summary} (${mutant.origin})`]),
     `scenario ${scenario.name}: ${scenario.description} (${scenario.source})`,
     "",
-    ...formatRun(result, result.failure, options, io, scenario),
+    ...formatReport(result, result.failure, scenario),
     ...(result.failure === undefined ? ["Passed: all invariants held."] : []),
     "",
-    `More: ${more.join("; ")}`,
+    ...(more.length === 0 ? [] : [`More: ${more.join("; ")}`]),
     playgroundHint({ ...options, scenario }, result.seed),
     "",
   ].join("\n");
-}
-
-/** Formats a recorded run as a timeline, or with one column per node. */
-function formatRun(
-  result: RunResult,
-  failure: Failure | undefined,
-  { useColumns }: SimOptions,
-  io: CliIo,
-  lesson?: TestedProperty,
-): string[] {
-  if (!useColumns) return formatReport(result, failure, lesson);
-  return formatColumns(result, failure, io.columns ?? DEFAULT_COLUMNS, lesson);
 }
 
 function saveTrace(path: string, { lines, traceHash }: RunResult, io: CliIo): void {

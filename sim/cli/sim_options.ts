@@ -1,5 +1,5 @@
 /**
- * Parses the options of `drafty sim`.
+ * Parses the options of `deno task sim`.
  *
  * @module
  */
@@ -25,7 +25,6 @@ export interface SimOptions extends Variant {
   /** The scenario to report in full. It runs on the first seed, before any search. */
   readonly reportedScenario: Scenario | undefined;
   readonly tracePath: string | undefined;
-  readonly useColumns: boolean;
   readonly isJson: boolean;
   /** Print one line of JSON per seed instead of a summary. */
   readonly printEach: boolean;
@@ -39,12 +38,6 @@ export async function parseSimOptions(args: Arguments, drawSeed: () => number): 
   if (name !== undefined && nodes !== undefined) {
     throw new UsageError("--nodes cannot be used with --scenario, which sets the cluster size");
   }
-  const hasLibrary = args.flags.has("library");
-  if (hasLibrary && (name ?? bug) !== undefined) {
-    throw new UsageError(
-      "--library cannot be used with --scenario or --bug, which define their own clients",
-    );
-  }
   const hasStorm = args.flags.has("storm");
   if (hasStorm && (name ?? bug) !== undefined) {
     throw new UsageError(
@@ -56,7 +49,7 @@ export async function parseSimOptions(args: Arguments, drawSeed: () => number): 
   const scenarioName = name ?? mutant?.scenario;
   const scenario = scenarioName === undefined ? undefined : await requireScenario(scenarioName);
   const printEach = args.flags.has("each");
-  const conflict = ["trace", "jobs", "columns"].find((name) => args.values.has(name) || args.flags.has(name));
+  const conflict = ["trace", "jobs"].find((name) => args.values.has(name));
   if (printEach && conflict !== undefined) {
     throw new UsageError(`--${conflict} cannot be used with --each`);
   }
@@ -102,26 +95,23 @@ export async function parseSimOptions(args: Arguments, drawSeed: () => number): 
     seeds,
     jobs: Math.min(jobs ?? 1, seeds),
     nodes,
-    hasLibrary,
     hasStorm,
     scenario,
     mutant,
     reportedScenario,
     tracePath,
-    useColumns: args.flags.has("columns"),
     isJson: args.flags.has("json"),
     printEach,
   };
 }
 
 /** The arguments, other than the seed, that reproduce a run. */
-export function replayArguments({ nodes, mutant, scenario, hasStorm, hasLibrary }: SimOptions): string[] {
+export function replayArguments({ nodes, mutant, scenario, hasStorm }: SimOptions): string[] {
   return [
     ...(nodes === undefined ? [] : ["--nodes", `${nodes}`]),
     ...(scenario === undefined ? [] : ["--scenario", scenario.name]),
     ...(mutant === undefined ? [] : ["--bug", mutant.name]),
     ...(hasStorm ? ["--storm"] : []),
-    ...(hasLibrary ? ["--library"] : []),
   ];
 }
 

@@ -1,5 +1,5 @@
 /**
- * Formats the campaign summaries and failure reports of `drafty sim`.
+ * Formats the campaign summaries and failure reports of `deno task sim`.
  *
  * @module
  */

@@ -27,7 +27,6 @@
 import { type InvariantName, INVARIANTS } from "../checkers/invariants.ts";
 import type { Mutant } from "../mutant.ts";
 import { HEALTHY_NETWORK, Random } from "../platform/mod.ts";
-import { collectLogs } from "../report/node_logs.ts";
 import {
   catchFailure,
   checkOperations,
@@ -87,6 +86,8 @@ export const SETTINGS: Omit<Settings, "nodes"> = {
   clients: 0,
   storeClients: 0,
   etcdClients: 0,
+  libraryClients: 0,
+  coordinationClients: 0,
   keys: 0,
   thinkMs: 100,
   inFlight: 1,
@@ -164,7 +165,6 @@ export function runScenario(
     failure: scenario.violates === undefined ? failure : expectViolation(world, scenario.violates, failure),
     traceHash: world.trace.hash,
     lines: lines.map((line) => scenario.highlights?.(line) ? { ...line, kind: "highlight" } : line),
-    logs: recordTrace ? collectLogs(world) : [],
     simulatedMs: world.queue.nowMs,
     events: world.events,
     faults: { ...countFaults(world), intercepted: context.interceptedCount },

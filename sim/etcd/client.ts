@@ -47,7 +47,7 @@ export class EtcdClient {
   readonly counts = { ok: 0, unknown: 0 };
   readonly platform: VirtualClientPlatform;
   /** Once this is set, the client reads all keys and lets its watch catch up. */
-  isStopping = false;
+  #isStopping = false;
   readonly #id: number;
   readonly #world: World;
   readonly #random: Random;
@@ -65,8 +65,16 @@ export class EtcdClient {
     this.platform = new VirtualClientPlatform(world.process(`client ${id}`, { random: this.#random }));
   }
 
-  get isDone(): boolean {
+  get #isDone(): boolean {
     return Math.min(this.#watchedRevision, this.#streamedRevision) >= this.#finalRevision;
+  }
+
+  get unmetGoal(): string | undefined {
+    return this.#isDone ? undefined : "catch up with its etcd watches";
+  }
+
+  stop(): void {
+    this.#isStopping = true;
   }
 
   start(): void {
@@ -87,7 +95,7 @@ export class EtcdClient {
 
   /** Runs `task` again with a new session whenever it ends or a fault interrupts it. */
   async #repeat(task: (session: Session) => Promise<void>): Promise<void> {
-    while (!this.isDone) {
+    while (!this.#isDone) {
       await pause(this.platform, RETRY_DELAY_MS);
       // Without the uid, a node of another cluster could serve stale reads and watches.
       if (this.#world.clientConfiguration().clusterUid === "") continue;
@@ -132,7 +140,7 @@ export class EtcdClient {
   }
 
   async #work(session: Session): Promise<void> {
-    while (!this.isStopping) {
+    while (!this.#isStopping) {
       await this.#call(session, this.#generator.next());
       await pause(this.platform, this.#random.next() ** 2 * this.#world.settings.thinkMs);
     }
@@ -167,8 +175,8 @@ export class EtcdClient {
       this.#world.checker.etcd,
     );
     try {
-      while (!this.isDone) {
-        if (this.isStopping) stream.shortageRatio = 0;
+      while (!this.#isDone) {
+        if (this.#isStopping) stream.shortageRatio = 0;
         await this.#send(session, () => stream.sendRequest(this.#generator.watch()));
         this.#streamedRevision = Math.max(this.#streamedRevision, stream.revision);
         await pause(this.platform, this.#random.next() * MAX_REQUEST_INTERVAL_MS);
@@ -192,7 +200,7 @@ export class EtcdClient {
       this.platform.after(this.#random.next() * MAX_CLOSE_INTERVAL_MS, () => {
         cancel = schedule();
         const haveNodesMoved = format(configuration) !== format(this.#world.clientConfiguration());
-        if (haveNodesMoved || (!this.isStopping && this.#random.chance(0.25))) closing.abort();
+        if (haveNodesMoved || (!this.#isStopping && this.#random.chance(0.25))) closing.abort();
       });
     let cancel = schedule();
     try {

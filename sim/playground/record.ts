@@ -4,10 +4,19 @@
  *
  * @module
  */
+import { closest } from "fastest-levenshtein";
 import { encodePacket } from "../../packraft/mod.ts";
-import { catchFailure, decodePackets, runVariant, SETTINGS, type Settings, World } from "../mod.ts";
+import {
+  catchFailure,
+  decodePackets,
+  findKnownBug,
+  runVariant,
+  SETTINGS,
+  type Settings,
+  World,
+} from "../mod.ts";
 import { MUTANTS } from "../mutants/mod.ts";
-import { SCENARIOS } from "../scenarios/mod.ts";
+import { findScenario, SCENARIOS } from "../scenarios/mod.ts";
 import { BUGS } from "./bugs.ts";
 import { DELAY_MS, favour, type Lesson, LessonContext } from "./context.ts";
 import { Recorder } from "./recorder.ts";
@@ -30,7 +39,8 @@ class Interruption extends Error {}
  */
 export async function record(fragment: string, untilMs = 0): Promise<Recording> {
   const link = new URLSearchParams(fragment);
-  const run = link.has("seed") ? await recordSimulation(link) : recordLesson(link, untilMs);
+  const isSimulation = ["seed", "scenario", "bug", "nodes", "storm"].some((field) => link.has(field));
+  const run = isSimulation ? await recordSimulation(link) : recordLesson(link, untilMs);
   return { ...run, lessons: LESSONS.map(describeLesson) };
 }
 
@@ -105,17 +115,25 @@ function runScript(world: World, untilMs: number, script: () => void): void {
 }
 
 async function recordSimulation(link: URLSearchParams): Promise<Omit<Recording, "lessons">> {
-  const seed = parseInteger("seed", link.get("seed") ?? "", 0, Number.MAX_SAFE_INTEGER);
-  const scenario = findNamed(link, "scenario", SCENARIOS);
+  const seed = parseInteger("seed", link.get("seed") ?? "1", 0, Number.MAX_SAFE_INTEGER);
+  for (const [one, other] of [["nodes", "scenario"], ["storm", "scenario"], ["storm", "bug"]] as const) {
+    if (link.has(one) && link.has(other)) {
+      throw new RangeError(`${one} cannot be used with ${other}; omit one`);
+    }
+  }
   const nodes = link.get("nodes");
   const recorder = new Recorder();
   const bug = recorder.bug = findNamed(link, "bug", MUTANTS);
+  // As on the command line, a bug alone opens the scenario that demonstrates it.
+  const scenarioOfBug = link.has("seed") || nodes !== null
+    ? bug?.scenario
+    : bug && findKnownBug(bug).scenario;
+  const scenario = findNamed(link, "scenario", SCENARIOS) ?? findScenario(scenarioOfBug ?? "");
   const variant = {
     scenario,
     mutant: bug && { ...bug, rules: recorder.instrumentRules([bug]) },
     nodes: nodes === null ? undefined : parseInteger("nodes", nodes, 1, MAX_NODES),
     hasStorm: link.has("storm"),
-    hasLibrary: link.has("library"),
   };
   const { failure } = await runVariant(variant, seed, {
     recordTrace: true,
@@ -145,7 +163,12 @@ function findNamed<T extends { readonly name: string }>(
   all: readonly T[],
 ): T | undefined {
   const found = all.find(({ name }) => name === link.get(field));
-  if (found === undefined && link.has(field)) throw new RangeError(`unknown ${field} "${link.get(field)}"`);
+  if (found === undefined && link.has(field)) {
+    const names = all.map(({ name }) => name);
+    throw new RangeError(
+      `unknown ${field} "${link.get(field)}"; the closest is "${closest(link.get(field) ?? "", names)}"`,
+    );
+  }
   return found;
 }
 

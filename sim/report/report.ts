@@ -46,7 +46,7 @@ const WEIGHTS: Readonly<Record<TraceKind, number>> = {
 };
 
 /** The property that a scenario tests, and its source. */
-export interface TestedProperty {
+interface TestedProperty {
   readonly description: string;
   readonly source: string;
 }
@@ -70,7 +70,7 @@ export function formatReport(
 }
 
 /** Selects the trace lines relevant to the outcome and counts the rest. */
-export function selectLines(
+function selectLines(
   result: RunResult,
   failure: Failure | undefined,
 ): { readonly lines: readonly TraceLine[]; readonly omittedCount: number } {
@@ -91,7 +91,7 @@ export function invariantTitle(invariant: InvariantName): string {
 }
 
 /** Formats the end of a report: what was observed and which invariant it violates. */
-export function formatViolation({ invariant, detail, atMs }: Failure, property?: TestedProperty): string[] {
+function formatViolation({ invariant, detail, atMs }: Failure, property?: TestedProperty): string[] {
   const definition = invariant === "expectation" ? property : undefined;
   const { description, source } = definition ?? INVARIANTS[invariant];
   const shown = detail.split("\n").slice(0, MAX_DETAIL_LINES);

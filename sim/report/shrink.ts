@@ -172,6 +172,12 @@ const SIMPLIFICATIONS: readonly Simplification[] = [
   ({ lingerMs }) => lingerMs === 0 ? { lingerMs: 10_000 } : undefined,
   ({ clients }) => clients > 1 ? { clients: clients - 1 } : undefined,
   ({ etcdClients }) => etcdClients > 0 ? { etcdClients: etcdClients - 1 } : undefined,
+  ({ storeClients }) => storeClients > 0 ? { storeClients: storeClients - 1 } : undefined,
+  ({ libraryClients }) => libraryClients > 0 ? { libraryClients: libraryClients - 1 } : undefined,
+  ({ coordinationClients }) =>
+    coordinationClients > 0 ? { coordinationClients: coordinationClients - 1 } : undefined,
+  ({ socketBufferBytes = Infinity }) =>
+    socketBufferBytes < Infinity ? { socketBufferBytes: Infinity } : undefined,
   ({ inFlight }) => inFlight > 1 ? { inFlight: 1 } : undefined,
   ({ keys }) => keys > 1 ? { keys: keys - 1 } : undefined,
   ({ safetyMs }) => safetyMs > 2_000 ? { safetyMs: Math.ceil(safetyMs * 0.6) } : undefined,

@@ -5,14 +5,14 @@
  */
 import { ClientError, OutcomeUnknownError, RpcClient } from "../../src/client/mod.ts";
 import { Random } from "../platform/mod.ts";
-import { addressAt } from "../bootstrap.ts";
+import { addressAt, firstPort } from "../bootstrap.ts";
 import { VirtualClientPlatform } from "./library_platform.ts";
 import type { World } from "../world.ts";
 
 export class LibraryClient {
   readonly counts = { ok: 0, unknown: 0 };
-  isStopped = false;
-  isServed = false;
+  #isStopped = false;
+  #isProbing = false;
   #isClosed = false;
   #inFlight = 0;
   #valueCount = 0;
@@ -41,14 +41,22 @@ export class LibraryClient {
     });
   }
 
-  get isIdle(): boolean {
-    return this.#inFlight === 0;
+  start(): void {
+    void this.#work();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  get unmetGoal(): string | undefined {
+    return this.#isProbing ? "complete a write" : this.#inFlight > 0 ? "finish its calls" : undefined;
   }
 
   /** Issues operations sequentially until stopped. */
-  async work(): Promise<void> {
+  async #work(): Promise<void> {
     const { keys, thinkMs } = this.#world.settings;
-    while (!this.isStopped) {
+    while (!this.#isStopped) {
       await new Promise<void>((resolve) => this.platform.after(this.#random.next() * 2 * thinkMs, resolve));
       const key = `k${this.#random.below(keys)}`;
       if (this.#random.chance(0.5)) await this.#get(key);
@@ -57,18 +65,24 @@ export class LibraryClient {
     }
   }
 
+  /** Writes until it succeeds, unless no member is left at an address that this client knows. */
   async probeAvailability(): Promise<void> {
+    const configurations = this.#world.activeConfigurations();
+    this.#isProbing = this.#world.hosts.some(({ id, port, isUp }) =>
+      isUp && port === firstPort(id) &&
+      configurations.every(({ members }) => members.some((member) => member.id === id))
+    );
     // A client pins the first cluster uid it sees. That may be an impostor's, so create a new client.
     if ("impostor" in this.#world.faultCounts) {
       this.#client.close();
       this.#client = this.#connect(1);
     }
     this.platform.hasPendingEvents = true;
-    while (!this.isServed && !this.#isClosed) this.isServed = await this.#put("probe");
+    while (this.#isProbing && !this.#isClosed) this.#isProbing = !await this.#put("probe");
   }
 
   close(): void {
-    this.#isClosed = this.isStopped = true;
+    this.#isClosed = this.#isStopped = true;
     this.#client.close();
   }
 

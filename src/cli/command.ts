@@ -113,6 +113,7 @@ const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
   ["range", "drafty list --start K --end K"],
   ["scan", "drafty list PREFIX"],
   ["setnx", "drafty put K V --if-absent"],
+  ["sim", "deno task sim in a source checkout, or drafty playground"],
   ["subscribe", "drafty watch"],
   ["ttl", "drafty get K --json to read a TTL, or drafty touch to set one"],
   ["txn", "drafty atomic"],

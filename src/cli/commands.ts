@@ -10,7 +10,6 @@ import type { ClientCommand } from "./commands/client/client_context.ts";
 import { type Command, CONFIG_OPTION, YES_OPTION } from "./command.ts";
 import { CA_OPTION, INSECURE_OPTION, TOKEN_FILE_OPTION } from "./commands/client/credentials.ts";
 import { PLAYGROUND_COMMAND } from "./commands/playground/playground_description.ts";
-import { SIM_COMMAND } from "../../sim/cli/sim_description.ts";
 import { StopSignals } from "./commands/serve/stop_signals.ts";
 
 /** Also runs when the first argument is an option: `drafty --node 1`. */
@@ -394,7 +393,6 @@ Exit codes: 0 success, 1 the demo failed.`,
     handlesSignals: true,
     load: async () => (await import("./commands/demo/demo.ts")).runDemo,
   },
-  SIM_COMMAND,
   PLAYGROUND_COMMAND,
   {
     name: "bench",

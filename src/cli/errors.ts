@@ -21,7 +21,7 @@ export { UsageError } from "../formats/input.ts";
 /** The exit codes of all commands. `docs/reference/errors.md` has the same table, and a test compares them. */
 export const EXIT_CODES = {
   success: 0,
-  /** A negative result, such as a missing key, a failed condition or a failed simulator seed. */
+  /** A negative result, such as a missing key or a failed condition. */
   failure: 1,
   usage: 2,
   configuration: 3,

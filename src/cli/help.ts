@@ -96,7 +96,8 @@ function formatGroups(commands: readonly CommandText[], columns: number): string
   });
 }
 
-function formatPage(
+/** A command's help. `prefix` is what a user types before its name. */
+export function formatPage(
   command: CommandText & Pick<Command, "commands">,
   columns: number,
   prefix = "drafty ",

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
 import { PERMISSIONS } from "../../tools/permissions.ts";
 import { PROGRAM_PATH, shellLine } from "../support/processes/program.ts";
 import { withoutWaitNotices } from "../support/cli/capture.ts";
@@ -24,6 +25,10 @@ export class DraftyFolder implements AsyncDisposable {
     const program = `#!/bin/sh\nexec ${command} "$@"\n`;
     Deno.mkdirSync(`${this.path}/bin`);
     Deno.writeTextFileSync(`${this.path}/bin/drafty`, program, { mode: 0o755 });
+    // Readers run tasks from within their checkout.
+    const toCheckout = shellLine(["cd", fileURLToPath(new URL("../../", import.meta.url))]);
+    const deno = `#!/bin/sh\n[ "$1" = task ] && ${toCheckout}\nexec ${shellLine([Deno.execPath()])} "$@"\n`;
+    Deno.writeTextFileSync(`${this.path}/bin/deno`, deno, { mode: 0o755 });
   }
 
   /** Starts a shell command in the background. */

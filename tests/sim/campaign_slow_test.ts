@@ -76,19 +76,3 @@ Deno.test("runUntilKilled() stops at the first failing seed or reports a survivo
   const survivor = await runUntilKilled(mutant, 10, (seed) => createResult(seed));
   assertEquals([survivor.killed, survivor.seeds], [undefined, 10]);
 });
-
-slowTest("runSeed() passes on seeds that once failed", async () => {
-  const seeds = [
-    790, // a delayed write was applied just before the final check and reported as lost
-    5010300, // a learner lost power before learning of its admission; a peer it needed was not healed
-    5002726, // a learner was promoted after the healed nodes were chosen, so they lacked a quorum
-    3003540, // after a power cut, a moved voter advertised the old address from its snapshot
-  ];
-  for (const seed of seeds) {
-    assertEquals(
-      (await runSeed({ seed, override: { etcdClients: 0 } })).failure,
-      undefined,
-      `drafty sim --seed ${seed}`,
-    );
-  }
-});

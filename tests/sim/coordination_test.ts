@@ -1,12 +1,15 @@
 /** The public client's watches, leases and locks in the simulator. These must catch `tests/stress/mutants/coordination.ts`. */
 import { assert, assertEquals } from "@std/assert";
 import { HEALTHY_NETWORK } from "../../sim/platform/mod.ts";
-import { NO_FAULTS, type SettingsOverride } from "../../sim/settings.ts";
-import { runWithLibrary } from "../../sim/workload/library_run.ts";
+import { NO_ASYNC_CLIENTS, NO_FAULTS, type SettingsOverride } from "../../sim/settings.ts";
+import { runSeed } from "../../sim/run.ts";
 import { slowTest } from "../support/slow.ts";
 
 /** A cluster that is mostly available, so that the clients get much done between their own faults. */
 const SETTINGS: SettingsOverride = {
+  ...NO_ASYNC_CLIENTS,
+  coordinationClients: 3,
+  storeClients: 0,
   nodes: 3,
   spares: 0,
   clients: 0,
@@ -21,7 +24,7 @@ const SETTINGS: SettingsOverride = {
 
 slowTest("watches, leases and locks keep their guarantees while nodes and clients fail", async () => {
   for (let seed = 1; seed <= 6; seed++) {
-    const { failure, operations } = await runWithLibrary({ seed, override: SETTINGS }, true);
+    const { failure, operations } = await runSeed({ seed, override: SETTINGS });
     assertEquals(failure, undefined, `seed ${seed}`);
     assert(operations.ok > 20, `seed ${seed}: only ${operations.ok} operations`);
   }

@@ -13,7 +13,7 @@ slowTest(`scenario damaged-numbers passes on ${SEEDS} seeds`, () => {
   assert(scenario !== undefined);
   for (let seed = 1001; seed <= 1000 + SEEDS; seed++) {
     const { failure } = runScenario(scenario, seed);
-    assertEquals(failure, undefined, `drafty sim --scenario damaged-numbers --seed ${seed}`);
+    assertEquals(failure, undefined, `deno task sim --scenario damaged-numbers --seed ${seed}`);
   }
 });
 

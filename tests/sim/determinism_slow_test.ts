@@ -2,16 +2,16 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { runSeed } from "../../sim/run.ts";
 import { runScenario, SCENARIOS } from "../../sim/scenarios/mod.ts";
-import { PROGRAM_PATH } from "../support/processes/program.ts";
 import { permitted } from "../support/cli/capture.ts";
 import { slowTest } from "../support/slow.ts";
+import { simCommand } from "./command_line.ts";
 
 const { isAllowed, named } = await permitted("run", "read", "write");
 
 slowTest("runSeed() is deterministic", async () => {
   for (let seed = 1; seed <= 12; seed++) {
     const [first, second] = [await runSeed({ seed }), await runSeed({ seed })];
-    assertEquals(second.traceHash, first.traceHash, `drafty sim --seed ${seed}`);
+    assertEquals(second.traceHash, first.traceHash, `deno task sim --seed ${seed}`);
     assertEquals(second, first);
   }
 });
@@ -51,7 +51,7 @@ slowTest("runScenario() is deterministic", () => {
 });
 
 Deno.test({
-  name: named("drafty sim --trace writes the same bytes in two processes"),
+  name: named("deno task sim --trace writes the same bytes in two processes"),
   ignore: !isAllowed,
   fn: async () => {
     const directory = await Deno.makeTempDir();
@@ -68,21 +68,7 @@ Deno.test({
 });
 
 async function traceOf(seed: number, path: string): Promise<string> {
-  const { success, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: [
-      "run",
-      "--no-prompt",
-      "--allow-all",
-      PROGRAM_PATH,
-      "sim",
-      "--seed",
-      `${seed}`,
-      "--trace",
-      path,
-      "--json",
-    ],
-    stdout: "null",
-  }).output();
+  const { success, stderr } = await simCommand("--seed", `${seed}`, "--trace", path, "--json").output();
   assertEquals(success, true, new TextDecoder().decode(stderr));
   return await Deno.readTextFile(path);
 }

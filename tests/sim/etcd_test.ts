@@ -2,10 +2,12 @@
 import { assertEquals } from "@std/assert";
 import type { Mutant } from "../../sim/mutant.ts";
 import { runSeed } from "../../sim/run.ts";
+import { NO_ASYNC_CLIENTS } from "../../sim/settings.ts";
 import type { World } from "../../sim/world.ts";
 import { slowTest } from "../support/slow.ts";
 
 const BUSY = {
+  ...NO_ASYNC_CLIENTS,
   etcdClients: 3,
   clients: 0,
   storeClients: 0,
@@ -45,7 +47,10 @@ slowTest("the etcd workload covers rejections, expiry, compaction and snapshot i
 });
 
 slowTest("no compaction is due while a transaction holds revision 1", async () => {
-  assertEquals((await runSeed({ seed: 3885810840 })).failure, undefined);
+  assertEquals(
+    (await runSeed({ seed: 3885810840, override: { libraryClients: 0, coordinationClients: 0 } })).failure,
+    undefined,
+  );
 });
 
 slowTest("a run with the etcd workload is deterministic", async () => {

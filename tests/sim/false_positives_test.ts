@@ -1,5 +1,5 @@
 /**
- * Regression tests for the simulator's false positives (see `regression_seeds_test.ts`). It must require only what
+ * Regression tests for the simulator's false positives. It must require only what
  * drafty guarantees, and its operator must follow the documented procedures.
  *
  * @module

@@ -1,14 +1,17 @@
 /** Runs the real client library in the simulator, so its retries, redirects and results are checked too. */
 import { assert, assertEquals } from "@std/assert";
-import type { SettingsOverride } from "../../sim/settings.ts";
-import { runWithLibrary } from "../../sim/workload/library_run.ts";
+import { generateSettings, NO_ASYNC_CLIENTS, type SettingsOverride } from "../../sim/settings.ts";
+import { runSeed } from "../../sim/run.ts";
 import { slowTest } from "../support/slow.ts";
 
 /** Enough for some calls to have an unknown outcome. */
 const SEEDS = { from: 6, upTo: 13 };
 /** One key and many faults, so that retries race with other clients' writes. */
 const BUSY: SettingsOverride = {
-  clients: 4,
+  ...NO_ASYNC_CLIENTS,
+  clients: 0,
+  storeClients: 0,
+  libraryClients: 4,
   keys: 1,
   thinkMs: 40,
   safetyMs: 15_000,
@@ -21,7 +24,7 @@ slowTest(
   async () => {
     let [done, unknown] = [0, 0];
     for (let seed = SEEDS.from; seed <= SEEDS.upTo; seed++) {
-      const run = await runWithLibrary({ seed, override: BUSY }, false);
+      const run = await runSeed({ seed, override: BUSY });
       assertEquals(run.failure, undefined, `seed ${seed}`);
       done += run.operations.ok;
       unknown += run.operations.unknown;
@@ -31,15 +34,21 @@ slowTest(
 );
 
 slowTest("a run with the client library is deterministic", async () => {
-  const options = { seed: 3, override: BUSY };
-  assertEquals(await runWithLibrary(options, true), await runWithLibrary(options, true));
+  const options = { seed: 3, override: { ...BUSY, coordinationClients: 3 } };
+  assertEquals(await runSeed(options), await runSeed(options));
 });
 
 slowTest(
   "an application whose client first reached another cluster is served after it restarts",
   async () => {
     for (const seed of [1231000105, 1231000278]) {
-      assertEquals((await runWithLibrary({ seed }, false)).failure, undefined);
+      const override = {
+        ...NO_ASYNC_CLIENTS,
+        clients: 0,
+        storeClients: 0,
+        libraryClients: generateSettings(seed).clients,
+      };
+      assertEquals((await runSeed({ seed, override })).failure, undefined);
     }
   },
 );

@@ -9,7 +9,7 @@ import { slowTest } from "../support/slow.ts";
 const MAX_SEEDS = 200;
 /**
  * Seeds to try first, for the bugs that take long to find. A change to the simulator can make one stale, which only
- * costs time. `deno task mutants` prints the current ones.
+ * costs time. `deno task sim --mutants` prints the current ones.
  */
 const KILLING_SEEDS: Readonly<Record<string, number>> = {
   "counts-old-terms": 40,
@@ -56,6 +56,6 @@ slowTest("runSeed() passes with each mutant's settings when the bug is not injec
   for (const { name, summary, origin, settings } of distinct.values()) {
     if (settings === undefined) continue;
     const { failure } = await runSeed({ seed: 1, mutant: { name, summary, origin, settings } });
-    assertEquals(failure, undefined, `with the settings of ${name}: drafty sim --seed 1`);
+    assertEquals(failure, undefined, `with the settings of ${name}: deno task sim --seed 1`);
   }
 });

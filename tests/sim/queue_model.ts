@@ -17,7 +17,7 @@ import { Random } from "../../sim/platform/mod.ts";
 import { HEALTHY_NETWORK } from "../../sim/platform/network.ts";
 import { addressAt } from "../../sim/bootstrap.ts";
 import { advanceAsync, prepareRun } from "../../sim/run.ts";
-import { NO_FAULTS } from "../../sim/settings.ts";
+import { NO_ASYNC_CLIENTS, NO_FAULTS } from "../../sim/settings.ts";
 import { VirtualClientPlatform } from "../../sim/workload/library_platform.ts";
 import type { World } from "../../sim/world.ts";
 
@@ -271,7 +271,7 @@ export async function runQueueModel(seed: number, faults: Faults): Promise<numbe
     override: {
       nodes: 3,
       safetyMs: FAULTS_MS,
-      etcdClients: 0,
+      ...NO_ASYNC_CLIENTS,
       leaderIsolation: 0,
       network: HEALTHY_NETWORK,
       faults: { ...NO_FAULTS, ...faults === "all" && CLUSTER_FAULTS },

@@ -11,7 +11,7 @@ slowTest(`${REQUESTS} role change requests under faults violate no invariant`, a
   let writes = 0;
   for (let seed = 1; seed <= SEEDS || requests < REQUESTS; seed++) {
     const { failure, faults, operations } = await runSeed({ seed, override: { faults: { newState: 240 } } });
-    assertEquals(failure, undefined, `drafty sim --seed ${seed}, with 240 role requests per minute`);
+    assertEquals(failure, undefined, `deno task sim --seed ${seed}, with 240 role requests per minute`);
     requests += faults["newState"] ?? 0;
     writes += operations.ok;
   }

@@ -6,6 +6,6 @@ import { slowTest } from "../support/slow.ts";
 for (const seed of [2, 3]) {
   slowTest(`all scenarios pass on seed ${seed}`, () => {
     const failed = SCENARIOS.filter((scenario) => runScenario(scenario, seed).failure !== undefined);
-    assertEquals(failed.map(({ name }) => `drafty sim --scenario ${name} --seed ${seed}`), []);
+    assertEquals(failed.map(({ name }) => `deno task sim --scenario ${name} --seed ${seed}`), []);
   });
 }

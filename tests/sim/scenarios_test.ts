@@ -65,7 +65,7 @@ function run(name: string, seed: number): ScenarioResult {
 }
 
 function replayCommand(name: string, seed: number): string {
-  return `drafty sim --scenario ${name} --seed ${seed}`;
+  return `deno task sim --scenario ${name} --seed ${seed}`;
 }
 
 for (const { name } of SCENARIOS) {

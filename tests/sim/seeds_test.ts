@@ -1,7 +1,7 @@
 /** The main campaign: many seeds with all faults enabled. `DRAFTY_SEEDS` sets the number of seeds. */
 import { assert, assertEquals } from "@std/assert";
-import { PROGRAM_PATH } from "../support/processes/program.ts";
-import { type Captured, permitted, run } from "../support/cli/capture.ts";
+import { type Captured, permitted } from "../support/cli/capture.ts";
+import { runSim, simCommand } from "./command_line.ts";
 
 const { isAllowed, named } = await permitted("run", "read");
 const DEFAULT_SEEDS = 300;
@@ -69,7 +69,7 @@ interface Report {
 const seeds = await seedCount();
 
 Deno.test({
-  name: named(`drafty sim finds no violation in ${seeds} seeds`),
+  name: named(`deno task sim finds no violation in ${seeds} seeds`),
   ignore: !isAllowed,
   fn: async () => {
     const report = await runCampaign(seeds);
@@ -87,21 +87,14 @@ Deno.test({
         .join(", "),
     );
 
-    const failures = report.failures.map(({ seed, invariant }) => `${invariant}: drafty sim --seed ${seed}`);
+    const failures = report.failures.map(({ seed, invariant }) =>
+      `${invariant}: deno task sim --seed ${seed}`
+    );
     assertEquals(failures, []);
     assertEquals(report.seeds, seeds);
     if (seeds >= DEFAULT_SEEDS) assertEquals(FAULT_KINDS.filter((kind) => !faults[kind]), []);
     assert(report.operations > seeds);
   },
-});
-
-Deno.test(named("drafty sim --library finds no violation"), { ignore: !isAllowed }, async () => {
-  const report = await runCampaign(Math.ceil(seeds / 5), "--library");
-  assertEquals(
-    report.failures.map(({ seed, invariant }) => `${invariant}: drafty sim --library --seed ${seed}`),
-    [],
-  );
-  assert(report.operations > report.seeds);
 });
 
 async function seedCount(): Promise<number> {
@@ -114,25 +107,16 @@ async function seedCount(): Promise<number> {
   return count;
 }
 
-async function runCampaign(count: number, ...more: string[]): Promise<Report> {
-  const args = ["sim", "--seed", `${FIRST_SEED}`, "--seeds", `${count}`, "--json", ...more];
-  const { exitCode, out, err } = await (count < MIN_PARALLEL_SEEDS ? run(...args) : runInParallel(args));
+async function runCampaign(count: number): Promise<Report> {
+  const args = ["--seed", `${FIRST_SEED}`, "--seeds", `${count}`, "--json"];
+  const { exitCode, out, err } = await (count < MIN_PARALLEL_SEEDS ? runSim(...args) : runInParallel(args));
   assert(exitCode <= 1, err);
   return JSON.parse(out) as Report;
 }
 
 async function runInParallel(args: readonly string[]): Promise<Captured> {
-  const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: [
-      "run",
-      "--no-prompt",
-      "--allow-all",
-      PROGRAM_PATH,
-      ...args,
-      "--jobs",
-      `${navigator.hardwareConcurrency}`,
-    ],
-  }).output();
+  const { code, stdout, stderr } = await simCommand(...args, "--jobs", `${navigator.hardwareConcurrency}`)
+    .output();
   const decoder = new TextDecoder();
   return { exitCode: code, out: decoder.decode(stdout), err: decoder.decode(stderr) };
 }

@@ -1,10 +1,10 @@
-/** `drafty sim --jobs` and its child processes. */
+/** `deno task sim --jobs` and its child processes. */
 import { assertEquals } from "@std/assert";
 import { processTree } from "../../src/cli/commands/lock/process_tree.ts";
-import { PROGRAM_PATH } from "../support/processes/program.ts";
-import { permitted, run } from "../support/cli/capture.ts";
+import { permitted } from "../support/cli/capture.ts";
 import { until } from "../support/loopback.ts";
 import { goldenFile } from "../support/golden.ts";
+import { runSim, simCommand } from "./command_line.ts";
 import expected from "./testdata/sim_jobs_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -13,21 +13,21 @@ const { isAllowed, named } = await permitted("run", "read");
 const TIMEOUT_MS = 60_000;
 
 Deno.test({
-  name: named("drafty sim --jobs produces the same totals as a single process"),
+  name: named("deno task sim --jobs produces the same totals as a single process"),
   ignore: !isAllowed,
   fn: async () => {
-    for (const clients of [[], ["--library", "--storm"]]) {
-      const options = ["--seed", "7", "--seeds", "3", "--json", ...clients];
+    for (const faults of [[], ["--storm"]]) {
+      const options = ["--seed", "7", "--seeds", "3", "--json", ...faults];
       const { stdout } = await simCommand(...options, "--jobs", "2").output();
       const shared = JSON.parse(new TextDecoder().decode(stdout));
-      const alone = JSON.parse((await run("sim", ...options)).out);
+      const alone = JSON.parse((await runSim(...options)).out);
       assertEquals({ ...shared, wall_ms: 0 }, { ...alone, wall_ms: 0 });
     }
   },
 });
 
 Deno.test({
-  name: named("drafty sim --jobs stops its child processes on SIGINT"),
+  name: named("deno task sim --jobs stops its child processes on SIGINT"),
   ignore: !isAllowed,
   fn: async () => {
     await using parent = simCommand("--seeds", "100000", "--jobs", "2").spawn();
@@ -44,27 +44,19 @@ Deno.test({
   },
 });
 
-Deno.test("drafty sim --jobs is rejected with --bug and --scenario", async () => {
+Deno.test("deno task sim --jobs is rejected with --bug and --scenario", async () => {
   for (const options of [["--bug", "votes-twice"], ["--scenario", "figure-8"]]) {
-    const { exitCode, err } = await run("sim", "--jobs", "2", ...options);
+    const { exitCode, err } = await runSim("--jobs", "2", ...options);
     assertEquals(exitCode, 2);
     golden(`jobs${options[0]}`, err);
   }
 });
 
 Deno.test("the error for --jobs with --bug does not suggest --seeds", async () => {
-  const { exitCode, err } = await run("sim", "--jobs", "2", "--bug", "votes-twice", "--seeds", "10");
+  const { exitCode, err } = await runSim("--jobs", "2", "--bug", "votes-twice", "--seeds", "10");
   assertEquals(exitCode, 2);
   golden("jobs-with-bug-and-seeds", err);
 });
-
-function simCommand(...options: string[]): Deno.Command {
-  return new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--no-prompt", "--allow-all", PROGRAM_PATH, "sim", ...options],
-    stdout: "piped",
-    stderr: "null",
-  });
-}
 
 function isRunning(pid: number): boolean {
   try {

@@ -158,7 +158,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/service",
     "sim/platform",
   ],
-  "sim/playground": ["src/raft", "src/kv", "src/observability", "src/api/web", "sim/platform", "sim"],
+  "sim/playground": ["src/raft", "src/kv", "src/observability", "sim/platform", "sim"],
   "sim/cli": ["src/cli", "sim"],
 };
 const LAYERS = Object.keys(ALLOWED_IMPORTS);
@@ -481,7 +481,7 @@ tidyTest(
         visit(next);
       }
     };
-    for (const path of ["drafty.ts", "mod.ts", "testing.ts", "sim/playground/worker.ts"]) {
+    for (const path of ["drafty.ts", "mod.ts", "testing.ts", "sim/cli/main.ts", "sim/playground/worker.ts"]) {
       reached.add(path);
       visit({ path, text: Deno.readTextFileSync(new URL(path, ROOT)) });
     }

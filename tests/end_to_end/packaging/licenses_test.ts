@@ -1,8 +1,7 @@
 /** Checks that the license notices are current, and that users receive them. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { ASSETS } from "../../../src/api/dashboard/assets.ts";
-import { createPlaygroundSite } from "../../../sim/playground/mod.ts";
-import { LICENSES } from "../../../src/api/web/mod.ts";
+import { createSite, LICENSES } from "../../../src/api/web/mod.ts";
 import { generateLicenses } from "../../../tools/licenses.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { run } from "../../support/cli/capture.ts";
@@ -18,5 +17,6 @@ Deno.test("the notices cover direct, indirect and browser dependencies, but no t
 
 Deno.test("the CLI, the dashboard and the playground include the notices", async () => {
   assertEquals((await run("licenses")).out, LICENSES);
-  for (const site of [ASSETS, createPlaygroundSite("")]) assertEquals(site.get("licenses.txt"), LICENSES);
+  // `drafty playground` adds its own files to the shared ones.
+  for (const site of [ASSETS, createSite({})]) assertEquals(site.get("licenses.txt"), LICENSES);
 });

@@ -23,7 +23,7 @@ cat /proc/$node/status >node.status
 kill $node; wait $node`;
 
 testOnProcesses(
-  "--version, help, a node, its client and sim start without a network and without a cache",
+  "--version, help, a node, its client and the playground start without a network and without a cache",
   async () => {
     const folder = await Deno.makeTempDir({ prefix: "drafty-offline-" });
     const run = async (...command: string[]): Promise<string> => {
@@ -49,7 +49,7 @@ testOnProcesses(
       const canBlock = await run("sh", "-c", "env --block-signal=USR1 echo yes || true") === "yes\n";
       assertEquals(blocksSigusr1(`${folder}/node.status`), isScript && canBlock);
       assertEquals(blocksSigusr1(`${folder}/program.status`), false);
-      assertMatch(await run(program, "sim", "--seeds", "1"), /\b1, 0 failed/);
+      assertMatch(await run(program, "playground", "--out", "site"), /^Wrote 15 files/);
     } finally {
       await Deno.remove(folder, { recursive: true });
     }

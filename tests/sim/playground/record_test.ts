@@ -218,11 +218,9 @@ slowTest("recording a simulator run changes neither its trace nor its failure", 
     scenario: undefined,
     mutant: undefined,
     hasStorm: false,
-    hasLibrary: false,
   };
   const variants: Record<string, Partial<Variant>> = {
     "nodes=3&storm": { nodes: 3, hasStorm: true },
-    "library": { hasLibrary: true },
     "bug=commits-on-one": { mutant: findMutant("commits-on-one") },
     "scenario=one-vote&bug=votes-twice": {
       scenario: findScenario("one-vote"),
@@ -236,6 +234,14 @@ slowTest("recording a simulator run changes neither its trace nor its failure", 
   }
 });
 
+Deno.test("a link that names only a bug opens its scenario, and a mistyped name gets a suggestion", async () => {
+  assertEquals(
+    (await record("bug=votes-twice")).traceHash,
+    (await record("seed=1&scenario=one-vote&bug=votes-twice")).traceHash,
+  );
+  await assertRejects(() => record("bug=vote-twice"), RangeError, '"votes-twice"');
+});
+
 Deno.test("invalid links are rejected", async () => {
   for (
     const link of [
@@ -243,6 +249,9 @@ Deno.test("invalid links are rejected", async () => {
       "seed=x",
       "seed=1&bug=x",
       "seed=1&nodes=99",
+      "scenario=figure8",
+      "scenario=figure-8&nodes=3",
+      "bug=votes-twice&storm=true",
       "do=1+x",
       "do=1+drop",
       "do=1+slow-disk+9",

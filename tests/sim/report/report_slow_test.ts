@@ -1,7 +1,6 @@
 /** The human-readable report of a failing run. */
 import { assert, assertEquals } from "@std/assert";
 import { formatFault } from "../../../sim/faults/actions.ts";
-import { formatColumns } from "../../../sim/report/columns.ts";
 import { type Failure, type RunResult, runSeed } from "../../../sim/run.ts";
 import { formatReport, formatTrace } from "../../../sim/report/report.ts";
 import { groupLines } from "../../../sim/report/line_groups.ts";
@@ -123,35 +122,6 @@ Deno.test("formatReport() pluralizes disks and line counts correctly", () => {
   golden("plural", reportLines(...starts));
   const lines = Array.from({ length: 19 }, (_, i) => ["message", `node 1 to node 2: word ${i}`] as const);
   golden("one-line-omitted", String(reportLines(...lines).at(-1)));
-});
-
-Deno.test("formatColumns() shows each node's events and final log in its own column", () => {
-  const logs = [
-    { node: 1, isUp: true, snapshotUpTo: 0, terms: [1, 1, 2], commitIndex: 2 },
-    { node: 2, isUp: false, snapshotUpTo: 0, terms: [], commitIndex: 0 },
-    { node: 3, isUp: true, snapshotUpTo: 4, terms: [2], commitIndex: 4 },
-  ];
-  const result = {
-    ...resultWith([
-      { atMs: 1, kind: "lifecycle", text: "node 2 is killed" },
-      { atMs: 2, kind: "message", text: "node 3 to node 1: vote granted for term 2" },
-      {
-        atMs: 2,
-        kind: "role",
-        text: "node 1 changed from candidate to leader in term 2: 2 of 3 votes",
-        event: {
-          kind: "role",
-          from: "candidate",
-          to: "leader",
-          term: 2,
-          reason: { code: "elected", text: "" },
-        },
-      },
-      { atMs: 3, kind: "fault", text: "all links are restored" },
-    ]),
-    logs,
-  };
-  golden("columns", formatColumns(result, undefined, 82).map((line) => line.trimEnd()).slice(0, -1));
 });
 
 Deno.test("formatTrace() prefixes each line with its time in seconds", () => {

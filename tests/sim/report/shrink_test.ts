@@ -1,6 +1,7 @@
 /** Shrinking of failing runs. */
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { runSeed } from "../../../sim/run.ts";
+import type { World } from "../../../sim/world.ts";
 import { shrink, shrinkSteps } from "../../../sim/report/shrink.ts";
 import { firstFailure, LENIENT_VOTERS, shrunkFailure, SMALL_QUORUM } from "../test_mutants.ts";
 import { slowTest } from "../../support/slow.ts";
@@ -24,6 +25,24 @@ slowTest("shrink() keeps exactly the faults that the failure needs", async () =>
     const without = await runSeed({ ...small, plan: shrunk.plan.filter((action) => action !== left) });
     assert(without.failure?.invariant !== "leader-completeness", `${left.fault.kind} is not needed`);
   }
+});
+
+slowTest("shrink() reduces the failure of a lease client to that client", async () => {
+  // The planted bug: a client's clock stands still, so it never notices that a lease is overdue.
+  const onCreate = (world: World) => {
+    const createProcess = world.process.bind(world);
+    world.process = (name, options) => {
+      const process = createProcess(name, options);
+      return name === "client 151" ? Object.assign(process, { now: () => 0 }) : process;
+    };
+  };
+  const options = { seed: 1, onCreate, override: { coordinationClients: 3, libraryClients: 2 } };
+  const failed = await runSeed(options);
+  assertEquals(failed.failure?.invariant, "lease-safety");
+  const { result: { failure, plan, settings } } = await shrink(options, failed);
+  assertEquals(failure?.invariant, "lease-safety");
+  assertLess(plan.length, failed.plan.length);
+  assertEquals([settings.coordinationClients, settings.libraryClients], [1, 0]);
 });
 
 slowTest("shrink() returns options that reproduce the failure, and a recorded trace", async () => {

@@ -28,9 +28,16 @@ export function run(...args: string[]): Promise<Captured> {
 }
 
 /** Like `run`, with overrides for the terminal or file I/O. */
-export async function runWith(
-  overrides: Partial<Omit<CliIo, "out" | "print" | "err">>,
-  ...args: string[]
+export function runWith(overrides: IoOverrides, ...args: string[]): Promise<Captured> {
+  return capture(main, overrides, args);
+}
+
+type IoOverrides = Partial<Omit<CliIo, "out" | "print" | "err">>;
+
+export async function capture(
+  program: typeof main,
+  overrides: IoOverrides,
+  args: readonly string[],
 ): Promise<Captured> {
   let [out, err] = ["", ""];
   const decoder = new TextDecoder();
@@ -44,7 +51,7 @@ export async function runWith(
     err: (text) => err += text,
     ...overrides,
   };
-  const exitCode = await main(args, io);
+  const exitCode = await program(args, io);
   return { exitCode, out, err: withoutWaitNotices(err) };
 }
 

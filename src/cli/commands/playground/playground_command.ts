@@ -3,16 +3,15 @@
  *
  * @module
  */
-import { createPlaygroundSite } from "../../../../sim/playground/mod.ts";
-import { serveFile, type Site } from "../../../api/web/mod.ts";
+import { createSite, serveFile, type Site } from "../../../api/web/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { UsageError } from "../../errors.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { parseIntegerOption } from "../../values.ts";
-import { loadWorker } from "./worker_bundle.ts";
+import { loadPlayground } from "./playground_files.ts";
 
 const DEFAULT_PORT = 9300;
-const SIM_OPTIONS = ["seed", "scenario", "bug", "nodes", "storm", "library"];
+const RUN_OPTIONS = ["seed", "scenario", "bug", "nodes", "storm"];
 
 export async function runPlayground(args: Arguments, io: CliIo): Promise<number> {
   const [extra] = args.positionals;
@@ -20,8 +19,8 @@ export async function runPlayground(args: Arguments, io: CliIo): Promise<number>
     throw new UsageError(`unexpected argument "${extra}"; playground takes only options`);
   }
   const port = parseIntegerOption(args, "port", 0, 65_535);
-  const fragment = await createFragment(args);
-  const site = createPlaygroundSite(await loadWorker());
+  const fragment = createFragment(args);
+  const site = createSite(await loadPlayground());
   const folder = args.values.get("out");
   if (folder !== undefined) {
     await Deno.mkdir(folder, { recursive: true }).catch(() => {}); // saving reports the problem
@@ -55,18 +54,9 @@ function listen(site: Site, hostname: string, port: number | undefined): Deno.Ht
   }
 }
 
-/** The URL fragment for the run that `drafty sim` performs with the same options. */
-async function createFragment(args: Arguments): Promise<string> {
-  if (!SIM_OPTIONS.some((name) => args.values.has(name) || args.flags.has(name))) return "";
-  const { parseSimOptions } = await import("../../../../sim/cli/sim_options.ts");
-  const options = await parseSimOptions(args, () => 1);
-  const fields = Object.entries({
-    seed: options.firstSeed,
-    scenario: (options.reportedScenario ?? options.scenario)?.name,
-    bug: options.mutant?.name,
-    nodes: options.nodes,
-    storm: options.hasStorm || undefined,
-    library: options.hasLibrary || undefined,
-  });
-  return `#${fields.filter(([, value]) => value !== undefined).map((field) => field.join("=")).join("&")}`;
+/** Passes the run options on to the page, which validates them: only it knows the scenarios and bugs. */
+function createFragment({ values, flags }: Arguments): string {
+  const fields = RUN_OPTIONS.filter((name) => values.has(name) || flags.has(name))
+    .map((name) => [name, values.get(name) ?? "true"]);
+  return fields.length === 0 ? "" : `#${new URLSearchParams(fields)}`;
 }

@@ -11,7 +11,7 @@ export const PLAYGROUND_COMMAND: Command = {
   summary: "explore Raft in a browser, on a simulated cluster",
   usage: [
     "playground [--host HOST] [--port PORT]",
-    "playground [--seed S] [--scenario NAME] [--bug NAME] [--nodes N] [--storm] [--library]",
+    "playground [--seed S] [--scenario NAME] [--bug NAME] [--nodes N] [--storm]",
     "playground --out DIR",
   ],
   options: [
@@ -22,16 +22,17 @@ export const PLAYGROUND_COMMAND: Command = {
       summary: "port to listen on (default: 9300, or a free one if that is taken)",
     },
     { name: "out", value: "DIR", summary: "write static files for any web server, and exit" },
-    { name: "seed", value: "S", summary: "open this run of drafty sim" },
-    { name: "scenario", value: "NAME", summary: "open a scenario of drafty sim" },
-    { name: "bug", value: "NAME", summary: "open a known bug of drafty sim" },
-    { name: "nodes", value: "N", summary: "the run's cluster size, as for drafty sim" },
-    { name: "storm", summary: "the run has a fault storm, as for drafty sim" },
-    { name: "library", summary: "the run uses the async client API, as for drafty sim" },
+    { name: "seed", value: "S", summary: "open the simulator's run with this seed" },
+    { name: "scenario", value: "NAME", summary: "open one of the simulator's scenarios" },
+    { name: "bug", value: "NAME", summary: "open one of the simulator's known bugs" },
+    { name: "nodes", value: "N", summary: "the run's cluster size" },
+    { name: "storm", summary: "the run has a fault storm" },
   ],
   details:
     `Serves a page that runs the real node and client code on a simulated network. Crash nodes, cut links, switch
-on bugs, and step forwards and backwards. Everything runs in the browser; no real cluster is involved.`,
+on bugs, and step forwards and backwards. Everything runs in the browser; no real cluster is involved.
+
+The options that select a run are those of deno task sim in a source checkout. The page reports invalid ones.`,
   examples: [
     "drafty playground",
     "drafty playground --host 0.0.0.0",

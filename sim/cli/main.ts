@@ -1,18 +1,23 @@
 /**
- * The command table entry for `drafty sim`, kept separate so that help does not load the simulator.
+ * The entry point of `deno task sim`, and its help.
  *
  * @module
  */
-import type { Command } from "../../src/cli/command.ts";
+import { hasOption, parseArguments } from "../../src/cli/arguments.ts";
+import type { CommandText } from "../../src/cli/command.ts";
+import { formatErrorReport, toErrorReport } from "../../src/cli/errors.ts";
+import { formatPage, helpColumns } from "../../src/cli/help.ts";
+import { type CliIo, ClosedPipe, processIo } from "../../src/cli/terminal/io.ts";
+import { runSim } from "./sim_command.ts";
 
-export const SIM_COMMAND: Command = {
+const COMMAND: CommandText = {
   name: "sim",
   group: "tools",
   summary: "run the deterministic simulator with fault injection",
   usage: [
-    "sim [--seed S] [--seeds N] [--jobs N] [--nodes N] [--storm] [--library] [--json]",
+    "sim [--seed S] [--seeds N] [--jobs N] [--nodes N] [--storm] [--json]",
     "sim [--seed S] [--seeds N] [--jobs N] --scenario NAME [--json]",
-    "sim [--seed S] [--scenario NAME] [--bug NAME] [--columns] [--trace FILE]",
+    "sim [--seed S] [--scenario NAME] [--bug NAME] [--trace FILE]",
     "sim --mutants [--json]",
   ],
   options: [
@@ -39,8 +44,6 @@ export const SIM_COMMAND: Command = {
       summary: "inject a known bug; --bug list shows all",
     },
     { name: "storm", summary: "inject a few kinds of fault up to 200 times a minute" },
-    { name: "library", summary: "use the public client API, with watches, leases and locks" },
-    { name: "columns", summary: "print the report with one column per node, followed by the logs" },
     {
       name: "trace",
       value: "FILE",
@@ -62,13 +65,29 @@ faults needed to trigger it and reported with the command that reproduces it.
 Exit codes: 0 passed, 1 a seed failed (with --bug: the bug was caught; with --mutants: one was missed), 2
 usage error.`,
   examples: [
-    "drafty sim",
-    "drafty sim --seeds 2000 --jobs 4",
-    "drafty sim --storm",
-    "drafty sim --seed 42 --trace run.txt",
-    "drafty sim --bug votes-twice",
-    "drafty sim --bug commits-old-terms --columns",
-    "drafty sim --scenario figure-8",
+    "deno task sim",
+    "deno task sim --seeds 2000 --jobs 4",
+    "deno task sim --storm",
+    "deno task sim --seed 42 --trace run.txt",
+    "deno task sim --bug votes-twice",
+    "deno task sim --scenario figure-8",
+    "deno task sim --mutants",
   ],
-  load: async () => (await import("./sim_command.ts")).runSim,
 };
+
+/** Runs the simulator with these arguments. Resolves to the exit code; never rejects. */
+export async function main(args: readonly string[], io: CliIo): Promise<number> {
+  try {
+    const parsed = await parseArguments(args, COMMAND.options, undefined, "deno task sim --help");
+    if (!parsed.flags.has("help")) return await runSim(parsed, io);
+    io.out(formatPage(COMMAND, helpColumns(io.columns), "deno task "));
+    return 0;
+  } catch (error) {
+    if (error instanceof ClosedPipe) return 0;
+    const report = toErrorReport(error);
+    io.err(formatErrorReport(report, hasOption("--json", args)));
+    return report.exitCode;
+  }
+}
+
+if (import.meta.main) Deno.exit(await main(Deno.args, processIo()));
