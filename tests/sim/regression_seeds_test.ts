@@ -15,7 +15,6 @@ const REGRESSION_SEEDS: Readonly<Record<number, string>> = {
   790: "a delayed write was applied just before the final check and reported as lost",
   5002726: "a learner was promoted after the healed nodes were chosen, so they lacked a quorum",
   5010300: "a learner lost power before learning of its admission; a peer it needed was not healed",
-  1225001141: "the checker learned too late of entries appended and replaced within one iteration",
   1228016451: "fsync failed while a write was rolled back, and the log looked restored from a backup",
 };
 

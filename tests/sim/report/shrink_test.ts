@@ -28,15 +28,21 @@ slowTest("shrink() keeps exactly the faults that the failure needs", async () =>
 });
 
 slowTest("shrink() reduces the failure of a lease client to that client", async () => {
-  // The planted bug: a client's clock stands still, so it never notices that a lease is overdue.
+  // The planted bug: one client's timers fire four times too late, so an overdue lease is not signalled.
   const onCreate = (world: World) => {
     const createProcess = world.process.bind(world);
     world.process = (name, options) => {
       const process = createProcess(name, options);
-      return name === "client 151" ? Object.assign(process, { now: () => 0 }) : process;
+      const after = process.after.bind(process);
+      if (name === "client 151") process.after = (delayMs, run) => after(4 * delayMs, run);
+      return process;
     };
   };
-  const options = { seed: 1, onCreate, override: { coordinationClients: 3, libraryClients: 2 } };
+  const options = {
+    seed: 1,
+    onCreate,
+    override: { coordinationClients: 3, libraryClients: 2, safetyMs: 15_000 },
+  };
   const failed = await runSeed(options);
   assertEquals(failed.failure?.invariant, "lease-safety");
   const { result: { failure, plan, settings } } = await shrink(options, failed);
