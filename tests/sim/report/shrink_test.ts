@@ -1,5 +1,5 @@
 /** Shrinking of failing runs. */
-import { assert, assertEquals, assertLess } from "@std/assert";
+import { assert, assertEquals, assertLess, assertStringIncludes } from "@std/assert";
 import { runSeed } from "../../../sim/run.ts";
 import type { World } from "../../../sim/world.ts";
 import { shrink, shrinkSteps } from "../../../sim/report/shrink.ts";
@@ -28,7 +28,7 @@ slowTest("shrink() keeps exactly the faults that the failure needs", async () =>
 });
 
 slowTest("shrink() reduces the failure of a lease client to that client", async () => {
-  // The planted bug: one client's timers fire four times too late, so an overdue lease is not signalled.
+  // The planted bug: one client's timers fire four times too late, so it cannot keep a lease alive.
   const onCreate = (world: World) => {
     const createProcess = world.process.bind(world);
     world.process = (name, options) => {
@@ -41,12 +41,13 @@ slowTest("shrink() reduces the failure of a lease client to that client", async 
   const options = {
     seed: 1,
     onCreate,
-    override: { coordinationClients: 3, libraryClients: 2, safetyMs: 15_000 },
+    override: { coordinationClients: 3, libraryClients: 1, safetyMs: 2_000 },
   };
   const failed = await runSeed(options);
-  assertEquals(failed.failure?.invariant, "lease-safety");
+  assertEquals(failed.failure?.invariant, "availability");
   const { result: { failure, plan, settings } } = await shrink(options, failed);
-  assertEquals(failure?.invariant, "lease-safety");
+  assertEquals(failure?.invariant, "availability");
+  assertStringIncludes(failure?.detail ?? "", "keep a lease");
   assertLess(plan.length, failed.plan.length);
   assertEquals([settings.coordinationClients, settings.libraryClients], [1, 0]);
 });
