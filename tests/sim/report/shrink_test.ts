@@ -1,6 +1,7 @@
 /** Shrinking of failing runs. */
-import { assert, assertEquals, assertLess } from "@std/assert";
+import { assert, assertEquals, assertLess, assertStringIncludes } from "@std/assert";
 import { runSeed } from "../../../sim/run.ts";
+import type { World } from "../../../sim/world.ts";
 import { shrink, shrinkSteps } from "../../../sim/report/shrink.ts";
 import { firstFailure, LENIENT_VOTERS, shrunkFailure, SMALL_QUORUM } from "../test_mutants.ts";
 import { slowTest } from "../../support/slow.ts";
@@ -24,6 +25,31 @@ slowTest("shrink() keeps exactly the faults that the failure needs", async () =>
     const without = await runSeed({ ...small, plan: shrunk.plan.filter((action) => action !== left) });
     assert(without.failure?.invariant !== "leader-completeness", `${left.fault.kind} is not needed`);
   }
+});
+
+slowTest("shrink() reduces the failure of a lease client to that client", async () => {
+  // The planted bug: one client's timers fire four times too late, so it cannot keep a lease alive.
+  const onCreate = (world: World) => {
+    const createProcess = world.process.bind(world);
+    world.process = (name, options) => {
+      const process = createProcess(name, options);
+      const after = process.after.bind(process);
+      if (name === "client 151") process.after = (delayMs, run) => after(4 * delayMs, run);
+      return process;
+    };
+  };
+  const options = {
+    seed: 1,
+    onCreate,
+    override: { coordinationClients: 3, libraryClients: 1, safetyMs: 2_000 },
+  };
+  const failed = await runSeed(options);
+  assertEquals(failed.failure?.invariant, "availability");
+  const { result: { failure, plan, settings } } = await shrink(options, failed);
+  assertEquals(failure?.invariant, "availability");
+  assertStringIncludes(failure?.detail ?? "", "keep a lease");
+  assertLess(plan.length, failed.plan.length);
+  assertEquals([settings.coordinationClients, settings.libraryClients], [1, 0]);
 });
 
 slowTest("shrink() returns options that reproduce the failure, and a recorded trace", async () => {
