@@ -28,7 +28,6 @@ import {
 } from "./validation.ts";
 import { type StoreCalls, type WriteResult } from "./store_calls.ts";
 import { boundsToDelete, type DeleteSelector, encodedValue, type Key, keyBytes, type Value } from "./keys.ts";
-import { Lease } from "../client/store/lease.ts";
 import { toRejectedError } from "./rejections.ts";
 import { createEnqueue, encodePayload, ENQUEUE_OPTIONS, type EnqueueOptions } from "./queue_calls.ts";
 

@@ -118,6 +118,13 @@ testOnLoopback("a redirect to the leader is not audited as a failure", async () 
   for (const node of [1, 2]) {
     await cluster.request(node, "/v1/txn", ADMIN.token, '{"writes":[{"delete_prefix":"a"}]}');
   }
+  // A forwarded write is audited where it arrived, and only there.
+  assertEquals(cluster.log.count({ event: "admin_action", text: /deleteRange/ }), 2);
+  assertEquals(cluster.log.count({ event: "admin_action_redirected" }), 0);
+  for (const server of cluster.servers) {
+    await using direct = await connect({ ...cluster.options(ADMIN.token), servers: [server] });
+    await direct.deleteRange({ prefix: "a" });
+  }
   assert(cluster.log.count({ event: "admin_action_redirected" }) > 0);
   assertEquals(cluster.log.count({ event: "admin_action_failed", text: /redirected/ }), 0);
 });

@@ -84,7 +84,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/service/requests",
   ],
   "src/client": ["src/formats/deno_kv", "src/runtime/deno/workarounds/node_sockets.ts", "src/calls"],
-  "src/testing": ["src/client"],
+  "src/testing": ["src/calls", "src/client"],
   "src/testing/conformance": ["src/state_machine"],
   "src/observability/diagnostics": ["src/client", "src/raft/role_reasons.ts"],
   "src/formats": ["src/formats/deno_kv", "src/observability/diagnostics", "src/calls"],

@@ -7,8 +7,8 @@ export default [
   {
     name: "reads skip the read index",
     file: "src/service/local_replica.ts",
-    find: 'mode: "any"',
-    replace: 'mode: "stale"',
+    find: "this.node.readIndex((failure)",
+    replace: "((onDone: (failure?: string) => void) => onDone())((failure)",
     test,
   },
   {
