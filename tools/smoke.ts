@@ -57,7 +57,7 @@ async function smokeTest(program: string, cwd: string, children: Deno.ChildProce
   requireText(await run("playground", "--out", "playground"), "Wrote");
   const worker = await Deno.readTextFile(`${cwd}/playground/worker.js`);
   requireText(worker, "postMessage");
-  requireText(worker, "export const RAFT_RULES"); // the source that it displays
+  requireText(worker, "export const PAPER_RULES"); // the source that it displays
 
   step = "starting a node";
   const [peer, client, http] = freePorts("127.0.0.1", 3);

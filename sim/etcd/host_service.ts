@@ -26,6 +26,13 @@ export class HostService {
     const [write, readIndex] = [node.write.bind(node), node.readIndex.bind(node)];
     node.write = (...args) => process.handle(() => write(...args));
     node.readIndex = (onDone) => process.handle(() => readIndex(onDone));
+    // A reader that had to wait resolves its promise from the node's own timer.
+    const runReader = node.scheduler.runReader.bind(node.scheduler);
+    node.scheduler.runReader = (gate, priority, work) =>
+      runReader(gate, priority, () => {
+        platform.hasPendingEvents = true;
+        work();
+      });
     this.replica = new LocalReplica(node, {
       now: platform.now,
       random: () => process.random(),

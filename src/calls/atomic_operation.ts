@@ -38,7 +38,7 @@ export interface ExpiryOptions {
   /** The expiry time, by the leader's wall clock. */
   readonly expiresAt?: Date | undefined;
   /** Deletes the key when this `Lease` expires or is revoked. */
-  readonly lease?: { readonly id: number } | undefined;
+  readonly lease?: { readonly id: number; revoke(): unknown } | undefined;
 }
 
 export const EXPIRY_OPTIONS: OptionSchema<ExpiryOptions> = { ttlMs: "any", expiresAt: "any", lease: "any" };
@@ -242,7 +242,7 @@ export function versionToCheck(versionstamp: string | null): number {
 
 function encodeExpiry(expiry: ExpiryOptions): ExpiryFields {
   const { ttlMs = 0, expiresAt, lease } = expiry;
-  if (lease !== undefined && typeof lease?.id !== "number") {
+  if (lease !== undefined && typeof lease?.revoke !== "function") {
     throw new RequestError(
       `option "lease" must be a Lease, got ${describeType(lease)}; pass the result of await client.lease()`,
       "invalidOption",

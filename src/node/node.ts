@@ -87,6 +87,7 @@ import {
 } from "./lifecycle/node_addresses.ts";
 import { Shutdown } from "./lifecycle/shutdown.ts";
 import {
+  APPLY_STEP_MS,
   type Capacity,
   computeMemoryPools,
   EventLoop,
@@ -97,6 +98,7 @@ import {
   type Ports,
   resolveLimits,
   resolveQuota,
+  Scheduler,
   StallDetector,
   type Timers,
 } from "../runtime/mod.ts";
@@ -157,6 +159,7 @@ export class Node {
   /** Scratch buffer for outgoing frames. The peer link copies from it. */
   readonly #frame = new ByteWriter();
   readonly #clock: LoopClock;
+  readonly #scheduler: Scheduler;
   readonly #loop: EventLoop;
   readonly #shutdown: Shutdown;
   readonly #startupMemory: StartupMemory;
@@ -215,7 +218,9 @@ export class Node {
     const now = () => platform.now();
     const warnings = this.#warnings = new ThrottledLog(this.#log, now);
     const stallDetector = this.#stallDetector = new StallDetector(warnings, now);
+    this.#scheduler = new Scheduler(platform);
     this.#loop = new EventLoop({
+      scheduler: this.#scheduler,
       clock,
       platform,
       luids: this.#luids,
@@ -525,8 +530,7 @@ export class Node {
             : requester.respond(events),
         emit: (event) => this.#onEvent(event),
         principal: (requester) => requester.principal,
-        hasResponseBudget: () => this.#clientListener.hasResponseBudget,
-        isIterationLong: () => this.#stallDetector.shouldYield,
+        hasTime: this.#scheduler.mayContinue,
         now: () => platform.now(),
         callDisk: platform.callDisk,
         wake: () => this.#loop.wake("a disk operation"),
@@ -597,6 +601,7 @@ export class Node {
       replica: this.#replica,
       listener: clientListener,
       loop: this.#loop,
+      scheduler: this.#scheduler,
       logger: this.#messageLogger,
       platform: {
         now: () => this.#clock.now(),
@@ -782,6 +787,7 @@ function replicaOptions(
     clusterId: config.clusterId,
     storage,
     store,
+    applyStepMs: APPLY_STEP_MS,
     maxPendingRequests: MAX_PENDING_REQUESTS,
     maxUncommittedBatches: MAX_UNCOMMITTED_BATCHES,
     snapshotAfterBytes: config.snapshotAfterBytes,

@@ -26,6 +26,8 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
   readonly maxUncommittedBatches: number;
   /** The limit on commands proposed or applied as one batch. Defaults to 512. */
   readonly maxBatchCommands?: number;
+  /** How long a batch, or a slice of a long command, should take to apply. Unlimited by default. */
+  readonly applyStepMs?: number;
   /** The minimum log growth that triggers a snapshot. */
   readonly snapshotAfterBytes: number;
   /** This node's storage quota, if it has one. */
@@ -53,16 +55,12 @@ export interface ReplicaOutput<Requester> extends DiskOutput {
    */
   subscribed?(requester: Requester, stream: WatchStream): void;
   emit(event: ReplicaEvent): void;
-  /**
-   * Whether the event loop has been blocked long enough that deferrable work should wait for the next call.
-   */
-  isIterationLong?(): boolean;
+  /** Whether the scheduler has time for another step. If not, `nextWakeMs` asks for another flush. */
+  hasTime?(): boolean;
   /** The current time in milliseconds, which keeps advancing within an iteration. */
   now?(): number;
   /** The authenticated identity behind a request, which is logged with its commands. */
   principal?(requester: Requester): Principal | undefined;
-  /** Whether this iteration may respond to more reads. If not, `nextWakeMs` schedules another. */
-  hasResponseBudget?(): boolean;
   /** Called for each applied index of `entry`. Only commands have a result. */
   applied?(entry: Entry, index: number, result: WriteResult | undefined): void;
   /** Called before each flush while the log is replayed from disk after a restart. */

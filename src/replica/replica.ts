@@ -62,8 +62,6 @@ import { TimeoutChanges } from "./timeout_changes.ts";
 import { describeSlowDisk, isLeaderDiskSlow, isReplayDelayingClients, StepDownPolicy } from "./step_down.ts";
 import type { ReplicaEvent } from "./events.ts";
 
-/** A long command pauses after this much work. */
-const APPLY_SLICE_MS = 10;
 /** With the default timeouts, a leader that is both overloaded and partitioned still steps down after about a second. */
 const MAX_INPUT_DELAY_MS = 800;
 
@@ -114,11 +112,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   /** The input of the last `advance`. */
   #time: Extract<Input, { kind: "time" }> | undefined;
   #lastReceiveMs = -Infinity;
-  readonly #isIterationLong = (): boolean => this.#output.isIterationLong?.() === true;
-  /** No client is served during a replay, so it pauses only often enough for heartbeats. */
-  readonly #isReplaySliceOver = (): boolean =>
-    this.#isIterationLong() &&
-    (this.#output.now?.() ?? Infinity) - this.#clockMs >= this.#options.raft.heartbeatMs / 2;
+  readonly #hasTime = (): boolean => this.#output.hasTime?.() !== false;
 
   constructor(
     options: ReplicaOptions<State>,
@@ -145,7 +139,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     };
     this.#raft = new RaftServer(raftOptions, storage.takeRecovered(), nowMs, monotonicMs);
     this.#store = store;
-    this.#throttle = new ApplyThrottle(options.maxBatchCommands);
+    this.#throttle = new ApplyThrottle(options.applyStepMs, options.maxBatchCommands);
     this.#reportRestoredHash();
     this.#expiryTicker = new ExpiryTicker(this.#raft, store);
     this.#clockJumps = new ClockJumpDetector(store.time);
@@ -197,8 +191,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
       writeBlock: () => this.#batches.writeBlock,
       cannotServe: () => this.cannotServe,
       principal: (requester) => output.principal?.(requester),
-      hasResponseBudget: () => output.hasResponseBudget?.() ?? true,
-      isIterationLong: this.#isIterationLong,
+      hasTime: this.#hasTime,
       hostInfo: options.hostInfo ?? (() => NO_HOST),
       timings: () => this.#timings(),
       warnings: () => [
@@ -284,13 +277,6 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     return this.#disk.isIdle;
   }
 
-  /**
-   * Whether the last flush applied entries for so long that sockets and timers should run before it applies more.
-   */
-  get shouldYield(): boolean {
-    return this.#throttle.shouldYield || this.#raft.replayIndex !== undefined;
-  }
-
   /** Whether there is something for {@linkcode Replica.work} to do. */
   get hasWork(): boolean {
     return this.#snapshots.hasWork;
@@ -301,7 +287,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * `flush`.
    */
   work(): void {
-    this.#snapshots.slice(this.#isIterationLong);
+    this.#snapshots.slice(this.#hasTime);
   }
 
   /**
@@ -454,10 +440,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     if (!this.#batches.isFull || !this.#raft.isLeader) this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
     this.#expiryTicker.maybeLog(this.#nowMs, this.#quotas);
-    this.#throttle.beginFlush(this.#store.lastApplied, this.#raft.commitIndex);
     if (this.#applying !== undefined) this.#resumeApplying(this.#applying.entry);
     else while (this.#processReady() && this.#mayContinue());
-    if (!this.isApplyPaused) this.#throttle.endFlush(this.#raft.commitIndex);
     const isBehind = this.#store.lastApplied < this.#raft.commitIndex && !this.#raft.isLeader;
     this.#backlog = isBehind ? this.#backlog ?? new Backlog(this.#store) : undefined;
     this.#installer.abortIfObsolete(this.#store.lastApplied);
@@ -486,9 +470,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    */
   #mayContinue(): boolean {
     if (this.#applying !== undefined) return false;
-    const { lastApplied } = this.#store;
-    const isOver = this.#raft.isReplaying ? this.#isReplaySliceOver : this.#isIterationLong;
-    return lastApplied >= this.#raft.commitIndex || this.#throttle.mayContinue(lastApplied, isOver);
+    return this.#store.lastApplied >= this.#raft.commitIndex || this.#hasTime();
   }
 
   #reportDiskHealth(): void {
@@ -573,8 +555,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     else this.#store.apply(entry, this.#onApplied.bind(this, applying), this.#shouldPause);
     const { isPaused } = this.#store.slicer;
     const durationMs = (this.#output.now?.() ?? 0) - this.#sliceStartMs;
-    if (isPaused || isResumed) this.#throttle.recordSlice();
-    else this.#throttle.recordBatch(applying.executedCount, durationMs);
+    // Part of a long command says nothing about the cost of others.
+    if (!isPaused && !isResumed) this.#throttle.recordBatch(applying.executedCount, durationMs);
     this.#backlog?.onApplied(isPaused ? [] : [entry], durationMs);
     if (isPaused) return void (this.#delayed ??= { sinceMs: this.#nowMs, upTo: this.#raft.commitIndex });
     this.#applying = undefined;
@@ -585,7 +567,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   /** Called after each step of a long command. */
   protected isSliceOver(): boolean {
-    return (this.#output.now?.() ?? 0) - this.#sliceStartMs >= APPLY_SLICE_MS;
+    return (this.#output.now?.() ?? 0) - this.#sliceStartMs >= this.#throttle.batchMs;
   }
 
   #onApplied(applying: Applying, index: number, result: WriteResult | undefined): void {

@@ -7,6 +7,7 @@ export { isLoopback, isSameHost, toRateLimitKey } from "./addresses.ts";
 export { EventLoop } from "./loop/event_loop.ts";
 export { GatedBudget, LoopBudget } from "./loop/loop_budget.ts";
 export { LoopClock } from "./loop/loop_clock.ts";
+export { APPLY_STEP_MS, type Priority, Scheduler } from "./loop/scheduler.ts";
 export { StallDetector } from "./loop/stall_detector.ts";
 export { formatLuid, LuidSource } from "./luids.ts";
 export {

@@ -108,6 +108,11 @@ export interface Platform extends Timers {
   /** Connects to a host name or address and invokes one of the callbacks. Returns a cancel function. */
   connect(host: string, port: number, callbacks: ConnectCallbacks): () => void;
   /**
+   * Calls `run` once the sockets have been polled. `isBusy` means that the caller may not let the thread go idle
+   * before then. A platform on which any timer waits for a poll omits this.
+   */
+  afterPoll?(run: () => void, isBusy: boolean): void;
+  /**
    * Calls `listener` every few milliseconds while so many sockets are ready that input and timers are late, with how
    * long that has lasted. Returns a cancel function. A platform without such backlogs omits this.
    */

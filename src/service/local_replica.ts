@@ -1,6 +1,5 @@
 /**
- * What all identities share: the read barrier, the wait for the local apply, one timer for all deadlines, and the
- * event loop budgets.
+ * What all identities share: the read barrier, the wait for the local apply, and one timer for all deadlines.
  *
  * @module
  */
@@ -12,16 +11,15 @@ import {
   TimeoutError,
 } from "../calls/mod.ts";
 import type { KeyValueMachine } from "../kv/mod.ts";
-import { GatedBudget, LoopBudget, type Platform, Semaphore, type Timers } from "../runtime/mod.ts";
+import { type Platform, type Priority, Semaphore, type Timers } from "../runtime/mod.ts";
 import type { LocalNode } from "./requests/mod.ts";
 
 /** Must be below typical proxy timeouts (30 s or more), whose 5xx would make clients resend a write. */
 export const REQUEST_TIMEOUT_MS = 20_000;
 /** How often deadlines and signals are checked, and a rejected barrier is retried. */
 const SWEEP_MS = 20;
-const WORK_MS_PER_ITERATION = 4;
-/** A woken cursor runs a chain of promises that no budget measures, and one write can wake 100,000. */
-const WAKES_PER_ITERATION = 1_024;
+/** A woken cursor runs a chain of promises that the scheduler cannot time, and one write can wake 100,000. */
+const WAKE_COST_BYTES = 2 * 1024;
 /** Idle streams together send about this many keepalives, but each within the timeout of a typical proxy. */
 const KEEP_ALIVES_PER_SECOND = 2_000;
 const MAX_KEEP_ALIVE_MS = 25_000;
@@ -47,9 +45,6 @@ export class LocalReplica {
   readonly platform: ServicePlatform;
   /** See `EtcdService.exportState`. */
   readonly exports = new Semaphore(1);
-  /** Separate, so that small reads never wait behind the slices of large ones. */
-  readonly #budgets: { readonly small: LoopBudget; readonly large: LoopBudget };
-  readonly #wakes: LoopBudget;
   /** Reads that arrive during a barrier need the next one. */
   #nextReads = new Set<Wait>();
   #barrierReads = new Set<Wait>();
@@ -63,11 +58,6 @@ export class LocalReplica {
   constructor(node: LocalNode, platform: ServicePlatform) {
     this.node = node;
     this.platform = platform;
-    this.#budgets = {
-      small: new GatedBudget(node.store.slicer, Infinity, platform, 0, WORK_MS_PER_ITERATION),
-      large: new GatedBudget(node.store.slicer, Infinity, platform, 0, WORK_MS_PER_ITERATION),
-    };
-    this.#wakes = new LoopBudget(WAKES_PER_ITERATION, platform);
     node.onFlush = () => this.#conditions.size > 0 && platform.soon(this.#checkConditions);
   }
 
@@ -104,7 +94,7 @@ export class LocalReplica {
         (stale === true && this.version >= version && node.view.role !== "rejoining");
       const resume = () => {
         if (node.cannotServe) return fail(cannotServeError());
-        runInBudget(this.#budgets.small, work.bind(undefined, usesLocal()), resolve, fail);
+        this.#run("request", work.bind(undefined, usesLocal()), resolve, fail);
       };
       if (isReady()) return resume();
       this.#add(stale ? this.#conditions : this.#nextReads, { limits, fail, resume, isReady });
@@ -119,16 +109,18 @@ export class LocalReplica {
     return new Promise((resume, fail) => this.#add(this.#conditions, { limits, fail, resume, isReady }));
   }
 
-  /** Runs about a millisecond of work within the event loop budget. */
-  runSlice<Result>(size: "small" | "large", work: () => Result): Promise<Result> {
-    return new Promise((resolve, reject) => runInBudget(this.#budgets[size], work, resolve, reject));
+  /** Runs about a millisecond of work when the scheduler has time for it. */
+  runSlice<Result>(priority: Priority, work: () => Result): Promise<Result> {
+    return new Promise((resolve, reject) => this.#run(priority, work, resolve, reject));
   }
 
-  /** Calls `wake`, which may only schedule, now or in a later iteration. */
+  /** Calls `wake`, which may only schedule, now or in a later turn. */
   paceWake(wake: () => void): void {
-    if (!this.#wakes.hasCapacity) return this.#wakes.whenAvailable(() => this.paceWake(wake));
-    this.#wakes.spend(1);
-    wake();
+    const { scheduler } = this.node;
+    scheduler.run("bulk", () => {
+      scheduler.spend(WAKE_COST_BYTES);
+      wake();
+    });
   }
 
   /** How long an idle stream may stay silent. */
@@ -168,6 +160,21 @@ export class LocalReplica {
   close(): void {
     this.#cancelSweep?.();
     this.#expire(Infinity, clientClosed);
+  }
+
+  #run<Result>(
+    priority: Priority,
+    work: () => Result,
+    resolve: (result: Result) => void,
+    reject: (error: unknown) => void,
+  ): void {
+    this.node.scheduler.runReader(this.node.store.slicer, priority, () => {
+      try {
+        resolve(work());
+      } catch (error) {
+        reject(error);
+      }
+    });
   }
 
   #startBarrier(): void {
@@ -239,18 +246,4 @@ export function cannotServeError(): NoLeaderError {
 
 function resumeReady(waits: Set<Wait>): void {
   for (const wait of waits) if (wait.isReady?.() && waits.delete(wait)) wait.resume?.();
-}
-
-function runInBudget<Result>(
-  budget: LoopBudget,
-  work: () => Result,
-  resolve: (result: Result) => void,
-  reject: (error: unknown) => void,
-): void {
-  if (!budget.hasCapacity) return budget.whenAvailable(() => runInBudget(budget, work, resolve, reject));
-  try {
-    budget.measure(() => resolve(work()));
-  } catch (error) {
-    reject(error);
-  }
 }

@@ -262,7 +262,7 @@ export class StoreService extends StoreCalls {
       return { results, appliedIndex: appliedIndex ??= this.replica.version, ageMs: undefined };
     };
     try {
-      while (!isDone) yield this.replica.runSlice(appliedIndex === undefined ? "small" : "large", readPage);
+      while (!isDone) yield this.replica.runSlice(appliedIndex === undefined ? "request" : "bulk", readPage);
     } finally {
       source.return?.(); // closes its read view
     }

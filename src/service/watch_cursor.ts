@@ -49,7 +49,7 @@ export class WatchCursor {
       await new Promise<void>((wake) => this.#wake = wake);
       cancelTimer?.();
     }
-    return this.#replica.runSlice("large", () => {
+    return this.#replica.runSlice("bulk", () => {
       if (stream.isClosed) return undefined;
       const response = stream.take();
       if (response.type !== "SubscribeResponse") throw toError(response);

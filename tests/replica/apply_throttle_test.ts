@@ -13,23 +13,13 @@ function countsAt(throttle: ApplyThrottle, msPerCommand: number, batchCount: num
 }
 
 Deno.test("ApplyThrottle sizes batches to 10 ms and recovers when the state machine speeds up", () => {
-  const throttle = new ApplyThrottle();
+  const throttle = new ApplyThrottle(10);
   assertEquals(countsAt(throttle, 0.001, 2), [512, 512]);
   assertEquals(countsAt(throttle, 1, 3), [64, 10, 10]);
   assertEquals(countsAt(throttle, 50, 2), [1, 1]);
   throttle.recordBatch(0, 0);
   assertEquals(throttle.count, 1, "a batch of only retries does not affect the limit");
   assertEquals(countsAt(throttle, 0, 10), [2, 4, 8, 16, 32, 64, 128, 256, 512, 512]);
-});
-
-Deno.test("a persistently lagging node keeps its iterations short", () => {
-  const throttle = new ApplyThrottle();
-  for (let iteration = 1; iteration <= 100; iteration++) {
-    throttle.beginFlush(iteration - 1, 4 * iteration);
-    throttle.recordBatch(1, 5);
-    assertEquals(throttle.mayContinue(iteration, () => true), false);
-    throttle.endFlush(4 * iteration);
-  }
 });
 
 Deno.test("a leader with a slow state machine proposes small batches and applies one per long iteration", () => {
@@ -99,9 +89,8 @@ Deno.test("a long iteration applies no second batch after its fsync, and request
   assertEquals(fixture.replica.nextWakeMs() <= fixture.nowMs, true);
 });
 
-Deno.test("a replica yields after a slow batch, and still sends and fsyncs while applying is paused", () => {
+Deno.test("a replica still sends and fsyncs while applying is paused", () => {
   const fixture = leaderWithBacklog(20);
-  assertEquals(fixture.replica.shouldYield, true);
   fixture.put("w21", 21);
   fixture.effects.length = 0;
   fixture.replica.isApplyPaused = true;
@@ -110,11 +99,6 @@ Deno.test("a replica yields after a slow batch, and still sends and fsyncs while
     new Set(fixture.effects.map((effect) => effect.split(" ")[0])),
     new Set(["send", "append", "sync"]),
   );
-  assertEquals(fixture.replica.shouldYield, false, "continuous input must not extend the pause forever");
-  fixture.msPerCommand = 10;
-  fixture.replica.isApplyPaused = false;
-  fixture.replica.flush();
-  assertEquals(fixture.replica.shouldYield, false, "a normal batch needs no pause");
 });
 
 const ALL = { database: "", from: new Uint8Array(), before: new Uint8Array() };

@@ -29,7 +29,7 @@ function start(disk: SimDisk, snapshotAfterBytes = Infinity) {
       ...limits,
       maxBatchCommands: 1,
     },
-    { ...INSTANT_DISK, send() {}, respond() {}, emit() {}, isIterationLong: () => true },
+    { ...INSTANT_DISK, send() {}, respond() {}, emit() {}, hasTime: () => false },
     0,
   );
   let [nowMs, sequence] = [0, 0];

@@ -105,7 +105,7 @@ async function encodeInSlices(
   const encoded = [];
   for (let at = 0; at < items.length; at += ITEMS_PER_SLICE) {
     const encode = () => protocol.encodeItems(field, items.slice(at, at + ITEMS_PER_SLICE).map(convert));
-    encoded.push(await principal.store.replica.runSlice("large", encode));
+    encoded.push(await principal.store.replica.runSlice("bulk", encode));
   }
   return encoded;
 }

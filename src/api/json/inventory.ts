@@ -81,7 +81,7 @@ async function listLeases({ principal: { store } }: ApiRequest, signal: AbortSig
   for (let at = 0; at < leases.length; at += LEASES_PER_SLICE) {
     const format = () =>
       JSON.stringify(leases.slice(at, at + LEASES_PER_SLICE).map(leaseToJson)).slice(1, -1);
-    parts.push(await store.replica.runSlice("large", format));
+    parts.push(await store.replica.runSlice("bulk", format));
   }
   return jsonTextReply(`{"leases":[${parts.join()}]}`);
 }

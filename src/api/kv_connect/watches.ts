@@ -6,7 +6,6 @@
  *
  * @module
  */
-import { Fifo } from "../../../packraft/mod.ts";
 import type { LocalReplica } from "../../service/mod.ts";
 import type { Clock } from "../http/gateway/clock.ts";
 import type { Principal } from "../http/gateway/principals.ts";
@@ -16,9 +15,6 @@ import { isFromProxy } from "../http/authenticator.ts";
 import { checkWatch } from "./limits.ts";
 import { decodeWatch } from "./messages.ts";
 import { PING, SharedWatch } from "./shared_watch.ts";
-
-/** Writing this many maximum-size frames takes a few milliseconds. */
-const FRAMES_PER_BURST = 16;
 
 /** Per watched key, excluding its bytes: one copy here, one in the cursor, and two in the shared watch's name. */
 const KEY_BYTES = 512;
@@ -39,13 +35,11 @@ export class Watches {
   readonly #clock: Clock;
   readonly #shared = new Map<string, SharedWatch>();
   readonly #countsByConnection = new WeakMap<ConnectionHandle, number>();
-  readonly #throttle: FrameThrottle;
 
   constructor(principal: Principal, responses: PendingResponses, clock: Clock) {
     this.#principal = principal;
     this.#responses = responses;
     this.#clock = clock;
-    this.#throttle = new FrameThrottle(clock);
   }
 
   /** Starts a watch and returns its response body, whose first frame is the current state. */
@@ -70,7 +64,6 @@ export class Watches {
     this.#count(connection, 1);
     request.onClose(() => this.#count(connection, -1));
     body = new WatchBody(this.#getSharedWatch(database, keys), {
-      throttle: this.#throttle,
       clock: this.#clock,
       replica: this.#principal.store.replica,
     });
@@ -95,7 +88,6 @@ export class Watches {
 }
 
 interface WatchBodyOptions {
-  readonly throttle: FrameThrottle;
   readonly clock: Clock;
   readonly replica: LocalReplica;
 }
@@ -144,7 +136,6 @@ class WatchBody {
 
   /** Resolves to undefined if the client already has this state. */
   async #buildFrame(): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    await this.#options.throttle.acquire();
     const before = this.#versions;
     this.#changeCount = this.#shared.changeCount;
     const { versions, frame } = await this.#shared.state();
@@ -163,36 +154,4 @@ class WatchBody {
       cancel();
     }
   }
-}
-
-/**
- * Yields to the event loop between bursts of frames. A change with ten thousand watchers needs as many
- * frames, which would otherwise block the node long enough for its peers to consider it dead.
- */
-class FrameThrottle {
-  readonly #clock: Clock;
-  #remaining = FRAMES_PER_BURST;
-  readonly #waiters = new Fifo<() => void>();
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /** Resolves when the next frame may be written. */
-  async acquire(): Promise<void> {
-    if (this.#remaining > 0) return void this.#remaining--;
-    if (this.#waiters.length === 0) this.#clock.after(0, this.#refill);
-    await new Promise<void>((resolve) => this.#waiters.push(resolve));
-  }
-
-  readonly #refill = (): void => {
-    for (
-      this.#remaining = FRAMES_PER_BURST;
-      this.#remaining > 0 && this.#waiters.length > 0;
-      this.#remaining--
-    ) {
-      this.#waiters.shift()?.();
-    }
-    if (this.#waiters.length > 0) this.#clock.after(0, this.#refill);
-  };
 }

@@ -21,29 +21,22 @@ import {
 } from "./responses.ts";
 import type { PendingRequestInfo } from "./pending_writes.ts";
 
-/** One round can confirm thousands of reads, which would stall the event loop even with small responses. */
-const MAX_READS_PER_FLUSH = 1_024;
-
 export class ReadRequests<Requester> {
   readonly #context: RequestContext<Requester>;
-  readonly #hasResponseBudget: () => boolean;
-  readonly #isIterationLong: () => boolean;
+  readonly #hasTime: () => boolean;
   readonly #queue: ReadQueue<Requester>;
   /**
    * Holds the keys of pending gets, because request buffers are reused. Queries are allocated separately,
    * since the state machine retains them until a slow client has read all results.
    */
   readonly #keys = new ByteArena();
-  #remainingInFlush = MAX_READS_PER_FLUSH;
 
   constructor(
     context: RequestContext<Requester>,
-    hasResponseBudget: () => boolean,
-    isIterationLong: () => boolean,
+    hasTime: () => boolean,
   ) {
     this.#context = context;
-    this.#hasResponseBudget = hasResponseBudget;
-    this.#isIterationLong = isIterationLong;
+    this.#hasTime = hasTime;
     this.#queue = new ReadQueue(context.raft, context.nextToken);
   }
 
@@ -84,7 +77,6 @@ export class ReadRequests<Requester> {
   /** Submits new reads to the Raft core and serves confirmed ones. */
   beginFlush(): void {
     this.#queue.submit();
-    this.#remainingInFlush = MAX_READS_PER_FLUSH;
     this.#serveReadable();
   }
 
@@ -121,19 +113,17 @@ export class ReadRequests<Requester> {
 
   #serveReadable(): void {
     if (this.#context.store.slicer.isPaused) return;
-    while (this.#queue.hasReadable && this.#remainingInFlush > 0 && this.#hasResponseBudget()) {
+    // One round can confirm thousands of reads.
+    do {
       const run = this.#queue.takeReadable();
       if (run === undefined) return;
-      this.#remainingInFlush -= run.reads.length;
       this.#context.store.nativeRequests?.prefetch?.(run.reads);
       run.reads.forEach((read, position) => {
         const requester = run.requesters[position] as Requester;
         if (read.mode === "stale") this.#serveStale(requester, read);
         else this.#serve(requester, read, currentAge);
       });
-      // The byte budget misses the work spent on large results that were discarded, so check the time too.
-      if (this.#queue.hasReadable && this.#isIterationLong()) this.#remainingInFlush = 0;
-    }
+    } while (this.#queue.hasReadable && this.#hasTime());
   }
 
   /** A rejoining node may have lost data; with an empty disk, it would report every key as missing. */

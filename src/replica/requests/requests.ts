@@ -41,8 +41,7 @@ export interface RequestsOptions<Requester>
   readonly maxPending: number;
   /** With this many batches in flight, new writes accumulate until one commits. */
   readonly maxUncommittedBatches: number;
-  readonly hasResponseBudget: () => boolean;
-  readonly isIterationLong: () => boolean;
+  readonly hasTime: () => boolean;
   readonly hostInfo: () => HostInfo;
   readonly timings: () => Timings;
   readonly warnings: () => readonly string[];
@@ -77,7 +76,7 @@ export class Requests<Requester> {
       checkAdmission: () => this.#checkAdmission(),
     };
     this.writes = new WriteRequests(context, options.maxUncommittedBatches);
-    this.reads = new ReadRequests(context, options.hasResponseBudget, options.isIterationLong);
+    this.reads = new ReadRequests(context, options.hasTime);
     this.cluster = new ClusterRequests(context);
   }
 

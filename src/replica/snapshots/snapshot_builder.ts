@@ -176,11 +176,11 @@ export class SnapshotBuilder {
   }
 
   /** Encodes one slice and starts writing it. After the last, publishes the snapshot and compacts the log. */
-  slice(isIterationLong: () => boolean): void {
+  slice(hasTime: () => boolean): void {
     const job = this.#job;
     if (job?.writer === undefined || job.isWaitingForDisk) return;
     const { writer, pages } = job;
-    if (encodeSlice(writer, pages, isIterationLong)) return this.#run(job, this.#queue, writer.flush());
+    if (encodeSlice(writer, pages, hasTime)) return this.#run(job, this.#queue, writer.flush());
     this.#run(job, this.#queue, writer.sync(), () => {
       this.#run(job, this.#options.disk.exclusive, this.#publish(job, writer), (info) => {
         this.#job = undefined;
@@ -253,14 +253,14 @@ export class SnapshotBuilder {
 function encodeSlice(
   writer: SnapshotWriter,
   pages: Iterator<Uint8Array>,
-  isIterationLong: () => boolean,
+  hasTime: () => boolean,
 ): boolean {
   const untilBytes = writer.writtenBytes + SLICE_BYTES;
   while (writer.writtenBytes < untilBytes) {
     const { value, done } = pages.next();
     if (done) return false;
     writer.write(value);
-    if (isIterationLong()) break; // many small items take far longer than their size suggests
+    if (!hasTime()) break; // many small items take far longer than their size suggests
   }
   return true;
 }

@@ -102,8 +102,8 @@ export class SnapshotScheduler<Requester> {
   }
 
   /** Encodes one slice and starts writing it. */
-  slice(isIterationLong: () => boolean): void {
-    this.#builder.slice(isIterationLong);
+  slice(hasTime: () => boolean): void {
+    this.#builder.slice(hasTime);
   }
 
   #onTaken(info: SnapshotInfo): void {

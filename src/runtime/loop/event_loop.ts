@@ -2,8 +2,7 @@
  * The node's event loop. Each iteration handles all available input and then flushes it as one batch. It never
  * waits for the disk: a completed fsync is an input like any other.
  *
- * Iterations can run back to back without the runtime polling other sockets. After a slow batch, applying is
- * therefore paused until a fresh timer fires. In the meantime, iterations only persist, send and respond.
+ * An iteration always persists and sends. It applies entries only while the scheduler has time for that.
  *
  * @module
  */
@@ -11,13 +10,13 @@ import type { Replica } from "../../replica/mod.ts";
 import { formatLuid, type LuidSource } from "../luids.ts";
 import type { Platform, Timers } from "../platform.ts";
 import type { LoopClock } from "./loop_clock.ts";
+import type { Scheduler } from "./scheduler.ts";
 import type { StallDetector } from "./stall_detector.ts";
 
 export type LoopReplica = Pick<
   Replica<unknown>,
   | "advance"
   | "flush"
-  | "shouldYield"
   | "isApplyPaused"
   | "nextWakeMs"
   | "hasWork"
@@ -29,6 +28,7 @@ export type LoopReplica = Pick<
 export interface EventLoopOptions {
   readonly platform: Pick<Platform, "now" | "monotonicNow" | "wallNow" | "after" | "soon" | "onBacklog">;
   readonly clock: Pick<LoopClock, "exactNow">;
+  readonly scheduler: Scheduler;
   readonly luids: LuidSource;
   readonly stallDetector: StallDetector;
   /** Called on a fatal error, such as a failed disk write. */
@@ -44,19 +44,17 @@ export class EventLoop {
   /** Wall-clock time at the start of the current or most recent iteration. */
   wallMs = 0;
   #isFlushDue = false;
-  /** Cancels the next slice of background work, if one is scheduled. */
-  #cancelWork: (() => void) | undefined;
+  #startMs = 0;
+  /** Whether the scheduler has a flush, or a slice of a snapshot, in its queue. */
+  #isFlushQueued = false;
+  #isWorkQueued = false;
   #cancelBacklogListener: (() => void) | undefined;
-  #lastWorkDurationMs = 0;
   isStopped = false;
 
   constructor(options: EventLoopOptions) {
     this.#options = options;
     this.#iterationNumber = options.luids.nextNumber("iteration");
-    this.#timer = new DeadlineTimer(() => {
-      if (this.#replica !== undefined) this.#replica.isApplyPaused = false;
-      this.wake();
-    }, options.platform);
+    this.#timer = new DeadlineTimer(() => this.wake(), options.platform);
   }
 
   /** The luid of the current or most recent iteration. */
@@ -77,7 +75,6 @@ export class EventLoop {
   stop(): void {
     this.isStopped = true;
     this.#timer.cancel();
-    this.#cancelWork?.();
     this.#cancelBacklogListener?.();
   }
 
@@ -108,23 +105,24 @@ export class EventLoop {
     const { platform, clock, luids, stallDetector } = this.#options;
     this.#iterationNumber = luids.nextNumber("iteration");
     this.#isFlushDue = true;
-    const nowMs = clock.exactNow();
+    const nowMs = this.#startMs = clock.exactNow();
     this.wallMs = platform.wallNow();
     stallDetector.begin(label, nowMs);
     replica.advance(nowMs, platform.monotonicNow(), this.wallMs);
-    platform.soon(this.#flush);
+    platform.soon(this.#endIteration);
   }
+
+  readonly #endIteration = (): void => this.#options.scheduler.runNow("apply", this.#flush);
 
   readonly #flush = (): void => {
     const replica = this.#replica;
     this.#isFlushDue = false;
     if (this.isStopped || replica === undefined) return;
     try {
+      replica.isApplyPaused = !this.#options.scheduler.hasTime("apply");
       replica.flush();
       this.#options.onFlush?.();
-      replica.isApplyPaused ||= replica.shouldYield;
-      // -Infinity forces a fresh timer. The old one may be overdue and fire before any socket is polled.
-      this.#timer.setDeadline(replica.isApplyPaused ? -Infinity : replica.nextWakeMs());
+      this.#scheduleFlush(replica.nextWakeMs());
       this.#scheduleWork(replica);
       this.#options.stallDetector.end(this.#getIterationLuid);
     } catch (error) {
@@ -134,15 +132,22 @@ export class EventLoop {
 
   readonly #getIterationLuid = (): string => this.iteration;
 
-  /** Background work runs after pending input and gets at most half of the time. */
+  #scheduleFlush(dueMs: number): void {
+    if (dueMs > this.#startMs) return this.#timer.setDeadline(dueMs);
+    if (this.#isFlushQueued) return;
+    this.#isFlushQueued = true;
+    this.#options.scheduler.runLater("apply", () => {
+      this.#isFlushQueued = false;
+      this.wake("committed entries");
+    });
+  }
+
   #scheduleWork(replica: LoopReplica): void {
-    if (this.#cancelWork !== undefined || !replica.hasWork) return;
-    const { platform } = this.#options;
-    this.#cancelWork = platform.after(Math.ceil(this.#lastWorkDurationMs), () => {
-      this.#cancelWork = undefined;
-      const startMs = platform.now();
+    if (this.#isWorkQueued || !replica.hasWork) return;
+    this.#isWorkQueued = true;
+    this.#options.scheduler.runLater("background", () => {
+      this.#isWorkQueued = false;
       this.handle("a snapshot", () => replica.work());
-      this.#lastWorkDurationMs = platform.now() - startMs;
     });
   }
 }

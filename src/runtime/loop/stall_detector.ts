@@ -2,8 +2,7 @@
  * Detects event loop stalls. No sockets are read and no timers fire during an iteration, so a leader that
  * stalls for a few hundred milliseconds loses its leadership.
  *
- * Interruptible work checks {@linkcode StallDetector.shouldYield} and resumes in the next iteration. Stalls
- * are counted and logged with their cause.
+ * Stalls are counted and logged with their cause.
  *
  * @module
  */
@@ -11,10 +10,6 @@ import type { ThrottledLog } from "../../observability/mod.ts";
 
 /** A longer iteration counts as a stall. */
 const STALL_MS = 10;
-/**
- * Well below `STALL_MS`: the last step overshoots, and a timer iteration may directly follow a socket one.
- */
-const YIELD_AFTER_MS = 4;
 /** Shorter stalls are not logged: on a busy host, any iteration can take tens of milliseconds. */
 const LOG_THRESHOLD_MS = 100;
 
@@ -41,10 +36,6 @@ export class StallDetector {
 
   countInput(): void {
     this.#inputCount++;
-  }
-
-  get shouldYield(): boolean {
-    return this.#now() - this.#startMs > YIELD_AFTER_MS;
   }
 
   /** Finishes timing an iteration. `luid` is lazy because there are thousands of iterations per second. */

@@ -218,7 +218,7 @@ export class Elections {
       return page;
     };
     let page = await replica.read(options, step);
-    while (!scan.done) page = await replica.runSlice("large", step);
+    while (!scan.done) page = await replica.runSlice("bulk", step);
     if (page.status === "compacted") return this.#find(which, { ...request, revision: 0 }, options);
     if (page.status !== "ok") throw historyError(page.status);
     return { revision: request.revision || page.revision, kv };
@@ -230,7 +230,7 @@ export class Elections {
     let woken = Promise.withResolvers<void>();
     const wake = () => woken.resolve();
     const watch = { database, ...toKeyRange(span), afterRevision, includePrevious: false };
-    const cursor = await replica.runSlice("small", () => this.#store.machine.watchHistory(watch, wake));
+    const cursor = await replica.runSlice("request", () => this.#store.machine.watchHistory(watch, wake));
     replica.node.watchCount++;
     replica.node.countObservers(1);
     signal.addEventListener("abort", wake);
@@ -238,7 +238,7 @@ export class Elections {
       while (true) {
         signal.throwIfAborted();
         woken = Promise.withResolvers();
-        const next = await replica.runSlice("small", () => {
+        const next = await replica.runSlice("request", () => {
           const change = cursor.peek();
           return typeof change === "object" ? change.revision : change;
         });

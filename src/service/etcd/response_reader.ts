@@ -167,7 +167,7 @@ export class ResponseReader<Kv> {
   }
 
   #runSlice<Result>(work: () => Result): Promise<Result> {
-    return this.#store.replica.runSlice("large", work);
+    return this.#store.replica.runSlice("bulk", work);
   }
 }
 

@@ -59,7 +59,7 @@ export class RetainedRead<Item> implements Disposable {
       return items && (items.length > 0 && convert(items));
     };
     for (;;) {
-      const result = await this.#store.replica.runSlice("large", step);
+      const result = await this.#store.replica.runSlice("bulk", step);
       if (result !== false) return result;
     }
   }

@@ -212,7 +212,7 @@ export class EtcdService<Kv> {
         heap.remove(heap.first);
       }
     };
-    while (heap.size > 0) await this.#store.replica.runSlice("large", takeSome);
+    while (heap.size > 0) await this.#store.replica.runSlice("bulk", takeSome);
     return { revision, ids };
   }
 
@@ -256,7 +256,7 @@ export class EtcdService<Kv> {
         if (!view.isReadable) throw historyError("compacted");
         return chunks.next();
       };
-      for (let next; !(next = await replica.runSlice("large", step)).done;) await write(next.value);
+      for (let next; !(next = await replica.runSlice("bulk", step)).done;) await write(next.value);
     } finally {
       replica.exports.adjust(-1);
     }

@@ -169,7 +169,7 @@ export class WatchSession<Event extends { readonly length: number }> {
   async #removeAll(): Promise<void> {
     const ids = this.#watches.keys();
     const removeSome = () => ids.take(SLICE_WATCHES).forEach((id) => this.#remove(id));
-    while (this.#watches.size > 0) await this.#store.replica.runSlice("large", removeSome);
+    while (this.#watches.size > 0) await this.#store.replica.runSlice("bulk", removeSome);
   }
 
   get #revision(): number {

@@ -10,7 +10,7 @@ import type { MessageLogger } from "../../observability/console/mod.ts";
 import type { RaftView } from "../../raft/mod.ts";
 import type { Replica, WatchStream } from "../../replica/mod.ts";
 import type { Principal, ReplicatedState } from "../../state_machine/mod.ts";
-import type { EventLoop } from "../../runtime/mod.ts";
+import type { EventLoop, Scheduler } from "../../runtime/mod.ts";
 import {
   type ClientListener,
   type ClientListenerOptions,
@@ -24,6 +24,7 @@ import { type OnOutcome, Proposals, type ProposalsHost, type WriteLimits } from 
 /** A node as `src/service` sees it. Callbacks run inside the replica, so they may only schedule work. */
 export interface LocalNode {
   readonly store: Pick<ReplicatedState, "machine" | "slicer" | "lastApplied" | "versionAt">;
+  readonly scheduler: Scheduler;
   /** As of the last flush. */
   readonly view: Pick<RaftView, "role" | "leader" | "isOutOfSync" | "isCutOff" | "isStateComplete">;
   /** See `Replica.cannotServe`. */
@@ -65,6 +66,7 @@ interface LocalRequestsOptions
   extends Pick<ClientListenerOptions, "access" | "audit">, Pick<ProposalsHost, "platform" | "send"> {
   readonly replica: Replica<Requester>;
   readonly listener: ClientListener;
+  readonly scheduler: Scheduler;
   readonly loop: EventLoop;
   readonly logger: MessageLogger;
 }
@@ -73,6 +75,7 @@ const IN_LOG = { luid: "local-request" };
 
 export class LocalRequests implements LocalNode {
   readonly store: ReplicatedState;
+  readonly scheduler: Scheduler;
   readonly proposals: Proposals;
   watchCount = 0;
   onFlush = () => {};
@@ -81,6 +84,7 @@ export class LocalRequests implements LocalNode {
 
   constructor(options: LocalRequestsOptions) {
     this.store = options.replica.store;
+    this.scheduler = options.scheduler;
     this.#options = options;
     const { platform, send } = options;
     this.proposals = new Proposals({ platform, send, view: () => this.view, propose: this.#propose });

@@ -103,8 +103,9 @@ Deno.test("thousands of reads are spread over several flushes, with immediate wa
     fixture.replica.request(`${i}`, { type: "GetRequest", key: KEY, mode: "leader" });
   }
   fixture.replica.flush();
+  fixture.isIterationLong = true;
   fixture.acknowledge(1);
-  for (const count of [1_024, 2_048]) {
+  for (let count = 64; count <= 2_048; count += 64) {
     assertEquals([fixture.responses.size, fixture.replica.nextWakeMs()], [count, fixture.nowMs]);
     assertEquals([...fixture.replica.pendingRequests()].length, 2_049 - count);
     fixture.replica.flush();

@@ -30,7 +30,7 @@ Deno.test("a long iteration ends a snapshot slice after one page, and no page is
   let isTaken = false;
   const builder = new SnapshotBuilder(options, { onTaken: () => isTaken = true, onFailed: fail });
   const slice = (isIterationLong: boolean) => {
-    builder.slice(() => isIterationLong);
+    builder.slice(() => !isIterationLong);
     options.disk.deliverResults();
     return [isTaken, written];
   };

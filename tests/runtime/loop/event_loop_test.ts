@@ -2,7 +2,8 @@
 import { assertEquals } from "@std/assert";
 import { LuidSource } from "../../../src/runtime/luids.ts";
 import { ThrottledLog } from "../../../src/observability/log/throttled_log.ts";
-import { EventLoop } from "../../../src/runtime/loop/event_loop.ts";
+import { EventLoop, type EventLoopOptions } from "../../../src/runtime/loop/event_loop.ts";
+import { Scheduler } from "../../../src/runtime/loop/scheduler.ts";
 import { StallDetector } from "../../../src/runtime/loop/stall_detector.ts";
 
 /** An event loop with manual timers and a fake replica that records its calls. */
@@ -19,22 +20,24 @@ class Fixture {
   /** @param slicesMs how long each slice of the replica's work takes */
   constructor(slicesMs: number[] = [], isLeader = true) {
     const now = () => this.#nowMs;
-    this.loop = new EventLoop({
-      platform: {
-        now,
-        monotonicNow: now,
-        wallNow: now,
-        after: (delayMs, run) => {
-          const timer = { delayMs, run };
-          this.timers.push(timer);
-          return () => this.timers = this.timers.filter((other) => other !== timer);
-        },
-        soon: (run) => this.#soon.push(run),
-        onBacklog: (listener) => {
-          this.reportBacklog = listener;
-          return () => this.reportBacklog = undefined;
-        },
+    const platform: EventLoopOptions["platform"] = {
+      now,
+      monotonicNow: now,
+      wallNow: now,
+      after: (delayMs, run) => {
+        const timer = { delayMs, run };
+        this.timers.push(timer);
+        return () => this.timers = this.timers.filter((other) => other !== timer);
       },
+      soon: (run) => this.#soon.push(run),
+      onBacklog: (listener) => {
+        this.reportBacklog = listener;
+        return () => this.reportBacklog = undefined;
+      },
+    };
+    this.loop = new EventLoop({
+      platform,
+      scheduler: new Scheduler(platform),
       clock: { exactNow: now },
       luids: new LuidSource(),
       stallDetector: new StallDetector(new ThrottledLog(() => {}, now), now),
@@ -44,13 +47,12 @@ class Fixture {
       advance: () => this.calls.push("advance"),
       flush: () => {
         this.calls.push(replica.isApplyPaused ? "paused" : "flush");
-        replica.shouldYield = this.isBehind && !replica.isApplyPaused;
+        if (this.isBehind && !replica.isApplyPaused) this.#nowMs += 20;
       },
       isLeader,
       recordInputDelay: (delayMs: number) => this.calls.push(`delay ${delayMs}`),
-      shouldYield: false,
       isApplyPaused: false,
-      nextWakeMs: () => Infinity,
+      nextWakeMs: () => this.isBehind ? 0 : Infinity,
       get hasWork() {
         return slicesMs.length > 0;
       },
@@ -84,18 +86,17 @@ Deno.test("EventLoop runs only a leader during a socket backlog, until it is sto
   }
 });
 
-Deno.test("EventLoop waits after each slice of a snapshot for as long as the slice took", () => {
-  const fixture = new Fixture([7, 1.5, 3]);
-  const delaysMs: number[] = [];
-  for (let timer = fixture.timers.shift(); timer !== undefined; timer = fixture.timers.shift()) {
-    delaysMs.push(timer.delayMs);
-    timer.run();
+Deno.test("EventLoop runs one slice of a snapshot per turn", () => {
+  const slicesMs = [7, 0.5, 3];
+  const fixture = new Fixture(slicesMs);
+  for (const leftCount of [2, 1, 0]) {
+    fixture.timers.shift()?.run();
     fixture.endIteration();
+    assertEquals(slicesMs.length, leftCount);
   }
-  assertEquals(delaysMs, [0, 7, 2]);
 });
 
-Deno.test("EventLoop applies one slow batch per timer tick, however many iterations run", () => {
+Deno.test("EventLoop applies one slow batch per turn, however many iterations run", () => {
   const fixture = new Fixture();
   fixture.isBehind = true;
   for (let round = 0; round < 2; round++) {

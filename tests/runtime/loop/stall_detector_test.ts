@@ -6,7 +6,7 @@ import expected from "./testdata/stall_detector.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-Deno.test("StallDetector yields in long iterations, and logs a stall with its first input", () => {
+Deno.test("StallDetector logs a stall with its first input", () => {
   const lines: string[] = [];
   let nowMs = 0;
   const now = () => nowMs;
@@ -14,9 +14,7 @@ Deno.test("StallDetector yields in long iterations, and logs a stall with its fi
   for (const [elapsedMs, count] of [[4, 1], [5, 1], [30, 1], [250, 3]] as const) {
     detector.begin("AppendEntriesRequest");
     for (let i = 0; i < count; i++) detector.countInput();
-    assertEquals(detector.shouldYield, false);
     nowMs += elapsedMs;
-    assertEquals(detector.shouldYield, elapsedMs > 4);
     detector.end(() => "iteration-7");
   }
   golden("iteration", lines);

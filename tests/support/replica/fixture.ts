@@ -63,6 +63,7 @@ export class Fixture {
         storage,
         store: new Store(),
         clusterId: "drafty",
+        applyStepMs: 10,
         maxPendingRequests,
         maxUncommittedBatches: 2,
         snapshotAfterBytes: 1_000_000,
@@ -88,7 +89,7 @@ export class Fixture {
         },
         now: () => this.nowMs,
         emit: (event) => this.events.push(event),
-        isIterationLong: () => this.isIterationLong,
+        hasTime: () => !this.isIterationLong,
       },
       0,
     );

@@ -6,6 +6,7 @@ import { checkQuotaResult, KeyValueMachine, type Store } from "../../../src/kv/m
 import { createRejection } from "../../../src/api/packraft/client_rejections.ts";
 import type { LocalNode } from "../../../src/service/requests/mod.ts";
 import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
+import { Scheduler } from "../../../src/runtime/mod.ts";
 import { LocalReplica, StoreService } from "../../../src/service/mod.ts";
 
 type Time = Pick<ClientPlatform, "now" | "after">;
@@ -26,6 +27,10 @@ export class FakeNode implements LocalNode {
     isStateComplete: true,
   };
   cannotServe = false;
+  readonly scheduler = new Scheduler({
+    now: () => 0,
+    after: (_delayMs, run) => (queueMicrotask(run), () => {}),
+  });
   readonly replica: LocalReplica;
   readonly #streams: WatchStream[] = [];
   #isolatedCount = 0;

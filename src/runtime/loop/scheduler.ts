@@ -1,0 +1,176 @@
+/**
+ * Shares a node's one thread. No other module has a time budget.
+ *
+ * A turn is the work between two polls of the sockets. Socket I/O that completes immediately never yields, so without
+ * turns one 30 MB read or hundreds of senders would delay a leader's heartbeats. Work runs at once if its priority has
+ * time left in this turn, and otherwise waits in that priority's FIFO queue.
+ *
+ * **How late a heartbeat can be.** Raft's timers, and a peer's lone message, wait for nothing but the end of the turn.
+ * After `DEADLINE_MS`, only the unused shares run, so no step starts later than 6 + 10 = 16 ms into a turn. Each priority
+ * can overrun by one step: about a millisecond, or `APPLY_STEP_MS` for applying. That is 30 ms with every priority
+ * saturated, against an election timeout of 150. docs/internals/design/scheduling.md lists the few longer steps.
+ *
+ * @module
+ */
+import { Fifo } from "../../../packraft/mod.ts";
+import type { ApplyGate } from "../../state_machine/mod.ts";
+import type { Platform } from "../platform.ts";
+
+const DEADLINE_MS = 6;
+
+/**
+ * In the order in which they are served. Each gets its share of every turn, so that none starves, and an urgent one
+ * continues until the deadline. The others don't, because a put takes several turns and would wait in each.
+ */
+const PRIORITIES = {
+  /** Peer connections and their messages. */
+  raft: { shareMs: 1, isUrgent: true },
+  /** Small requests and responses. */
+  request: { shareMs: 2, isUrgent: true },
+  /** Pipelined or large input, large responses, and watch events. */
+  bulk: { shareMs: 3, isUrgent: false },
+  /** Snapshots and new client connections. */
+  background: { shareMs: 2, isUrgent: false },
+  /** Committed entries and confirmed reads. Last, so that waiting readers run between two long commands. */
+  apply: { shareMs: 3, isUrgent: true },
+};
+export type Priority = keyof typeof PRIORITIES;
+
+/** The target duration of a batch of commands, and of a slice of a long one. With 4 ms, throughput fell by a sixth. */
+export const APPLY_STEP_MS = 10;
+
+/** The rate at which `spend` converts bytes to time. */
+const BYTES_PER_MS = 512 * 1024;
+/** The clock is read each time this much has been spent. A read per request would cost 3% of a put. */
+const CLOCK_CHECK_BYTES = 16 * 1024;
+
+class Lane {
+  readonly queue = new Fifo<() => void>();
+  usedMs = 0;
+
+  constructor(readonly shareMs: number, readonly isUrgent: boolean) {}
+}
+
+export class Scheduler {
+  readonly #platform: Pick<Platform, "now" | "after" | "afterPoll">;
+  readonly #lanes = Object.fromEntries(
+    Object.entries(PRIORITIES).map(([name, { shareMs, isUrgent }]) => [name, new Lane(shareMs, isUrgent)]),
+  ) as Record<Priority, Lane>;
+  /** The lane whose work is running. */
+  #current: Lane | undefined;
+  #usedMs = 0;
+  /** When the clock was last read, and what has been spent since. */
+  #checkedMs = 0;
+  #spentBytes = 0;
+  #isTurnEnding = false;
+  /** Whether this turn began with queued work. */
+  #isBusy = false;
+
+  /** @param platform its clock must not be cached */
+  constructor(platform: Pick<Platform, "now" | "after" | "afterPoll">) {
+    this.#platform = platform;
+  }
+
+  /** Runs `work` now if `priority` has time left, or else in a later turn. */
+  run(priority: Priority, work: () => void): void {
+    if (this.hasTime(priority)) this.runNow(priority, work);
+    else this.runLater(priority, work);
+  }
+
+  /** Runs work that must not wait, and charges its time. */
+  runNow(priority: Priority, work: () => void): void {
+    this.#runIn(this.#lanes[priority], work);
+  }
+
+  runLater(priority: Priority, work: () => void): void {
+    this.#lanes[priority].queue.push(work);
+    this.#endTurn();
+  }
+
+  /** Like `run`, for work that reads the state machine. It also waits while a command is partly applied. */
+  runReader(gate: ApplyGate, priority: Priority, work: () => void): void {
+    const attempt = () => {
+      if (!gate.isPaused) return work();
+      gate.whenFinished(() => {
+        this.#usedMs = this.#lanes.apply.usedMs = Infinity; // the next long command must not start first
+        this.runLater(priority, attempt);
+      });
+    };
+    this.run(priority, attempt);
+  }
+
+  /** Whether `priority` may start another step, as of the last clock read. */
+  hasTime(priority: Priority): boolean {
+    return this.#hasTime(this.#lanes[priority]);
+  }
+
+  /** Reads the clock, and returns whether the running work may take another step. */
+  readonly mayContinue = (): boolean => {
+    this.#charge();
+    return this.#hasTime(this.#current ?? this.#lanes.request);
+  };
+
+  /**
+   * Declares the cost of a step, as the number of bytes that take as long to process. The greater of that and the
+   * measured time is charged: the clock misses the promises that a step resolves, and stands still in the simulator.
+   */
+  spend(bytes: number): void {
+    if ((this.#spentBytes += bytes) >= CLOCK_CHECK_BYTES) this.#charge();
+  }
+
+  #hasTime({ usedMs, shareMs, isUrgent }: Lane): boolean {
+    return usedMs < shareMs || (isUrgent && this.#usedMs < DEADLINE_MS);
+  }
+
+  #runIn(lane: Lane, work: () => void): void {
+    const outer = this.#current;
+    this.#charge();
+    this.#current = lane;
+    try {
+      work();
+    } finally {
+      this.#charge();
+      this.#current = outer;
+    }
+  }
+
+  #charge(): void {
+    const nowMs = this.#platform.now();
+    const lane = this.#current ?? this.#lanes.request;
+    const costMs = Math.max(this.#current ? nowMs - this.#checkedMs : 0, this.#spentBytes / BYTES_PER_MS);
+    this.#checkedMs = nowMs;
+    this.#spentBytes = 0;
+    lane.usedMs += costMs;
+    this.#usedMs += costMs;
+    // Halfway, so that the next turn usually starts before anything waits. A timer per input would cost 5% of CPU time.
+    if (2 * this.#usedMs >= DEADLINE_MS || (!lane.isUrgent && 2 * lane.usedMs >= lane.shareMs)) {
+      this.#endTurn();
+    }
+  }
+
+  #endTurn(): void {
+    if (this.#isTurnEnding) return;
+    this.#isTurnEnding = true;
+    if (this.#platform.afterPoll === undefined) this.#platform.after(0, this.#startTurn);
+    else this.#platform.afterPoll(this.#startTurn, this.#isBusy);
+  }
+
+  readonly #startTurn = (): void => {
+    const lanes = Object.values(this.#lanes);
+    const hasQueue = () => lanes.some(({ queue }) => queue.length > 0);
+    for (const lane of lanes) lane.usedMs = 0;
+    this.#usedMs = 0;
+    this.#isTurnEnding = false;
+    this.#isBusy = hasQueue();
+    try {
+      for (const lane of lanes) {
+        // Work that queues itself again continues in the next turn.
+        for (let count = lane.queue.length; count > 0 && this.#hasTime(lane); count--) {
+          this.#runIn(lane, lane.queue.shift()!);
+        }
+      }
+    } finally {
+      if (hasQueue()) this.#endTurn();
+    }
+  };
+}
