@@ -22,6 +22,7 @@ import {
   MAX_SUMS,
   MAX_VALUE_BYTES,
   type Mutation,
+  QUEUE_DATABASE,
   VALUE,
 } from "../../packraft/mod.ts";
 import { encodeV8Number, type Sliced } from "../formats/deno_kv/mod.ts";
@@ -31,9 +32,12 @@ import { keyHash } from "./engine/key_index.ts";
 import { ELAPSED, type ExpirySpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, type Leases, type StoreTime } from "./expiry/leases.ts";
 import { calculate, type EncodedValue, increment, type MutationRejection } from "./numbers.ts";
-import { computeEntryBytes, estimateHistoryBytes } from "./quota.ts";
+import type { Database } from "./engine/databases.ts";
+import { checkFailedBytes, enqueue, measureEnqueues } from "./queues.ts";
+import { DONE, encodeRejection, encodeResult, INVALID_COMMAND } from "./results.ts";
+import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, estimateHistoryBytes } from "./quota.ts";
 import type { KeyValueState } from "./state.ts";
-import { MAX_UNSLICED_WRITES } from "./work.ts";
+import { andThen, type CommandWork, MAX_UNSLICED_WRITES } from "./work.ts";
 
 /** The effect of a mutation. */
 type Step =
@@ -46,8 +50,58 @@ type Step =
   | { readonly kind: "delete"; readonly key: Uint8Array }
   | { readonly kind: "deleteRange"; readonly range: ScanRange };
 
+export function applyAtomic(state: KeyValueState, atomic: Atomic, owner: string): CommandWork {
+  const { databases, now } = state;
+  // The queue code relies on the format of these keys and values.
+  if (atomic.database === QUEUE_DATABASE) return INVALID_COMMAND;
+  const known = databases.get(atomic.database);
+  const failed = failedChecks(atomic.checks, known?.entries, now);
+  if (failed.length > 0) return encodeResult({ status: "checkFailed", failed });
+  const plan = new AtomicPlan(atomic, known?.entries, state, owner);
+  for (const [number, mutation] of atomic.mutations.entries()) {
+    const rejection = plan.add(mutation);
+    if (rejection !== undefined) return encodeRejection(rejection, number);
+  }
+  const overLimit = checkFailedBytes(state, atomic.database, plan.enqueues);
+  if (overLimit !== undefined) return overLimit;
+  const hasHistory = state.histories.get(atomic.database) !== undefined;
+  const isNewDatabase = atomic.database !== "" && (known?.entries.size ?? 0) === 0;
+  const entryBytes = plan.measureAddedBytes(hasHistory);
+  const addedBytes = measureEnqueues(state, atomic.database, plan.enqueues) + entryBytes +
+    (isNewDatabase && entryBytes > 0 ? DATABASE_OVERHEAD_BYTES : 0);
+  // With history, old entries are freed only by compaction.
+  return andThen(
+    hasHistory || state.fits(addedBytes) ? undefined : plan.measureFreedBytes(),
+    (freedBytes = 0) =>
+      state.checkQuota(addedBytes - freedBytes) ?? executePlan(state, plan, atomic.database),
+  );
+}
+
+function executePlan(state: KeyValueState, plan: AtomicPlan, name: string): CommandWork {
+  const { databases } = state;
+  const database = plan.hasPuts ? databases.open(name) : databases.get(name);
+  if (database === undefined && plan.hasPuts) return encodeRejection("tooManyDatabases");
+  return andThen(database && plan.execute(database.entries), () => {
+    if (database !== undefined) databases.updateTotals(database);
+    enqueue(state, name, plan.enqueues);
+    const { deletedCount, sums } = plan;
+    const result = deletedCount === 0 && sums.length === 0 ? DONE : encodeResult({ deletedCount, sums });
+    if (database === undefined || !state.mayHaveExpiredKeys(database.entries)) return result;
+    return andThen(cleanUpAfter(state, plan, database), () => result);
+  });
+}
+
+/** Removes one expired key per expiring key written, so that fast writers cannot outpace cleanup. */
+function* cleanUpAfter(state: KeyValueState, plan: AtomicPlan, database: Database): Sliced {
+  yield* state.removeExpired(
+    [database],
+    plan.countExpiring(WALL_CLOCK) + plan.countExpiring(ELAPSED),
+  );
+  yield* state.removeExpiredLeases(plan.countExpiring(LEASE));
+}
+
 /** Returns the failed checks, each with its key's current version. */
-export function failedChecks(
+function failedChecks(
   checks: readonly Check[],
   entries: EntryStore | undefined,
   now: StoreTime,
@@ -62,7 +116,7 @@ export function failedChecks(
 }
 
 /** A mutation needs a key unless it deletes a range, and a write may specify at most one kind of expiry. */
-export function isValidMutation(mutation: Mutation, mutationCount = 1): boolean {
+export function isValidMutation(mutation: Mutation, mutationCount: number): boolean {
   const { kind, key } = mutation;
   // Otherwise a small command could copy a thousand large values.
   if (kind === "touch" && mutationCount > 1) return false;
@@ -79,7 +133,7 @@ function hasConflictingExpiries({ expiresAtMs, ttlMs, lease }: Mutation): boolea
   return Math.sign(expiresAtMs) + Math.sign(ttlMs) + Math.sign(lease) > 1;
 }
 
-export class AtomicPlan {
+class AtomicPlan {
   /** These write to the queue database, so the caller executes them. */
   readonly enqueues: Mutation[] = [];
   /** The encoded results of the increments so far. */
@@ -91,7 +145,6 @@ export class AtomicPlan {
   readonly #now: StoreTime;
   /** The identity that submitted the operation. */
   readonly #owner: string;
-  readonly #mutationCount: number;
   readonly #steps: Step[] = [];
   /** The index of each key's last step. Omitted for a single mutation. */
   readonly #lastStepByKey: KeyMap<number> | undefined;
@@ -105,7 +158,6 @@ export class AtomicPlan {
     owner: string,
   ) {
     this.#owner = owner;
-    this.#mutationCount = mutations.length;
     this.#entries = entries;
     this.#leases = leases;
     this.#now = now;
@@ -148,7 +200,7 @@ export class AtomicPlan {
 
   /** Plans the next mutation, or returns the reason for rejecting it. */
   add(mutation: Mutation): MutationRejection | undefined {
-    if (mutation.kind === "enqueue" && isValidMutation(mutation)) {
+    if (mutation.kind === "enqueue") {
       this.enqueues.push(mutation);
       return;
     }
@@ -216,7 +268,6 @@ export class AtomicPlan {
 
   #planStep(mutation: Mutation): Step | MutationRejection {
     const { kind, key, before } = mutation;
-    if (!isValidMutation(mutation, this.#mutationCount)) return "invalidCommand";
     if (kind === "deleteRange") return this.#deleteRange({ from: key, before });
     if (key.length > MAX_KEY_BYTES) return "keyTooLong";
     if (kind === "delete") return { kind, key };

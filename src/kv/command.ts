@@ -17,10 +17,10 @@ import {
   MAX_VALUE_BYTES,
   MIN_KEY_BYTES,
   PackraftError,
+  type Schema,
   VALUE,
 } from "../../packraft/mod.ts";
 import { LoggedCommand, type Principal, type SessionFields, writeSession } from "../state_machine/mod.ts";
-import { keyLengthAt, keyPrefixBytes } from "./engine/entry_records.ts";
 
 /** The first byte of every command except a put, which starts with its key length. */
 export const OPCODE_MARKER = 0;
@@ -81,11 +81,20 @@ function isValidLongPut(command: Uint8Array): boolean {
   }
 }
 
-/** Returns undefined unless the command is a valid delete. */
-export function parseDeleteKey(command: Uint8Array): Uint8Array | undefined {
-  if (command[0] !== OPCODE_MARKER || command[1] !== DELETE) return undefined;
-  const key = command.subarray(2);
-  return isKey(key) ? key.subarray(keyPrefixBytes(keyLengthAt(key, 0))) : undefined;
+/** Decodes a command or query after its two-byte header. @throws PackraftError */
+export function readFields<T>(schema: Pick<Schema<T>, "read">, bytes: Uint8Array): T {
+  const reader = new ByteReader(bytes, 2);
+  return requireEnd(reader, schema.read(reader));
+}
+
+/** Like {@linkcode readFields}, but returns undefined for malformed input. */
+export function tryReadFields<T>(schema: Pick<Schema<T>, "read">, bytes: Uint8Array): T | undefined {
+  try {
+    return readFields(schema, bytes);
+  } catch (error) {
+    if (error instanceof PackraftError) return undefined;
+    throw error;
+  }
 }
 
 /** Whether the bytes are exactly one length-prefixed key. */
@@ -129,7 +138,7 @@ export function encodeCommand(command: Command): Uint8Array {
 
 const NO_VALUE = new Uint8Array();
 
-function requireEnd(reader: ByteReader, command: Command): Command {
-  if (reader.remaining === 0) return command;
-  throw new PackraftError("trailingBytes", `${reader.remaining} trailing bytes after the command`);
+function requireEnd<T>(reader: ByteReader, fields: T): T {
+  if (reader.remaining === 0) return fields;
+  throw new PackraftError("trailingBytes", `${reader.remaining} trailing bytes`);
 }

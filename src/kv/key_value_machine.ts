@@ -10,29 +10,14 @@
  * @module
  */
 import {
-  type AliasedLease,
-  ATOMIC,
-  type Atomic,
   ByteArena,
   ByteReader,
-  CONSUME,
   ETCD_DATABASE,
   KEY,
   KEY_VALUE_NAME,
   type KeyValue,
   LOCK_DATABASE,
-  MAX_ADVANCED_VERSION,
-  MAX_LEASES,
-  MAX_LEASES_PER_OWNER,
-  MAX_NON_ADMIN_LEASES,
-  type Numbered,
-  PackraftError,
-  QUEUE_DATABASE,
-  READ,
-  type Schema,
-  STORE_COMMANDS,
   STORE_QUERIES,
-  type StoreCommands,
   type StoredEntry,
 } from "../../packraft/mod.ts";
 import {
@@ -40,103 +25,31 @@ import {
   type EntryContext,
   type LoggedTime,
   NO_RESULT,
-  ownerName,
   PAUSE,
-  type Principal,
   Slicer,
   type StateMachine,
   type Subscription,
 } from "../state_machine/mod.ts";
-import type { Sliced } from "../formats/deno_kv/mod.ts";
-import { AtomicPlan, failedChecks, isValidMutation } from "./atomic.ts";
-import { isKey, isValidPut, OPCODE_MARKER, parseDeleteKey } from "./command.ts";
-import type { Database } from "./engine/databases.ts";
+import { isKey, isValidPut, OPCODE_MARKER, readFields } from "./command.ts";
+import { applyCommand, requiredCommandLevel } from "./command_table.ts";
+import { runQuery } from "./query_table.ts";
 import { type EntryStore, splitEntry } from "./engine/entry_store.ts";
 import { withPauses } from "./engine/live_entries.ts";
 import { estimateCopyBytes } from "./engine/read_views.ts";
 import { RetainedData } from "./engine/retained_data.ts";
 import { encodeSnapshot, loadPages } from "./engine/state_pages.ts";
-import { ELAPSED, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
-import { expiryAfter, Lease, NO_OWNER, type StoreTime } from "./expiry/leases.ts";
-import {
-  applyTransaction,
-  compact,
-  isValidAliasedLease,
-  isValidHistorySetting,
-  setHistory,
-} from "./history/commands.ts";
-import {
-  findRevisionAt,
-  listAliasedLeases,
-  listKeyHistory,
-  queryTransaction,
-  reportHistory,
-} from "./history/queries.ts";
-import { readRange } from "./history/range_read.ts";
+import { NO_OWNER } from "./expiry/leases.ts";
 import { HistoryReaders } from "./history/retention.ts";
-import { isValidTransaction } from "./history/transaction.ts";
 import { importState, type PortableState, RevisionView } from "./history/transfer.ts";
 import { type HistoryWatch, type HistoryWatcher, HistoryWatches } from "./history/watches.ts";
-import {
-  computeEntryBytes,
-  DATABASE_OVERHEAD_BYTES,
-  encodeQuotaResult,
-  estimateHistoryBytes,
-  LEASE_OVERHEAD_BYTES,
-  MAX_HISTORY_EXCESS_FRACTION,
-} from "./quota.ts";
-import { listDatabases, listLeases, queryRanges, readKey } from "./reads.ts";
-import {
-  DONE,
-  encodeHistoryResult,
-  encodeQueueResult,
-  encodeRejection,
-  encodeResult,
-  INVALID_COMMAND,
-} from "./results.ts";
+import { computeEntryBytes, estimateHistoryBytes, MAX_HISTORY_EXCESS_FRACTION } from "./quota.ts";
+import { readKey } from "./reads.ts";
+import { INVALID_COMMAND } from "./results.ts";
 import { KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
 import { Watches } from "./watch/watches.ts";
 import { andThen, type CommandWork } from "./work.ts";
-import {
-  changeMessages,
-  checkFailedBytes,
-  consume,
-  enqueue,
-  isValidChange,
-  measureEnqueues,
-  type QueueReport,
-  reportQueues,
-} from "./queues.ts";
-
-const FIRST_VERSION = 0;
-const UNKNOWN = Infinity;
-/** The type forces every command to be listed. Invalid field values stay reserved for later versions. */
-const LEVELS: { readonly [Name in keyof StoreCommands]: (fields: StoreCommands[Name]) => number } = {
-  delete: () => FIRST_VERSION,
-  atomic: ({ mutations }) =>
-    mutations.every((each) => isValidMutation(each, mutations.length)) ? FIRST_VERSION : UNKNOWN,
-  grantLease: ({ ttlMs }) => ttlMs > 0 ? FIRST_VERSION : UNKNOWN,
-  renewLease: () => FIRST_VERSION,
-  revokeLease: () => FIRST_VERSION,
-  dropDatabase: ({ database }) => database !== "" ? FIRST_VERSION : UNKNOWN,
-  deleteRange: () => FIRST_VERSION,
-  consume: () => FIRST_VERSION,
-  changeMessages: (change) => isValidChange(change) ? FIRST_VERSION : UNKNOWN,
-  setHistory: (setting) => isValidHistorySetting(setting) ? FIRST_VERSION : UNKNOWN,
-  transaction: (transaction) => isValidTransaction(transaction) ? FIRST_VERSION : UNKNOWN,
-  compact: () => FIRST_VERSION,
-  recordBackup: () => FIRST_VERSION,
-  aliasedLease: (command) => isValidAliasedLease(command) ? FIRST_VERSION : UNKNOWN,
-  advanceVersion: ({ version }) => version <= MAX_ADVANCED_VERSION ? FIRST_VERSION : UNKNOWN,
-};
-const NAMES = new Map(
-  Object.entries(STORE_COMMANDS).map(([name, { number }]) => [number, name as keyof StoreCommands]),
-);
-
-/** The results of a delete. A put has an empty result. */
-export const NOT_FOUND = Uint8Array.of(0);
-export const DELETED = Uint8Array.of(1);
+import { type QueueReport, reportQueues } from "./queues.ts";
 
 /** What status reports show, which must not wait for a long command. */
 type Totals = Pick<
@@ -333,244 +246,20 @@ export class KeyValueMachine implements StateMachine {
       native.entries.put(command, context.digest, this.versionAt(context.index));
       return NO_RESULT;
     }
-    if (command[1] === STORE_COMMANDS.delete.number) {
-      const key = parseDeleteKey(command);
-      if (key === undefined) return INVALID_COMMAND;
-      return native.entries.delete(key, this.#state.now) ? DELETED : NOT_FOUND;
-    }
-    try {
-      return this.#applyOther(command, this.#state.now, context.principal);
-    } catch (error) {
-      if (error instanceof PackraftError) return INVALID_COMMAND;
-      throw error;
-    }
-  }
-
-  /** @throws PackraftError for a malformed command, before changing any state */
-  #applyOther(command: Uint8Array, now: StoreTime, principal: Principal | undefined): CommandWork {
-    const { atomic, grantLease, renewLease, revokeLease, dropDatabase, deleteRange } = STORE_COMMANDS;
-    switch (command[1]) {
-      case atomic.number:
-        return this.#atomic(read(ATOMIC, command), now, ownerName(principal));
-      case grantLease.number:
-        return this.#grantLease(read(grantLease.schema, command).ttlMs, now, principal);
-      case renewLease.number:
-        return this.#changeLease(read(renewLease.schema, command).lease, now, principal, (lease) => {
-          this.#state.leases.renew(lease, now.elapsedMs);
-          return DONE;
-        });
-      case revokeLease.number:
-        return this.#changeLease(
-          read(revokeLease.schema, command).lease,
-          now,
-          principal,
-          (lease) => andThen(this.#revoke(lease), () => DONE),
-        );
-      case dropDatabase.number:
-        return this.#dropDatabase(read(dropDatabase.schema, command).database, now);
-      case deleteRange.number:
-        return this.#deleteRange(read(deleteRange.schema, command), now);
-      case STORE_COMMANDS.consume.number:
-        return encodeQueueResult(consume(this.#state, read(CONSUME, command)));
-      case STORE_COMMANDS.changeMessages.number: {
-        const change = read(STORE_COMMANDS.changeMessages.schema, command);
-        return isValidChange(change)
-          ? encodeQueueResult(changeMessages(this.#state, change))
-          : INVALID_COMMAND;
-      }
-      case STORE_COMMANDS.advanceVersion.number:
-        return this.#advanceVersion(read(STORE_COMMANDS.advanceVersion.schema, command).version, now.index);
-      case STORE_COMMANDS.recordBackup.number:
-        read(STORE_COMMANDS.recordBackup.schema, command);
-        this.#state.lastBackupMs = now.timeMs;
-        return DONE;
-      case STORE_COMMANDS.setHistory.number:
-        return setHistory(this.#state, read(STORE_COMMANDS.setHistory.schema, command));
-      case STORE_COMMANDS.transaction.number: {
-        const transaction = read(STORE_COMMANDS.transaction.schema, command);
-        return applyTransaction(
-          this.#state,
-          transaction,
-          ownerName(principal),
-          (bytes) => this.#checkQuota(bytes),
-        );
-      }
-      case STORE_COMMANDS.compact.number: {
-        const compaction = read(STORE_COMMANDS.compact.schema, command);
-        this.#historyWatches.wake(compaction.database);
-        return compact(this.#state, compaction);
-      }
-      case STORE_COMMANDS.aliasedLease.number:
-        return this.#applyAliasedLease(read(STORE_COMMANDS.aliasedLease.schema, command), now, principal);
-    }
-    return INVALID_COMMAND;
-  }
-
-  /** A write that does not grow the store always fits, even if the quota was lowered below the usage. */
-  #fits(growthBytes: number): boolean {
-    return growthBytes <= 0 || this.usedBytes + growthBytes <= this.quota.effectiveBytes;
-  }
-
-  /** Returns the command's result if it does not fit. */
-  #checkQuota(growthBytes: number): Uint8Array | undefined {
-    if (this.#fits(growthBytes)) return undefined;
-    return encodeQuotaResult(
-      this.usedBytes,
-      growthBytes,
-      this.quota.effectiveBytes,
-      this.histories.compactableBytes,
-    );
+    return applyCommand(this.#state, command, context.principal);
   }
 
   /** Looks up the old value only when the store is nearly full. */
   #checkPutQuota(command: Uint8Array): Uint8Array | undefined {
     if (this.#state.databases.native.entries.observer !== undefined) {
-      return this.#checkQuota(
+      return this.#state.checkQuota(
         computeEntryBytes(command.length, false) + estimateHistoryBytes(splitEntry(command).key.length),
       );
     }
-    if (this.#fits(computeEntryBytes(command.length, false))) return undefined;
+    if (this.#state.fits(computeEntryBytes(command.length, false))) return undefined;
     const { key, value } = splitEntry(command);
     const freedBytes = this.#state.databases.native.entries.measureKey(key);
-    return this.#checkQuota(computeEntryBytes(key.length + value.length, false) - freedBytes);
-  }
-
-  /** The target is absolute, so repeating an import does not use up more versions. */
-  #advanceVersion(target: number, current: number): Uint8Array {
-    if (target > MAX_ADVANCED_VERSION) return INVALID_COMMAND;
-    if (target <= current) return DONE;
-    this.#state.versionOffset += target - current;
-    this.#watches.addGap(current, target);
-    // A watch from a skipped version must not be served from history either.
-    for (const history of this.#state.histories.inUse) {
-      history.trimmed = { ...history.trimmed, version: target };
-    }
-    return DONE;
-  }
-
-  #atomic(atomic: Atomic, now: StoreTime, owner: string): CommandWork {
-    const { databases } = this.#state;
-    // The queue code relies on the format of these keys and values.
-    if (atomic.database === QUEUE_DATABASE) return INVALID_COMMAND;
-    const known = databases.get(atomic.database);
-    const failed = failedChecks(atomic.checks, known?.entries, now);
-    if (failed.length > 0) return encodeResult({ status: "checkFailed", failed });
-    const plan = new AtomicPlan(atomic, known?.entries, this.#state, owner);
-    for (const [number, mutation] of atomic.mutations.entries()) {
-      const rejection = plan.add(mutation);
-      if (rejection !== undefined) return encodeRejection(rejection, number);
-    }
-    const overLimit = checkFailedBytes(this.#state, atomic.database, plan.enqueues);
-    if (overLimit !== undefined) return overLimit;
-    const hasHistory = this.#state.histories.get(atomic.database) !== undefined;
-    const isNewDatabase = atomic.database !== "" && (known?.entries.size ?? 0) === 0;
-    const entryBytes = plan.measureAddedBytes(hasHistory);
-    const addedBytes = measureEnqueues(this.#state, atomic.database, plan.enqueues) + entryBytes +
-      (isNewDatabase && entryBytes > 0 ? DATABASE_OVERHEAD_BYTES : 0);
-    // With history, old entries are freed only by compaction.
-    return andThen(
-      hasHistory || this.#fits(addedBytes) ? undefined : plan.measureFreedBytes(),
-      (freedBytes = 0) =>
-        this.#checkQuota(addedBytes - freedBytes) ?? this.#executePlan(plan, atomic.database),
-    );
-  }
-
-  #executePlan(plan: AtomicPlan, name: string): CommandWork {
-    const { databases } = this.#state;
-    const database = plan.hasPuts ? databases.open(name) : databases.get(name);
-    if (database === undefined && plan.hasPuts) return encodeRejection("tooManyDatabases");
-    return andThen(database && plan.execute(database.entries), () => {
-      if (database !== undefined) databases.updateTotals(database);
-      enqueue(this.#state, name, plan.enqueues);
-      const { deletedCount, sums } = plan;
-      const result = deletedCount === 0 && sums.length === 0 ? DONE : encodeResult({ deletedCount, sums });
-      if (database === undefined || !this.#state.mayHaveExpiredKeys(database.entries)) return result;
-      return andThen(this.#cleanUpAfter(plan, database), () => result);
-    });
-  }
-
-  /** Removes one expired key per expiring key written, so that fast writers cannot outpace cleanup. */
-  *#cleanUpAfter(plan: AtomicPlan, database: Database): Sliced {
-    yield* this.#state.removeExpired(
-      [database],
-      plan.countExpiring(WALL_CLOCK) + plan.countExpiring(ELAPSED),
-    );
-    yield* this.#state.removeExpiredLeases(plan.countExpiring(LEASE));
-  }
-
-  *#deleteRange(range: StoreCommands["deleteRange"], now: StoreTime): Sliced<Uint8Array> {
-    const database = this.#state.databases.get(range.database);
-    if (database === undefined) return DONE;
-    const deletedCount = yield* database.entries.deleteRange(range, now);
-    this.#state.databases.updateTotals(database);
-    return encodeResult({ deletedCount });
-  }
-
-  /** The native database cannot be dropped. */
-  #dropDatabase(name: string, { index }: StoreTime): Uint8Array {
-    if (name === "") return INVALID_COMMAND;
-    this.#state.histories.use(name)?.clear();
-    return encodeResult({ deletedCount: this.#state.databases.drop(name, index) });
-  }
-
-  #grantLease(
-    ttlMs: number,
-    { elapsedMs, index }: StoreTime,
-    principal: Principal | undefined,
-    alias = 0n,
-  ): Uint8Array {
-    const { leases } = this.#state;
-    if (ttlMs === 0) return INVALID_COMMAND;
-    const owner = ownerName(principal);
-    const isAtLimit = principal === undefined || principal.isAdmin
-      ? leases.count >= MAX_LEASES
-      : leases.count >= MAX_NON_ADMIN_LEASES || leases.countOwnedBy(owner) >= MAX_LEASES_PER_OWNER;
-    if (isAtLimit) return encodeRejection("tooManyLeases");
-    const overQuota = this.#checkQuota(LEASE_OVERHEAD_BYTES);
-    if (overQuota !== undefined) return overQuota;
-    leases.add(new Lease(index, owner, ttlMs, expiryAfter(elapsedMs, ttlMs), alias));
-    return DONE;
-  }
-
-  #revoke(lease: Lease): Sliced {
-    this.#state.leases.revoke(lease, this.#state.now.index);
-    return this.#state.removeLease(lease);
-  }
-
-  #applyAliasedLease(command: AliasedLease, now: StoreTime, principal: Principal | undefined): CommandWork {
-    if (!isValidAliasedLease(command)) return INVALID_COMMAND;
-    const { database, action, alias, ttlMs } = command;
-    const { leases, histories } = this.#state;
-    const history = histories.get(database);
-    if (history === undefined) return encodeRejection("noHistory");
-    const known = leases.getByAlias(alias);
-    if (action === "grant" && known !== undefined) return encodeRejection("leaseExists");
-    const finish = () =>
-      encodeHistoryResult({ revision: history.revision, position: 0, outcomes: [known?.ttlMs ?? ttlMs] });
-    if (action === "grant") {
-      const result = this.#grantLease(ttlMs, now, principal, alias);
-      return result === DONE ? finish() : result;
-    }
-    return this.#changeLease(known?.id ?? 0, now, principal, (lease) => {
-      if (action === "revoke") return andThen(this.#revoke(lease), finish);
-      leases.renew(lease, now.elapsedMs);
-      return finish();
-    }, command);
-  }
-
-  #changeLease(
-    id: number,
-    now: StoreTime,
-    principal: Principal | undefined,
-    change: (lease: Lease) => CommandWork,
-    claim?: AliasedLease,
-  ): CommandWork {
-    const lease = this.#state.leases.get(id);
-    if (lease === undefined || lease.isExpired(now)) return encodeRejection("noSuchLease");
-    const isAllowed = principal === undefined || principal.isAdmin || principal.name === lease.owner ||
-      (claim !== undefined && this.#state.isOpenTo(lease, claim));
-    if (!isAllowed) return encodeRejection("notLeaseOwner");
-    return change(lease);
+    return this.#state.checkQuota(computeEntryBytes(key.length + value.length, false) - freedBytes);
   }
 
   query(query: Uint8Array): Iterable<Uint8Array> {
@@ -578,43 +267,7 @@ export class KeyValueMachine implements StateMachine {
       const value = this.get(KEY.read(new ByteReader(query)));
       return value === undefined ? [] : [value];
     }
-    const { data, read: readRanges, databases, leases } = STORE_QUERIES;
-    if (query[0] === OPCODE_MARKER) {
-      if (query[1] === data.number && query.length === 2) return this.encodedEntries();
-      if (query[1] === readRanges.number) {
-        return queryRanges(read(READ, query), () => this.#state);
-      }
-      if (query[1] === databases.number && query.length === 2) return listDatabases(() => this.#state);
-      if (query[1] === leases.number && query.length === 2) return listLeases(() => this.#state);
-      const results = this.#queryHistory(query);
-      if (results !== undefined) return results;
-    }
-    throw new RangeError(
-      "invalid query: expected a length-prefixed key or a known query type",
-    );
-  }
-
-  #queryHistory(query: Uint8Array): Iterable<Uint8Array> | undefined {
-    const { historyStatus, readHistory, keyHistory, transaction, aliasedLeases } = STORE_QUERIES;
-    const getState = () => this.#state;
-    switch (query[1]) {
-      case historyStatus.number:
-        return reportHistory(this.#state.histories.get(read(historyStatus.schema, query).database));
-      case readHistory.number: {
-        const range = read(readHistory.schema, query);
-        return readRange(range, () => this.#state.histories.get(range.database));
-      }
-      case STORE_QUERIES.revisionAt.number: {
-        const { database, timeMs } = read(STORE_QUERIES.revisionAt.schema, query);
-        return findRevisionAt(this.#state.histories.get(database), timeMs);
-      }
-      case keyHistory.number:
-        return listKeyHistory(read(keyHistory.schema, query), getState);
-      case transaction.number:
-        return queryTransaction(read(transaction.schema, query), getState);
-      case aliasedLeases.number:
-        return listAliasedLeases(read(aliasedLeases.schema, query), getState);
-    }
+    return runQuery(query, () => this.#state, this);
   }
 
   /** Like {@linkcode KeyValueMachine.entries}, but yields encoded entries and pauses. */
@@ -660,7 +313,7 @@ export class KeyValueMachine implements StateMachine {
   subscribe(query: Uint8Array, changed: () => void): Subscription {
     const { watch } = STORE_QUERIES;
     if (query[0] === OPCODE_MARKER && query[1] === watch.number) {
-      let fields = read(watch.schema, query);
+      let fields = readFields(watch.schema, query);
       const version = this.#uncheckedState.now.index;
       // A watch from now on must not get the second half of a command.
       if (this.slicer.isPaused && fields.afterVersion === 0 && !fields.minRevision) {
@@ -703,36 +356,4 @@ export class KeyValueMachine implements StateMachine {
     this.#historyWatches.markEnd();
     this.#watches.restart(this.versionAt(lastApplied));
   }
-}
-
-/** Decodes a command or query after its two-byte header. @throws PackraftError */
-function read<T>(schema: Schema<T>, bytes: Uint8Array): T {
-  const reader = new ByteReader(bytes, 2);
-  const value = schema.read(reader);
-  if (reader.remaining === 0) return value;
-  throw new PackraftError("trailingBytes", `${reader.remaining} trailing bytes`);
-}
-
-/**
- * The feature level that a command requires; `Infinity` if this version does not fully understand it.
- *
- * The leader checks this before appending, because a command that is a no-op here could take effect in a
- * later version, on another node or during replay. The whole command is decoded, since later versions may add
- * mutation kinds or trailing fields.
- */
-export function requiredCommandLevel(command: Uint8Array): number {
-  if (command[0] !== OPCODE_MARKER) return isValidPut(command) ? FIRST_VERSION : UNKNOWN;
-  const name = NAMES.get(command[1] ?? -1);
-  try {
-    return name === undefined ? UNKNOWN : requiredFieldsLevel(name, new ByteReader(command, 2));
-  } catch (error) {
-    if (error instanceof PackraftError) return UNKNOWN;
-    throw error;
-  }
-}
-
-function requiredFieldsLevel<Name extends keyof StoreCommands>(name: Name, reader: ByteReader): number {
-  const commands: Numbered<StoreCommands> = STORE_COMMANDS;
-  const fields = commands[name].schema.read(reader);
-  return reader.remaining === 0 ? LEVELS[name](fields) : UNKNOWN;
 }

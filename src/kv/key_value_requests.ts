@@ -3,18 +3,7 @@
  *
  * @module
  */
-import {
-  ALIASED_LEASE,
-  ATOMIC,
-  ByteReader,
-  type ByteWriter,
-  type ClientResponse,
-  isSingleKey,
-  NO_METADATA,
-  STORE_COMMANDS,
-  type StoredEntry,
-  TRANSACTION,
-} from "../../packraft/mod.ts";
+import { type ByteWriter, type ClientResponse, NO_METADATA, type StoredEntry } from "../../packraft/mod.ts";
 import {
   MAX_SMALL_RESPONSE_BYTES,
   type NativeRead,
@@ -25,17 +14,11 @@ import {
   type Read,
   type ReadFreshness,
 } from "../state_machine/mod.ts";
-import { OPCODE_MARKER, writeDelete, writePut } from "./command.ts";
+import { writeDelete, writePut } from "./command.ts";
 import { splitEntry } from "./engine/entry_store.ts";
-import { DELETED, type KeyValueMachine } from "./key_value_machine.ts";
+import { DELETED, weighCommand } from "./command_table.ts";
+import type { KeyValueMachine } from "./key_value_machine.ts";
 import { checkQuotaResult } from "./quota.ts";
-import { EXPIRY_BATCH_SIZE } from "./state.ts";
-
-/** Decoding a larger transaction to weigh it may cost more than giving it its own batch. */
-const MAX_WEIGHED_BYTES = 8 * 1024;
-
-/** A weight that exceeds any batch. */
-const OWN_BATCH = 2_000;
 
 const NO_VALUE = new Uint8Array();
 
@@ -118,43 +101,5 @@ export class KeyValueRequests implements NativeRequests {
         { type: "DataResponse", more, ...(scanFreshness ??= freshness()), entries: entries.map(splitEntry) }
       ),
     });
-  }
-}
-
-/**
- * Estimates a command's cost, measured in puts. A batch pauses only within a long command, and readers run only
- * between batches. Overestimating is cheap, because batches proposed together
- * share an fsync.
- *
- * @param command must have been accepted by `requiredCommandLevel`
- */
-function weighCommand(command: Uint8Array): number {
-  if (command[0] !== OPCODE_MARKER) return 1;
-  switch (command[1]) {
-    case STORE_COMMANDS.compact.number:
-    case STORE_COMMANDS.setHistory.number:
-    case STORE_COMMANDS.deleteRange.number:
-    case STORE_COMMANDS.dropDatabase.number: // visits every lease of the database
-      return OWN_BATCH;
-    case STORE_COMMANDS.changeMessages.number:
-    case STORE_COMMANDS.consume.number:
-    case STORE_COMMANDS.revokeLease.number:
-      return EXPIRY_BATCH_SIZE;
-    case STORE_COMMANDS.atomic.number: {
-      if (command.length > MAX_WEIGHED_BYTES) return OWN_BATCH;
-      const { checks, mutations } = ATOMIC.read(new ByteReader(command, 2));
-      const isHeavy = mutations.some(({ kind }) => kind === "deleteRange" || kind === "touch");
-      return Math.max(1, checks.length, isHeavy ? OWN_BATCH : mutations.length);
-    }
-    case STORE_COMMANDS.aliasedLease.number:
-      return ALIASED_LEASE.read(new ByteReader(command, 2)).action === "revoke" ? OWN_BATCH : 1;
-    case STORE_COMMANDS.transaction.number: {
-      const { comparisons, operations } = TRANSACTION.read(new ByteReader(command, 2));
-      const isSmall = comparisons.every(isSingleKey) &&
-        operations.every((each) => each.kind === "delete" ? isSingleKey(each) : !each.keepValue);
-      return isSmall ? Math.max(1, comparisons.length, operations.length) : OWN_BATCH;
-    }
-    default:
-      return 1;
   }
 }

@@ -3,8 +3,17 @@
  *
  * @module
  */
-export { type Command, decodeCommand, encodeCommand, isSingleWrite } from "./command.ts";
-export { formatStoreCommand } from "./command_text.ts";
+export {
+  type Command,
+  decodeCommand,
+  encodeCommand,
+  isSingleWrite,
+  isValidPut,
+  tryReadFields,
+} from "./command.ts";
+export { formatStoreCommand, parseCommand } from "./command_table.ts";
+export { findDatabase, type KeyAccess } from "./key_access.ts";
+export { findQueryType } from "./query_table.ts";
 export type { History } from "./history/history.ts";
 export { RangeRead } from "./history/range_read.ts";
 export {

@@ -17,7 +17,7 @@ import { Histories } from "./history/histories.ts";
 import type { HistoryHost } from "./history/history.ts";
 import type { HistoryReaders } from "./history/retention.ts";
 import type { HistoryWatches } from "./history/watches.ts";
-import { LEASE_OVERHEAD_BYTES } from "./quota.ts";
+import { encodeQuotaResult, LEASE_OVERHEAD_BYTES } from "./quota.ts";
 import type { WatchIndex } from "./watch/watch_index.ts";
 
 /** The number of expired keys or leases removed per step, which takes a few milliseconds. */
@@ -72,6 +72,38 @@ export class KeyValueState implements HistoryHost {
 
   get quotaBytes(): number {
     return this.#context.getQuotaBytes();
+  }
+
+  /** A write that does not grow the store always fits, even if the quota was lowered below the usage. */
+  fits(growthBytes: number): boolean {
+    return growthBytes <= 0 || this.usedBytes + growthBytes <= this.quotaBytes;
+  }
+
+  /** Returns the command's result if it does not fit. */
+  checkQuota(growthBytes: number): Uint8Array | undefined {
+    if (this.fits(growthBytes)) return undefined;
+    return encodeQuotaResult(
+      this.usedBytes,
+      growthBytes,
+      this.quotaBytes,
+      this.histories.compactableBytes,
+    );
+  }
+
+  /** The target is absolute, so repeating an import does not use up more versions. */
+  advanceVersion(target: number): void {
+    const current = this.#index;
+    if (target <= current) return;
+    this.versionOffset += target - current;
+    this.#context.watches.addGap(current, target);
+    // A watch from a skipped version must not be served from history either.
+    for (const history of this.histories.inUse) {
+      history.trimmed = { ...history.trimmed, version: target };
+    }
+  }
+
+  wakeHistoryWatches(database: string): void {
+    this.#context.historyWatches.wake(database);
   }
 
   findEntries(database: string): EntryStore | undefined {

@@ -245,7 +245,8 @@ Deno.test("an invalid mutation rejects the whole transaction, with a reason", ()
   for (const [reason, wrong] of rejections) {
     assertEquals(
       afterAtomic(set, wrong),
-      { outcome: { rejected: reason, mutation: 1 }, entries: [] },
+      // A leader never logs an invalid command, so no client sees its position.
+      { outcome: { rejected: reason, mutation: reason === "invalidCommand" ? 0 : 1 }, entries: [] },
       reason,
     );
   }

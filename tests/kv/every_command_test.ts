@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import { ATOMIC, ByteReader, STORE_COMMANDS } from "../../packraft/mod.ts";
 import type { Identity } from "../../src/auth/mod.ts";
 import { findMissingPermission } from "../../src/auth/authorization.ts";
-import { formatStoreCommand } from "../../src/kv/command_text.ts";
+import { formatStoreCommand } from "../../src/kv/command_table.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { writeEachKind } from "../fixtures/contents.ts";
 import { bytes } from "../support/kv/commands.ts";
@@ -16,7 +16,7 @@ function namesWhere(predicate: (command: Uint8Array) => boolean): string[] {
   return [...SAMPLE_COMMANDS].filter(([, command]) => predicate(command)).map(([name]) => name);
 }
 
-Deno.test("a token may send each command for its own keys, and for no others (src/auth/authorization.ts)", () => {
+Deno.test("a token may send each command for its own keys, and for no others (src/kv/command_table.ts)", () => {
   const isDeniedFor = (scopes: Identity["scopes"]) => (command: Uint8Array) => {
     const session = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
     return findMissingPermission(
@@ -33,9 +33,9 @@ Deno.test("a token may send each command for its own keys, and for no others (sr
   assertEquals(namesWhere((command) => !other(command)), ["grantLease", "renewLease", "revokeLease"]);
 });
 
-Deno.test("drafty log can format each command (src/kv/command_text.ts)", () => {
+Deno.test("drafty log can format each command (src/kv/command_table.ts)", () => {
   // `drafty log` formats puts and deletes separately.
-  assertEquals(namesWhere((command) => formatStoreCommand(command, String) === undefined), ["put", "delete"]);
+  assertEquals(namesWhere((command) => formatStoreCommand(command, String) === undefined), ["put"]);
 });
 
 Deno.test("the fixtures cover each command and mutation kind (tests/fixtures/contents.ts)", async () => {

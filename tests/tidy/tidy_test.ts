@@ -29,7 +29,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "src/storage": ["src/raft"],
   "src/formats/etcd_snapshot": ["src/kv", "src/storage"],
   "src/config": ["src/raft"],
-  "src/auth": ["src/formats/deno_kv", "src/config"],
+  "src/auth": ["src/formats/deno_kv", "src/kv", "src/config"],
   "src/replica": ["src/config", "src/raft", "src/state_machine", "src/storage"],
   "src/observability": ["src/raft", "src/state_machine", "src/kv", "src/storage", "src/replica"],
   "src/runtime": [
@@ -52,6 +52,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ],
   "src/net": ["src/raft", "src/config", "src/auth", "src/replica", "src/observability", "src/runtime"],
   "src/api/packraft": [
+    "src/kv",
     "src/raft",
     "src/state_machine",
     "src/auth",

@@ -10,12 +10,10 @@ import {
   type ClientResponse,
   type Codec,
   type ErrorResponse,
-  isSingleKey,
   PackraftError,
-  STORE_COMMANDS,
-  STORE_QUERIES,
 } from "../../../packraft/mod.ts";
 import { type AccessPolicy, getRequiredRole } from "../../auth/mod.ts";
+import { findQueryType, parseCommand } from "../../kv/mod.ts";
 import { findConsoleCommand } from "../../observability/console/mod.ts";
 import { type AuditLog, type AuditRecord, describePeerCertificate } from "../../net/mod.ts";
 import type { ClientConnection } from "./client_connection.ts";
@@ -39,7 +37,7 @@ export class ClientAudit {
 
   onRejected(client: Client, request: ClientRequest, { code, reason }: ErrorResponse): void {
     if (code === "forbidden") {
-      const action = this.#findOperation(request)?.name ?? request.type;
+      const action = this.#findOperation(request)?.type.name ?? request.type;
       this.#log.writeThrottled({ event: "authorization_failed", ...describeClient(client), action });
     } else if (reason === "noTls") {
       this.#log.writeThrottled({
@@ -64,31 +62,22 @@ export class ClientAudit {
   onAccepted(client: Client, request: ClientRequest): AuditResponse | undefined {
     if (getRequiredRole(request, this.#isKeyValueStore) === "admin") {
       const isPoll = request.type === "ConsoleRequest" && request.line.trim() === "";
-      return isPoll ? undefined : this.#logAction(client, request, "write");
+      return isPoll ? undefined : this.#logAction(client, "write", this.#formatAction(request));
     }
-    if (request.type !== "SubmitRequest" || !this.#isKeyValueStore || request.command[0] !== 0) {
-      return undefined;
-    }
-    // These need only the write role, so an application may send them at any rate.
-    const opcode = request.command[1];
+    const parsed = request.type === "SubmitRequest" && this.#isKeyValueStore && parseCommand(request.command);
+    if (!parsed) return undefined;
     const { principal } = client;
-    if (
-      opcode === STORE_COMMANDS.dropDatabase.number || opcode === STORE_COMMANDS.setHistory.number ||
-      (opcode === STORE_COMMANDS.revokeLease.number && principal?.isAdmin === true)
-    ) return this.#logAction(client, request, "writeThrottled");
-    if (opcode === STORE_COMMANDS.delete.number) return undefined; // has another result type
-    const database = findRangeDelete(request.command);
-    const onResponse = database === undefined ? undefined : this.#logAction(
-      client,
-      request,
-      "writeThrottled",
-      `deleteRange database=${JSON.stringify(database)}`,
-    );
+    const action = parsed.type.audit?.(parsed.fields, principal);
+    // These need only the write role, so an application may send them at any rate.
+    const onResponse = action
+      ? this.#logAction(client, "writeThrottled", formatAction(action, parsed.fields))
+      : undefined;
+    if (parsed.type.name === "delete") return onResponse; // has another result type
     // Lease ownership is checked when the command is applied.
     return principal === undefined ? onResponse : ((response) => {
       onResponse?.(response);
       if (response?.type !== "SubmitResponse") return;
-      const reason = tryDecode(ATOMIC_RESULT, response.result, 0)?.rejection;
+      const reason = tryDecode(ATOMIC_RESULT, response.result)?.rejection;
       if (reason !== "notLeaseOwner") return;
       this.#log.writeThrottled({
         event: "authorization_failed",
@@ -99,12 +88,7 @@ export class ClientAudit {
     });
   }
 
-  #logAction(
-    client: Client,
-    request: ClientRequest,
-    method: "write" | "writeThrottled",
-    action = this.#formatAction(request),
-  ): AuditResponse {
+  #logAction(client: Client, method: "write" | "writeThrottled", action: string): AuditResponse {
     const record = { ...describeClient(client), action };
     this.#log[method]({ event: "admin_action", ...record });
     return (response) => {
@@ -123,41 +107,24 @@ export class ClientAudit {
       return `${request.type} ${findConsoleCommand(word)?.name ?? "unknown"}`;
     }
     const operation = this.#findOperation(request);
-    const fields = operation === undefined ? request : tryDecode(operation.schema, operation.bytes, 2);
-    // Keys and values are always bytes, so printing only scalars omits them.
-    const parameters = Object.entries(fields ?? {})
-      .filter(([name, value]) => name !== "type" && typeof value !== "object" && value)
-      .map(([name, value]) => `${name}=${JSON.stringify(value)}`);
-    return [operation?.name ?? request.type, ...parameters].join(" ");
+    return formatAction(operation?.type.name ?? request.type, operation?.fields ?? request);
   }
 
   /** The store command or query in a request, if any. */
   #findOperation(request: ClientRequest) {
-    const bytes = "command" in request ? request.command : "query" in request ? request.query : undefined;
-    if (!this.#isKeyValueStore || bytes?.[0] !== 0) return undefined;
-    const found = Object.entries<{ number: number; schema: Pick<Codec<object>, "read"> }>(
-      "command" in request ? STORE_COMMANDS : STORE_QUERIES,
-    ).find(([, { number }]) => number === bytes[1]);
-    return found && { name: found[0], schema: found[1].schema, bytes };
+    if (!this.#isKeyValueStore) return undefined;
+    if ("command" in request) return parseCommand(request.command);
+    const type = "query" in request ? findQueryType(request.query) : undefined;
+    return type && { type, fields: {} };
   }
 }
 
-/** The database in which a command may delete a range, if any. */
-function findRangeDelete(command: Uint8Array): string | undefined {
-  const { deleteRange, atomic, transaction } = STORE_COMMANDS;
-  if (command[1] === deleteRange.number) return tryDecode(deleteRange.schema, command, 2)?.database;
-  // Spares a lone put the decoding. In both formats, these bytes follow the database: no checks, one write, its kind.
-  const at = 3 + (command[2] ?? 0);
-  if (command[at] === 0 && command[at + 1] === 1 && command[at + 2] === 0) return undefined;
-  if (command[1] === atomic.number) {
-    const fields = tryDecode(atomic.schema, command, 2);
-    if (fields?.mutations.some(({ kind }) => kind === "deleteRange")) return fields.database;
-  } else if (command[1] === transaction.number) {
-    const fields = tryDecode(transaction.schema, command, 2);
-    if (fields?.operations.some((step) => step.kind === "delete" && !isSingleKey(step))) {
-      return fields.database;
-    }
-  }
+/** Keys and values are always bytes, so printing only scalars omits them. */
+function formatAction(action: string, fields: object): string {
+  const parameters = Object.entries(fields)
+    .filter(([name, value]) => name !== "type" && typeof value !== "object" && (value || name === "database"))
+    .map(([name, value]) => `${name}=${JSON.stringify(value)}`);
+  return [action, ...parameters].join(" ");
 }
 
 function describeClient(client: Client): Omit<AuditRecord, "event"> {
@@ -166,9 +133,9 @@ function describeClient(client: Client): Omit<AuditRecord, "event"> {
   return { port: "client", address, identity: client.identity?.name };
 }
 
-function tryDecode<T>(codec: Pick<Codec<T>, "read">, bytes: Uint8Array, offset: number): T | undefined {
+function tryDecode<T>(codec: Pick<Codec<T>, "read">, bytes: Uint8Array): T | undefined {
   try {
-    return codec.read(new ByteReader(bytes, offset));
+    return codec.read(new ByteReader(bytes));
   } catch (error) {
     if (error instanceof PackraftError) return undefined;
     throw error;

@@ -3,31 +3,21 @@
  *
  * @module
  */
-import {
-  type AliasedLease,
-  ETCD_DATABASE,
-  LOCK_DATABASE,
-  QUEUE_DATABASE,
-  type StoreCommands,
-  type Transaction,
-} from "../../../packraft/mod.ts";
+import type { StoreCommands, Transaction } from "../../../packraft/mod.ts";
 import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
-import { DONE, encodeHistoryResult, encodeRejection, INVALID_COMMAND } from "../results.ts";
+import { DONE, encodeHistoryResult, encodeRejection } from "../results.ts";
 import type { KeyValueState } from "../state.ts";
 import { andThen, type CommandWork } from "../work.ts";
-import { compareRanges, isValidTransaction, TransactionPlan } from "./transaction.ts";
+import { compareRanges, TransactionPlan } from "./transaction.ts";
 
 /** The changes that a compaction trims itself. Later log entries trim the rest, so that other commands need not wait. */
 const COMPACTION_BATCH_SIZE = 2_000;
 
-/** @param checkQuota returns the command's result if the store cannot grow by this much */
 export function applyTransaction(
   state: KeyValueState,
   transaction: Transaction,
   owner: string,
-  checkQuota: (growthBytes: number) => Uint8Array | undefined,
 ): CommandWork {
-  if (!isValidTransaction(transaction)) return INVALID_COMMAND;
   const history = state.histories.use(transaction.database);
   if (history === undefined) return encodeRejection("noHistory");
   const position = history.log.end;
@@ -37,7 +27,7 @@ export function applyTransaction(
     if (rejection !== undefined) return encodeRejection(rejection);
     if (plan.addedBytes > 0) {
       const newStoreCount = (history.entries?.size ? 0 : 1) + (history.reservedBytes > 0 ? 0 : 2);
-      const overQuota = checkQuota(plan.addedBytes + newStoreCount * DATABASE_OVERHEAD_BYTES);
+      const overQuota = state.checkQuota(plan.addedBytes + newStoreCount * DATABASE_OVERHEAD_BYTES);
       if (overQuota !== undefined) return overQuota;
       if (state.databases.open(history.name) === undefined) return encodeRejection("tooManyDatabases");
     }
@@ -50,10 +40,11 @@ export function applyTransaction(
 }
 
 export function compact(
-  { histories }: KeyValueState,
+  state: KeyValueState,
   { database, revision }: StoreCommands["compact"],
 ): CommandWork {
-  const history = histories.use(database);
+  state.wakeHistoryWatches(database);
+  const history = state.histories.use(database);
   if (history === undefined) return encodeRejection("noHistory");
   if (revision > history.revision) return encodeRejection("futureRevision");
   if (history.compactedRevision > 0 && revision <= history.compactedRevision) {
@@ -64,19 +55,10 @@ export function compact(
   return andThen(history.trim(COMPACTION_BATCH_SIZE), () => result);
 }
 
-export function isValidHistorySetting({ database, enabled }: StoreCommands["setHistory"]): boolean {
-  return database !== LOCK_DATABASE && database !== QUEUE_DATABASE && (enabled || database !== ETCD_DATABASE);
-}
-
 export function setHistory({ histories }: KeyValueState, setting: StoreCommands["setHistory"]): Uint8Array {
-  if (!isValidHistorySetting(setting)) return INVALID_COMMAND;
   const history = setting.enabled ? histories.enable(setting.database) : histories.get(setting.database);
   if (history === undefined) return setting.enabled ? encodeRejection("tooManyHistories") : DONE;
   if (setting.enabled) history.retention = setting.retention;
   else histories.disable(history);
   return DONE;
-}
-
-export function isValidAliasedLease({ action, alias, ttlMs }: AliasedLease): boolean {
-  return action === "grant" ? alias !== 0n && ttlMs > 0 : ttlMs === 0;
 }

@@ -4,21 +4,21 @@ import type { SourceMutant } from "./main.ts";
 export default [
   {
     name: "only the first check of an atomic is authorized",
-    file: "src/auth/authorization.ts",
+    file: "src/kv/key_access.ts",
     find: "checks.every(",
     replace: "checks.slice(0, 1).every(",
     test: "tests/auth/authorization_property_test.ts",
   },
   {
     name: "the last mutation of an atomic is not authorized",
-    file: "src/auth/authorization.ts",
+    file: "src/kv/key_access.ts",
     find: "mutations.every(",
     replace: "mutations.slice(0, -1).every(",
     test: "tests/auth/authorization_property_test.ts",
   },
   {
     name: "deleteRange is authorized by its start key",
-    file: "src/auth/authorization.ts",
+    file: "src/kv/key_access.ts",
     find: 'kind === "deleteRange"',
     replace: "false",
     test: "tests/auth/authorization_property_test.ts",
@@ -32,21 +32,21 @@ export default [
   },
   {
     name: "only the first range of a read is authorized",
-    file: "src/auth/authorization.ts",
-    find: "ranges.every(",
-    replace: "ranges.slice(0, 1).every(",
+    file: "src/kv/query_table.ts",
+    find: "read.ranges.every(",
+    replace: "read.ranges.slice(0, 1).every(",
     test: "tests/auth/authorization_property_test.ts",
   },
   {
     name: "the ranges of a watch are not authorized",
-    file: "src/auth/authorization.ts",
-    find: " &&\n    coversRead(identity, { database, ranges })",
+    file: "src/kv/query_table.ts",
+    find: " && ranges.every(may.range)",
     replace: "",
     test: "tests/auth/authorization_property_test.ts",
   },
   {
     name: "a watch of a whole database is not authorized",
-    file: "src/auth/authorization.ts",
+    file: "src/kv/query_table.ts",
     find: "keys.length + ranges.length === 0",
     replace: "false",
     test: "tests/auth/authorization_property_test.ts",
@@ -54,8 +54,8 @@ export default [
   {
     name: "deleteRange is authorized against the wrong database",
     file: "src/auth/authorization.ts",
-    find: "range.database",
-    replace: '""',
+    find: "database, range)",
+    replace: '"", range)',
     test: "tests/auth/authorization_property_test.ts",
   },
   {

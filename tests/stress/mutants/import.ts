@@ -10,7 +10,7 @@ export default [
   },
   {
     name: "advanceVersion can lower the version",
-    file: "src/kv/key_value_machine.ts",
+    file: "src/kv/state.ts",
     find: "target <= current",
     replace: "false",
     test: "tests/kv/advance_version_test.ts",
@@ -31,9 +31,9 @@ export default [
   },
   {
     name: "writers can advance versions",
-    file: "src/auth/authorization.ts",
-    find: "isAdminCommand(request)",
-    replace: "false",
+    file: "src/kv/command_table.ts",
+    find: 'VERSION,\n    role: () => "admin"',
+    replace: 'VERSION,\n    role: () => "write"',
     test: "tests/cli/restore_test.ts",
   },
   {

@@ -4,7 +4,7 @@ import type { SourceMutant } from "./main.ts";
 export default [
   {
     name: "any identity may revoke a lease",
-    file: "src/kv/key_value_machine.ts",
+    file: "src/kv/expiry/commands.ts",
     find: "principal.name === lease.owner",
     replace: "true",
     test: "tests/auth/ownership_test.ts",

@@ -1,0 +1,295 @@
+/**
+ * Everything that a node knows about the store's commands, in one row each. The compiler requires a row for every
+ * schema in `STORE_COMMANDS`. A put has no opcode and no row, because it is stored without being decoded.
+ *
+ * @module
+ */
+import {
+  compareBytes,
+  ETCD_DATABASE,
+  isSingleKey,
+  LOCK_DATABASE,
+  MAX_ADVANCED_VERSION,
+  QUEUE_DATABASE,
+  type Schema,
+  STORE_COMMANDS,
+  type StoreCommands,
+} from "../../packraft/mod.ts";
+import { queueKeyPrefix, tryDecodeTupleKey, tuplePrefixRange } from "../formats/deno_kv/mod.ts";
+import { ownerName, type Principal } from "../state_machine/mod.ts";
+import { applyAtomic, isValidMutation } from "./atomic.ts";
+import { isValidPut, OPCODE_MARKER, tryReadFields } from "./command.ts";
+import { formatAtomic, type FormatBytes, formatRange, formatTransaction } from "./command_text.ts";
+import { applyAliasedLease, changeLease, grantLease } from "./expiry/commands.ts";
+import { applyTransaction, compact, setHistory } from "./history/commands.ts";
+import { isValidTransaction } from "./history/transaction.ts";
+import { coversAtomic, coversClaim, coversTransaction, findDatabase, type KeyAccess } from "./key_access.ts";
+import { changeMessages, consume, isValidChange } from "./queues.ts";
+import { DONE, encodeQueueResult, encodeResult, INVALID_COMMAND } from "./results.ts";
+import { EXPIRY_BATCH_SIZE, type KeyValueState } from "./state.ts";
+import type { CommandWork } from "./work.ts";
+
+interface Row<Fields> {
+  /** Invalid field values stay reserved for later versions. By default there are none. */
+  isValid?(fields: Fields): boolean;
+  /** The feature level that it requires. By default 0, the first version. */
+  level?(fields: Fields): number;
+  role(fields: Fields): "write" | "admin";
+  /** Whether a scoped caller may access every key that it can reach. */
+  keys(fields: Fields, may: KeyAccess): boolean;
+  /**
+   * Its share of a batch, measured in puts. A batch pauses only within a long command, and readers run only between
+   * batches. Overestimating is cheap, because batches proposed together share an fsync.
+   */
+  cost(fields: Fields): number;
+  /** The action to record in the audit log, if any. Whatever needs the admin role is recorded anyway. */
+  audit?(fields: Fields, principal: Principal | undefined): keyof StoreCommands | false;
+  /** For `drafty log`, which adds the database. */
+  describe(fields: Fields, format: FormatBytes): string;
+  /** The fields are valid. */
+  apply(state: KeyValueState, fields: Fields, principal: Principal | undefined): CommandWork;
+}
+
+/** A cost that exceeds any batch. */
+const OWN_BATCH = 2_000;
+
+/** The results of a delete. A put has an empty result. */
+const NOT_FOUND = Uint8Array.of(0);
+export const DELETED = Uint8Array.of(1);
+
+const COMMANDS: { readonly [Name in keyof StoreCommands]: Row<StoreCommands[Name]> } = {
+  delete: {
+    role: () => "write",
+    keys: ({ key }, may) => may.key(key),
+    cost: () => 1,
+    describe: ({ key }, format) => `delete ${format(key)}`,
+    apply: ({ databases, now }, { key }) => databases.native.entries.delete(key, now) ? DELETED : NOT_FOUND,
+  },
+  atomic: {
+    isValid: ({ mutations }) => mutations.every((each) => isValidMutation(each, mutations.length)),
+    role: () => "write",
+    keys: coversAtomic,
+    cost({ checks, mutations }) {
+      const isHeavy = mutations.some(({ kind }) => kind === "deleteRange" || kind === "touch");
+      return Math.max(1, checks.length, isHeavy ? OWN_BATCH : mutations.length);
+    },
+    audit: ({ mutations }) => mutations.some(({ kind }) => kind === "deleteRange") && "deleteRange",
+    describe: formatAtomic,
+    apply: (state, atomic, principal) => applyAtomic(state, atomic, ownerName(principal)),
+  },
+  transaction: {
+    isValid: isValidTransaction,
+    role: () => "write",
+    keys: coversTransaction,
+    cost({ comparisons, operations }) {
+      const isSmall = comparisons.every(isSingleKey) &&
+        operations.every((each) => each.kind === "delete" ? isSingleKey(each) : !each.keepValue);
+      return isSmall ? Math.max(1, comparisons.length, operations.length) : OWN_BATCH;
+    },
+    audit: ({ operations }) =>
+      operations.some((each) => each.kind === "delete" && !isSingleKey(each)) && "deleteRange",
+    describe: formatTransaction,
+    apply: (state, transaction, principal) => applyTransaction(state, transaction, ownerName(principal)),
+  },
+  deleteRange: {
+    role: (range) => isInternal(range.database) && !isQueuesOfOneDatabase(range) ? "admin" : "write",
+    keys: (range, may) => may.range(range),
+    cost: () => OWN_BATCH,
+    audit: () => "deleteRange",
+    describe: ({ from, before }, format) => `delete ${formatRange(from, before, format)}`,
+    *apply({ databases, now }, range) {
+      const database = databases.get(range.database);
+      if (database === undefined) return DONE;
+      const deletedCount = yield* database.entries.deleteRange(range, now);
+      databases.updateTotals(database);
+      return encodeResult({ deletedCount });
+    },
+  },
+  dropDatabase: {
+    isValid: ({ database }) => database !== "",
+    role: ({ database }) => isInternal(database) ? "admin" : "write",
+    keys: (_, may) => may.allKeys(),
+    cost: () => OWN_BATCH, // visits every lease of the database
+    audit: () => "dropDatabase",
+    describe: () => "drop the database",
+    apply({ histories, databases, now }, { database }) {
+      histories.use(database)?.clear();
+      return encodeResult({ deletedCount: databases.drop(database, now.index) });
+    },
+  },
+  grantLease: {
+    isValid: ({ ttlMs }) => ttlMs > 0,
+    role: () => "write",
+    keys: () => true,
+    cost: () => 1,
+    describe: ({ ttlMs }) => `grant lease with TTL ${ttlMs} ms`,
+    apply: (state, { ttlMs }, principal) => grantLease(state, ttlMs, principal),
+  },
+  renewLease: {
+    role: () => "write",
+    keys: () => true,
+    cost: () => 1,
+    describe: ({ lease }) => `renew lease ${lease}`,
+    apply: (state, { lease }, principal) => changeLease(state, lease, "renew", principal),
+  },
+  revokeLease: {
+    role: () => "write",
+    keys: () => true,
+    cost: () => EXPIRY_BATCH_SIZE,
+    audit: (_, principal) => principal?.isAdmin === true && "revokeLease",
+    describe: ({ lease }) => `revoke lease ${lease}`,
+    apply: (state, { lease }, principal) => changeLease(state, lease, "revoke", principal),
+  },
+  aliasedLease: {
+    isValid: ({ action, alias, ttlMs }) => action === "grant" ? alias !== 0n && ttlMs > 0 : ttlMs === 0,
+    role: () => "write",
+    keys: coversClaim,
+    cost: ({ action }) => action === "revoke" ? OWN_BATCH : 1,
+    describe: ({ action, alias }) => `${action} lease with alias ${alias.toString(16)}`,
+    apply: applyAliasedLease,
+  },
+  consume: {
+    role: () => "write",
+    keys: ({ queue }, may) => may.key(queue),
+    cost: () => EXPIRY_BATCH_SIZE,
+    describe({ queue, updates, limit }, format) {
+      const counts = [...Map.groupBy(updates, ({ action }) => action)].map(([action, { length }]) =>
+        `${action} ${length}, `
+      );
+      return `queue ${format(queue)}: ${counts.join("")}claim up to ${limit}`;
+    },
+    apply: (state, fields) => encodeQueueResult(consume(state, fields)),
+  },
+  changeMessages: {
+    isValid: isValidChange,
+    role: () => "write",
+    keys: ({ queue }, may) => may.key(queue),
+    cost: () => EXPIRY_BATCH_SIZE,
+    describe({ queue, action, state, ids, limit }, format) {
+      const messages = ids.length > 0 ? "one message" : `up to ${limit} messages`;
+      return `queue ${format(queue)}: ${action} ${messages} in state ${state}`;
+    },
+    apply: (state, change) => encodeQueueResult(changeMessages(state, change)),
+  },
+  setHistory: {
+    isValid: ({ database, enabled }) => !isInternal(database) && (enabled || database !== ETCD_DATABASE),
+    role: () => "write",
+    keys: (_, may) => may.allKeys(), // can discard the history of every key
+    cost: () => OWN_BATCH,
+    audit: () => "setHistory",
+    describe: ({ enabled }) => `${enabled ? "enable" : "disable"} history`,
+    apply: setHistory,
+  },
+  compact: {
+    role: () => "write",
+    keys: (_, may) => may.allKeys(),
+    cost: () => OWN_BATCH,
+    describe: ({ revision }) => `compact history before revision ${revision}`,
+    apply: compact,
+  },
+  advanceVersion: {
+    isValid: ({ version }) => version <= MAX_ADVANCED_VERSION,
+    role: () => "admin",
+    keys: () => false,
+    cost: () => 1,
+    describe: ({ version }) => `advance version to ${version}`,
+    apply(state, { version }) {
+      state.advanceVersion(version);
+      return DONE;
+    },
+  },
+  recordBackup: {
+    role: () => "admin",
+    keys: () => false,
+    cost: () => 1,
+    describe: () => "record a backup",
+    apply(state) {
+      state.lastBackupMs = state.now.timeMs;
+      return DONE;
+    },
+  },
+};
+
+function isInternal(database: string): boolean {
+  return database === QUEUE_DATABASE || database === LOCK_DATABASE;
+}
+
+/** A writer deletes these as part of dropping that database. */
+function isQueuesOfOneDatabase({ database, from, before }: StoreCommands["deleteRange"]): boolean {
+  const [owner] = tryDecodeTupleKey(from) ?? [];
+  return database === QUEUE_DATABASE && typeof owner === "string" &&
+    compareBytes(before, tuplePrefixRange(queueKeyPrefix(owner)).before) === 0;
+}
+
+interface ParsedCommand {
+  readonly type: Row<object> & { readonly name: string; readonly schema: Pick<Schema<object>, "read"> };
+  /** Views of the command's bytes. */
+  readonly fields: object;
+}
+
+const BY_OPCODE: ParsedCommand["type"][] = [];
+for (const [name, { number, schema }] of Object.entries(STORE_COMMANDS)) {
+  BY_OPCODE[number] = { name, schema, ...COMMANDS[name as keyof StoreCommands] };
+}
+
+function decode(command: Uint8Array): ParsedCommand | undefined {
+  const type = BY_OPCODE[command[1] ?? 0];
+  const fields = type && tryReadFields(type.schema, command);
+  return type && fields && { type, fields };
+}
+
+let lastCommand: Uint8Array | undefined;
+let lastParsed: ParsedCommand | undefined;
+
+/**
+ * Returns undefined for a put, and for an unknown or malformed command.
+ *
+ * A command is authorized, audited, validated and weighed in one synchronous step, partly by layers that know it only
+ * as bytes. They share one decoding, because the last result is cached. Never pass an array again after changing it.
+ */
+export function parseCommand(command: Uint8Array): ParsedCommand | undefined {
+  if (command[0] !== OPCODE_MARKER) return undefined;
+  if (command !== lastCommand) lastParsed = decode(command);
+  lastCommand = command;
+  return lastParsed;
+}
+
+function isValid(parsed: ParsedCommand | undefined): parsed is ParsedCommand {
+  return parsed !== undefined && (parsed.type.isValid?.(parsed.fields) ?? true);
+}
+
+/**
+ * The feature level that a command requires; `Infinity` if this version does not fully understand it.
+ *
+ * The leader checks this before appending, because a command that is a no-op here could take effect in a
+ * later version, on another node or during replay.
+ */
+export function requiredCommandLevel(command: Uint8Array): number {
+  if (command[0] !== OPCODE_MARKER) return isValidPut(command) ? 0 : Infinity;
+  const parsed = parseCommand(command);
+  return isValid(parsed) ? parsed.type.level?.(parsed.fields) ?? 0 : Infinity;
+}
+
+export function weighCommand(command: Uint8Array): number {
+  const parsed = parseCommand(command);
+  return parsed?.type.cost(parsed.fields) ?? 1;
+}
+
+/** Applies any command but a put. */
+export function applyCommand(
+  state: KeyValueState,
+  command: Uint8Array,
+  principal: Principal | undefined,
+): CommandWork {
+  const parsed = decode(command);
+  return isValid(parsed) ? parsed.type.apply(state, parsed.fields, principal) : INVALID_COMMAND;
+}
+
+/** Returns undefined where {@linkcode parseCommand} does. */
+export function formatStoreCommand(command: Uint8Array, format: FormatBytes): string | undefined {
+  const parsed = parseCommand(command);
+  if (parsed === undefined) return undefined;
+  const database = findDatabase(parsed.fields);
+  const text = parsed.type.describe(parsed.fields, format);
+  return database === "" ? text : `in database ${JSON.stringify(database)}: ${text}`;
+}

@@ -1,0 +1,52 @@
+/**
+ * How the tables of commands and queries state which keys a caller needs. The store knows no tokens or scopes.
+ *
+ * @module
+ */
+import {
+  type Atomic,
+  decodeQueueMessage,
+  type Mutation,
+  type Range,
+  type Transaction,
+} from "../../packraft/mod.ts";
+
+/** What a caller may access in one database. */
+export interface KeyAccess {
+  key(key: Uint8Array): boolean;
+  range(range: Pick<Range, "from" | "before">): boolean;
+  allKeys(): boolean;
+  /** Access to any key of a database reveals its revision. */
+  anyKey(): boolean;
+}
+
+/** The database that a command or query concerns. Without such a field it is the native one. */
+export function findDatabase(fields: object): string {
+  return "database" in fields ? fields.database as string : "";
+}
+
+export function coversAtomic({ checks, mutations }: Atomic, may: KeyAccess): boolean {
+  return checks.every(({ key }) => may.key(key)) &&
+    mutations.every(({ kind, key, before }) =>
+      kind === "deleteRange" ? may.range({ from: key, before }) : may.key(key)
+    ) &&
+    mutations.flatMap(findDeadLetterKeys).every(may.key);
+}
+
+/** These are written with the producer's permissions. The store rejects a malformed message. */
+function findDeadLetterKeys({ kind, value }: Mutation): readonly Uint8Array[] {
+  return kind === "enqueue" ? decodeQueueMessage(value)?.keysIfUndelivered ?? [] : [];
+}
+
+/** Checks every branch, whichever will run. */
+export function coversTransaction(transaction: Transaction, may: KeyAccess): boolean {
+  return coversClaim(transaction, may) && transaction.comparisons.every(may.range) &&
+    transaction.operations.every((operation) =>
+      operation.kind === "put" ? may.key(operation.from) : operation.kind === "nested" || may.range(operation)
+    );
+}
+
+/** The store relies on `writable` to authorize the use of a lease without an owner. */
+export function coversClaim({ writable = [] }: Pick<Transaction, "writable">, may: KeyAccess): boolean {
+  return may.anyKey() && writable.every(may.range);
+}
