@@ -73,7 +73,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} uses more than 80% of the storage quota."
-          action: "Delete unneeded keys or queue messages (drafty queues), or raise storage.quota_bytes on every voter, before writes are rejected."
+          action: "Delete unneeded keys or queue messages (drafty queue stats), or raise storage.quota_bytes on every voter, before writes are rejected."
 
       - alert: DraftyDiskHung
         # An fsync that never returns is missing from the histogram that DraftySlowDisk uses.

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { GROUPS } from "../src/cli/command.ts";
+import { loadCommands } from "../src/cli/command.ts";
 import { COMMANDS } from "../src/cli/commands.ts";
-import { formatHelp } from "../src/cli/help.ts";
+import { formatHelp, OVERVIEW } from "../src/cli/help.ts";
 import { LIMIT_RANGES } from "../src/config/limits.ts";
 import { parseClusterConfig } from "../src/config/mod.ts";
 import { SETTINGS } from "../src/config/settings.ts";
@@ -44,9 +44,11 @@ export async function generateCliReference(): Promise<string> {
     "`drafty help COMMAND` prints the same text. Options shared by client commands are listed under " +
     "[drafty client](#drafty-client).",
   ];
-  for (const [group, title] of Object.entries(GROUPS)) {
+  const commands = await loadCommands(COMMANDS);
+  for (const [title, rows] of Object.entries(OVERVIEW)) {
     parts.push(`## ${title}`);
-    for (const { name } of COMMANDS.filter((command) => command.group === group)) {
+    const words = Object.keys(rows).flatMap((names) => names.split(", "));
+    for (const { name } of words.flatMap((word) => commands.filter(({ name }) => name.split(" ")[0] === word))) {
       parts.push(
         `### drafty ${name}`,
         "```text\n" + await formatHelp(COMMANDS, name.split(" "), 100) + "```",

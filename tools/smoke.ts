@@ -54,7 +54,7 @@ async function smokeTest(program: string, cwd: string, children: Deno.ChildProce
   requireText(await run("--version"), `drafty ${VERSION}\n`);
 
   step = "the playground";
-  requireText(await run("playground", "--out", "playground"), "Wrote");
+  requireText(await run("playground", "--dir", "playground"), "Wrote");
   const worker = await Deno.readTextFile(`${cwd}/playground/worker.js`);
   requireText(worker, "postMessage");
   requireText(worker, "export const PAPER_RULES"); // the source that it displays

@@ -9,10 +9,10 @@ import { formatErrorReport, toErrorReport } from "../../src/cli/errors.ts";
 import { formatPage, helpColumns } from "../../src/cli/help.ts";
 import { type CliIo, ClosedPipe, processIo } from "../../src/cli/terminal/io.ts";
 import { runSim } from "./sim_command.ts";
+import { SIM_OPTIONS } from "./sim_options.ts";
 
 const COMMAND: CommandText = {
   name: "sim",
-  group: "tools",
   summary: "run the deterministic simulator with fault injection",
   usage: [
     "sim [--seed S] [--seeds N] [--jobs N] [--nodes N] [--storm] [--json]",
@@ -20,39 +20,7 @@ const COMMAND: CommandText = {
     "sim [--seed S] [--scenario NAME] [--bug NAME] [--trace FILE]",
     "sim --mutants [--json]",
   ],
-  options: [
-    {
-      name: "seed",
-      value: "S",
-      summary: "first seed, or the only one without --seeds (default: random)",
-    },
-    { name: "seeds", value: "N", summary: "number of seeds to run (default: 100)" },
-    { name: "jobs", value: "N", summary: "number of parallel processes" },
-    {
-      name: "nodes",
-      value: "N",
-      summary: "cluster size, 1 to 7 (default: 3 or 5, depending on the seed)",
-    },
-    {
-      name: "scenario",
-      value: "NAME",
-      summary: "run a scripted scenario; --scenario list shows all",
-    },
-    {
-      name: "bug",
-      value: "NAME",
-      summary: "inject a known bug; --bug list shows all",
-    },
-    { name: "storm", summary: "inject a few kinds of fault up to 200 times a minute" },
-    {
-      name: "trace",
-      value: "FILE",
-      summary: "write a full trace of the reported run; - for standard output",
-    },
-    { name: "mutants", summary: "inject each known bug in turn and show which invariant catches it" },
-    { name: "json", summary: "print one JSON object" },
-    { name: "each", summary: "print one line of JSON as each seed finishes" },
-  ],
+  options: SIM_OPTIONS,
   details:
     `Runs the real node and client code on a simulated network, disks and clocks, with faults chosen by the
 seed. Raft's invariants are checked after every event, and linearizability at the end.
@@ -78,8 +46,8 @@ usage error.`,
 /** Runs the simulator with these arguments. Resolves to the exit code; never rejects. */
 export async function main(args: readonly string[], io: CliIo): Promise<number> {
   try {
-    const parsed = await parseArguments(args, COMMAND.options, undefined, "deno task sim --help");
-    if (!parsed.flags.has("help")) return await runSim(parsed, io);
+    const parsed = await parseArguments(args, SIM_OPTIONS, undefined, "deno task sim --help");
+    if (!parsed.wantsHelp) return await runSim(parsed.args, parsed.words, io);
     io.out(formatPage(COMMAND, helpColumns(io.columns), "deno task "));
     return 0;
   } catch (error) {

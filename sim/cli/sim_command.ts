@@ -3,6 +3,15 @@
  *
  * @module
  */
+import { killAll } from "../../src/cli/commands/lock/process_tree.ts";
+import { onExitSignal } from "../../src/cli/commands/serve/stop_signals.ts";
+import { UsageError } from "../../src/cli/errors.ts";
+import { jsonLine } from "../../src/cli/formats/json.ts";
+import { type CliIo, ClosedPipe } from "../../src/cli/terminal/io.ts";
+import { readLines } from "../../src/cli/terminal/lines.ts";
+import { Progress } from "../../src/cli/terminal/progress.ts";
+import { colourize } from "../../src/cli/terminal/table.ts";
+import { wrapList } from "../../src/cli/terminal/word_wrap.ts";
 import {
   campaign,
   CampaignTotals,
@@ -27,26 +36,22 @@ import {
 } from "../mod.ts";
 import { CLASSIC_BUGS, findMutant, MUTANT_GROUPS, MUTANTS } from "../mutants/mod.ts";
 import { findScenario, runScenario, SCENARIOS } from "../scenarios/mod.ts";
-import type { Arguments } from "../../src/cli/arguments.ts";
-import { UsageError } from "../../src/cli/errors.ts";
-import { jsonLine } from "../../src/cli/formats/json.ts";
-import { type CliIo, ClosedPipe } from "../../src/cli/terminal/io.ts";
-import { readLines } from "../../src/cli/terminal/lines.ts";
-import { Progress } from "../../src/cli/terminal/progress.ts";
-import { colourize } from "../../src/cli/terminal/table.ts";
-import { wrapList } from "../../src/cli/terminal/word_wrap.ts";
-import { killAll } from "../../src/cli/commands/lock/process_tree.ts";
-import { onExitSignal } from "../../src/cli/commands/serve/stop_signals.ts";
-import { MUTANT_SEARCH_SEEDS, parseSimOptions, replayArguments, type SimOptions } from "./sim_options.ts";
+import {
+  MUTANT_SEARCH_SEEDS,
+  parseSimOptions,
+  replayArguments,
+  type SimArguments,
+  type SimOptions,
+} from "./sim_options.ts";
 import { failedList, failureReport, formatSummary, mutantTable, tallyToJson } from "./sim_report.ts";
 
 const EXIT_INTERRUPTED = 130;
 
 const EXIT_FAILED = 1;
 
-export function runSim(args: Arguments, io: CliIo): Promise<number> {
+export function runSim(args: SimArguments, words: readonly string[], io: CliIo): Promise<number> {
   // The exit code is the test result, so a closed pipe must not turn a failure into a success.
-  return simulate(args, args.flags.has("each") ? io : { ...io, out: (text) => tryPrint(text, io) });
+  return simulate(args, words, args.each ? io : { ...io, out: (text) => tryPrint(text, io) });
 }
 
 /** Returns false if standard output is closed. */
@@ -60,12 +65,11 @@ function tryPrint(text: string | Uint8Array, io: CliIo): boolean {
   }
 }
 
-async function simulate(args: Arguments, io: CliIo): Promise<number> {
-  const [extra] = args.positionals;
+async function simulate(args: SimArguments, [extra]: readonly string[], io: CliIo): Promise<number> {
   if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; sim takes only options`);
-  if (args.flags.has("mutants")) return await runMutants(args, io);
-  if (args.values.get("bug") === "list") return listMutants(io, args.flags.has("json"));
-  if (args.values.get("scenario") === "list") return listScenarios(io, args.flags.has("json"));
+  if (args.mutants) return await runMutants(args, io);
+  if (args.bug === "list") return listMutants(io, args.json === true);
+  if (args.scenario === "list") return listScenarios(io, args.json === true);
   const options = await parseSimOptions(args, drawSeed);
   if (options.reportedScenario !== undefined) {
     const startMs = performance.now();
@@ -193,7 +197,9 @@ async function reportFailures(
 
 /** Runs from source, because a built executable may contain other code, on which the seed is another run. */
 function playgroundHint(options: SimOptions, seed: number): string {
-  return `To step through it: ${replayCommand("start playground", options, seed)}`;
+  return `To step through it: ${
+    replayCommand("start playground", options, seed).replace("--nodes", "--size")
+  }`;
 }
 
 function replayCommand(command: string, options: SimOptions, seed: number): string {
@@ -239,10 +245,10 @@ function listScenarios(io: CliIo, isJson: boolean): number {
   return 0;
 }
 
-async function runMutants(args: Arguments, io: CliIo): Promise<number> {
-  const conflict = args.flags.has("storm") ? "storm" : [...args.values.keys()][0];
+async function runMutants(args: SimArguments, io: CliIo): Promise<number> {
+  const conflict = args.storm ? "storm" : Object.keys(args.sources ?? {})[0];
   if (conflict !== undefined) throw new UsageError(`--${conflict} cannot be used with --mutants`);
-  const isJson = args.flags.has("json");
+  const isJson = args.json === true;
   using progress = new Progress(io, { total: MUTANTS.length, quiet: isJson });
   const maybeYield = createYielder();
   const startMs = performance.now();

@@ -3,12 +3,12 @@
  *
  * @module
  */
+import { type Arguments, flag, option } from "../../src/cli/arguments.ts";
+import { suggestion, UsageError } from "../../src/cli/errors.ts";
+import { integer } from "../../src/cli/values.ts";
 import { findKnownBug, type Mutant, type Scenario, type Variant } from "../mod.ts";
 import { MUTANTS } from "../mutants/mod.ts";
 import { findScenario, SCENARIOS } from "../scenarios/mod.ts";
-import type { Arguments } from "../../src/cli/arguments.ts";
-import { suggestion, UsageError } from "../../src/cli/errors.ts";
-import { parseIntegerOption } from "../../src/cli/values.ts";
 
 const DEFAULT_SEEDS = 100;
 /** Seeds to try before a mutant counts as a survivor. */
@@ -16,6 +16,25 @@ export const MUTANT_SEARCH_SEEDS = 1_000;
 const MAX_SEEDS = 10_000_000;
 const MAX_NODES = 7;
 const MAX_JOBS = 256;
+
+export const SIM_OPTIONS = {
+  seed: option(
+    "S",
+    "first seed, or the only one without --seeds (default: random)",
+    integer(0, Number.MAX_SAFE_INTEGER - MAX_SEEDS),
+  ),
+  seeds: option("N", "number of seeds to run (default: 100)", integer(1, MAX_SEEDS)),
+  jobs: option("N", "number of parallel processes", integer(1, MAX_JOBS)),
+  nodes: option("N", "cluster size, 1 to 7 (default: 3 or 5, depending on the seed)", integer(1, MAX_NODES)),
+  scenario: option("NAME", "run a scripted scenario; --scenario list shows all"),
+  bug: option("NAME", "inject a known bug; --bug list shows all"),
+  storm: flag("inject a few kinds of fault up to 200 times a minute"),
+  trace: option("FILE", "write a full trace of the reported run; - for standard output"),
+  mutants: flag("inject each known bug in turn and show which invariant catches it"),
+  json: flag("print one JSON object"),
+  each: flag("print one line of JSON as each seed finishes"),
+};
+export type SimArguments = Arguments<typeof SIM_OPTIONS>;
 
 export interface SimOptions extends Variant {
   readonly firstSeed: number;
@@ -31,14 +50,14 @@ export interface SimOptions extends Variant {
 }
 
 /** `drawSeed` supplies the first seed if `--seed` is absent. */
-export async function parseSimOptions(args: Arguments, drawSeed: () => number): Promise<SimOptions> {
-  const bug = args.values.get("bug");
-  const name = args.values.get("scenario");
-  const nodes = parseIntegerOption(args, "nodes", 1, MAX_NODES);
+export async function parseSimOptions(args: SimArguments, drawSeed: () => number): Promise<SimOptions> {
+  const bug = args.bug;
+  const name = args.scenario;
+  const nodes = args.nodes;
   if (name !== undefined && nodes !== undefined) {
     throw new UsageError("--nodes cannot be used with --scenario, which sets the cluster size");
   }
-  const hasStorm = args.flags.has("storm");
+  const hasStorm = args.storm === true;
   if (hasStorm && (name ?? bug) !== undefined) {
     throw new UsageError(
       "--storm cannot be used with --scenario or --bug, which define their own faults",
@@ -48,36 +67,36 @@ export async function parseSimOptions(args: Arguments, drawSeed: () => number): 
   // Some bugs are triggered only by a specific scenario.
   const scenarioName = name ?? mutant?.scenario;
   const scenario = scenarioName === undefined ? undefined : await requireScenario(scenarioName);
-  const printEach = args.flags.has("each");
-  const conflict = ["trace", "jobs"].find((name) => args.values.has(name));
+  const printEach = args.each === true;
+  const conflict = ["trace", "jobs"].find((name) => name in args);
   if (printEach && conflict !== undefined) {
     throw new UsageError(`--${conflict} cannot be used with --each`);
   }
-  const requestedSeeds = parseIntegerOption(args, "seeds", 1, MAX_SEEDS);
-  const seed = parseIntegerOption(args, "seed", 0, Number.MAX_SAFE_INTEGER - (requestedSeeds ?? 1));
+  const requestedSeeds = args.seeds;
+  const seed = args.seed;
   const seeds = requestedSeeds ??
     (mutant !== undefined && name === undefined && seed === undefined
       ? MUTANT_SEARCH_SEEDS
       : seed === undefined
       ? DEFAULT_SEEDS
       : 1);
-  const reportedScenario = args.values.has("seeds") || printEach || nodes !== undefined
+  const reportedScenario = args.seeds !== undefined || printEach || nodes !== undefined
     ? undefined
     : name !== undefined
     ? scenario
     : mutant !== undefined && seed === undefined
     ? findScenario(findKnownBug(mutant).scenario)
     : undefined;
-  const tracePath = args.values.get("trace");
+  const tracePath = args.trace;
   if (tracePath !== undefined && seeds > 1 && mutant === undefined && reportedScenario === undefined) {
     throw new UsageError("--trace requires a single run; use --seed without --seeds");
   }
-  if (tracePath === "-" && args.flags.has("json")) {
+  if (tracePath === "-" && args.json) {
     throw new UsageError(
       "--trace - and --json both write to standard output; omit --json or trace to a file",
     );
   }
-  const jobs = parseIntegerOption(args, "jobs", 1, MAX_JOBS);
+  const jobs = args.jobs;
   if (jobs !== undefined && mutant !== undefined) {
     throw new UsageError(
       "--jobs cannot be used with --bug, which stops at the first failing seed",
@@ -100,7 +119,7 @@ export async function parseSimOptions(args: Arguments, drawSeed: () => number): 
     mutant,
     reportedScenario,
     tracePath,
-    isJson: args.flags.has("json"),
+    isJson: args.json === true,
     printEach,
   };
 }

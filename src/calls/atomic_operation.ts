@@ -349,3 +349,22 @@ export async function commitDeleteRange(
   if (result.status !== "done") throw toRejectedError(result);
   return result.deletedCount;
 }
+
+/** @param expected the key's version, null if it must not exist, or undefined for no condition */
+export async function commitDelete(
+  calls: Pick<StoreCalls, "write">,
+  database: string,
+  key: Key,
+  expected: string | null | undefined,
+  options: CallOptions,
+): Promise<CommitResult & { found: boolean }> {
+  const bytes = keyBytes(database, key);
+  const checks = expected === undefined ? [] : [{ key: bytes, version: parseExpectedVersion(expected) }];
+  const mutations = [{ ...MUTATION_DEFAULTS, kind: "delete", key: bytes } as const];
+  const written = await calls.write({ database, checks, mutations }, options);
+  const result = toCommitResult(written, [key], 1);
+  return {
+    ...result,
+    found: result.ok ? written.result.deletedCount > 0 : result.failed[0]?.version !== null,
+  };
+}

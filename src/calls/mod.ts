@@ -6,6 +6,7 @@
  */
 export {
   AtomicOperation,
+  commitDelete,
   commitDeleteRange,
   commitIncrement,
   type CommitResult,
@@ -143,3 +144,4 @@ export {
   suggestOption,
   validateOptions,
 } from "./validation.ts";
+export * from "./inventory.ts";

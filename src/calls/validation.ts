@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { ReadAge } from "./read_results.ts";
 import { RequestError } from "./errors.ts";
 
 /** "any" marks an option whose value is validated where it is used. */
@@ -117,6 +118,8 @@ export interface CallOptions {
 export interface ReadOptions extends CallOptions {
   /** Reads a node's local state, which works without a quorum but may miss recent writes. */
   readonly stale?: boolean | undefined;
+  /** Called for each response with how current it is, which is useful with `stale`. */
+  readonly onAge?: ((age: ReadAge) => void) | undefined;
 }
 
 export const CALL_OPTIONS: OptionSchema<CallOptions> = { timeoutMs: "any", signal: "AbortSignal" };
@@ -126,8 +129,8 @@ export function pickCallOptions({ timeoutMs, signal }: CallOptions = {}): CallOp
   return { timeoutMs, signal };
 }
 
-export function pickReadOptions({ timeoutMs, signal, stale }: ReadOptions): ReadOptions {
-  return { timeoutMs, signal, stale };
+export function pickReadOptions({ timeoutMs, signal, stale, onAge }: ReadOptions): ReadOptions {
+  return { timeoutMs, signal, stale, onAge };
 }
 
 export function checkInteger(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): void {

@@ -11,65 +11,79 @@ import { parseArgs } from "@std/cli/parse-args";
 import { environmentVariable } from "./environment.ts";
 import { suggestion, UsageError } from "./errors.ts";
 
-export interface Option {
-  /** The name without the dashes. */
-  readonly name: string;
+export interface Option<Value = unknown> {
   /** The value's placeholder in help, such as FILE. Absent for boolean flags. */
   readonly value?: string;
+  readonly summary: string;
+  readonly parse: Parser<Value>;
+  readonly required?: true;
   /** Overrides a safety check, so it is never suggested for a mistyped name. */
   readonly destructive?: boolean;
   /** The environment variable that supplies the value if the option is absent. */
   readonly variable?: string;
   /** The values of a repeatable option are joined with NUL, which no argument can contain. */
   readonly repeatable?: boolean;
-  readonly summary: string;
 }
 
-/** Every command has this option. */
-export const HELP_OPTION: Option = { name: "help", summary: "show this help" };
+/** `source` is the flag, variable or parameter that an error should name. */
+export type Parser<Value> = (text: string, source: string) => Value;
 
-export interface Arguments {
-  readonly positionals: readonly string[];
-  readonly flags: ReadonlySet<string>;
-  readonly values: ReadonlyMap<string, string>;
-  /** The variable's name, for each value that came from the environment. */
-  readonly variables?: ReadonlyMap<string, string>;
+/** By name. The flag of `ifVersion` is `--if-version`. */
+export type Options = Readonly<Record<string, Option>>;
+
+/** The parsed values of some options. `sources` has the text of each value, and its flag or variable. */
+export type Arguments<O extends Options> =
+  & { readonly [Name in keyof O]?: ReturnType<O[Name]["parse"]> }
+  & { readonly [Name in keyof O as O[Name]["required"] extends true ? Name : never]: NonNullable<unknown> }
+  & { readonly sources?: Readonly<Record<string, { readonly name: string; readonly text: string }>> };
+
+export function flag(summary: string): Option<boolean> {
+  return { summary, parse: () => true };
 }
 
-/** Fills in absent options from their environment variables. */
-export function applyVariables(args: Arguments, options: readonly Option[]): Arguments {
-  const [values, variables] = [new Map(args.values), new Map<string, string>()];
-  for (const { name, variable } of options) {
-    // --config selects a cluster, so a variable must not redirect the command to another one.
-    if (variable === undefined || values.has(name) || (name === "server" && args.values.has("config"))) {
-      continue;
-    }
-    const value = environmentVariable(variable);
-    if (value === undefined) continue;
-    values.set(name, value);
-    variables.set(name, variable);
-  }
-  return { ...args, values, variables };
+export function option<Value = string>(
+  value: string,
+  summary: string,
+  parse?: Parser<Value>,
+): Option<NoInfer<Value>> {
+  return { value, summary, parse: parse ?? ((text) => text as Value) };
+}
+
+export function toFlag(name: string): string {
+  return `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+}
+
+export function isFromVariable({ sources }: Pick<Arguments<Options>, "sources">, name: string): boolean {
+  return sources?.[name]?.name.startsWith("--") === false;
+}
+
+/** `name` is the flag without its dashes. */
+export type NamedOption = Option & { readonly key: string; readonly name: string };
+
+/** Adds `--help`, which every command has. */
+export function listOptions(options: Options): NamedOption[] {
+  return Object.entries({ ...options, help: flag("show this help") })
+    .map(([key, option]) => ({ ...option, key, name: toFlag(key).slice(2) }));
 }
 
 /**
- * Throws a {@linkcode UsageError} for an unknown or repeated option, a missing value, or a flag with a value.
+ * Throws a {@linkcode UsageError} for an unknown or repeated option, an invalid value, or a flag with a value.
  *
  * @param findHint returns a hint for an unknown option
  * @param helpPage the command that lists the valid options
  */
-export async function parseArguments(
+export async function parseArguments<O extends Options>(
   args: readonly string[],
-  options: readonly Option[],
-  findHint: (name: string) => string | undefined = () => undefined,
+  options: O,
+  findHint?: (name: string) => Promise<string | undefined>,
   helpPage = "drafty help",
-): Promise<Arguments> {
-  const known = [...options, HELP_OPTION];
+): Promise<{ args: Arguments<O>; words: string[]; wantsHelp: boolean }> {
+  const known = listOptions(options);
   const names = known.map(({ name }) => name);
   const end = endOfOptions(args);
   const unknown: string[] = [];
   const positionals: string[] = [];
-  const flags = new Set<string>();
+  let wantsHelp = false;
   const parsed = parseArgs(args.slice(0, end).map((arg) => escapeArgument(arg, known)), {
     boolean: known.filter(({ value }) => value === undefined).map(({ name }) => name),
     string: known.filter(({ value }) => value !== undefined).map(({ name }) => name),
@@ -77,7 +91,7 @@ export async function parseArguments(
     // Called for every word that is neither a known option nor the value of one.
     unknown(arg) {
       const word = unescapeArgument(arg);
-      if (word === "-h") flags.add(HELP_OPTION.name);
+      if (word === "-h") wantsHelp = true;
       else (isOption(word) ? unknown : positionals).push(word);
       return false;
     },
@@ -86,30 +100,41 @@ export async function parseArguments(
   if (spelling !== undefined) {
     const name = spelling.replace(/^--?/, "");
     if (name === "token") throw new UsageError(TOKEN_OPTION_MESSAGE);
-    const hint = findHint(name);
+    const hint = await findHint?.(name);
     const match = hint === undefined ? await suggestion(name, known, "--") : `; ${hint}`;
     throw new UsageError(`unknown option ${spelling}${match || `; see ${helpPage}`}`);
   }
 
-  const values = new Map<string, string>();
-  for (const { name, value, repeatable } of known) {
-    const [first, duplicate] = parsed[name] as (string | boolean)[];
-    if (duplicate !== undefined && !repeatable) throw new UsageError(`--${name} is specified more than once`);
-    if (first === true) flags.add(name);
-    if (typeof first !== "string") continue;
-    if (unescapeArgument(first) === "") {
-      throw new UsageError(`--${name} requires a value: --${name} ${value}`);
-    }
-    values.set(name, (parsed[name] as string[]).map(unescapeArgument).join("\0"));
+  const given = parsed as Record<string, (string | boolean)[]>;
+  wantsHelp ||= given.help?.[0] === true;
+  const values = wantsHelp ? {} : parseValues(given, known);
+  return { args: values as Arguments<O>, words: [...positionals, ...args.slice(end + 1)], wantsHelp };
+}
+
+function parseValues(given: Record<string, (string | boolean)[]>, known: readonly NamedOption[]): object {
+  const values: Record<string, unknown> = {};
+  const sources: Record<string, { name: string; text: string }> = {};
+  for (const { key, name, value, repeatable, variable, parse } of known) {
+    const all = given[name] ?? [];
+    if (all.length > 1 && !repeatable) throw new UsageError(`--${name} is specified more than once`);
+    if (all[0] === true) values[key] = true;
+    const texts = all.filter((text) => typeof text === "string").map(unescapeArgument);
+    if (texts.includes("")) throw new UsageError(`--${name} requires a value: --${name} ${value}`);
+    // --config selects a cluster, so a variable must not redirect the command to another one.
+    const usesVariable = variable && texts.length === 0 && !(name === "server" && given.config?.length);
+    const text = usesVariable ? environmentVariable(variable) : texts.join("\0");
+    if (!text) continue;
+    sources[key] = { name: usesVariable ? variable : `--${name}`, text };
+    values[key] = parse(text, sources[key].name);
   }
-  return { positionals: [...positionals, ...args.slice(end + 1)], flags, values };
+  return { ...values, sources };
 }
 
 /** Prefixed to positionals, values and unknown options so that `parseArgs` does not interpret them. */
 const MARK = ":";
 
 /** Normalizes a known option to lower case, and marks everything else. */
-function escapeArgument(arg: string, known: readonly Option[]): string {
+function escapeArgument(arg: string, known: readonly NamedOption[]): string {
   if (!arg.startsWith("--")) return MARK + arg;
   const [spelling = "", ...rest] = arg.split("=");
   const option = known.find(({ name }) => `--${name}` === spelling.toLowerCase());
@@ -131,7 +156,7 @@ const TOKEN_OPTION_MESSAGE =
   "or --token-file";
 
 /** `-5` and `-` are positional arguments. */
-function isOption(arg: string): boolean {
+export function isOption(arg: string): boolean {
   return /^--?[A-Za-z]/.test(arg) || /^--./s.test(arg);
 }
 

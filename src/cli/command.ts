@@ -1,36 +1,19 @@
 /**
- * Types and lookup functions for the command table in `commands.ts`.
+ * How a command is defined: its syntax, help and action together.
  *
  * @module
  */
-import type { Arguments, Option } from "./arguments.ts";
-import { nearest, UsageError } from "./errors.ts";
+import type { Arguments, Option, Options } from "./arguments.ts";
+import type { Connection } from "./commands/client/connection.ts";
+import { EXIT_CODES } from "./errors.ts";
+import { CLIENT_OPTIONS } from "./options.ts";
+import { createOutput, type Output, type Result } from "./output.ts";
 import type { CliIo } from "./terminal/io.ts";
 
-/** Runs a command. Resolves to the exit code, or rejects with an error that has one. */
-export type Run = (args: Arguments, io: CliIo) => Promise<number>;
-
-/** The headings of the top-level help, in order. */
-export const GROUPS = {
-  cluster: "Run and inspect a cluster",
-  keys: "Read and write keys",
-  history: "History and revisions",
-  locks: "Locks and elections",
-  queues: "Job queues",
-  members: "Membership and leadership",
-  security: "Security",
-  backup: "Backup and recovery",
-  custom: "Custom state machines",
-  tools: "Tools",
-} as const;
-
-export const YES_OPTION: Option = { name: "yes", destructive: true, summary: "skip the confirmation prompt" };
-
 /** A command's syntax and help. */
-export interface CommandText {
+export interface CommandText<O extends Options = Options> {
   /** One word, or two for a subcommand such as "member add". */
   readonly name: string;
-  readonly group: keyof typeof GROUPS;
   /** Other names for the command. */
   readonly aliases?: readonly string[];
   /** Can lose data or a member, so it is never suggested for a mistyped name. */
@@ -40,7 +23,9 @@ export interface CommandText {
   readonly parameters?: readonly string[];
   /** Overrides the generated usage lines. Omits the leading `drafty`. */
   readonly usage?: readonly string[];
-  readonly options: readonly Option[];
+  readonly options: O;
+  /** Sets of options of which at most one may be given. */
+  readonly exclusive?: readonly (readonly ((keyof NoInfer<O> & string) | "json")[])[];
   /** Paragraphs and lists that the help shows between the options and the examples. */
   readonly details?: string;
   readonly examples: readonly string[];
@@ -48,18 +33,89 @@ export interface CommandText {
   readonly handlesSignals?: boolean;
 }
 
-export interface Command extends CommandText {
-  /** Nested commands, each with its own help page. */
-  readonly commands?: readonly CommandText[];
-  readonly load: () => Promise<Run>;
+export interface Context<O extends Options = Options> extends Output {
+  readonly args: Arguments<O>;
+  /** One for each parameter. Their number has been checked. */
+  readonly words: readonly string[];
 }
 
-export const CONFIG_OPTION: Option = {
-  name: "config",
-  variable: "DRAFTY_CONFIG",
-  value: "FILE",
-  summary: "cluster configuration (default: ./cluster.toml, or three nodes on 127.0.0.1)",
-};
+/** A command that hands the terminal to a node or a program has no result to print, and returns only its exit code. */
+type Outcome = Result | number | Promise<Result | number>;
+
+interface ClientSettings {
+  /** Overrides the default timeout. */
+  readonly timeoutMs?: number;
+  /** Whether the command keeps its connection open for multiple requests. */
+  readonly longRunning?: boolean;
+  /** Why the command is unavailable in the REPL. */
+  readonly unavailableInRepl?: string;
+  /** The shared options that would have no effect. */
+  readonly without?: readonly (keyof typeof CLIENT_OPTIONS)[];
+}
+
+export interface Command extends CommandText, ClientSettings {
+  /** Its context must be a {@linkcode ClientContext}. */
+  readonly isClient?: boolean;
+  run(context: Context): Outcome;
+}
+
+export type ClientContext<O extends Options = Record<never, never>> =
+  & Context<O & typeof CLIENT_OPTIONS>
+  & Connection;
+
+/** For commands that may read or write the entire store. */
+export const LONG_TIMEOUT_MS = 10 * 60_000;
+
+export function defineCommand<O extends Options>(
+  definition: CommandText<O> & { run(context: Context<O>): Outcome },
+): Command {
+  return definition as Command;
+}
+
+/** Defines a command that also runs as `drafty client COMMAND` and in the REPL. */
+export function defineClientCommand<O extends Options>(
+  definition: CommandText<O> & ClientSettings & { run(context: ClientContext<O>): Outcome },
+): Command {
+  const shared: Record<string, Option> = { ...CLIENT_OPTIONS };
+  for (const name of definition.without ?? []) delete shared[name];
+  return {
+    ...definition,
+    options: { ...definition.options, ...shared },
+    isClient: true,
+  } as unknown as Command;
+}
+
+/** A valid command line. */
+export interface Invocation extends Pick<Context, "args" | "words"> {
+  readonly command: Command;
+}
+
+/** Runs a command and prints its result. Resolves to the exit code. */
+export async function runCommand({ command, args, words }: Invocation, io: CliIo, connection?: Connection) {
+  const output = createOutput(io, args);
+  const result = await command.run({ ...connection, ...output, args, words });
+  if (typeof result === "number") return result;
+  output.print(result);
+  return result.exitCode ?? EXIT_CODES.success;
+}
+
+/** Each key lists the first words of a module's commands and aliases, so that a command loads only its own module. */
+export type CommandTable = Readonly<Record<string, () => Promise<{ default: readonly Command[] }>>>;
+
+export function firstWords(table: CommandTable): string[] {
+  return Object.keys(table).flatMap((words) => words.split(" "));
+}
+
+/** Loads the module with the commands that start with `word`, or all modules. */
+export async function loadCommands(table: CommandTable, word?: string): Promise<Command[]> {
+  const commands: Command[] = [];
+  for (const [words, load] of Object.entries(table)) {
+    if (word === undefined || words.split(" ").includes(word.toLowerCase())) {
+      commands.push(...(await load()).default);
+    }
+  }
+  return commands;
+}
 
 /** Finds the command that `words` start with, by name or alias, ignoring case. `rest` holds the remaining words. */
 export function findCommand<T extends CommandText>(
@@ -87,74 +143,9 @@ export function nextWords(
   parent?: string,
 ): { name: string; summary: string }[] {
   const summaries = new Map<string, string>();
-  for (
-    const { name, summary, group } of parent === undefined ? commands : findSubcommands(commands, parent)
-  ) {
+  for (const { name, summary } of parent === undefined ? commands : findSubcommands(commands, parent)) {
     const [word = "", more] = name.split(" ").slice(parent === undefined ? 0 : 1);
-    summaries.set(word, more === undefined ? summary : GROUPS[group].toLowerCase());
+    summaries.set(word, more === undefined ? summary : [summaries.get(word) ?? [], more].flat().join(", "));
   }
   return [...summaries].map(([name, summary]) => ({ name, summary }));
-}
-
-/** Equivalents of commands that users know from other systems. */
-const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
-  ...["agent", "node", "run", "server", "start"].map((name) => [name, "drafty serve --node N"] as const),
-  ...["auth", "role", "user"].map((name) => [name, "drafty token"] as const),
-  ...["compact", "compaction"].map((name) => [name, "drafty help history"] as const),
-  ...["rollback", "undelete", "undo"].map((name) => [name, "drafty help revert"] as const),
-  ["decr", "drafty increment K -1"],
-  ["endpoint", "drafty status"],
-  ["expire", "drafty touch K --ttl 10s"],
-  ["incr", "drafty increment K"],
-  ["keys", "drafty list --keys"],
-  ["lease grant", "drafty put K V --ttl 10s, or the client library's leases"],
-  ["lease keep-alive", "drafty touch K --ttl 10s, or the client library's leases"],
-  ["move-leader", "drafty leader transfer"],
-  ["range", "drafty list --start K --end K"],
-  ["scan", "drafty list PREFIX"],
-  ["setnx", "drafty put K V --if-absent"],
-  ["sim", "deno task sim in a source checkout, or drafty playground"],
-  ["subscribe", "drafty watch"],
-  ["ttl", "drafty get K --json to read a TTL, or drafty touch to set one"],
-  ["txn", "drafty atomic"],
-]);
-
-/** Throws a {@linkcode UsageError} for `words` that match no command, with a suggestion if there is a safe one. */
-export async function rejectUnknownCommand(
-  commands: readonly CommandText[],
-  [word, next]: readonly string[],
-): Promise<never> {
-  if (word === undefined) throw new UsageError("missing command; see drafty help");
-  const lower = word.toLowerCase();
-  const subcommands = nextWords(commands, lower).map(({ name }) => name);
-  if (subcommands.length > 0) {
-    const problem = next === undefined ? "missing subcommand" : `unknown subcommand ${next}`;
-    const equivalent = EQUIVALENTS.get(`${lower} ${next}`);
-    if (equivalent !== undefined) throw new UsageError(`${problem}; use ${equivalent}`);
-    throw new UsageError(`${problem}; usage: drafty ${lower} ${subcommands.join("|")}`);
-  }
-  if (lower === "remove" || lower === "rm") {
-    throw new UsageError(
-      `${word} is ambiguous: delete is for keys, member remove is for members; see drafty help`,
-    );
-  }
-  const equivalent = EQUIVALENTS.get(lower);
-  if (equivalent !== undefined) throw new UsageError(`unknown command ${word}; use ${equivalent}`);
-  const candidates = commands.flatMap(({ name, aliases = [], destructive }) => {
-    const [parent = "", child] = name.split(" ");
-    return child === undefined
-      ? [{ name, destructive }]
-      : [{ name: parent }, ...aliases.map((name) => ({ name, destructive }))];
-  });
-  const match = await nearest(lower, [...candidates, "help"]);
-  const hint = match === undefined
-    ? "see drafty help"
-    : `did you mean ${findCommand(commands, [match])?.command.name ?? match}?`;
-  throw new UsageError(`unknown command ${word}; ${hint}`);
-}
-
-/** The options of a command and of its nested commands. */
-export function collectOptions({ options, commands = [] }: Pick<Command, "options" | "commands">): Option[] {
-  const all = [...options, ...commands.flatMap((command) => command.options)];
-  return [...new Map(all.map((option) => [option.name, option])).values()];
 }

@@ -3,69 +3,64 @@
  *
  * @module
  */
-import { type Arguments, HELP_OPTION } from "./arguments.ts";
-import { acceptedOptions } from "./commands/client/client_commands.ts";
-import { type Command, type CommandText, findCommand, nextWords } from "./command.ts";
+import { listOptions } from "./arguments.ts";
+import {
+  type Command,
+  type CommandTable,
+  defineCommand,
+  findCommand,
+  loadCommands,
+  nextWords,
+} from "./command.ts";
 import { bashScript, type CompletionContext, fishScript, zshScript } from "./completion_scripts.ts";
-import { EXIT_CODES, UsageError } from "./errors.ts";
-import type { CliIo } from "./terminal/io.ts";
+import { oneOf } from "./values.ts";
 
-const SCRIPTS: Readonly<Record<string, (contexts: readonly CompletionContext[]) => string>> = {
-  bash: bashScript,
-  zsh: zshScript,
-  fish: fishScript,
-};
+const SCRIPTS = { bash: bashScript, zsh: zshScript, fish: fishScript };
 
-export function runCompletion(
-  { positionals }: Arguments,
-  io: CliIo,
-  all: readonly CommandText[],
-): Promise<number> {
-  const [shell = "", ...more] = positionals;
-  const script = Object.hasOwn(SCRIPTS, shell) && more.length === 0 ? SCRIPTS[shell] : undefined;
-  if (script === undefined) {
-    throw new UsageError(
-      `completion requires one of these shells: ${Object.keys(SCRIPTS).join(", ")}`,
-    );
-  }
-  io.out(script(completionContexts(all)));
-  return Promise.resolve(EXIT_CODES.success);
+export function defineCompletion(table: CommandTable): Command {
+  return defineCommand({
+    name: "completion",
+    summary: "print a shell completion script",
+    parameters: ["bash|zsh|fish"],
+    options: {},
+    details:
+      `Source the script from your shell's startup file. For fish, save it in the completions directory.`,
+    examples: [
+      "source <(drafty completion bash)",
+      "source <(drafty completion zsh)",
+      "drafty completion fish > ~/.config/fish/completions/drafty.fish",
+    ],
+    async run({ words: [shell = ""] }) {
+      const script = SCRIPTS[oneOf(["bash", "zsh", "fish"])(shell, "shell")];
+      return { text: script(completionContexts(await loadCommands(table))) };
+    },
+  });
 }
 
 /** Every position at which the shell can complete a word. */
-export function completionContexts(commands: readonly CommandText[]): CompletionContext[] {
+export function completionContexts(commands: readonly Command[]): CompletionContext[] {
   const words = nextWords(commands);
-  const serveOptions = findCommand(commands, ["serve"])?.command.options ?? [];
+  const options = listOptions(findCommand(commands, ["serve"])?.command.options ?? {});
   return [
-    {
-      after: "",
-      words: [...words, { name: "help", summary: "show help for a command" }],
-      options: serveOptions,
-    },
+    { after: "", words: [...words, { name: "help", summary: "show help for a command" }], options },
     ...commandContexts(commands, ""),
-    { after: "help", words, options: [] },
-  ].map((context) => ({ ...context, options: [...context.options, HELP_OPTION] }));
+    { after: "help", words, options: listOptions({}) },
+  ];
 }
 
-function commandContexts(
-  commands: readonly (CommandText & Pick<Command, "commands">)[],
-  prefix: string,
-): CompletionContext[] {
+function commandContexts(commands: readonly Command[], prefix: string): CompletionContext[] {
   const parents: CompletionContext[] = nextWords(commands)
-    .map(({ name }) => ({ after: prefix + name, words: nextWords(commands, name), options: [] }))
+    .map(({ name }) => ({ after: prefix + name, words: nextWords(commands, name), options: listOptions({}) }))
     .filter(({ words }) => words.length > 0);
   return parents.concat(commands.flatMap((command) => {
-    const { name, aliases = [], summary, parameters: [first = ""] = [], commands: nested = [] } = command;
-    // A parameter such as "list|drop" enumerates its values.
+    const { name, aliases = [], summary, options, parameters: [first = ""] = [] } = command;
+    const nested = commands.filter(({ isClient }) => isClient && name === "client");
+    // A parameter such as "bash|zsh" enumerates its values.
     const words = first.includes("|")
       ? first.split("|").map((name) => ({ name, summary }))
       : nextWords(nested);
     return [
-      ...[name, ...aliases].map((name) => ({
-        after: prefix + name,
-        words,
-        options: acceptedOptions(command),
-      })),
+      ...[name, ...aliases].map((name) => ({ after: prefix + name, words, options: listOptions(options) })),
       ...commandContexts(nested, `${prefix}${name} `),
     ];
   }));

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Option } from "./arguments.ts";
+import type { NamedOption } from "./arguments.ts";
 import { shellQuoted } from "./formats/shell_quoting.ts";
 
 /** The completion candidates for one subcommand. */
@@ -12,7 +12,7 @@ export interface CompletionContext {
   /** The commands before the cursor: "", "client" or "client put". */
   readonly after: string;
   readonly words: readonly { readonly name: string; readonly summary: string }[];
-  readonly options: readonly Option[];
+  readonly options: readonly NamedOption[];
 }
 
 /** Option placeholders that complete as paths. */
@@ -137,11 +137,14 @@ function knownSubcommands(contexts: readonly CompletionContext[]): string[] {
   return contexts.filter(({ after }) => after !== "").map(({ after }) => shellQuoted(after));
 }
 
-function optionsWith(contexts: readonly CompletionContext[], has: (option: Option) => boolean): string[] {
+function optionsWith(
+  contexts: readonly CompletionContext[],
+  has: (option: NamedOption) => boolean,
+): string[] {
   const names = contexts.flatMap(({ options }) => options.filter(has).map(({ name }) => `--${name}`));
   return [...new Set(names)];
 }
 
-function isPath({ value }: Option): boolean {
+function isPath({ value }: NamedOption): boolean {
   return value !== undefined && PATHS.includes(value);
 }

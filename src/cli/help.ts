@@ -4,18 +4,18 @@
  * @module
  */
 import { VERSION } from "../version.ts";
-import { HELP_OPTION, type Option } from "./arguments.ts";
-import { CLIENT_COMMANDS } from "./commands/client/client_commands.ts";
+import { listOptions, type NamedOption } from "./arguments.ts";
 import {
   type Command,
+  type CommandTable,
   type CommandText,
   findCommand,
   findSubcommands,
-  GROUPS,
-  nextWords,
-  rejectUnknownCommand,
+  loadCommands,
 } from "./command.ts";
+import { rejectUnknownCommand } from "./command_line.ts";
 import { UsageError } from "./errors.ts";
+import { CLIENT_OPTIONS } from "./options.ts";
 import { wrapLine, wrapList, wrapText } from "./terminal/word_wrap.ts";
 
 /** The width if there is no terminal. */
@@ -26,9 +26,50 @@ export function helpColumns(columns: number | undefined): number {
   return Math.min(columns ?? DEFAULT_COLUMNS, MAX_COLUMNS);
 }
 
+/** The top-level help, everyday commands first. It fits on one screen, and loads no command. */
+export const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  "Read and write keys": {
+    "put, get, delete": "write, read and delete keys",
+    "list, watch": "print a range of keys, or stream their changes",
+    "increment, touch": "add to a counter; give a key a new TTL",
+    "atomic": "run a transaction",
+    "history, db": "keep and show past values; list and drop databases",
+    "client, putrnd": "open an interactive shell; write a random key",
+  },
+  "Run a cluster": {
+    "dev, serve": "run a local cluster without configuration; run a node",
+    "status, explain": "show the cluster's health; diagnose it in plain English",
+    "init, config": "generate a configuration with credentials; show it",
+    "member": "list and change the members, or transfer leadership",
+    "token, cert": "manage access tokens and TLS certificates",
+    "ping, console": "contact one node; inspect it and trace its messages",
+    "snapshot": "take a Raft snapshot on a node and compact its log",
+  },
+  "Locks and queues": {
+    "lock": "run a program while holding a distributed lock",
+    "locks, lease": "list or watch lock holders; list and revoke leases",
+    "queue": "enqueue, inspect, retry and delete jobs",
+  },
+  "Backup and recovery": {
+    "backup, restore": "save a backup; start a new cluster from one",
+    "revert": "return keys to an earlier state",
+    "export, import": "copy keys to and from JSON Lines",
+    "log, check": "print or verify a data directory",
+    "adopt, recover": "trust a copied directory; continue after quorum loss",
+  },
+  "Tools": {
+    "demo, playground": "watch a failover; explore Raft in a browser",
+    "bench": "measure throughput and latency",
+    "machine": "send commands and queries to a custom state machine",
+    "permissions": "print the minimal Deno permission flags for a node",
+    "completion": "print a shell completion script",
+    "licenses, version": "print the licenses or the version",
+  },
+};
+
 /** The output of `drafty help TOPIC...`. */
 export async function formatHelp(
-  commands: readonly CommandText[],
+  table: CommandTable,
   topic: readonly string[],
   columns: number,
 ): Promise<string> {
@@ -37,81 +78,49 @@ export async function formatHelp(
     return paragraphs([
       wrapText(`drafty ${VERSION}, a replicated key-value store built on Raft, in one executable`, columns),
       "Usage: drafty COMMAND [OPTIONS]",
-      wrapText(
-        "To start a cluster, run drafty --node 1, 2 and 3 in three terminals. Then write a random key with drafty client putrnd.",
-        columns,
+      ...Object.entries(OVERVIEW).map(([title, rows]) =>
+        `${title}:\n${wrapList(Object.entries(rows), columns)}`
       ),
-      ...formatGroups(commands, columns),
       wrapText(
-        "Run drafty help COMMAND for options and examples, or drafty version for the version. For a guided tour, try drafty demo.",
+        `To start a cluster, run drafty --node 1, 2 and 3 in three terminals, then try drafty client putrnd.
+Run drafty help COMMAND for options and examples.`,
         columns,
       ),
     ]);
   }
-  if (first === "node" || first === "--node") return formatHelp(commands, ["serve"], columns);
-  if (first === "client" && topic.length > 1) return formatHelp(commands, topic.slice(1), columns);
+  if (first === "node" || first === "--node") return formatHelp(table, ["serve"], columns);
+  if (first === "client" && topic.length > 1) return formatHelp(table, topic.slice(1), columns);
+  const commands = await loadCommands(table, first);
   const subcommands = findSubcommands(commands, first);
-  if (subcommands.length > 0 && topic.length === 1) return paragraphs(formatGroups(subcommands, columns));
-  const { command, rest } = findCommand(commands, topic) ?? await rejectUnknownCommand(commands, topic);
-  // "help token add" shows the page of "token".
-  const extra = rest.find((word) => !command.parameters?.[0]?.split("|").includes(word));
+  if (subcommands.length > 0 && topic.length === 1) {
+    const more = wrapText(`Run drafty help ${first} COMMAND for options and examples.`, columns);
+    return paragraphs([formatCommands(subcommands, columns), more]);
+  }
+  const { command, rest: [extra] } = findCommand(commands, topic) ??
+    await rejectUnknownCommand(await loadCommands(table), topic);
   if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}" after help ${command.name}`);
   return formatPage(command, columns);
 }
 
-/** The output of `help TOPIC...` in the REPL. */
-export async function formatReplHelp(topic: readonly string[], columns: number): Promise<string> {
-  const command = findCommand(CLIENT_COMMANDS, topic)?.command;
-  if (command !== undefined) {
-    // Pipelines need a shell.
-    const examples = command.examples.filter((line) => !line.includes(" | ")).map(stripProgramName);
-    return formatPage({ ...command, examples }, columns, "");
-  }
-  const commands = topic.length === 0 ? CLIENT_COMMANDS : findSubcommands(CLIENT_COMMANDS, topic[0]);
-  if (commands.length === 0) await rejectUnknownCommand(CLIENT_COMMANDS, topic);
-  return paragraphs([
-    ...formatGroups(
-      commands.map((item) => ({ ...item, name: [item.name, ...item.parameters].join(" ") })),
-      columns,
-    ),
-    wrapText(
-      `Type help COMMAND for details, and exit or Ctrl-D to quit. A number before a command selects a node: 2 status.
-Quote arguments that contain spaces. Tab completes commands, keys and node IDs. The up arrow recalls earlier
-lines, except those that start with a space. Ctrl-C cancels the running command.`,
-      columns,
-    ),
-  ]);
-}
-
-/** Rewrites the commands in `text` as they are typed in the REPL. */
-export function stripProgramName(text: string): string {
-  const names = nextWords(CLIENT_COMMANDS).map(({ name }) => name).join("|");
-  return text.replaceAll(new RegExp(`\\bdrafty (?=(?:${names})\\b)`, "g"), "");
-}
-
-function formatGroups(commands: readonly CommandText[], columns: number): string[] {
-  return Object.entries(GROUPS).flatMap(([group, title]) => {
-    const rows = commands.filter((command) => command.group === group).map(toRow);
-    return rows.length === 0 ? [] : [`${title}:\n${wrapList(rows, columns)}`];
-  });
+export function formatCommands(commands: readonly CommandText[], columns: number): string {
+  const rows = commands.map(({ name, parameters = [], summary }) =>
+    [[name, ...parameters].join(" "), summary] as const
+  );
+  return `Commands:\n${wrapList(rows, columns)}`;
 }
 
 /** A command's help. `prefix` is what a user types before its name. */
-export function formatPage(
-  command: CommandText & Pick<Command, "commands">,
-  columns: number,
-  prefix = "drafty ",
-): string {
-  const { name, summary, aliases, options, commands, details, examples } = command;
-  const usage = (command.usage ?? [formatUsage(name, command)]).map((line) =>
-    usageLine(prefix + line, columns)
-  );
+export function formatPage(command: Omit<Command, "run">, columns: number, prefix = "drafty "): string {
+  const { name, summary, aliases, parameters = [], isClient, details, examples } = command;
+  const options = listOptions(command.options).filter(({ key }) => !(isClient && key in CLIENT_OPTIONS));
+  const flags = options.filter(({ key }) => key !== "help")
+    .map((option) => option.required ? formatOption(option) : `[${formatOption(option)}]`);
+  const usage = command.usage ?? [[name, ...parameters, ...flags].join(" ")];
   return paragraphs([
     wrapText(`${prefix}${name}: ${summary}${aliases ? ` (also: ${aliases.join(", ")})` : ""}`, columns),
-    `Usage:\n${usage.join("\n")}`,
-    commands && `Commands:\n${wrapList(commands.map(toRow), columns)}`,
-    `Options:\n${optionList([...options, HELP_OPTION], columns)}`,
-    "loadAction" in command &&
+    `Usage:\n${usage.map((line) => usageLine(prefix + line, columns)).join("\n")}`,
+    `Options:\n${wrapList(options.map((option) => [formatOption(option), option.summary]), columns)}`,
+    isClient &&
     wrapText("For --server, --timeout, --json and other shared options: drafty help client", columns),
     details && wrapText(details, columns),
     // Backslashes keep a wrapped example valid in a shell.
@@ -129,18 +138,6 @@ function usageLine(usage: string, columns: number): string {
   return wrapLine(`  ${joined}`, columns).replaceAll("\u00a0", " ");
 }
 
-function toRow({ name, summary }: CommandText): readonly [string, string] {
-  return [name, summary];
-}
-
-function optionList(options: readonly Option[], columns: number): string {
-  return wrapList(options.map((option) => [formatOption(option), option.summary]), columns);
-}
-
-function formatUsage(name: string, { parameters = [], options }: CommandText): string {
-  return [name, ...parameters, ...options.map((option) => `[${formatOption(option)}]`)].join(" ");
-}
-
-function formatOption({ name, value }: Option): string {
+function formatOption({ name, value }: NamedOption): string {
   return value === undefined ? `--${name}` : `--${name} ${value}`;
 }

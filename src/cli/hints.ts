@@ -12,22 +12,22 @@ import type {
   UnauthenticatedError,
 } from "../client/mod.ts";
 import type { ConfigError } from "../config/mod.ts";
+import type { NodeNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
 import {
   type ClusterNotice,
   defaultClusterAdvice,
   formatBestDirectory,
 } from "../observability/diagnostics/explain/advice.ts";
 import { nodeList, pluralize } from "../observability/diagnostics/explain/phrases.ts";
-import type { NodeNotice, RemovedError, UnknownNodeError } from "../node/mod.ts";
-import type { ListenError } from "../runtime/deno/mod.ts";
 import type { DivergedError } from "../replica/mod.ts";
-import type { CorruptLogError, DataDirectoryError, IdentityError, StorageIoError } from "../storage/mod.ts";
+import type { ListenError } from "../runtime/deno/mod.ts";
 import {
   type FileSystemErrorCode,
   isShortage,
   type Shortage,
   SHORTAGE_REMEDIES,
 } from "../storage/file_system.ts";
+import type { CorruptLogError, DataDirectoryError, IdentityError, StorageIoError } from "../storage/mod.ts";
 
 /** Discriminated by `code`. */
 type HintedError =
@@ -146,7 +146,7 @@ export function nodeAdvice(notice: NodeNotice): string {
   }
 }
 
-/** Advice for `drafty explain`, `drafty status --watch` and the dashboard. */
+/** Advice for `drafty explain` and the dashboard. */
 export function clusterAdvice(notice: ClusterNotice): string {
   switch (notice.code) {
     case "learnerNotStarted":
@@ -164,6 +164,8 @@ export function clusterAdvice(notice: ClusterNotice): string {
         `${pluralize(notice.unreachable.length, "it", "them")}`;
     case "voterSuperseded":
       return `stop all nodes and run "drafty recover DIR" on ${formatBestDirectory(notice.intact)}`;
+    case "quorumLost":
+      return "run drafty backup FILE --stale";
     case "onlyStaleReads":
       return "reads with --stale are served";
   }

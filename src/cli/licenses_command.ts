@@ -4,12 +4,13 @@
  * @module
  */
 import { LICENSES } from "../api/web/mod.ts";
-import type { Arguments } from "./arguments.ts";
-import { EXIT_CODES, UsageError } from "./errors.ts";
-import type { CliIo } from "./terminal/io.ts";
+import { defineCommand } from "./command.ts";
 
-export function runLicenses({ positionals: [extra] }: Arguments, io: CliIo): Promise<number> {
-  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; licenses takes none`);
-  io.out(LICENSES);
-  return Promise.resolve(EXIT_CODES.success);
-}
+export default [defineCommand({
+  name: "licenses",
+  summary: "print the licenses of drafty and its libraries",
+  options: {},
+  details: `Include this text when you redistribute the executable.`,
+  examples: ["drafty licenses", "drafty licenses > licenses.txt"],
+  run: () => ({ text: LICENSES }),
+})];

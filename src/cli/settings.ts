@@ -11,37 +11,44 @@ import {
   type Settings,
   variableName,
 } from "../config/mod.ts";
-import type { Arguments } from "./arguments.ts";
+import { isFromVariable } from "./arguments.ts";
 import { environmentVariable } from "./environment.ts";
 import { UsageError } from "./errors.ts";
+import type { ClientArguments } from "./options.ts";
 
 /** Options that are short for `--set SETTING=VALUE`. */
 const SHORTHANDS = { data: "storage.directory", nodes: "nodes", ca: "tls.ca" };
 
-export function loadConfig(args: Arguments): ClusterConfig {
+export interface SettingArguments
+  extends Pick<ClientArguments, "config" | "insecure" | "polite" | "sources"> {
+  readonly set?: readonly string[];
+  readonly console?: boolean;
+}
+
+export function loadConfig(args: SettingArguments): ClusterConfig {
   return resolveSettings(args).config;
 }
 
-export function resolveSettings({ values, flags, variables }: Arguments): Settings {
-  const fromVariables = SETTING_NAMES.flatMap((name) => {
+export function readVariables(): Override[] {
+  return SETTING_NAMES.flatMap((name) => {
     const source = variableName(name);
     const text = environmentVariable(source);
     return text === undefined ? [] : [{ name, text, source }];
   });
-  const fromFlags = values.get("set")?.split("\0").map(parseAssignment) ?? [];
+}
+
+export function resolveSettings(args: SettingArguments): Settings {
+  const fromVariables = readVariables();
+  const fromFlags = args.set?.map(parseAssignment) ?? [];
   for (const [option, name] of Object.entries(SHORTHANDS)) {
-    const [text, variable] = [values.get(option), variables?.get(option)];
-    if (text === undefined) continue;
-    (variable === undefined ? fromFlags : fromVariables).push({
-      name,
-      text,
-      source: variable ?? `--${option}`,
-    });
+    const source = args.sources?.[option];
+    const overrides = isFromVariable(args, option) ? fromVariables : fromFlags;
+    if (source !== undefined) overrides.push({ name, text: source.text, source: source.name });
   }
-  for (const flag of ["insecure", "console", "polite"]) {
-    if (flags.has(flag)) fromFlags.push({ name: `cluster.${flag}`, text: "true", source: `--${flag}` });
+  for (const flag of ["insecure", "console", "polite"] as const) {
+    if (args[flag]) fromFlags.push({ name: `cluster.${flag}`, text: "true", source: `--${flag}` });
   }
-  return loadSettings(values.get("config"), [...fromVariables, ...fromFlags]);
+  return loadSettings(args.config, [...fromVariables, ...fromFlags]);
 }
 
 function parseAssignment(assignment: string): Override {

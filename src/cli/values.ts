@@ -1,124 +1,97 @@
 /**
- * Parsers for option values: durations, IDs, addresses and versions. Errors include the option and the value.
+ * Parsers for the values of options and parameters. Errors include the source and the value.
  *
  * @module
  */
-import { MAX_NODE_ID } from "../../packraft/limits.ts";
+import { DEFAULT_CLIENT_PORT, MAX_NODE_ID, splitAddress } from "../../packraft/mod.ts";
 import type { MemberAddress, ServerAddress } from "../client/mod.ts";
-import { durationToMs, MAX_TTL_MS, parsePointText } from "../formats/input.ts";
-import type { Arguments } from "./arguments.ts";
+import { durationToMs, MAX_TTL_MS } from "../formats/input.ts";
+import type { Parser } from "./arguments.ts";
 import { UsageError } from "./errors.ts";
 
-const MAX_DURATION_MS = 3_600_000;
+export const HOUR_MS = 3_600_000;
+const UNITS_MS = [["d", 24 * HOUR_MS], ["h", HOUR_MS], ["m", 60_000], ["s", 1_000]] as const;
+
+export function rejectValue(text: string, source: string, expected: string): never {
+  throw new UsageError(`invalid ${source} ${text}: expected ${expected}`);
+}
 
 /** The bounds are inclusive. */
-export function parseInteger(option: string, text: string, min: number, max: number): number {
-  const value = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
-  if (value >= min && value <= max) return value;
-  throw new UsageError(`invalid --${option} ${text}: expected an integer from ${min} to ${max}`);
+export function integer(min: number, max = Number.MAX_SAFE_INTEGER): Parser<number> {
+  return (text, source) => {
+    const value = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
+    if (value >= min && value <= max) return value;
+    rejectValue(text, source, `an integer from ${min} to ${max}`);
+  };
 }
 
-/** Returns undefined if the option is absent. */
-export function parseIntegerOption(
-  args: Pick<Arguments, "values">,
-  option: string,
-  min: number,
-  max = Number.MAX_SAFE_INTEGER,
-): number | undefined {
-  const text = args.values.get(option);
-  return text === undefined ? undefined : parseInteger(option, text, min, max);
+/** Parses a duration such as `500ms`, `1.5s` or `30d` to whole milliseconds. */
+export function duration(minMs = 1, maxMs = MAX_TTL_MS): Parser<number> {
+  return (text, source) => {
+    const ms = text === "0" ? 0 : Math.round(durationToMs(text));
+    if (ms >= minMs && ms <= maxMs) return ms;
+    rejectValue(text, source, `a duration from ${minMs}ms to ${toDurationText(maxMs)}, such as 500ms or 5s`);
+  };
 }
 
-/** Parses a duration such as `500ms`, `1.5s` or `2m`. */
-export function parseDurationMs(option: string, text: string, minMs = 1): number {
-  const ms = durationToMs(text);
-  if (ms >= minMs && ms <= MAX_DURATION_MS) return ms;
-  throw new UsageError(
-    `invalid --${option} ${text}: expected a duration from ${minMs}ms to 60m, such as 500ms or 5s`,
-  );
+/** The exact inverse of {@linkcode duration}. */
+export function toDurationText(ms: number): string {
+  const [unit, unitMs] = UNITS_MS.find(([, unitMs]) => ms % unitMs === 0) ?? ["ms", 1];
+  return `${ms / unitMs}${unit}`;
 }
 
-/** Parses a TTL such as `10s`, `24h` or `30d`, rounded to whole milliseconds. */
-export function parseTtlMs(option: string, text: string): number {
-  const ms = Math.round(durationToMs(text));
-  if (ms >= 1 && ms <= MAX_TTL_MS) return ms;
-  throw new UsageError(
-    `invalid --${option} ${text}: expected a TTL from 1ms to 3650d, such as 10s, 24h or 30d`,
-  );
+export function oneOf<const Choice extends string>(choices: readonly Choice[]): Parser<Choice> {
+  return (text, source) =>
+    choices.find((choice) => choice === text) ?? rejectValue(text, source, `one of ${choices.join(", ")}`);
+}
+
+export function listOf<Value>(parse: Parser<Value>): Parser<Value[]> {
+  return (text, source) => text.split(",").map((part) => parse(part, source));
 }
 
 /** Parses 32 hex digits, ignoring dashes. */
-export function parseGuid(option: string, text: string): Uint8Array {
+export function parseGuid(text: string, source: string): Uint8Array {
   const digits = text.replaceAll("-", "");
-  if (!/^[0-9a-fA-F]{32}$/.test(digits)) {
-    throw new UsageError(
-      `invalid --${option} ${text}: expected 32 hex digits, such as 00112233-4455-6677-8899-aabbccddeeff`,
-    );
-  }
-  return Uint8Array.fromHex(digits);
+  if (/^[0-9a-fA-F]{32}$/.test(digits)) return Uint8Array.fromHex(digits);
+  rejectValue(text, source, "32 hex digits, such as 00112233-4455-6677-8899-aabbccddeeff");
 }
 
-/** `HOST:PORT`. An IPv6 address needs brackets. */
-export function parseServerAddress(option: string, text: string): ServerAddress {
-  const [, bracketed, plain, digits] = /^(?:\[([^\]]+)\]|([^:@\s]+)):(\d{1,5})$/.exec(text) ?? [];
-  const host = bracketed ?? plain;
-  const port = Number(digits);
-  if (host === undefined || !(port >= 1 && port <= 65_535)) {
-    throw new UsageError(
-      `invalid --${option} ${text}: expected HOST:PORT, such as 127.0.0.1:9001 or [::1]:9001`,
-    );
-  }
-  return { host, port };
+export function parseServerAddress(text: string, source: string): ServerAddress {
+  const { host, ports: [port = DEFAULT_CLIENT_PORT, extra] = [] } = splitAddress(text) ?? {};
+  // A number alone is a port or a node ID, although it would resolve as an IP address.
+  if (host !== undefined && /\D/.test(host) && isPort(port) && extra === undefined) return { host, port };
+  rejectValue(text, source, "HOST[:PORT], such as 127.0.0.1:9001 or [::1]:9001");
 }
 
-/** The address of a member: `HOST:PEER:CLIENT`, and optionally `:HTTP`. An IPv6 address needs brackets. */
-export function parseMemberAddress(option: string, text: string): MemberAddress {
-  const [, bracketed, plain, ports = ""] = /^(?:\[([^\]]+)\]|([^:\s]+))((?::\d{1,5}){2,3})$/.exec(text) ?? [];
-  const host = bracketed ?? plain;
-  const [peerPort = 0, clientPort = 0, httpPort] = ports.slice(1).split(":").map(Number);
-  const all = httpPort === undefined ? [peerPort, clientPort] : [peerPort, clientPort, httpPort];
-  const arePorts = all.every((port) => port >= 1 && port <= 65_535) && new Set(all).size === all.length;
-  const isHost = bracketed === undefined
-    ? /^[A-Za-z0-9._-]{1,255}$/.test(host ?? "")
-    : /^[0-9A-Fa-f:.%]{2,64}$/.test(bracketed);
-  if (host === undefined || !isHost || !arePorts) {
-    throw new UsageError(
-      `invalid ${option} ${text}: expected a host, peer port, client port and optional HTTP port, ` +
-        "such as 127.0.0.1:8004:9004",
-    );
+/** The address of a member: `HOST:PEER:CLIENT`, and optionally `:HTTP`. */
+export function parseMemberAddress(text: string, source: string): MemberAddress {
+  const { host = "", ports = [] } = splitAddress(text) ?? {};
+  const [peerPort = 0, clientPort = 0, httpPort] = ports;
+  const arePorts = [2, 3].includes(ports.length) && new Set(ports.filter(isPort)).size === ports.length;
+  const hostPattern = text.startsWith("[") ? /^[0-9A-Fa-f:.%]{2,64}$/ : /^[A-Za-z0-9._-]{1,255}$/;
+  if (!hostPattern.test(host) || !arePorts) {
+    const parts = "a host, peer port, client port and optional HTTP port";
+    rejectValue(text, source, `${parts}, such as 127.0.0.1:8004:9004`);
   }
   const address = { host, peerPort, clientPort };
   return httpPort === undefined ? address : { ...address, endpoints: [{ name: "http", port: httpPort }] };
 }
 
-/** Parses a node ID from a positional argument. */
-export function parseMemberId(text: string): number {
-  const id = isNodeId(text) ? Number(text) : 0;
-  if (id >= 1 && id <= MAX_NODE_ID) return id;
-  throw new UsageError(
-    `invalid node ID ${text}: expected an integer from 1 to ${MAX_NODE_ID}`,
-  );
+function isPort(port: number): boolean {
+  return port >= 1 && port <= 65_535;
 }
 
-/** Parses a node ID from an option. */
-export function parseNodeId(option: string, text: string): number {
-  const number = isNodeId(text) ? Number(text) : 0;
-  if (number < 1 || number > MAX_NODE_ID) {
-    throw new UsageError(`invalid --${option} ${text}: expected a node ID from 1 to ${MAX_NODE_ID}`);
-  }
-  return number;
+export function parseNodeId(text: string, source = "node"): number {
+  if (isNodeId(text) && Number(text) <= MAX_NODE_ID) return Number(text);
+  rejectValue(text, source, `a node ID from 1 to ${MAX_NODE_ID}`);
 }
 
 /** The ID of the node to run. A StatefulSet numbers its pods from 0, so the pod drafty-0 is node 1. */
-export function parseOwnNodeId({ values, variables }: Arguments): number | undefined {
-  const text = values.get("node");
-  if (text === undefined) return undefined;
-  if (!variables?.has("node")) return parseNodeId("node", text);
+export function parseOwnNodeId(text: string, source: string): number {
+  if (source.startsWith("--")) return parseNodeId(text, source);
   const id = isNodeId(text) ? Number(text) : Number(/^[a-z\d][a-z\d.-]*-(\d+)$/.exec(text)?.[1]) + 1;
   if (id <= MAX_NODE_ID) return id;
-  throw new UsageError(
-    `invalid DRAFTY_NODE ${text}: expected a node ID from 1 to ${MAX_NODE_ID}, or a pod name such as drafty-0`,
-  );
+  rejectValue(text, source, `a node ID from 1 to ${MAX_NODE_ID}, or a pod name such as drafty-0`);
 }
 
 /** Checks only the syntax, not the range. */
@@ -134,15 +107,7 @@ export function parseRevision(text: string): number {
   );
 }
 
-export function validateVersion(option: string, text: string): string {
+export function parseVersion(text: string, source: string): string {
   if (/^[0-9a-f]{20}$/.test(text)) return text;
-  throw new UsageError(
-    `${option}: invalid version ${text}; expected 20 hex digits, as printed by get --print-version`,
-  );
-}
-
-/** The version or revision of `--at` or `--after`, if present. */
-export function parsePointOption({ values }: Pick<Arguments, "values">, option: "at" | "after") {
-  const text = values.get(option);
-  return text === undefined ? undefined : parsePointText(`--${option}`, text);
+  rejectValue(text, source, "a version of 20 hex digits, as printed by get --print-version");
 }

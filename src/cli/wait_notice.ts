@@ -4,7 +4,6 @@
  * @module
  */
 import { runtimePlatform, WaitMonitor } from "../client/mod.ts";
-import type { Arguments } from "./arguments.ts";
 import { printable } from "./formats/render.ts";
 import { EXPLAIN_HINT } from "./hints.ts";
 import type { CliIo } from "./terminal/io.ts";
@@ -12,9 +11,9 @@ import type { CliIo } from "./terminal/io.ts";
 /** Silent with `--json`, where standard error carries only the final error object. */
 export function createWaitNotice(
   io: Pick<CliIo, "err">,
-  args?: Pick<Arguments, "flags">,
+  args?: { readonly json?: boolean },
 ): (reason: string) => void {
-  if (args?.flags.has("json")) return () => {};
+  if (args?.json) return () => {};
   return (reason) => io.err(`waiting for the cluster: ${printable(reason)}; ${EXPLAIN_HINT}\n`);
 }
 

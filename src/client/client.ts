@@ -58,7 +58,7 @@ import { toEventPlatform } from "./transport/event_platform.ts";
 const STATUS_OPTIONS: OptionSchema = { ...CALL_OPTIONS, includeActivity: "boolean" };
 const MACHINE_OPTIONS: OptionSchema<StateMachineCallOptions> = { ...CALL_OPTIONS, machine: "any" };
 const SUBMIT_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, urgent: "boolean", requestId: "any" };
-const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean" };
+const QUERY_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, stale: "boolean", onAge: "function" };
 const SUBSCRIBE_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, serverIndex: "any" };
 
 /**
@@ -207,6 +207,7 @@ export class RpcClient {
       "QueryResponse",
       options,
     );
+    options?.onAge?.(readAge(pages[0]));
     return { results: pages.flatMap(({ results }) => results), ...readAge(pages[0]) };
   }
 
@@ -225,6 +226,7 @@ export class RpcClient {
       options?.machine,
     );
     for await (const response of this.stream(request, "QueryResponse", options)) {
+      options?.onAge?.(readAge(response));
       yield { results: response.results, ...readAge(response) };
     }
   }

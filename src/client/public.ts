@@ -38,8 +38,11 @@ export {
   type EventBatch,
   FailedPreconditionError,
   ForbiddenError,
+  type LeaseInfo,
   LeaseLostError,
   LockBusyError,
+  type LockContender,
+  type LockInfo,
   NoLeaderError,
   NoSpaceError,
   OutcomeUnknownError,
@@ -61,6 +64,7 @@ export type { Cluster, ClusterAddress, ClusterMember, ClusterStatus, MemberList 
 export * from "./deno_kv/mod.ts";
 export type { ClientOptions, QueryOptions, StateMachineCallOptions } from "./options.ts";
 export type { StateMachineClient } from "./state_machine.ts";
+export type { Admin } from "./store/admin.ts";
 export * from "./store/mod.ts";
 export type {
   ByteStream,

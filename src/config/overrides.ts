@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { DEFAULT_CLIENT_PORT, splitAddress } from "../../packraft/mod.ts";
 import type { ClusterConfig } from "./cluster_config.ts";
 import { ConfigError } from "./errors.ts";
 import { SETTINGS } from "./settings.ts";
@@ -26,7 +27,7 @@ const TEXT_SETTINGS =
   /^(cluster\.(id|expected_uid|etcd_version)|access\.tokens|storage\.directory|tls\.(ca|cert|key))$/;
 
 /** The peer, client and HTTP ports of a node that is listed without any. */
-const DEFAULT_PORTS = ":8001:9001:9101";
+const DEFAULT_PORTS = [8_001, DEFAULT_CLIENT_PORT, 9_101];
 
 /** The properties that are not simply named after their key. */
 const PROPERTIES: Readonly<Record<string, keyof ClusterConfig>> = {
@@ -55,8 +56,9 @@ export function parseOverride({ name, text, source }: Override): unknown {
 }
 
 function parseNode(text: string, position: number, source: string): Record<string, unknown> {
-  const match = /^(?:(\d+)=)?(?:\[([^\]]+)\]|([^:=]+))((?::\d+){2,3})?$/.exec(text);
-  if (match === null) {
+  const [, id = position, address = ""] = /^(?:(\d+)=)?(.*)$/s.exec(text) ?? [];
+  const { host, ports = [] } = splitAddress(address) ?? {};
+  if (host === undefined || ![0, 2, 3].includes(ports.length)) {
     throw new ConfigError(
       source,
       `invalid node ${
@@ -65,9 +67,8 @@ function parseNode(text: string, position: number, source: string): Record<strin
       { field: "nodes" },
     );
   }
-  const [, id = position, bracketed, plain, ports = DEFAULT_PORTS] = match;
-  const [peer, client, http] = ports.slice(1).split(":").map(Number);
-  return { id: Number(id), host: bracketed ?? plain, peer_port: peer, client_port: client, http_port: http };
+  const [peer, client, http] = ports.length === 0 ? DEFAULT_PORTS : ports;
+  return { id: Number(id), host, peer_port: peer, client_port: client, http_port: http };
 }
 
 /** A setting's value in the form that an override takes; undefined if it is unset or chosen at startup. */

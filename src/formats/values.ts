@@ -5,7 +5,7 @@
  */
 import { type HistoryEntry, type StoredEntry } from "../../packraft/mod.ts";
 import { type EncodedValue, Entry } from "../calls/mod.ts";
-import { bytesToJson, tryDecodeUtf8 } from "../observability/diagnostics/mod.ts";
+import { bytesToJson, tryDecodeUtf8 } from "../observability/diagnostics/explain/json.ts";
 import { decodeU64, decodeV8String, formatV8AsJsonInSlices, previewV8, type Sliced } from "./deno_kv/mod.ts";
 import { keyToLosslessJson } from "./entry_json.ts";
 
@@ -15,17 +15,32 @@ const MAX_CHARACTER_BYTES = 4;
 const JSON_CHARACTERS_PER_BYTE = 8;
 const encoder = new TextEncoder();
 
+type AnyEntry = StoredEntry | HistoryEntry | Entry;
+
 /** @param previewLength replaces the value with a preview; 0 omits it */
 export function* formatEntry(
   database: string,
-  stored: StoredEntry | HistoryEntry,
+  stored: AnyEntry,
   previewLength?: number,
   extraFields?: object,
 ): Sliced<string> {
-  const entry = new Entry(stored);
+  const entry = stored instanceof Entry ? stored : new Entry(stored);
   const fields = { key: keyToLosslessJson(database, entry.key), ...metadataToJson(entry), ...extraFields };
   if (entry.writeCount === 0) return JSON.stringify({ ...fields, deleted: true });
   return yield* formatWithValue(fields, stored, previewLength);
+}
+
+/** A watch event. `entry` is the key after the change. */
+export function* formatChangeJson(
+  database: string,
+  entry: Entry,
+  { kind, previous }: { readonly kind: string; readonly previous?: AnyEntry },
+  previewLength?: number,
+): Sliced<string> {
+  const fields = { kind, key: keyToLosslessJson(database, entry.key), ...versionsToJson(entry) };
+  const own = yield* formatWithValue(fields, entry, kind === "set" ? previewLength : 0);
+  const replaced = previous ? yield* formatEntry(database, previous, previewLength) : "null";
+  return `${own.slice(0, -1)},"previous":${replaced}}`;
 }
 
 /** The fields of every change, whatever its database. Those that do not apply are null. */

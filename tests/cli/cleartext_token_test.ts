@@ -2,7 +2,7 @@
  * Commands refuse to send a token without TLS to a non-loopback host.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { setUpClient } from "../../src/cli/commands/client/client_targets.ts";
+import { setUpClient } from "../../src/cli/commands/client/connection.ts";
 import { permitted, run } from "../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("read", "write", "env");

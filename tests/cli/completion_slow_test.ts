@@ -16,7 +16,7 @@ const { isAllowed, named } = await permitted("run", "write", "read", "env");
 const COMPLETIONS: readonly (readonly [typed: readonly string[], completions: readonly string[]])[] = [
   [["mem"], ["member"]],
   [["member", "a"], ["add"]],
-  [["leader", "transfer", "--ti"], ["--timeout"]],
+  [["member", "transfer", "--ti"], ["--timeout"]],
   [["cl"], ["client"]],
   [["client", "2", "pu"], ["put", "putrnd"]],
   [["client", "--node", "1", "li"], ["list"]],

@@ -308,7 +308,7 @@ Deno.test("the original command names resolve to the canonical commands", async 
       "client deregister": "member remove",
       "client move": "member update",
       "client members": "member list",
-      "client transfer": "leader transfer",
+      "client transfer": "member transfer",
     })
   ) {
     assertStringIncludes((await run(...original.split(" "), "--help")).out, `drafty ${canonical}: `);

@@ -189,7 +189,7 @@ testOnLoopback("export warns if it omits queued messages", async () => {
   await using node = await startCluster();
   await node.store.database("jobs").queue().enqueue("later", { delayMs: 86_400_000 });
   for (
-    const [flags, warns] of [[["--everything"], true], [["--db", "jobs"], true], [
+    const [flags, warns] of [[["--all"], true], [["--db", "jobs"], true], [
       ["--db", "job"],
       false,
     ]] as const
@@ -222,7 +222,7 @@ testOnLoopback("export and import preserve any key and value byte for byte", asy
       .map((entry) => ({ ...entry, value: entry.value.toBase64(), version: 0 }));
   const before = await read();
   assertEquals(before?.length, mutations.length);
-  const { out } = await node.cli(["export", "--everything"]);
+  const { out } = await node.cli(["export", "--all"]);
   await node.store.dropDatabase(database);
   assertEquals((await node.cli(["import"], out)).exitCode, 0);
   assertEquals(await read(), before);

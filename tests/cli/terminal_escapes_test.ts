@@ -75,7 +75,7 @@ testOnLoopback(
       await check(["log", `${folder}/data`, ...format]);
     }
     await check(["client", "get", "plain", "--raw", ...server]);
-    await check(["client", "export", "--everything", ...server]);
+    await check(["client", "export", "--all", ...server]);
     await check(["console", ...server], "log 1 100\n");
     await check(["db", "drop", HOSTILE, ...server]);
     assertEquals(await capture(["client", "get", "plain", "--raw", ...server], { terminal: false }), HOSTILE);

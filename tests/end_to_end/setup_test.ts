@@ -41,7 +41,7 @@ testOnProcesses("dev serves the dashboard and deletes its temporary directory", 
 testOnProcesses("dev --data keeps a cluster's keys and size, even on other ports", async () => {
   await using folder = new DraftyFolder();
   {
-    await using dev = await startDev(folder, "--nodes", "3", "--data", "kept");
+    await using dev = await startDev(folder, "--size", "3", "--data", "kept");
     assertEquals((await folder.run(`drafty put k green --timeout 1m --server ${dev.servers}`)).code, 0);
   }
   await using dev = await startDev(folder, "--data", "kept");

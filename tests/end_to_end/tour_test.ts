@@ -1,7 +1,7 @@
 /** Runs the commands in docs/guides/cli.md against a three-node cluster. */
 import { assertEquals } from "@std/assert";
 import { HISTORY_COMMANDS } from "../../src/cli/commands/client/history_commands.ts";
-import { KEY_COMMANDS } from "../../src/cli/commands/client/store_commands.ts";
+import { KEY_COMMANDS } from "../../src/cli/commands/client/write_commands.ts";
 import { testOnProcesses } from "../support/registration.ts";
 import { DraftyFolder } from "./drafty_folder.ts";
 import { LocalCluster } from "../../src/cli/commands/demo/local_cluster.ts";

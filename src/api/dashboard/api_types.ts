@@ -4,7 +4,7 @@
  * @module
  */
 import type * as model from "../../observability/diagnostics/overview/mod.ts";
-import type { leaseToJson, locksToJson, readQueueJson } from "../../formats/mod.ts";
+import type { leaseToJson, lockToJson, readQueueJson } from "../../formats/mod.ts";
 
 type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
   ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
@@ -25,7 +25,7 @@ export type NodeDetails = Json<model.NodeDetails>;
 export type LogOverview = Json<model.LogOverview>;
 export type LoadSample = Json<model.LoadSample>;
 export type Lease = ReturnType<typeof leaseToJson>;
-export type Lock = ReturnType<typeof locksToJson>[number];
+export type Lock = ReturnType<typeof lockToJson>;
 export type Queue = Awaited<ReturnType<typeof readQueueJson>>;
 
 /** Text, a tuple, or the stored bytes in hex. */

@@ -4,8 +4,15 @@
  * @module
  */
 import { LOCK_DATABASE, QUEUE_DATABASE, type StoredEntry } from "../../../packraft/mod.ts";
-import { HistoryClient, selectorBounds, toRejectedError } from "../../calls/mod.ts";
-import { leaseToJson, locksToJson, readEtcdLocks } from "../../formats/mod.ts";
+import {
+  groupLocks,
+  HistoryClient,
+  readEtcdLocks,
+  selectorBounds,
+  toLeaseInfo,
+  toRejectedError,
+} from "../../calls/mod.ts";
+import { leaseToJson, lockToJson } from "../../formats/mod.ts";
 import { HttpError } from "../../net/http/mod.ts";
 import { PAGE_BYTES } from "./list.ts";
 import { jsonContent, jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
@@ -80,7 +87,7 @@ async function listLeases({ principal: { store } }: ApiRequest, signal: AbortSig
   const parts: string[] = [];
   for (let at = 0; at < leases.length; at += LEASES_PER_SLICE) {
     const format = () =>
-      JSON.stringify(leases.slice(at, at + LEASES_PER_SLICE).map(leaseToJson)).slice(1, -1);
+      JSON.stringify(leases.slice(at, at + LEASES_PER_SLICE).map(toLeaseInfo).map(leaseToJson)).slice(1, -1);
     parts.push(await store.replica.runSlice("bulk", format));
   }
   return jsonTextReply(`{"leases":[${parts.join()}]}`);
@@ -118,7 +125,7 @@ async function listLocks(
   const etcdLocks = await readEtcdLocks(store, leases, { signal });
   truncated ||= etcdLocks.length > MAX_ETCD_LOCKS;
   return jsonReply({
-    locks: [...locksToJson(entries, leases), ...etcdLocks.slice(0, MAX_ETCD_LOCKS)],
+    locks: [...groupLocks(entries, leases), ...etcdLocks.slice(0, MAX_ETCD_LOCKS)].map(lockToJson),
     truncated,
   });
 }

@@ -19,6 +19,7 @@ import {
   checkedQueueState,
   createEnqueue,
   createQueueCalls,
+  findQueues,
   formatJobError,
   formatMessageId,
   MIN_CLAIM_TTL_MS,
@@ -27,7 +28,6 @@ import {
 } from "../../calls/mod.ts";
 import type { Sliced } from "../../formats/deno_kv/mod.ts";
 import {
-  findQueues,
   formatQueuedMessage,
   formatWithValue,
   jsonExcerpt,

@@ -15,14 +15,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { aheadError, CompactedError, Entry, findWatchStart, type WatchChange } from "../../calls/mod.ts";
 import type { Sliced } from "../../formats/deno_kv/mod.ts";
-import {
-  formatEntry,
-  formatWithValue,
-  jsonExcerpt,
-  keyToLosslessJson,
-  UsageError,
-  versionsToJson,
-} from "../../formats/mod.ts";
+import { formatChangeJson, jsonExcerpt, UsageError } from "../../formats/mod.ts";
 import type { StoreService, WatchCursor } from "../../service/mod.ts";
 import { type Converter, SMALL_INPUT_BYTES } from "../http/limits/slicing.ts";
 import { errorReply } from "./errors.ts";
@@ -283,14 +276,12 @@ export class ChangeStream implements EventStream {
     ].join();
     const cached = events.get(id);
     if (cached !== undefined && compareBytes(cached.value, value) === 0) return cached.text;
-    const fields = {
-      kind,
-      key: keyToLosslessJson(database, key),
-      ...versionsToJson(new Entry(change, database, version)),
-    };
-    const own = yield* formatWithValue(fields, change, kind === "set" ? previewLength : 0);
-    const replaced = previous ? yield* formatEntry(database, previous, previewLength) : "null";
-    const text = `${own.slice(0, -1)},"previous":${replaced}}`;
+    const text = yield* formatChangeJson(
+      database,
+      new Entry(change, database, version),
+      change,
+      previewLength,
+    );
     return events.add(id, { text, value: value.slice(), length: text.length + value.length }).text;
   }
 }

@@ -16,6 +16,7 @@
  *
  * @module
  */
+import { runToEnd } from "../../formats/deno_kv/mod.ts";
 import {
   deleteAllStep,
   NUMBER_STEPS,
@@ -25,28 +26,22 @@ import {
   requirePrefix,
   type Step,
 } from "../../formats/mod.ts";
-import { runToEnd } from "../../formats/deno_kv/mod.ts";
-import { type Arguments, type Option, parseArguments } from "../arguments.ts";
+import { option, parseArguments } from "../arguments.ts";
 import { UsageError } from "../errors.ts";
+import type { KeyArguments } from "../options.ts";
+import { splitWords } from "../repl/tokenizer.ts";
+import { duration, parseVersion } from "../values.ts";
 import { parseKey } from "./key_syntax.ts";
 import { parseValue } from "./value_syntax.ts";
-import { parseTtlMs, validateVersion } from "../values.ts";
-import { splitWords } from "../repl/tokenizer.ts";
 
-type OptionArgs = Pick<Arguments, "flags" | "values">;
-
-const LINE_OPTIONS: readonly Option[] = [
-  { name: "ttl", value: "TIME", summary: "" },
-  { name: "as", value: "KIND", summary: "" },
-  { name: "prefix", value: "P", summary: "" },
-];
+const LINE_OPTIONS = { ttl: option("TIME", "", duration()), as: option("KIND", ""), prefix: option("P", "") };
 const FORMS =
   "check K VERSION, check K absent, set K V [--ttl TIME] [--as KIND], delete K, delete --prefix P, delete --all, or sum, min, max K N";
 
 /** @param args selects the database for tuple keys and the syntax of plain keys */
-export async function parseSteps(text: string, args: OptionArgs): Promise<Step[]> {
+export async function parseSteps(text: string, args: KeyArguments): Promise<Step[]> {
   if (text.trimStart().startsWith("{")) {
-    return runToEnd(parseJsonSteps(parseJsonObject(text, "the transaction"), args.values.get("db")));
+    return runToEnd(parseJsonSteps(parseJsonObject(text, "the transaction"), args.db));
   }
   const steps: Step[] = [];
   for (const [i, line] of text.split("\n").entries()) {
@@ -61,15 +56,15 @@ export async function parseSteps(text: string, args: OptionArgs): Promise<Step[]
   return steps;
 }
 
-async function parseLineStep(line: readonly string[], args: OptionArgs): Promise<Step> {
+async function parseLineStep(line: readonly string[], args: KeyArguments): Promise<Step> {
   if (line.length === 2 && line[0] === "delete" && line[1] === "--all") {
-    return deleteAllStep(args.values.get("db"));
+    return deleteAllStep(args.db);
   }
-  const { positionals, values } = await parseArguments(line, LINE_OPTIONS);
+  const { words: positionals, args: own } = await parseArguments(line, LINE_OPTIONS);
   const [kind = "", word = "", operand = "", ...more] = positionals;
   const count = positionals.length;
-  const others = [...values.keys()].filter((name) => kind !== "set" || name === "prefix");
-  const prefix = values.get("prefix");
+  const others = Object.keys(own.sources ?? {}).filter((name) => kind !== "set" || name === "prefix");
+  const prefix = own.prefix;
   if (kind === "delete" && count === 1 && prefix !== undefined && others.length === 1) {
     return { kind: "deletePrefix", key: requirePrefix(parseKey(args, prefix), "--all") };
   }
@@ -77,12 +72,11 @@ async function parseLineStep(line: readonly string[], args: OptionArgs): Promise
     const key = parseKey(args, word);
     if (kind === "delete" && count === 2) return { kind, key };
     if (kind === "check" && count === 3) {
-      return { kind, key, version: operand === "absent" ? null : validateVersion(`check ${word}`, operand) };
+      return { kind, key, version: operand === "absent" ? null : parseVersion(operand, `check ${word}`) };
     }
     if (kind === "set" && count === 3) {
-      const ttl = values.get("ttl");
-      const expiry = ttl === undefined ? {} : { ttlMs: parseTtlMs("ttl", ttl) };
-      return { kind, key, value: parseValue({ values }, key.database, operand), expiry };
+      const expiry = own.ttl === undefined ? {} : { ttlMs: own.ttl };
+      return { kind, key, value: parseValue(own, key.database, operand), expiry };
     }
     const number = NUMBER_STEPS.find((item) => item === kind);
     if (number !== undefined && count === 3) {

@@ -12,18 +12,3 @@ export { bytesToJson, toJsonValue } from "../../observability/diagnostics/explai
 export function jsonLine(value: unknown): string {
   return jsonText(value) + "\n";
 }
-
-/** Formats an array incrementally, one item per line. */
-export class JsonArray {
-  #isEmpty = true;
-
-  item(value: unknown): string {
-    const before = this.#isEmpty ? "[\n" : ",\n";
-    this.#isEmpty = false;
-    return before + jsonText(value);
-  }
-
-  end(): string {
-    return this.#isEmpty ? "[]\n" : "\n]\n";
-  }
-}

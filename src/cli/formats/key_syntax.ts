@@ -5,31 +5,28 @@
  * @module
  */
 import { DEFAULT_DATABASE, hasPlainKeys } from "../../../packraft/mod.ts";
-import type { Arguments } from "../arguments.ts";
-import { UsageError } from "../errors.ts";
-import { encodeKeyText, keyToJson, type ParsedKey } from "../../formats/mod.ts";
-import { escapeBytes, jsonText, unescapeBytes } from "./render.ts";
 import { checkedDatabase } from "../../calls/mod.ts";
-
-type OptionArgs = Pick<Arguments, "flags" | "values">;
+import { encodeKeyText, keyToJson, type ParsedKey, requirePrefix } from "../../formats/mod.ts";
+import { UsageError } from "../errors.ts";
+import type { KeyArguments } from "../options.ts";
+import { escapeBytes, jsonText, unescapeBytes } from "./render.ts";
 
 const encoder = new TextEncoder();
 
 /** The database to use when no key implies one: `--db`, or "" for plain keys. */
-export function selectedDatabase({ values }: OptionArgs): string {
-  return values.get("db") ?? "";
+export function selectedDatabase(args: KeyArguments): string {
+  return args.db ?? "";
 }
 
-export function parseKey(args: OptionArgs, word: string): ParsedKey {
-  const { flags, values } = args;
-  const dbOption = values.get("db");
-  if (flags.has("native") && dbOption !== undefined) {
+export function parseKey(args: KeyArguments, word: string): ParsedKey {
+  const dbOption = args.db;
+  if (args.native && dbOption !== undefined) {
     throw new UsageError(
       "--native and --db are mutually exclusive: database keys are always tuples",
     );
   }
   if (dbOption && hasPlainKeys(dbOption)) return { database: dbOption, bytes: parseBytes(args, word) };
-  const isTuple = word.startsWith("[") && !flags.has("native") && !flags.has("escaped");
+  const isTuple = word.startsWith("[") && !args.native && !args.escaped;
   if (isTuple) {
     return {
       database: dbOption ?? DEFAULT_DATABASE,
@@ -37,7 +34,7 @@ export function parseKey(args: OptionArgs, word: string): ParsedKey {
     };
   }
   if (dbOption === undefined) return { database: "", bytes: parseBytes(args, word) };
-  if (!flags.has("escaped")) return { database: checkedDatabase(dbOption), bytes: encodeKeyText(word) };
+  if (!args.escaped) return { database: checkedDatabase(dbOption), bytes: encodeKeyText(word) };
   throw new UsageError(
     `--escaped is for plain keys; in database ${dbOption}, write bytes as '[{"hex":"00ff"}]'`,
   );
@@ -45,7 +42,7 @@ export function parseKey(args: OptionArgs, word: string): ParsedKey {
 
 /** The keys must be all plain or all tuples. */
 export function parseKeys(
-  args: OptionArgs,
+  args: KeyArguments,
   words: readonly string[],
 ): { database: string; keys: Uint8Array[] } {
   const keys = words.map((word) => parseKey(args, word));
@@ -57,8 +54,8 @@ export function parseKeys(
 }
 
 /** Encodes an argument as UTF-8, interpreting escape sequences with `--escaped`. */
-export function parseBytes({ flags }: Pick<Arguments, "flags">, word: string): Uint8Array {
-  if (!flags.has("escaped")) return encoder.encode(word);
+export function parseBytes(args: KeyArguments, word: string): Uint8Array {
+  if (!args.escaped) return encoder.encode(word);
   const bytes = unescapeBytes(word);
   if (bytes !== undefined) return bytes;
   throw new UsageError(`invalid escape sequence in ${word}; expected \\xNN, \\n, \\t, \\r or \\\\`);
@@ -67,4 +64,17 @@ export function parseBytes({ flags }: Pick<Arguments, "flags">, word: string): U
 /** Formats a key in command-line syntax. */
 export function formatKey(database: string, key: Uint8Array): string {
   return hasPlainKeys(database) ? escapeBytes(key) : jsonText(keyToJson(database, key));
+}
+
+/** For commands that take a key, `--prefix` or `--all`. With `--all`, the key is empty. */
+export function parseSelection(
+  command: string,
+  args: KeyArguments & { readonly prefix?: string; readonly all?: boolean },
+  word: string | undefined,
+): ParsedKey {
+  if ([word, args.prefix, args.all].filter((given) => given !== undefined).length !== 1) {
+    throw new UsageError(`${command} requires exactly one of a key, --prefix and --all`);
+  }
+  const key = parseKey(args, word ?? args.prefix ?? "");
+  return args.prefix === undefined ? key : requirePrefix(key, "--all");
 }

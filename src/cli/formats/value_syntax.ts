@@ -5,11 +5,10 @@
  * @module
  */
 import { hasPlainKeys } from "../../../packraft/mod.ts";
-import type { EncodedValue, Entry } from "../../client/mod.ts";
+import type { EncodedValue, Entry, WatchEvent } from "../../client/mod.ts";
 import { formatV8AsJson, previewV8, runToEnd } from "../../formats/deno_kv/mod.ts";
-import { encodeValueAs, keyToJson, metadataToJson } from "../../formats/mod.ts";
-import type { Arguments } from "../arguments.ts";
-import { bytesToJson } from "./json.ts";
+import { encodeValueAs, formatChangeJson, formatEntry } from "../../formats/mod.ts";
+import { formatKey } from "./key_syntax.ts";
 import { escapeBytes, escapeJson, printable } from "./render.ts";
 
 /** The length of the preview of a value that JSON cannot represent. */
@@ -21,12 +20,12 @@ const encoder = new TextEncoder();
 
 /** @param input an argument or the contents of a file */
 export function parseValue(
-  { values }: Pick<Arguments, "values">,
+  args: { readonly as?: string },
   database: string,
   input: string | Uint8Array,
 ): EncodedValue {
   const bytes = typeof input === "string" ? encoder.encode(input) : input;
-  const kind = values.get("as") ?? (hasPlainKeys(database) ? "bytes" : "text");
+  const kind = args.as ?? (hasPlainKeys(database) ? "bytes" : "text");
   return runToEnd(encodeValueAs(kind, bytes, "--as "));
 }
 
@@ -45,20 +44,25 @@ export function formatRawValue(entry: Entry): string | Uint8Array {
   return json?.startsWith('"') ? JSON.parse(json) : formatValue(entry);
 }
 
-/** Values that JSON cannot represent become tagged objects, such as `{"u64":"7"}`. */
-export function valueToJson(entry: Entry): unknown {
-  if (entry.encoding === "bytes") return bytesToJson(entry.value);
-  if (entry.encoding === "u64") return { u64: `${entry.data}` };
-  const json = formatAsJson(entry);
-  return json === undefined ? { v8: entry.value.toHex() } : JSON.parse(json);
+/** An entry's one JSON form, which is the JSON API's, and its one text form. */
+export function entryFormat(database: string, keysOnly = false) {
+  return {
+    json: (entry: Entry): object =>
+      JSON.parse(runToEnd(formatEntry(database, entry, keysOnly ? 0 : undefined))),
+    text: (entry: Entry) =>
+      `${formatKey(database, entry.key)}${keysOnly ? "" : ` = ${formatValue(entry)}`}\n`,
+  };
 }
 
-export function readEntryToJson(database: string, entry: Entry, isKeysOnly = false): Record<string, unknown> {
-  return {
-    key: keyToJson(database, entry.key),
-    ...!isKeysOnly && { value: valueToJson(entry) },
-    ...metadataToJson(entry),
-  };
+export function formatChange(database: string, change: WatchEvent): string {
+  const { kind, key, previous } = change;
+  const value = kind === "set" ? ` = ${formatValue(change)}` : "";
+  const old = previous === undefined ? "" : ` (was ${formatValue(previous)})`;
+  return `${kind} ${formatKey(database, key)}${value}${old}\n`;
+}
+
+export function changeToJson(database: string, change: WatchEvent): object {
+  return JSON.parse(runToEnd(formatChangeJson(database, change, change)));
 }
 
 function formatAsJson({ value }: Entry): string | undefined {

@@ -4,41 +4,70 @@
  * @module
  */
 import { RequestError, RpcClient } from "../../client/mod.ts";
-import type { Arguments } from "../arguments.ts";
-import { resolveTargets } from "../commands/client/client_targets.ts";
+import { flag, option } from "../arguments.ts";
+import { type Context, defineCommand } from "../command.ts";
+import { resolveTargets } from "../commands/client/connection.ts";
 import { loadCredentials } from "../commands/client/credentials.ts";
-import { ConsoleSession } from "./console_session.ts";
+import { onExitSignal } from "../commands/serve/stop_signals.ts";
 import { EXIT_CODES, UsageError } from "../errors.ts";
+import { CLIENT_OPTIONS, CONFIG, CREDENTIAL_OPTIONS } from "../options.ts";
 import type { CliIo } from "../terminal/io.ts";
 import { readLines } from "../terminal/lines.ts";
-import { onExitSignal } from "../commands/serve/stop_signals.ts";
 import { parseNodeId } from "../values.ts";
 import { createWaitNotice } from "../wait_notice.ts";
+import { ConsoleSession } from "./console_session.ts";
 
 /** Long enough for a busy or distant node. Refused connections are retried until this timeout. */
 const TIMEOUT_MS = 3_000;
 /** An attached console is local, and holds the terminal for this long after its node has died. */
 const ATTACHED_TIMEOUT_MS = 1_000;
-const SWITCHES = ["server-msgs", "client-msgs"] as const;
 
-export async function runConsole(args: Arguments, io: CliIo): Promise<number> {
-  const nodeArgument = args.values.get("node");
-  const node = nodeArgument === undefined ? undefined : parseNodeId("node", nodeArgument);
-  const { targets: [target, other], platform, insecure } = resolveTargets(args, node);
+const OPTIONS = {
+  config: CONFIG,
+  node: option("N", "ID of the node to connect to", parseNodeId),
+  server: { ...CLIENT_OPTIONS.server, summary: "the node's client address", variable: undefined },
+  ...CREDENTIAL_OPTIONS,
+  serverMsgs: flag("start with peer message tracing on"),
+  clientMsgs: flag("start with client request tracing on"),
+  attached: flag("make quit stop the node (used by drafty serve --console)"),
+};
+
+export default [defineCommand({
+  name: "console",
+  summary: "inspect a running node and trace its messages",
+  parameters: ["[COMMAND...]"],
+  usage: ["console --node N [--server-msgs] [--client-msgs]", "console --node N COMMAND..."],
+  handlesSignals: true,
+  options: OPTIONS,
+  details:
+    `The node must run on this host, with --console or with console = true in cluster.toml. Type help to list
+the console's commands. With COMMAND, runs it and exits. Without a terminal, reads one command per line of
+standard input.
+
+Exit codes: 0 success, 1 console disabled, 2 usage error, 3 configuration error, 8 node unreachable.`,
+  examples: [
+    "drafty console --node 1",
+    "drafty console --node 1 new-state candidate",
+    "drafty console --node 1 log 1 20",
+  ],
+  run: runConsole,
+})];
+
+async function runConsole({ args, io, words }: Context<typeof OPTIONS>): Promise<number> {
+  const { targets: [target, other], platform, insecure } = resolveTargets(args, args.node);
   if (target === undefined || other !== undefined) {
     throw new UsageError("console requires a node: drafty console --node 1");
   }
-  const isAttached = args.flags.has("attached");
+  const isAttached = args.attached === true;
   using client = new RpcClient({
     ...loadCredentials(args),
     platform,
     insecure,
     servers: [target.address],
     timeoutMs: isAttached ? ATTACHED_TIMEOUT_MS : TIMEOUT_MS,
-  }, io.terminal === undefined || args.positionals.length > 0 ? createWaitNotice(io) : undefined);
-  const switches = SWITCHES.filter((name) => args.flags.has(name)).map((name) => `${name} on`);
+  }, io.terminal === undefined || words.length > 0 ? createWaitNotice(io) : undefined);
+  const switches = [args.serverMsgs ? "server-msgs on" : [], args.clientMsgs ? "client-msgs on" : []].flat();
   const session = new ConsoleSession(client, switches, io);
-  const words = args.positionals;
   if (words.length > 0) return await runLines(session, [words.join(" ")], io);
   if (io.terminal === undefined) return await runLines(session, readLines(io.stream()), io);
   const { runInteractiveConsole } = await import("./console_prompt.ts");

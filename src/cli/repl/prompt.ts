@@ -9,42 +9,65 @@
  */
 import { redactTokens } from "../../config/secrets.ts";
 import { VERSION } from "../../version.ts";
-import { type Arguments, hasOption } from "../arguments.ts";
-import { rejectInapplicableOptions } from "../commands/client/client_request.ts";
+import { hasOption } from "../arguments.ts";
+import { CLIENT_COMMANDS } from "../client_commands.ts";
+import { defineCommand, firstWords, loadCommands } from "../command.ts";
+import { parseCommandLine } from "../command_line.ts";
+import { onExitSignal } from "../commands/serve/stop_signals.ts";
 import { CommandError, EXIT_CODES, toErrorReport, UsageError } from "../errors.ts";
-import { wrapForOutput } from "../terminal/word_wrap.ts";
-import { formatReplHelp, helpColumns, stripProgramName } from "../help.ts";
-import { type CliIo, ClosedPipe } from "../terminal/io.ts";
 import { jsonLine } from "../formats/json.ts";
-import { LineEditor } from "./line_editor.ts";
+import { formatCommands, formatHelp, helpColumns } from "../help.ts";
+import { CLIENT_OPTIONS } from "../options.ts";
+import { type CliIo, ClosedPipe } from "../terminal/io.ts";
 import { readLines } from "../terminal/lines.ts";
+import type { Terminal } from "../terminal/terminal.ts";
+import { wrapForOutput, wrapText } from "../terminal/word_wrap.ts";
+import { LineEditor } from "./line_editor.ts";
 import { completeLine } from "./prompt_completion.ts";
 import { userHistory } from "./prompt_history.ts";
 import { PromptIo } from "./prompt_io.ts";
 import { PromptSession } from "./prompt_session.ts";
-import { onExitSignal } from "../commands/serve/stop_signals.ts";
-import type { Terminal } from "../terminal/terminal.ts";
-import { parseNodeId } from "../values.ts";
 import { splitWords } from "./tokenizer.ts";
 
 const PROMPT = "drafty> ";
 const EXIT_COMMANDS = ["exit", "quit"];
 
-export async function runPrompt(args: Arguments, io: CliIo): Promise<number> {
-  rejectInapplicableOptions(undefined, args);
-  const [positional] = args.positionals;
-  const option = args.values.get("node");
-  if (positional !== undefined && option !== undefined) {
-    throw new UsageError(`node specified more than once (${option}, ${positional})`);
-  }
-  const nodeArgument = option ?? positional;
-  const node = nodeArgument === undefined ? undefined : parseNodeId("node", nodeArgument);
-  const isJson = args.flags.has("json");
-  using session = new PromptSession(args, node);
-  return io.terminal === undefined
-    ? await runLines(session, io, isJson)
-    : await runInteractive(session, io, isJson, io.terminal);
-}
+export default [defineCommand({
+  name: "client",
+  summary: "open an interactive shell (REPL), or run one client command",
+  usage: [
+    "client [N] COMMAND [--config FILE] [--server HOST:PORT] [--timeout 5s] [--json]",
+    "client [N] [--config FILE] [--server HOST:PORT] [--timeout 5s] [--json]",
+  ],
+  options: CLIENT_OPTIONS,
+  details:
+    `Without a command, opens a REPL with prompt history and tab completion, or runs one command per line of standard
+input. A failure does not stop a script. The exit code is that of the first error, or 1 if there were only
+negative results such as a missing key.
+
+drafty client COMMAND is the same as drafty COMMAND. A number before the command is short for --node:
+drafty client 2 status.
+
+The client follows redirects to the leader and retries until the timeout. Retries are deduplicated, so a
+write is applied at most once. "outcome unknown" means that the write may have been applied; if it had a
+--guid, it is safe to retry with the same one.
+
+With --json, the result is one JSON value on standard output, and an error is one on standard error:
+{"error":"...","code":"noLeader","exit_code":8,"outcome":"not_done"}. In the REPL, each command prints one
+line to standard output, even if it fails.
+
+Exit codes: 0 success, 1 key not found, condition not met or transfer failed, 2 invalid usage or input, 3
+configuration error, 6 I/O error or disk full, 7 token rejected or wrong cluster, 8 no leader or timeout,
+9 lock lost.`,
+  examples: ["drafty client", "drafty client < commands.txt", "drafty client 2 putrnd"],
+  async run({ args, io }) {
+    const isJson = args.json === true;
+    using session = new PromptSession(args);
+    return io.terminal === undefined
+      ? await runLines(session, io, isJson)
+      : await runInteractive(session, io, isJson, io.terminal);
+  },
+})];
 
 async function runLines(session: PromptSession, io: CliIo, isJson: boolean): Promise<number> {
   if (!isJson) session.watch((message) => io.err(`${message}\n`), false);
@@ -85,11 +108,17 @@ async function runInteractive(
   using _ = onExitSignal(() => editor[Symbol.dispose]());
   editor.print(wrapForOutput(io, `drafty ${VERSION}: type help for commands, Ctrl-D to quit`));
   session.watch((message) => editor.print(wrapForOutput(io, message)), true);
+  // The editor owns the terminal, so it also reads the answers to confirmations.
+  const ask = async (text: string) => {
+    const lastLineAt = text.lastIndexOf("\n") + 1;
+    editor.print(text.slice(0, lastLineAt));
+    return (await editor.read(text.slice(lastLineAt)))?.trim();
+  };
   for (;;) {
     const line = await editor.read(PROMPT);
     if (line === undefined) editor.print("\n");
     else history.add(line);
-    if (line === undefined || await runLine(line, session, io, isJson) === undefined) {
+    if (line === undefined || await runLine(line, session, { ...io, prompt: ask }, isJson) === undefined) {
       return EXIT_CODES.success;
     }
   }
@@ -109,9 +138,12 @@ async function runLine(
     const words = parseLine(line);
     if (EXIT_COMMANDS.includes(words[0]?.toLowerCase() ?? "") && words.length === 1) return undefined;
     if (!isJson && hasOption("--json", words)) promptIo = new PromptIo(io, true);
-    const help = await findHelp(words, io);
-    if (help !== undefined) promptIo.out(isJson ? jsonLine({ help }) : help);
-    const exitCode = help === undefined ? await session.run(words, promptIo) : EXIT_CODES.success;
+    const invocation = await parseCommandLine(CLIENT_COMMANDS, words);
+    let exitCode: number = EXIT_CODES.success;
+    if ("topic" in invocation) {
+      const help = await formatReplHelp(invocation.topic, helpColumns(io.columns));
+      promptIo.out(isJson ? jsonLine({ help }) : help);
+    } else exitCode = await session.run(invocation, promptIo);
     await promptIo.end();
     return exitCode;
   } catch (error) {
@@ -134,10 +166,18 @@ function parseLine(line: string): string[] {
   return words;
 }
 
-/** The text for "help", "help put" or "put --help"; undefined for other lines. */
-async function findHelp(words: readonly string[], { columns }: CliIo): Promise<string | undefined> {
-  const isCommand = words[0]?.toLowerCase() === "help";
-  if (!isCommand && !hasOption("--help", words) && !hasOption("-h", words)) return undefined;
-  const topic = words.slice(isCommand ? 1 : 0).filter((word) => !word.startsWith("-") && word !== "client");
-  return await formatReplHelp(topic, helpColumns(columns));
+async function formatReplHelp(words: readonly string[], columns: number): Promise<string> {
+  const topic = words.filter((word) => !word.startsWith("-") && word !== "client");
+  if (topic.length > 0) return stripProgramName(await formatHelp(CLIENT_COMMANDS, topic, columns));
+  const keys =
+    `Type help COMMAND for details, and exit or Ctrl-D to quit. A number before a command selects a node: 2 status.
+Quote arguments that contain spaces. Tab completes commands, keys and node IDs. The up arrow recalls earlier
+lines, except those that start with a space. Ctrl-C cancels the running command.`;
+  return `${formatCommands(await loadCommands(CLIENT_COMMANDS), columns)}\n\n${wrapText(keys, columns)}\n`;
+}
+
+/** Rewrites the commands in `text` as they are typed in the REPL. Pipelines need a shell. */
+function stripProgramName(text: string): string {
+  const names = firstWords(CLIENT_COMMANDS).join("|");
+  return text.replaceAll(new RegExp(`(?<!\\| )\\bdrafty (?=(?:${names})\\b(?!.* \\| ))`, "g"), "");
 }

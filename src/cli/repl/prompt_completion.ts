@@ -4,12 +4,13 @@
  *
  * @module
  */
-import type { RpcClient } from "../../client/mod.ts";
+import { Client } from "../../client/mod.ts";
 import { tryDecodeUtf8 } from "../../observability/diagnostics/explain/json.ts";
-import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "../commands/client/client_commands.ts";
-import { findCommand, nextWords } from "../command.ts";
-import type { Completion } from "./line_editor.ts";
+import { listOptions } from "../arguments.ts";
+import { CLIENT_COMMANDS } from "../client_commands.ts";
+import { findCommand, loadCommands, nextWords } from "../command.ts";
 import { isNodeId } from "../values.ts";
+import type { Completion } from "./line_editor.ts";
 import { quoted, tokenize } from "./tokenizer.ts";
 
 /** Keeps Tab responsive. */
@@ -17,7 +18,7 @@ const TIMEOUT_MS = 1_000;
 const MAX_KEYS = 100;
 
 export interface CompletionSource {
-  readonly client: Pick<RpcClient, "stream">;
+  readonly client: Pick<Client, "list">;
   members(timeoutMs: number): Promise<readonly { readonly id: number }[]>;
 }
 
@@ -43,23 +44,24 @@ async function choicesAfter(
 ): Promise<readonly string[]> {
   const words = before.filter((word, i) => i > 0 || !isNodeId(word));
   const [name] = words;
-  const namesAfter = (parent?: string) => nextWords(CLIENT_COMMANDS, parent).map(({ name }) => name);
+  const commands = await loadCommands(CLIENT_COMMANDS);
+  const namesAfter = (parent?: string) => nextWords(commands, parent).map(({ name }) => name);
   if (name === undefined) return [...namesAfter(), "help", "exit"];
   if (name.toLowerCase() === "help") return words.length <= 2 ? namesAfter(words[1]) : [];
-  const found = findCommand(CLIENT_COMMANDS, words);
+  const found = findCommand(commands, words);
   if (found === undefined) return words.length === 1 ? namesAfter(name) : [];
   const { command, rest } = found;
 
-  const options = [...REQUEST_OPTIONS, ...command.options];
+  const options = listOptions(command.options);
   const optionBefore = options.find((option) => `--${option.name}` === words.at(-1));
-  if (optionBefore?.value !== undefined) return optionBefore.value === "N" ? await nodes(source) : [];
+  if (optionBefore?.value !== undefined) return optionBefore.name === "node" ? await nodes(source) : [];
   if (prefix.startsWith("-")) return options.map((option) => `--${option.name}`);
 
   const valued = new Set(
     options.filter(({ value }) => value !== undefined).map((option) => `--${option.name}`),
   );
   const positionals = rest.filter((word, i) => !word.startsWith("--") && !valued.has(rest[i - 1] ?? ""));
-  const { parameters } = command;
+  const { parameters = [] } = command;
   const last = parameters.at(-1);
   const parameter = parameters[positionals.length] ?? (last?.includes("...") === true ? last : undefined);
   switch (parameter?.replaceAll(/[[\].]/g, "")) {
@@ -78,30 +80,11 @@ async function nodes(source: CompletionSource): Promise<string[]> {
   return (await source.members(TIMEOUT_MS)).map(({ id }) => `${id}`);
 }
 
-/** Keys arrive in order, so the scan stops after the last match. */
+/** Reads only the keys that it offers, without their values. */
 async function findKeys(prefix: string, { client }: CompletionSource): Promise<string[]> {
-  const keys: string[] = [];
-  try {
-    const request = { type: "DataRequest", mode: "stale" } as const;
-    for await (const { entries } of client.stream(request, "DataResponse", { timeoutMs: TIMEOUT_MS })) {
-      for (const entry of entries) {
-        const key = tryDecodeUtf8(entry.key);
-        if (key?.startsWith(prefix) === true && !/\p{C}/u.test(key)) keys.push(key);
-        else if (keys.length > 0 || (key !== undefined && key > prefix)) return keys;
-        if (keys.length === MAX_KEYS) return markTruncated(keys, prefix);
-      }
-    }
-  } catch {
-    // Partial results are still useful.
-    return markTruncated(keys, prefix);
-  }
-  return keys;
-}
-
-/**
- * Adds a placeholder to a truncated list, so that readline does not complete a prefix that the omitted keys
- * may not share.
- */
-function markTruncated(keys: readonly string[], prefix: string): string[] {
-  return keys.length === 0 ? [] : [...keys, `${prefix}…`];
+  const options = { keysOnly: true, limit: MAX_KEYS, stale: true, timeoutMs: TIMEOUT_MS };
+  const entries = await client.list({ prefix }, options).toArray();
+  const keys = entries.flatMap(({ key }) => tryDecodeUtf8(key) ?? []).filter((key) => !/\p{C}/u.test(key));
+  // The placeholder keeps readline from completing a prefix that the omitted keys may not share.
+  return entries.length === MAX_KEYS && keys.length > 0 ? [...keys, `${prefix}…`] : keys;
 }

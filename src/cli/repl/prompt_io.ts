@@ -7,10 +7,10 @@
  * @module
  */
 import { type ErrorReport, UsageError } from "../errors.ts";
-import { wrapForOutput } from "../terminal/word_wrap.ts";
-import type { CliIo } from "../terminal/io.ts";
 import { jsonLine } from "../formats/json.ts";
+import type { CliIo } from "../terminal/io.ts";
 import type { Terminal } from "../terminal/terminal.ts";
+import { wrapForOutput } from "../terminal/word_wrap.ts";
 
 export class PromptIo implements CliIo {
   readonly #io: CliIo;
@@ -52,8 +52,12 @@ export class PromptIo implements CliIo {
     throw new UsageError("standard input is in use for commands; specify a file");
   }
 
-  prompt(): undefined {
-    return undefined;
+  get canPrompt(): boolean {
+    return this.#io.canPrompt === true;
+  }
+
+  prompt(text: string): ReturnType<CliIo["prompt"]> {
+    return this.#io.prompt(text);
   }
 
   save(path: string, bytes: Uint8Array): void {

@@ -4,31 +4,32 @@
  * @module
  */
 import {
+  Client,
   ClientClosedError,
   formatServerAddress,
   type Member,
   type RpcClient,
   type ServerAddress,
 } from "../../client/mod.ts";
-import { type Arguments, parseArguments } from "../arguments.ts";
-import { type ClientSetup, MEMBERS_TIMEOUT_MS, setUpClient } from "../commands/client/client_targets.ts";
-import { CLIENT_COMMANDS, REQUEST_OPTIONS } from "../commands/client/client_commands.ts";
-import { parseRequest, type Request } from "../commands/client/client_request.ts";
-import { collectOptions } from "../command.ts";
-import { CommandError, UsageError } from "../errors.ts";
-import type { CliIo } from "../terminal/io.ts";
-import { LeaderWatch } from "./leader_watch.ts";
 import { nodeList } from "../../observability/diagnostics/explain/phrases.ts";
+import { isFromVariable } from "../arguments.ts";
+import { type Command, type Invocation, runCommand } from "../command.ts";
+import {
+  clientAddress,
+  type Connection,
+  MEMBERS_TIMEOUT_MS,
+  setUpClient,
+} from "../commands/client/connection.ts";
+import { CommandError, UsageError } from "../errors.ts";
+import type { ClientArguments } from "../options.ts";
+import type { CliIo } from "../terminal/io.ts";
 import { createWaitNotice } from "../wait_notice.ts";
+import { LeaderWatch } from "./leader_watch.ts";
 
 /** Time for an interrupted request to report its outcome, which it normally does immediately. */
 const INTERRUPTION_MS = 100;
 /** A command with any of these options gets a dedicated client. */
-const CONNECTION_OPTIONS = ["ca", "config", "node", "server", "timeout", "guid"];
-/** Options that select a cluster. */
-const CLUSTER_OPTIONS = ["config", "server"];
-
-const OPTIONS = collectOptions({ options: REQUEST_OPTIONS, commands: CLIENT_COMMANDS });
+const CONNECTION_OPTIONS = ["ca", "config", "node", "server", "timeout", "guid", "tokenFile", "insecure"];
 
 interface Running {
   readonly client: RpcClient;
@@ -38,9 +39,8 @@ interface Running {
 }
 
 export class PromptSession implements Disposable {
-  readonly #args: Arguments;
-  readonly #node: number | undefined;
-  #setup: ClientSetup;
+  readonly #args: ClientArguments;
+  #setup: Connection;
   #members: readonly Member[] = [];
   /** The addresses that the shared client was created with. */
   #addresses: ReadonlySet<string> = new Set();
@@ -49,17 +49,15 @@ export class PromptSession implements Disposable {
   /** Background requests wait silently. */
   readonly #onWaiting = (reason: string): void => this.#running?.onWaiting(reason);
 
-  /** `node` is contacted first. */
-  constructor(args: Arguments, node: number | undefined) {
+  constructor(args: ClientArguments) {
     this.#args = args;
-    this.#node = node;
     this.#setup = this.#open();
   }
 
   /** Calls `notify` on each leader change and, with `reportInitial`, for the current leader. */
   watch(notify: (message: string) => void, reportInitial: boolean): void {
     this.#watch = new LeaderWatch({
-      client: () => this.client,
+      client: () => this.#setup.rpc,
       onMembers: (members) => this.#members = members,
       notify,
       reportInitial,
@@ -67,37 +65,40 @@ export class PromptSession implements Disposable {
   }
 
   /** The shared client, also used for background requests such as completion. */
-  get client(): RpcClient {
+  get client(): Client {
     return this.#setup.client;
   }
 
   /** Runs one command. Resolves to its exit code. */
-  async run(words: readonly string[], io: CliIo): Promise<number> {
-    const line = await parseArguments(words, OPTIONS);
-    const request = await parseRequest(line);
-    const isOtherCluster = CLUSTER_OPTIONS.some((name) => line.values.has(name));
-    const args = this.#withDefaults(line, request, isOtherCluster);
-    const isJson = args.flags.has("json");
-    const { name, unavailableInRepl, unavailableInJsonRepl } = request.command;
-    const watchReason = args.flags.has("watch") ? "--watch takes over the screen" : undefined;
-    const reason = unavailableInRepl ?? watchReason ?? (isJson ? unavailableInJsonRepl : undefined);
-    if (reason !== undefined) {
-      throw new UsageError(`${name} is not available in the REPL: ${reason}; run it from a shell`);
+  async run({ command, args: given, words }: Invocation, io: CliIo): Promise<number> {
+    // The REPL's own options already include the environment's.
+    const line: ClientArguments = Object.fromEntries(
+      Object.entries(given).filter(([name]) => !isFromVariable(given, name)),
+    );
+    const isOtherCluster = "config" in line || "server" in line;
+    const { config: _config, server: _server, node: _node, ...common } = this.#args;
+    const sources = { ...this.#args.sources, ...line.sources };
+    const args: ClientArguments = { ...isOtherCluster ? common : this.#args, ...line, sources };
+    const reason = command.unavailableInRepl ??
+      (command.name === "status" && given.watch && "--watch takes over the screen" ||
+        args.json && (command.name === "watch" || given.watch) &&
+          "it streams events, but --json allows one line per command");
+    if (reason) {
+      throw new UsageError(`${command.name} is not available in the REPL: ${reason}; run it from a shell`);
     }
-    const isDedicated = request.node !== undefined || request.command.timeoutMs !== undefined ||
-      CONNECTION_OPTIONS.some((name) => line.values.has(name));
+    const isDedicated = command.timeoutMs !== undefined || CONNECTION_OPTIONS.some((name) => name in line);
     const setup = isDedicated
-      ? await this.#createDedicatedClient(request, args, isOtherCluster)
+      ? await this.#createDedicatedClient(command, args, isOtherCluster)
       : this.#current();
     const running: Running = {
-      client: setup.client,
+      client: setup.rpc,
       interruption: Promise.withResolvers<never>(),
       onWaiting: createWaitNotice(io, args),
     };
     this.#running = running;
     try {
-      const action = await request.command.loadAction();
-      const result = action({ ...setup, io, isJson, args }, request.words);
+      const isPolite = setup.isPolite || args.polite === true;
+      const result = runCommand({ command, args, words }, io, { ...setup, isPolite });
       return await Promise.race([result, running.interruption.promise]);
     } catch (error) {
       // An interrupted write must report its outcome. For reads and watches, "interrupted" is enough.
@@ -106,7 +107,7 @@ export class PromptSession implements Disposable {
     } finally {
       this.#running = undefined;
       clearTimeout(running.timer);
-      if (isDedicated) setup.client.close();
+      if (isDedicated) setup.rpc.close();
     }
   }
 
@@ -115,25 +116,25 @@ export class PromptSession implements Disposable {
     const running = this.#running;
     if (running === undefined) return false;
     running.client.close();
-    if (running.client === this.#setup.client) this.#setup = this.#open();
+    if (running.client === this.#setup.rpc) this.#setup = this.#open();
     running.timer = setTimeout(() => running.interruption.reject(interrupted()), INTERRUPTION_MS);
     return true;
   }
 
   /** Fetches the membership from the leader. */
   async members(timeoutMs: number): Promise<readonly Member[]> {
-    const { members } = await this.client.members({ timeoutMs });
+    const { members } = await this.#setup.rpc.members({ timeoutMs });
     return this.#members = members;
   }
 
   [Symbol.dispose](): void {
     this.#watch?.[Symbol.dispose]();
-    this.client.close();
+    this.#setup.rpc.close();
   }
 
-  #open(): ClientSetup {
+  #open(): Connection {
     const others = this.#members.map(clientAddress);
-    const setup = setUpClient(this.#args, this.#node, {
+    const setup = setUpClient(this.#args, this.#args.node, {
       oneShot: false,
       others,
       onWaiting: this.#onWaiting,
@@ -146,65 +147,37 @@ export class PromptSession implements Disposable {
   }
 
   /** Recreates the shared client if any member has a new address. */
-  #current(): ClientSetup {
+  #current(): Connection {
     if (this.#members.every((member) => this.#addresses.has(formatServerAddress(clientAddress(member))))) {
       return this.#setup;
     }
-    this.client.close();
+    this.#setup.rpc.close();
     return this.#setup = this.#open();
   }
 
-  /**
-   * Uses the REPL's own options as defaults, except for the cluster and node options if the command selects
-   * another cluster.
-   */
-  #withDefaults(line: Arguments, request: Request, isOtherCluster: boolean): Arguments {
-    const node = request.node ?? (isOtherCluster ? undefined : this.#node);
-    const defaults = [...this.#args.values].filter(([name]) =>
-      name !== "node" && !(isOtherCluster && CLUSTER_OPTIONS.includes(name))
-    );
-    return {
-      positionals: line.positionals,
-      flags: new Set([...this.#args.flags, ...line.flags]),
-      values: new Map([
-        ...defaults,
-        ...(node === undefined ? [] : [["node", `${node}`] as const]),
-        ...line.values,
-      ]),
-    };
-  }
-
-  async #createDedicatedClient(
-    request: Request,
-    args: Arguments,
-    isOtherCluster: boolean,
-  ): Promise<ClientSetup> {
-    const options = { timeoutMs: request.command.timeoutMs, oneShot: true, onWaiting: this.#onWaiting };
-    if (isOtherCluster) return setUpClient(args, request.node, options);
-    const node = request.node ?? this.#node;
+  async #createDedicatedClient({ timeoutMs }: Command, args: ClientArguments, isOtherCluster: boolean) {
+    const options = { timeoutMs, oneShot: true, onWaiting: this.#onWaiting };
+    const { node } = args;
+    if (isOtherCluster) return setUpClient(args, node, options);
     if (node === undefined) {
       return setUpClient(args, node, { ...options, others: this.#members.map(clientAddress) });
     }
     // The live membership is more current than the configuration file.
     const nodeAddress = await this.#lookUpAddress(node);
     if (nodeAddress !== undefined) return setUpClient(args, node, { ...options, nodeAddress });
-    if (!args.values.has("server")) return setUpClient(args, node, options);
+    if (args.server === undefined) return setUpClient(args, node, options);
     const known = this.#members.map(({ id }) => id);
     throw new UsageError(`unknown node ${node}; the members are ${nodeList(known)}`);
   }
 
-  async #lookUpAddress(node: number): Promise<string | undefined> {
+  async #lookUpAddress(node: number): Promise<ServerAddress | undefined> {
     const isNode = ({ id }: Member) => id === node;
     const known = this.#members.find(isNode) ??
       (await this.members(MEMBERS_TIMEOUT_MS).catch(() => [])).find(isNode);
-    return known && formatServerAddress(clientAddress(known));
+    return known && clientAddress(known);
   }
 }
 
 function interrupted(): CommandError {
   return new CommandError("interrupted", "interrupted");
-}
-
-function clientAddress({ host, clientPort }: Member): ServerAddress {
-  return { host, port: clientPort };
 }

@@ -5,9 +5,9 @@
  */
 import type { ClientPlatform } from "../../client/mod.ts";
 import { CommandError } from "../errors.ts";
+import { escapeForTerminal } from "../formats/render.ts";
 import { atomicWriteBytes, outputChunks } from "./output_chunks.ts";
 import { pauseSync } from "./pause.ts";
-import { escapeForTerminal } from "../formats/render.ts";
 import { consoleColumns, processTerminal, stdinChunks, type Terminal } from "./terminal.ts";
 
 export interface CliIo {
@@ -22,7 +22,7 @@ export interface CliIo {
   /** Reads up to `maxBytes` from a file, or from standard input for "-". */
   input(path: string, maxBytes: number): Uint8Array;
   /** Prompts on standard error and reads a line. Returns undefined if no input is available. */
-  prompt(text: string): string | undefined;
+  prompt(text: string): string | undefined | Promise<string | undefined>;
   /** Whether a person can answer a prompt, even if standard output is redirected. */
   readonly canPrompt?: boolean;
   /** Streams standard input. */
@@ -35,7 +35,7 @@ export interface CliIo {
   readonly useColour: boolean;
   /** The terminal's width; undefined if standard output is not a terminal. */
   readonly columns: number | undefined;
-  /** Overrides the clock and sockets for `explain` and for client commands outside the REPL. */
+  /** Overrides the clock and sockets for client commands outside the REPL. */
   readonly platform?: ClientPlatform;
 }
 

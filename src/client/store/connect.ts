@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { DEFAULT_CLIENT_PORT, splitAddress } from "../../../packraft/mod.ts";
 import { RpcClient } from "../client.ts";
 import { type OptionSchema, RequestError, validateOptions } from "../../calls/mod.ts";
 import { CLIENT_OPTIONS, type ClientOptions } from "../options.ts";
@@ -10,8 +11,6 @@ import type { ServerAddress } from "../transport/platform.ts";
 import { runtimePlatform } from "../transport/runtimes.ts";
 import { RpcCalls } from "./rpc_calls.ts";
 import { Client } from "./store.ts";
-
-const DEFAULT_PORT = 9_001;
 
 /**
  * Connects to a cluster, and resolves once a node responds.
@@ -81,10 +80,8 @@ export function parseAddresses(text: string | readonly string[]): ServerAddress[
   const invalid = list.findIndex((address) => typeof address !== "string");
   if (invalid >= 0) throw new RequestError(`addresses[${invalid}] must be a string of the form HOST:PORT`);
   return list.flatMap((addresses) => addresses.split(",")).map((address) => {
-    // An IPv6 address contains colons, so it needs brackets.
-    const [, bracketed, plain, port] = /^\s*(?:\[([^\]]+)\]|([^:\s]+))(?::(\d+))?\s*$/.exec(address) ?? [];
-    const host = bracketed ?? plain;
-    if (host !== undefined) return { host, port: port === undefined ? DEFAULT_PORT : Number(port) };
+    const { host, ports: [port = DEFAULT_CLIENT_PORT, extra] = [] } = splitAddress(address) ?? {};
+    if (host !== undefined && extra === undefined) return { host, port };
     throw new RequestError(
       `invalid address ${JSON.stringify(address)}; expected HOST:PORT or a comma-separated list`,
     );

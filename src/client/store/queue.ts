@@ -46,6 +46,12 @@ export interface QueuedMessage<T = unknown> {
   readonly time: Date | undefined;
 }
 
+/** The options of a call that changes many messages, in batches. */
+export interface BulkOptions extends CallOptions {
+  /** Called after each batch, with numbers of messages. */
+  readonly onProgress?: ((done: number, total: number) => void) | undefined;
+}
+
 const LISTEN_OPTIONS: OptionSchema<ListenOptions> = {
   concurrency: "any",
   claimTtlMs: "any",
@@ -207,9 +213,9 @@ export class Queue<T = unknown> {
    * console.log(await client.queue("mail").retryAll()); // 0
    * ```
    */
-  async retryAll(options?: CallOptions): Promise<number> {
-    validateOptions("retryAll()", options, CALL_OPTIONS);
-    return await this.#queue.changeAll("retry", "failed", options);
+  async retryAll(options?: BulkOptions): Promise<number> {
+    validateOptions("retryAll()", options, { onProgress: "function", ...CALL_OPTIONS });
+    return await this.#queue.changeAll("retry", "failed", pickCallOptions(options), options?.onProgress);
   }
 
   /**
@@ -221,10 +227,10 @@ export class Queue<T = unknown> {
    * console.log(await client.queue("mail").purge({ state: "failed" })); // 0
    * ```
    */
-  async purge(options?: CallOptions & { readonly state?: QueueState | undefined }): Promise<number> {
-    validateOptions("purge()", options, { state: "any", ...CALL_OPTIONS });
+  async purge(options?: BulkOptions & { readonly state?: QueueState | undefined }): Promise<number> {
+    validateOptions("purge()", options, { state: "any", onProgress: "function", ...CALL_OPTIONS });
     const state = options?.state === undefined ? "any" : checkedQueueState(options.state);
-    return await this.#queue.changeAll("delete", state, pickCallOptions(options));
+    return await this.#queue.changeAll("delete", state, pickCallOptions(options), options?.onProgress);
   }
 }
 

@@ -19,6 +19,7 @@ import {
   CALL_OPTIONS,
   type CallOptions,
   checkedDatabase,
+  commitDelete,
   commitDeleteRange,
   commitIncrement,
   type CommitResult,
@@ -39,6 +40,7 @@ import {
   pickCallOptions,
   pickReadOptions,
   type PointInTime,
+  readAge,
   type ReadOptions,
   readPast,
   RequestError,
@@ -51,6 +53,7 @@ import {
   type Value,
 } from "../../calls/mod.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
+import { Admin } from "./admin.ts";
 import { DatabaseHistory } from "./history.ts";
 import { Lease, type LeaseOptions } from "./lease.ts";
 import { EntryList, type ListOptions } from "./list.ts";
@@ -60,7 +63,7 @@ import { Queue } from "./queue.ts";
 import { WatchedContents } from "./watched_contents.ts";
 import { backOff, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
 
-const READ_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", ...CALL_OPTIONS };
+const READ_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", onAge: "function", ...CALL_OPTIONS };
 const GET_OPTIONS: OptionSchema<GetOptions> = { at: "any", ...READ_OPTIONS };
 const WRITE_OPTIONS: OptionSchema<ExpiryOptions & CallOptions> = { ...EXPIRY_OPTIONS, ...CALL_OPTIONS };
 const CONDITIONS: OptionSchema<WriteCondition> = { ifAbsent: "boolean", ifVersion: "any" };
@@ -153,6 +156,8 @@ export class Client implements AsyncDisposable {
   readonly databaseName: string;
   /** Cluster administration: membership, leadership and status. */
   readonly cluster: Cluster;
+  /** Backups, and the leases, locks and queues of all databases. */
+  readonly admin: Admin;
   /** Calls to a cluster that runs a custom state machine instead of the key-value store. */
   readonly stateMachine: StateMachineClient;
   readonly #calls: RpcCalls;
@@ -164,6 +169,7 @@ export class Client implements AsyncDisposable {
     this.#calls = calls;
     this.databaseName = databaseName;
     this.cluster = new Cluster(rpc);
+    this.admin = new Admin(calls);
     this.stateMachine = {
       submit: (command, options) => rpc.submit(command, options),
       query: (query, options) => rpc.query(query, options),
@@ -262,6 +268,7 @@ export class Client implements AsyncDisposable {
       return entry && new Entry(entry, this.databaseName);
     }
     const response = await this.#calls.client.readKey(this.databaseName, bytes, options);
+    options?.onAge?.(readAge(response));
     // Nothing else holds the response, so it need not be copied.
     return response.found ? new Entry(Object.assign(response, { key: bytes }), this.databaseName) : undefined;
   }
@@ -343,7 +350,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Deletes a key, and resolves to the write's version. Succeeds even if the key does not exist.
+   * Deletes a key, and resolves to the write's version. If the key does not exist, `found` is false.
    *
    * @example
    * ```ts ignore
@@ -355,7 +362,7 @@ export class Client implements AsyncDisposable {
   delete(
     key: Key,
     options?: CallOptions & { ifAbsent?: never; ifVersion?: never },
-  ): Promise<{ readonly version: string }>;
+  ): Promise<{ readonly version: string; readonly found: boolean }>;
   /**
    * Deletes a key if the condition holds, and otherwise resolves to `{ ok: false }`.
    *
@@ -365,13 +372,21 @@ export class Client implements AsyncDisposable {
    * console.log((await client.delete("owner", { ifVersion: version })).ok); // true
    * ```
    */
-  delete(key: Key, options: CallOptions & WriteCondition): Promise<CommitResult>;
+  delete(
+    key: Key,
+    options: CallOptions & WriteCondition,
+  ): Promise<CommitResult & { readonly found: boolean }>;
   async delete(
     key: Key,
     options?: CallOptions & WriteCondition,
-  ): Promise<CommitResult | { version: string }> {
+  ): Promise<(CommitResult | { version: string }) & { found: boolean }> {
     validateOptions("delete()", options, DELETE_OPTIONS);
-    return await this.#atomicIf(key, parseCondition(options)).delete(key).commit(pickCallOptions(options));
+    const expected = parseCondition(options);
+    if (expected === undefined && this.databaseName === "") {
+      const { found, index } = await this.#calls.client.delete(keyBytes("", key), pickCallOptions(options));
+      return { ok: true, version: formatVersionstamp(index), sums: [], found };
+    }
+    return await commitDelete(this.#calls, this.databaseName, key, expected, pickCallOptions(options));
   }
 
   /**

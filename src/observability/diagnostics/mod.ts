@@ -4,6 +4,7 @@
  * @module
  */
 export {
+  ClusterPoller,
   type ClusterReports,
   fetchClusterReports,
   fetchReport,

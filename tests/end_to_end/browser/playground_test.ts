@@ -142,7 +142,7 @@ browserTest(
   },
 );
 
-/** Returns the files that `drafty playground --out` writes, by their URL path under `prefix`. */
+/** Returns the files that `drafty playground --dir` writes, by their URL path under `prefix`. */
 async function buildSite(prefix: string): Promise<Map<string, string>> {
   const folder = await Deno.makeTempDir();
   try {

@@ -169,7 +169,7 @@ testOnProcesses("history works with tokens, restarts, snapshots, recover, restor
   await cli("backup", `${directory}/backup`);
   await forEachDatabase(client, (db, key) => db.put(key, "d"));
   assertEquals(await take(liveWatch, 1), [[5, "c", "d"]]);
-  await cli("export", "--everything", `${directory}/export`);
+  await cli("export", "--all", `${directory}/export`);
   await cluster.waitForEqualApplied(); // a healthy node 3 may have applied writes that are not on its disk yet
   await cluster.killAll();
 

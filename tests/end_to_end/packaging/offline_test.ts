@@ -49,7 +49,7 @@ testOnProcesses(
       const canBlock = await run("sh", "-c", "env --block-signal=USR1 echo yes || true") === "yes\n";
       assertEquals(blocksSigusr1(`${folder}/node.status`), isScript && canBlock);
       assertEquals(blocksSigusr1(`${folder}/program.status`), false);
-      assertMatch(await run(program, "playground", "--out", "site"), /^Wrote 15 files/);
+      assertMatch(await run(program, "playground", "--dir", "site"), /^Wrote 15 files/);
     } finally {
       await Deno.remove(folder, { recursive: true });
     }

@@ -63,7 +63,7 @@ testOnProcesses("the operating guides set up, restore, resize and rotate a secur
   }
   // The load overwrites its keys during the backup; backup_test.ts checks the consistency of such keys.
   const readDigest = () =>
-    run(`drafty export --everything - --timeout 1m | grep '"key":"fixed-' | sha256sum`);
+    run(`drafty export --all - --timeout 1m | grep '"key":"fixed-' | sha256sum`);
   /** A learner is promoted only if its whole state digest matches the leader's. */
   async function assertIntact(...voters: number[]): Promise<void> {
     await until(`[ "$(drafty member list | awk '/voter/ { print $1 }' | xargs)" = "${voters.join(" ")}" ]`);
@@ -126,7 +126,7 @@ testOnProcesses("the operating guides set up, restore, resize and rotate a secur
   assertMatch(await run("! drafty status --ca old.pem 2>&1"), /certificate/);
   await sandbox.until("grep authentication_failed log");
   // At least one transfer makes `elect` reconnect, which needs the new CA.
-  await until("drafty leader transfer 1");
+  await until("drafty member transfer 1");
   // The leader aborts a transfer after one election timeout, regardless of --timeout.
   await until(readShellBlocks("membership", "Transfer leadership").join(""));
 

@@ -3,7 +3,7 @@ import type { SourceMutant } from "./main.ts";
 export default [
   {
     name: "remove is an alias of delete",
-    file: "src/cli/commands/client/store_commands.ts",
+    file: "src/cli/commands/client/write_commands.ts",
     find: '["del"]',
     replace: '["del", "remove"]',
     test: "tests/cli/suggestions_test.ts",

@@ -38,7 +38,7 @@ export default [
   },
   {
     name: "import leaves no version margin",
-    file: "src/cli/commands/backup/import_action.ts",
+    file: "src/cli/commands/backup/import_command.ts",
     find: " + RESTORE_VERSION_MARGIN",
     replace: "",
     test: "tests/cli/restore_test.ts",

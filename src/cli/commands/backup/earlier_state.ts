@@ -12,7 +12,6 @@ import {
   type Read,
   READ_RESULT,
 } from "../../../../packraft/mod.ts";
-import { CompactedError, type PointInTime, RejectedError } from "../../../client/mod.ts";
 import {
   decodePastPages,
   decodeResult,
@@ -21,16 +20,17 @@ import {
   parsePoint,
   toPastRead,
 } from "../../../calls/mod.ts";
+import { CompactedError, type PointInTime, RejectedError } from "../../../client/mod.ts";
 import { durationToMs } from "../../../formats/mod.ts";
 import { Store } from "../../../kv/mod.ts";
 import { PAUSE } from "../../../state_machine/mod.ts";
+import type { ClientContext } from "../../command.ts";
 import { UsageError } from "../../errors.ts";
 import { checkFileKind } from "../../formats/file_kinds.ts";
 import { formatTime, printable } from "../../formats/render.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
 import { Progress } from "../../terminal/progress.ts";
-import type { ActionContext } from "../client/client_context.ts";
-import { createStore, createStoreCalls } from "../client/store_access.ts";
+import { openDatabase } from "../client/connection.ts";
 import { readBackup } from "../data_dir/backup_reader.ts";
 import { withEtcdSnapshot } from "../data_dir/etcd_snapshot_file.ts";
 
@@ -76,11 +76,11 @@ export function parseTarget(text: string, nowMs: number): PointInTime | Date {
 }
 
 export async function readFromHistory(
-  context: ActionContext,
+  context: ClientContext,
   scope: Scope,
   target: PointInTime | Date,
 ): Promise<EarlierState> {
-  const status = await createStore(context, scope.database).history.status();
+  const status = await openDatabase(context, scope.database).history.status();
   if (status === undefined) {
     throw new RejectedError(
       `the database keeps no history; ${USE_BACKUP}, and run drafty history enable to keep future changes`,
@@ -94,7 +94,7 @@ export async function readFromHistory(
   const read = toPastRead(scope.database, { ...scope, ...WHOLE_RANGE }, at);
   using progress = new Progress(context.io, { log: true });
   const entries: EarlierEntry[] = [];
-  for await (const page of createStoreCalls(context).queryStream("readHistory", read)) {
+  for await (const page of context.calls.queryStream("readHistory", read)) {
     if (page.results.length > 0) entries.push(...decodeEntries(page, at, USE_BACKUP));
     progress.update(entries.length, "keys read from history");
   }
@@ -115,8 +115,8 @@ function decodeEntries(
   }
 }
 
-async function findRevision(context: ActionContext, { database }: Scope, timeMs: number): Promise<number> {
-  const { results: [result = new Uint8Array()] } = await createStoreCalls(context).query("revisionAt", {
+async function findRevision(context: ClientContext, { database }: Scope, timeMs: number): Promise<number> {
+  const { results: [result = new Uint8Array()] } = await context.calls.query("revisionAt", {
     database,
     timeMs,
   });
@@ -131,14 +131,14 @@ async function findRevision(context: ActionContext, { database }: Scope, timeMs:
   );
 }
 
-export function readFromFile(context: ActionContext, scope: Scope, path: string): EarlierState {
+export function readFromFile(context: ClientContext, scope: Scope, path: string): EarlierState {
   const read = checkFileKind(path, ["backup", "etcd"]) === "etcd" ? readFromEtcdSnapshot : readFromBackup;
   return { ...read(context, scope, path), option: `--from ${shellWord(path)}` };
 }
 
 /** Reads the history that a backup contains. */
 export function readFromSavedHistory(
-  { io }: ActionContext,
+  { io }: ClientContext,
   scope: Scope,
   path: string,
   point: PointInTime | Date,
@@ -160,7 +160,7 @@ export function readFromSavedHistory(
   return { entries, revision, description, option: `--from ${shellWord(path)} --to ${revision ?? point}` };
 }
 
-function loadBackup(path: string, io: ActionContext["io"]) {
+function loadBackup(path: string, io: ClientContext["io"]) {
   const store = new Store();
   const summary = readBackup(path, io, store);
   store.machine.advanceTime({ index: summary.lastIndex, ...store.time }); // makes TTLs relative to `writtenMs`
@@ -168,7 +168,7 @@ function loadBackup(path: string, io: ActionContext["io"]) {
 }
 
 function readFromEtcdSnapshot(
-  { io }: ActionContext,
+  { io }: ClientContext,
   { database, from, before }: Scope,
   path: string,
 ): Omit<EarlierState, "option"> {
@@ -193,7 +193,7 @@ function readFromEtcdSnapshot(
   });
 }
 
-function readFromBackup({ io }: ActionContext, scope: Scope, path: string): Omit<EarlierState, "option"> {
+function readFromBackup({ io }: ClientContext, scope: Scope, path: string): Omit<EarlierState, "option"> {
   const { cluster, machine, writtenMs } = loadBackup(path, io);
   const entries: EarlierEntry[] = [];
   for (const page of machine.query(encodeQuery("read", toRead(scope)))) {

@@ -4,6 +4,17 @@
  *
  * @module
  */
+import { formatServerAddress, RpcClient, type ServerAddress } from "../../../client/mod.ts";
+import { defineCommand } from "../../command.ts";
+import { CommandError, EXIT_CODES } from "../../errors.ts";
+import type { Output } from "../../output.ts";
+import type { CliIo } from "../../terminal/io.ts";
+import { Progress } from "../../terminal/progress.ts";
+import { createWaitNotice } from "../../wait_notice.ts";
+import type { Credentials } from "../client/credentials.ts";
+import { withLocalCluster } from "../demo/local_cluster.ts";
+import { BENCH_OPTIONS, type BenchOptions, parseBenchOptions, type Workload } from "./bench_options.ts";
+import { formatHeader, formatResult, formatSummary, resultToJson } from "./bench_report.ts";
 import {
   benchKey,
   benchValue,
@@ -14,17 +25,6 @@ import {
   preload,
   runLoad,
 } from "./load/mod.ts";
-import { formatServerAddress, RpcClient, type ServerAddress } from "../../../client/mod.ts";
-import type { Arguments } from "../../arguments.ts";
-import { type BenchOptions, parseBenchOptions, type Workload } from "./bench_options.ts";
-import { formatHeader, formatResult, formatSummary, resultToJson } from "./bench_report.ts";
-import type { Credentials } from "../client/credentials.ts";
-import { CommandError, EXIT_CODES } from "../../errors.ts";
-import type { CliIo } from "../../terminal/io.ts";
-import { JsonArray } from "../../formats/json.ts";
-import { withLocalCluster } from "../demo/local_cluster.ts";
-import { Progress } from "../../terminal/progress.ts";
-import { createWaitNotice } from "../../wait_notice.ts";
 
 const NODE_COUNT = 3;
 /** JIT warm-up time for clients and nodes. Capped at the duration of the measurement. */
@@ -43,8 +43,30 @@ interface Target {
   readonly credentials: Credentials;
 }
 
-export async function runBench(args: Arguments, io: CliIo): Promise<number> {
-  const options = parseBenchOptions(args);
+export default [defineCommand({
+  name: "bench",
+  summary: "measure throughput and latency",
+  handlesSignals: true,
+  options: BENCH_OPTIONS,
+  details:
+    `Without --server, starts three nodes on free ports in a temporary directory. With --server, writes keys
+prefixed with "bench-" to that cluster and does not delete them.
+
+The reported limit is this host's minimum latency for a durable write: one append with fdatasync plus one
+loopback round trip, measured in the same run. Latency is measured around the client library call, after a
+warm-up.
+
+Exit codes: 0 success, 2 usage error, 8 cluster unreachable or timeout.`,
+  examples: [
+    "drafty bench",
+    "drafty bench --put --inflight 1,16,256 --seconds 10",
+    "drafty bench --mixed --value-bytes 4096 --keys 1000000 --json",
+    "drafty bench --get --one-shot --server 127.0.0.1:9001",
+  ],
+  run: (context) => runBench(parseBenchOptions(context.args), context),
+})];
+
+async function runBench(options: BenchOptions, { io, print }: Output): Promise<number> {
   const { servers } = options;
   if (servers === undefined) {
     return await withLocalCluster("drafty-bench-", NODE_COUNT, async (cluster, directory) => {
@@ -57,13 +79,13 @@ export async function runBench(args: Arguments, io: CliIo): Promise<number> {
         connectTimeoutMs: ELECTION_WAIT_MS,
         credentials: {},
       };
-      return await new Bench(options, target, io).run();
+      return await new Bench(options, target, io).run(print);
     });
   }
   const name = `cluster at ${servers.map(formatServerAddress).join(", ")}`;
   const { credentials } = options;
   const target = { servers, name, directory: undefined, connectTimeoutMs: CONNECT_TIMEOUT_MS, credentials };
-  return await new Bench(options, target, io).run();
+  return await new Bench(options, target, io).run(print);
 }
 
 class Bench {
@@ -72,8 +94,6 @@ class Bench {
   readonly #io: CliIo;
   readonly #value: Uint8Array;
   readonly #warmUpSeconds: number;
-  /** Streams the results for `--json`. */
-  readonly #array = new JsonArray();
   #progress: Progress | undefined;
 
   constructor(options: BenchOptions, target: Target, io: CliIo) {
@@ -84,11 +104,11 @@ class Bench {
     this.#warmUpSeconds = Math.min(WARM_UP_SECONDS, options.seconds);
   }
 
-  async run(): Promise<number> {
+  async run(print: Output["print"]): Promise<number> {
     const { workloads, isJson } = this.#options;
     await this.#waitForLeader();
     const limits = await this.#limits();
-    if (!isJson) this.#io.out(formatHeader(this.#options, limits, this.#target.name));
+    print({ text: formatHeader(this.#options, limits, this.#target.name) });
     const rows: { result: LoadResult; workload: Workload }[] = [];
     let isPreloaded = false;
     for (const [done, workload] of workloads.entries()) {
@@ -100,9 +120,10 @@ class Bench {
       const result = await this.#measure(workload, done);
       this.#progress?.stop();
       rows.push({ result, workload });
-      this.#printResult(result, workload, limits);
+      print({ text: formatResult(result, workload, limits) });
     }
-    this.#io.out(isJson ? this.#array.end() : formatSummary(rows, limits, this.#io));
+    const json = rows.map(({ result }) => resultToJson(result, limits));
+    print({ json, text: formatSummary(rows, limits, this.#io) });
     const idle = rows.find(({ result }) => result.latencies.count === 0);
     if (idle === undefined) return EXIT_CODES.success;
     const { operation, inflight, firstError } = idle.result;
@@ -168,13 +189,6 @@ class Bench {
         this.#progress?.update(Math.floor(second), `${operation}, ${inflight} in flight, ${perSecond}/s`);
       },
     });
-  }
-
-  #printResult(result: LoadResult, workload: Workload, limits: HostLimits): void {
-    const text = this.#options.isJson
-      ? this.#array.item(resultToJson(result, limits))
-      : formatResult(result, workload, limits);
-    this.#io.out(text);
   }
 
   #durationSeconds(workloads: number): number {

@@ -4,6 +4,14 @@
  * @module
  */
 import { MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
+import type { ServerAddress } from "../../../client/mod.ts";
+import { durationToMs } from "../../../formats/input.ts";
+import { type Arguments, flag, option, toFlag } from "../../arguments.ts";
+import { UsageError } from "../../errors.ts";
+import { CLIENT_OPTIONS, CREDENTIAL_OPTIONS } from "../../options.ts";
+import { integer, listOf, rejectValue } from "../../values.ts";
+import { addressPlatform } from "../client/client_tls.ts";
+import { type Credentials, loadCredentials } from "../client/credentials.ts";
 import {
   defaultConnections,
   LOAD_OPERATIONS,
@@ -12,12 +20,6 @@ import {
   minConnections,
   WRITES_PER_CLIENT,
 } from "./load/mod.ts";
-import type { ServerAddress } from "../../../client/mod.ts";
-import type { Arguments } from "../../arguments.ts";
-import { addressPlatform } from "../client/client_tls.ts";
-import { type Credentials, loadCredentials } from "../client/credentials.ts";
-import { UsageError } from "../../errors.ts";
-import { parseInteger, parseIntegerOption, parseServerAddress } from "../../values.ts";
 
 const DEFAULT_OPERATIONS: readonly LoadOperation[] = ["put", "get"];
 const DEFAULT_INFLIGHT: readonly number[] = [1, 16, 64, 256];
@@ -47,13 +49,35 @@ export interface BenchOptions {
   readonly isJson: boolean;
 }
 
-export function parseBenchOptions(args: Arguments): BenchOptions {
-  const [extra] = args.positionals;
-  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; bench takes only options`);
-  const requested = LOAD_OPERATIONS.filter((operation) => args.flags.has(operation));
+export const BENCH_OPTIONS = {
+  put: flag("benchmark writes (default: writes, then reads)"),
+  get: flag("benchmark linearizable reads"),
+  mixed: flag("alternate writes and reads"),
+  inflight: option(
+    "N[,N...]",
+    "concurrent requests (default: 1,16,64,256)",
+    listOf(integer(1, MAX_INFLIGHT)),
+  ),
+  connections: option(
+    "N",
+    "number of connections (default: 1, or 4 from 128 concurrent requests)",
+    integer(1, MAX_CONNECTIONS),
+  ),
+  valueBytes: option("N", "value size (default: 256)", integer(0, MAX_VALUE_BYTES)),
+  keys: option("N", "number of distinct keys (default: 10000)", integer(1, MAX_KEYS)),
+  seconds: option("S", "duration of each workload (default: 3)", parseSeconds),
+  oneShot: flag("open a new connection for every request"),
+  server: { ...CLIENT_OPTIONS.server, summary: "use this cluster, not a temporary one", variable: undefined },
+  ...CREDENTIAL_OPTIONS,
+  json: flag("print a JSON array with one object per workload"),
+};
+
+export function parseBenchOptions(args: Arguments<typeof BENCH_OPTIONS>): BenchOptions {
+  const unused = Object.keys(CREDENTIAL_OPTIONS).find((name) => name in args && args.server === undefined);
+  if (unused !== undefined) throw new UsageError(`${toFlag(unused)} requires --server`);
+  const requested = LOAD_OPERATIONS.filter((operation) => args[operation]);
   const operations = requested.length === 0 ? DEFAULT_OPERATIONS : requested;
-  const inflights = parseInflight(args.values.get("inflight"));
-  const connections = parseIntegerOption(args, "connections", 1, MAX_CONNECTIONS);
+  const { inflight: inflights = DEFAULT_INFLIGHT, connections } = args;
   const workloads = operations.flatMap((operation) =>
     inflights.map((inflight) => ({
       operation,
@@ -63,22 +87,14 @@ export function parseBenchOptions(args: Arguments): BenchOptions {
   );
   return {
     workloads,
-    valueBytes: parseIntegerOption(args, "value-bytes", 0, MAX_VALUE_BYTES) ?? DEFAULT_VALUE_BYTES,
-    keys: parseIntegerOption(args, "keys", 1, MAX_KEYS) ?? DEFAULT_KEYS,
-    seconds: parseSeconds(args.values.get("seconds")),
-    oneShot: args.flags.has("one-shot"),
-    servers: args.values.get("server")?.split(",").map((text) => parseServerAddress("server", text)),
-    credentials: {
-      ...loadCredentials(args),
-      platform: addressPlatform(args),
-      insecure: args.flags.has("insecure"),
-    },
-    isJson: args.flags.has("json"),
+    valueBytes: args.valueBytes ?? DEFAULT_VALUE_BYTES,
+    keys: args.keys ?? DEFAULT_KEYS,
+    seconds: args.seconds ?? DEFAULT_SECONDS,
+    oneShot: args.oneShot === true,
+    servers: args.server,
+    credentials: { ...loadCredentials(args), platform: addressPlatform(args), insecure: args.insecure },
+    isJson: args.json === true,
   };
-}
-
-function parseInflight(text: string | undefined): readonly number[] {
-  return text?.split(",").map((part) => parseInteger("inflight", part, 1, MAX_INFLIGHT)) ?? DEFAULT_INFLIGHT;
 }
 
 function chooseConnections(
@@ -97,11 +113,8 @@ function chooseConnections(
   return Math.min(connections, inflight);
 }
 
-function parseSeconds(text: string | undefined): number {
-  if (text === undefined) return DEFAULT_SECONDS;
-  const seconds = /^\d{1,5}(\.\d{1,3})?$/.test(text) ? Number(text) : NaN;
-  if (seconds >= MIN_SECONDS && seconds <= MAX_SECONDS) return seconds;
-  throw new UsageError(
-    `invalid --seconds ${text}: expected a number from ${MIN_SECONDS} to ${MAX_SECONDS}`,
-  );
+function parseSeconds(text: string, source: string): number {
+  const seconds = durationToMs(`${text}s`) / 1_000;
+  if (/\d$/.test(text) && seconds >= MIN_SECONDS && seconds <= MAX_SECONDS) return seconds;
+  rejectValue(text, source, `a number from ${MIN_SECONDS} to ${MAX_SECONDS}`);
 }

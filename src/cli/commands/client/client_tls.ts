@@ -4,12 +4,12 @@
  * @module
  */
 import { type ClientPlatform, runtimePlatform, tlsPlatform } from "../../../client/mod.ts";
-import { type TlsConfig } from "../../../config/mod.ts";
-import type { Arguments } from "../../arguments.ts";
-import { loadConfig } from "../../settings.ts";
-import { createFileProvider, hasToken } from "./credentials.ts";
+import type { TlsConfig } from "../../../config/mod.ts";
 import { environmentVariable } from "../../environment.ts";
 import { CommandError } from "../../errors.ts";
+import type { ClientArguments } from "../../options.ts";
+import { loadConfig } from "../../settings.ts";
+import { createFileProvider, hasToken } from "./credentials.ts";
 
 /** These override the configured paths. Without a configuration, DRAFTY_TLS_CA enables TLS. */
 const VARIABLES = { ca: "DRAFTY_TLS_CA", cert: "DRAFTY_TLS_CERT", key: "DRAFTY_TLS_KEY" } as const;
@@ -17,10 +17,14 @@ const VARIABLES = { ca: "DRAFTY_TLS_CA", cert: "DRAFTY_TLS_CERT", key: "DRAFTY_T
 type Paths = Partial<Pick<TlsConfig, "ca" | "cert" | "key">>;
 
 /** The client certificate comes only from the environment: those in the configuration belong to nodes. */
-export function clientPlatform(args: Arguments, tls: TlsConfig | undefined, cluster = ""): ClientPlatform {
+export function clientPlatform(
+  args: ClientArguments,
+  tls: TlsConfig | undefined,
+  cluster = "",
+): ClientPlatform {
   const configured = tls === undefined ? {} : { ca: tls.ca };
   const overrides = Object.entries(VARIABLES).flatMap(([name, variable]) => {
-    const path = (name === "ca" ? args.values.get("ca") : undefined) ?? environmentVariable(variable);
+    const path = (name === "ca" ? args.ca : undefined) ?? environmentVariable(variable);
     // In a node's container, the variables may name the node's own certificate.
     return path === undefined || (name !== "ca" && path.includes("{node}")) ? [] : [[name, path]];
   });
@@ -40,10 +44,10 @@ export function clientPlatform(args: Arguments, tls: TlsConfig | undefined, clus
  * For commands that need no configuration. The token is sent in the first message, before a node can demand
  * TLS, so with `--server` and a token, `[tls]` in `./cluster.toml` applies unless a TLS variable is set.
  */
-export function addressPlatform(args: Arguments): ClientPlatform {
-  const hasOverride = args.values.has("ca") ||
+export function addressPlatform(args: ClientArguments): ClientPlatform {
+  const hasOverride = args.ca !== undefined ||
     Object.values(VARIABLES).some((variable) => environmentVariable(variable) !== undefined);
-  const isExposed = args.values.has("server") && hasToken(args) && !hasOverride;
+  const isExposed = args.server !== undefined && hasToken(args) && !hasOverride;
   return clientPlatform(args, isExposed ? loadConfig(args).tls : undefined);
 }
 

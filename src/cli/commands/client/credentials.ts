@@ -6,35 +6,17 @@
  */
 import type { ClientOptions } from "../../../client/mod.ts";
 import { TOKEN_PREFIX } from "../../../config/secrets.ts";
-import type { Arguments, Option } from "../../arguments.ts";
 import { environmentVariable } from "../../environment.ts";
 import { UsageError } from "../../errors.ts";
+import type { ClientArguments } from "../../options.ts";
 import { IoError } from "../../terminal/io.ts";
-
-export const TOKEN_FILE_OPTION: Option = {
-  name: "token-file",
-  value: "FILE",
-  summary: "read the access token from a file (default: DRAFTY_TOKEN or DRAFTY_TOKEN_FILE)",
-};
-
-export const CA_OPTION: Option = {
-  name: "ca",
-  value: "FILE",
-  summary: "use TLS and trust this CA (default: DRAFTY_TLS_CA, or tls.ca in the configuration)",
-};
-
-export const INSECURE_OPTION: Option = {
-  name: "insecure",
-  destructive: true,
-  summary: "allow sending the token without TLS to a non-loopback host",
-};
 
 /** A client's authentication and transport options. `platform` carries the TLS settings. */
 export type Credentials = Pick<ClientOptions, "token" | "platform" | "insecure">;
 
 /** `--token-file` takes precedence over the environment. @throws {IoError} if the file cannot be read */
-export function loadCredentials({ values }: Pick<Arguments, "values">): Credentials {
-  const tokenFile = values.get("token-file");
+export function loadCredentials(args: ClientArguments): Credentials {
+  const tokenFile = args.tokenFile;
   const token = tokenFile === undefined ? environmentVariable("DRAFTY_TOKEN") : undefined;
   if (token !== undefined) return { token };
   const path = tokenFile ?? environmentVariable("DRAFTY_TOKEN_FILE");
@@ -58,8 +40,8 @@ export function createFileProvider(path: string, read: (path: string) => string)
 }
 
 /** Does not read the token file, which may be a pipe that can be read only once. */
-export function hasToken({ values }: Pick<Arguments, "values">): boolean {
-  return values.has("token-file") ||
+export function hasToken(args: ClientArguments): boolean {
+  return args.tokenFile !== undefined ||
     (environmentVariable("DRAFTY_TOKEN") ?? environmentVariable("DRAFTY_TOKEN_FILE")) !== undefined;
 }
 

@@ -6,9 +6,9 @@
 import { ClusterMismatchError } from "../../../client/mod.ts";
 import type { NodeStatus } from "../../../observability/diagnostics/mod.ts";
 import { type Cluster, formatClusterName, isSameCluster } from "../../../replica/foreign_nodes.ts";
-import type { ActionContext } from "../client/client_context.ts";
+import type { ClientContext } from "../../command.ts";
 
-export type ExpectedCluster = ActionContext["cluster"];
+export type ExpectedCluster = ClientContext["cluster"];
 
 type NodeIdentity = Pick<NodeStatus, "node" | "cluster" | "clusterUid">;
 

@@ -13,61 +13,53 @@ import {
   MAX_WAIT_MS,
   toNodeStatuses,
 } from "../../../observability/diagnostics/mod.ts";
-import type { Arguments } from "../../arguments.ts";
-import type { ActionContext } from "../client/client_context.ts";
-import { resolveTargets } from "../client/client_targets.ts";
-import { type Credentials, loadCredentials } from "../client/credentials.ts";
-import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
-import { wrapForOutput } from "../../terminal/word_wrap.ts";
+import { assessCluster } from "../../../observability/diagnostics/overview/mod.ts";
+import { defineClientCommand } from "../../command.ts";
+import { CommandError, UsageError } from "../../errors.ts";
+import { toJsonValue } from "../../formats/json.ts";
 import { clusterAdvice } from "../../hints.ts";
-import type { CliIo } from "../../terminal/io.ts";
-import { jsonLine, toJsonValue } from "../../formats/json.ts";
-import { requireExpectedCluster } from "./expected_cluster.ts";
-import { parseDurationMs, parseNodeId } from "../../values.ts";
+import { wrapForOutput } from "../../terminal/word_wrap.ts";
+import { parseNodeId } from "../../values.ts";
 import { whileWaiting } from "../../wait_notice.ts";
+import { requireExpectedCluster } from "./expected_cluster.ts";
 
-/**
- * @param credentials pass these if already loaded: the token file may be a pipe that can be read only once
- */
-export async function runExplain(args: Arguments, io: CliIo, credentials?: Credentials): Promise<number> {
-  const [nodeArgument, extra] = [args.values.get("node") ?? [], args.positionals].flat();
-  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; usage: drafty explain [ID]`);
-  const node = nodeArgument === undefined ? undefined : parseNodeId("node", nodeArgument);
-  const timeout = args.values.get("timeout");
-  const timeoutMs = timeout === undefined ? MAX_WAIT_MS : parseDurationMs("timeout", timeout);
-  // Query all nodes: explaining a single node also needs the leader's report.
-  const { targets, platform, insecure, cluster: expected } = resolveTargets(args, undefined);
-  const options = {
-    ...credentials ?? { ...loadCredentials(args), platform: io.platform ?? platform, insecure },
-    timeoutMs,
-  };
-  using _waiting = args.flags.has("json")
-    ? undefined
-    : whileWaiting(() => io.err("waiting for the cluster: not all nodes have reported their status\n"));
-  const cluster = await fetchClusterReports(targets, options);
-  // Check first: advice about another cluster's members could damage this one.
-  if (expected.id !== undefined) requireExpectedCluster(toNodeStatuses(cluster), expected);
-  if (node !== undefined) requireKnown(cluster, node);
+export default [defineClientCommand({
+  name: "explain",
+  summary: "diagnose the cluster's state in plain English",
+  parameters: ["[ID]"],
+  options: {},
+  without: ["node", "polite"],
+  longRunning: true,
+  details:
+    `Queries every node and explains which one is the leader, or why there is none, and what is blocking
+progress. With ID, explains that node. --timeout applies to each node and defaults to 2s.
 
-  const explanation = node === undefined
-    // Without a configuration, the targets are only default addresses: `drafty dev` may run fewer nodes.
-    ? explainCluster(expected.id === undefined ? { ...cluster, configured: [] } : cluster, clusterAdvice)
-    : explainNode(cluster, node, clusterAdvice);
-  const hasReport = cluster.reports.length > 0;
-  if (args.flags.has("json")) io.out(jsonLine({ explanation, nodes: nodesJson(cluster) }));
-  else if (hasReport) io.out(explanation.map((line) => wrapForOutput(io, line)).join(""));
-  if (!hasReport) throw new CommandError("unreachable", explanation.join(" "));
-  return EXIT_CODES.success;
-}
+Exit codes: 0 success, 2 usage error, 3 configuration error, 7 token rejected or wrong cluster, 8 no node
+reachable.`,
+  examples: ["drafty explain", "drafty explain 3"],
+  async run({ args, io, print, targets, credentials, cluster: expected, words: [word] }) {
+    const node = word === undefined ? undefined : parseNodeId(word);
+    using _waiting = whileWaiting(() =>
+      print({ note: "waiting for the cluster: not all nodes have reported their status" })
+    );
+    // Query all nodes: explaining a single node also needs the leader's report.
+    const options = { ...credentials, timeoutMs: args.timeout ?? MAX_WAIT_MS };
+    const cluster = await fetchClusterReports(targets, options);
+    // Check first: advice about another cluster's members could damage this one.
+    if (expected.id !== undefined) requireExpectedCluster(toNodeStatuses(cluster), expected);
+    if (node !== undefined) requireKnown(cluster, node);
 
-/** Adapts {@linkcode runExplain} for `drafty client` and the REPL. */
-export function explain(
-  { args, io, credentials }: ActionContext,
-  [word]: readonly string[],
-): Promise<number> {
-  const values = new Map([...args.values, ...(word === undefined ? [] : [["node", word] as const])]);
-  return runExplain({ positionals: [], flags: args.flags, values }, io, credentials);
-}
+    const explanation = node === undefined
+      // Without a configuration, the targets are only default addresses: `drafty dev` may run fewer nodes.
+      ? explainCluster(expected.id === undefined ? { ...cluster, configured: [] } : cluster, clusterAdvice)
+      : explainNode(cluster, node, clusterAdvice);
+    const health = assessCluster(cluster);
+    print({ json: { health, explanation, nodes: nodesJson(cluster) } });
+    if (cluster.reports.length === 0) throw new CommandError("unreachable", explanation.join(" "));
+    const lines = node === undefined ? [`${health.text}.`, ...explanation] : explanation;
+    return { text: lines.map((line) => wrapForOutput(io, line)).join("") };
+  },
+})];
 
 /** Throws if the node is in neither the configuration nor the reported membership. */
 function requireKnown({ reports, unreachable, configured }: ClusterReports, node: number): void {

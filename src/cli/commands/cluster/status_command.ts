@@ -3,81 +3,98 @@
  *
  * @module
  */
-import { formatServerAddress } from "../../../client/mod.ts";
+import { formatServerAddress, pause, runtimePlatform } from "../../../client/mod.ts";
+import { formatDuration, formatRole } from "../../../observability/diagnostics/explain/phrases.ts";
 import {
   adviseUnreachable,
+  ClusterPoller,
+  type ClusterReports,
   describeDisk,
   diagnoseUnreachable,
   explainWarnings,
-  fetchClusterStatuses,
+  fetchClusterReports,
   fetchNodeStatus,
   MAX_WAIT_MS,
   type NodeStatus,
   REJECTION_LABELS,
-  UNREACHABLE_MESSAGES,
-  WRITE_BLOCK_MESSAGES,
+  toNodeStatuses,
 } from "../../../observability/diagnostics/mod.ts";
-import { formatDuration } from "../../../observability/diagnostics/explain/phrases.ts";
-import type { ActionContext } from "../client/client_context.ts";
-import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
-import type { CliIo } from "../../terminal/io.ts";
-import { jsonLine, toJsonValue } from "../../formats/json.ts";
-import { type ExpectedCluster, isForeignNode, requireExpectedCluster } from "./expected_cluster.ts";
+import { assessCluster, type Health } from "../../../observability/diagnostics/overview/mod.ts";
+import { flag, option } from "../../arguments.ts";
+import { type ClientContext, defineClientCommand } from "../../command.ts";
+import { CommandError } from "../../errors.ts";
+import { toJsonValue } from "../../formats/json.ts";
 import { formatSize } from "../../formats/render.ts";
-import { type Cell, table } from "../../terminal/table.ts";
 import { EXPLAIN_HINT } from "../../hints.ts";
+import type { Result } from "../../output.ts";
+import type { CliIo } from "../../terminal/io.ts";
+import { type Cell, colourize, table } from "../../terminal/table.ts";
+import { oneOf } from "../../values.ts";
 import { createWaitNotice, whileWaiting } from "../../wait_notice.ts";
+import { type ExpectedCluster, isForeignNode, requireExpectedCluster } from "./expected_cluster.ts";
 
-const WAIT_CONDITIONS = ["healthy", "leader"];
 /** The initial polling interval for `--wait`. It backs off to a tenth of the elapsed time. */
 const POLL_MS = 100;
 const MAX_POLL_MS = 1_000;
 
-export async function status(context: ActionContext): Promise<number> {
-  const { io, isJson, args, timeoutMs } = context;
-  if (args.flags.has("watch")) return await (await import("./status_watch.ts")).watchStatus(context);
-  const condition = args.values.get("wait");
-  if (condition !== undefined && !WAIT_CONDITIONS.includes(condition)) {
-    throw new UsageError(`invalid --wait ${condition}: expected ${WAIT_CONDITIONS.join(" or ")}`);
+const REFRESH_MS = 1_000;
+const CLEAR_SCREEN = "\x1b[H\x1b[J";
+const HEALTH_STYLES = { healthy: "good", degraded: "warning", down: "bad" } as const;
+
+const OPTIONS = {
+  watch: flag("keep printing the status, every second"),
+  wait: option(
+    "CONDITION",
+    "wait up to --timeout for a condition: healthy or leader",
+    oneOf(["healthy", "leader"]),
+  ),
+};
+type StatusContext = ClientContext<typeof OPTIONS>;
+
+interface Poll {
+  readonly statuses: readonly NodeStatus[];
+  /** Absent if only one node was asked. */
+  readonly health?: Health;
+}
+
+export default [defineClientCommand({
+  name: "status",
+  summary: "show the status of every node, and the cluster's health",
+  options: OPTIONS,
+  without: ["polite"],
+  exclusive: [["watch", "wait"]],
+  details:
+    `A cluster is healthy when it has a leader and all other members are up-to-date followers. A slow disk or
+a nearly full quota is only a warning. explain and the dashboard give the same verdict. With --node or one
+--server, only that node is shown, except by --watch and --wait healthy.
+
+Exit codes: 0 success, 7 token rejected or wrong cluster, 8 no leader or --wait timed out.`,
+  examples: [
+    "drafty status",
+    "drafty status --watch",
+    "drafty status --wait healthy --timeout 1m",
+    "drafty status --json",
+  ],
+  run: (context) => context.args.watch ? watchStatus(context) : showStatus(context),
+})];
+
+async function watchStatus(context: StatusContext): Promise<never> {
+  const { io, print } = context;
+  // One poller remembers the members, and so outlives the node that it started from.
+  using poller = new ClusterPoller(context.targets, { ...context.credentials, timeoutMs: MAX_WAIT_MS });
+  for (;;) {
+    const poll = toPoll(await poller.pollSettled());
+    requireExpectedCluster(poll.statuses, context.cluster);
+    const { json, text } = toResult(poll, io);
+    print({ json, text: io.columns === undefined ? `${text}\n` : CLEAR_SCREEN + text });
+    await pause(runtimePlatform(), REFRESH_MS);
   }
-  const startedMs = performance.now();
-  const deadlineMs = startedMs + timeoutMs;
-  let statuses: NodeStatus[] = [];
-  using waiting = whileWaiting(() => {
-    const hasReport = statuses.some(({ role }) => role !== null);
-    createWaitNotice(io, args)(
-      (hasReport ? currentProblem() : undefined) ?? "not all nodes have reported their status",
-    );
-  });
-  statuses = await fetchStatuses(context, timeoutMs);
-  // Under load, followers always trail the latest commit index, so compare with the previous poll's.
-  let committed = maxCommitIndex(statuses);
-  const currentProblem = () =>
-    (condition === "healthy" ? findHealthProblem(statuses, committed) : undefined) ??
-      findLeaderProblem(excludeForeignNodes(statuses, context.cluster));
-  while (
-    condition !== undefined && currentProblem() !== undefined && performance.now() + POLL_MS < deadlineMs
-  ) {
-    const nowMs = performance.now();
-    const pauseMs = Math.min(
-      Math.max(POLL_MS, (nowMs - startedMs) / 10),
-      MAX_POLL_MS,
-      (deadlineMs - nowMs) / 2,
-    );
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
-    committed = maxCommitIndex(statuses);
-    const remainingMs = Math.max(1, deadlineMs - performance.now());
-    const latest = await fetchStatuses(context, remainingMs);
-    // The last polls have short timeouts. Don't report a slow or distant node as down because of them.
-    if (remainingMs >= MAX_WAIT_MS || responseScore(latest) >= responseScore(statuses)) statuses = latest;
-  }
-  waiting[Symbol.dispose]();
-  io.out(
-    isJson
-      ? jsonLine(toJsonValue(statuses))
-      : statusTable(statuses, io) + clusterLines(statuses, io) + quotaLine(statuses) + levelLine(statuses) +
-        warningLines(statuses),
-  );
+}
+
+async function showStatus(context: StatusContext): Promise<Result> {
+  const poll = await pollUntilReady(context);
+  const { statuses } = poll;
+  context.print(toResult(poll, context.io));
   if (statuses.every(({ role }) => role === null)) {
     const addresses = context.targets.map(({ address }) => formatServerAddress(address)).join(", ");
     const rejections = statuses.flatMap(({ rejection }) => rejection ?? []);
@@ -90,24 +107,60 @@ export async function status(context: ActionContext): Promise<number> {
     throw new CommandError("unreachable", `cannot reach ${addresses}: ${adviseUnreachable(failures)}`);
   }
   requireExpectedCluster(statuses, context.cluster);
-  const problem = currentProblem();
-  if (problem === undefined) return EXIT_CODES.success;
-  const after = condition === undefined ? "" : ` after ${formatDuration(timeoutMs)}`;
+  const problem = findProblem(context, poll);
+  if (problem === undefined) return {};
+  const after = context.args.wait ? ` after ${formatDuration(context.timeoutMs)}` : "";
   throw new CommandError("notReady", `${problem}${after}; ${EXPLAIN_HINT}`);
 }
 
-async function fetchStatuses(
-  { targets, isSingleNode, credentials }: ActionContext,
-  remainingMs: number,
-): Promise<NodeStatus[]> {
-  const options = { ...credentials, timeoutMs: Math.min(remainingMs, MAX_WAIT_MS) };
-  return isSingleNode
-    ? await Promise.all(targets.map((target) => fetchNodeStatus(target, options)))
-    : await fetchClusterStatuses(targets, options);
+async function pollUntilReady(context: StatusContext): Promise<Poll> {
+  const { io, args, timeoutMs } = context;
+  const startedMs = performance.now();
+  const remainingMs = () => Math.max(1, startedMs + timeoutMs - performance.now());
+  let poll: Poll = { statuses: [] };
+  using _waiting = whileWaiting(() => {
+    const problem = poll.statuses.some(({ role }) => role !== null) && findProblem(context, poll);
+    createWaitNotice(io, args)(problem || "not all nodes have reported their status");
+  });
+  poll = await pollOnce(context, timeoutMs);
+  while (args.wait && findProblem(context, poll) !== undefined && remainingMs() > POLL_MS) {
+    const backoffMs = Math.max(POLL_MS, (performance.now() - startedMs) / 10);
+    await pause(runtimePlatform(), Math.min(backoffMs, MAX_POLL_MS, remainingMs() / 2));
+    const limitMs = remainingMs();
+    const latest = await pollOnce(context, limitMs);
+    // The last polls have short timeouts. Don't report a slow or distant node as down because of them.
+    if (limitMs >= MAX_WAIT_MS || responseScore(latest) >= responseScore(poll)) poll = latest;
+  }
+  return poll;
+}
+
+async function pollOnce({ args, targets, isSingleNode, credentials }: StatusContext, limitMs: number) {
+  const options = { ...credentials, timeoutMs: Math.min(limitMs, MAX_WAIT_MS) };
+  // A node cannot tell by itself that it is behind.
+  if (!isSingleNode || args.wait === "healthy") return toPoll(await fetchClusterReports(targets, options));
+  return { statuses: await Promise.all(targets.map((target) => fetchNodeStatus(target, options))) };
+}
+
+function toPoll(reports: ClusterReports): Poll {
+  return { statuses: toNodeStatuses(reports), health: assessCluster(reports) };
+}
+
+function findProblem({ args, cluster }: StatusContext, { statuses, health }: Poll): string | undefined {
+  if (args.wait === "healthy" && health?.status !== "healthy") {
+    return health?.text.replace(/^./, (letter) => letter.toLowerCase());
+  }
+  return findLeaderProblem(excludeForeignNodes(statuses, cluster));
+}
+
+function toResult({ statuses, health }: Poll, io: CliIo): Result {
+  const verdict = health ? `${colourize(health.text, HEALTH_STYLES[health.status], io)}\n` : "";
+  const summary = clusterLines(statuses, io) + quotaLine(statuses) + levelLine(statuses) +
+    warningLines(statuses);
+  return { json: toJsonValue(statuses), text: statusTable(statuses, io) + summary + verdict };
 }
 
 /** A status report scores higher than a rejection. */
-function responseScore(statuses: readonly NodeStatus[]): number {
+function responseScore({ statuses }: Poll): number {
   return statuses.filter(({ reachable }) => reachable).length +
     statuses.filter(({ version }) => version !== null).length;
 }
@@ -124,10 +177,6 @@ function excludeForeignNodes(
   return own.some(({ role }) => role !== null) ? own : statuses;
 }
 
-function maxCommitIndex(statuses: readonly NodeStatus[]): number {
-  return Math.max(0, ...statuses.map(({ commitIndex }) => commitIndex ?? 0));
-}
-
 const BOOTSTRAPPING = "no leader is known (a new cluster waits for all its members to start)";
 
 /** New nodes have the `rejoining` role until they know that their peers are new too. */
@@ -140,37 +189,6 @@ function isBootstrapping(statuses: readonly NodeStatus[]): boolean {
 function findLeaderProblem(statuses: readonly NodeStatus[]): string | undefined {
   if (statuses.some(({ leader }) => leader !== null)) return undefined;
   return isBootstrapping(statuses) ? BOOTSTRAPPING : "no leader is known";
-}
-
-/** Returns undefined if there is a leader and all other members follow it and have applied `committed`. */
-function findHealthProblem(statuses: readonly NodeStatus[], committed: number): string | undefined {
-  if (isBootstrapping(statuses)) return BOOTSTRAPPING;
-  const [item, ...others] = statuses.filter(({ clusterUid }) => clusterUid !== null);
-  const foreign = others.find(({ clusterUid }) => clusterUid !== item?.clusterUid);
-  if (foreign !== undefined) return `nodes ${item?.node} and ${foreign.node} belong to different clusters`;
-  const members = statuses.filter(({ member }) => member !== null);
-  if (members.length === 0) return "no member is responding";
-  for (const { node, reachable, rejection, role, leader, lastApplied, writeBlock, slowDisk } of members) {
-    if (!reachable) return `node ${node} is down`;
-    if (rejection !== null) return `no status from node ${node} (${UNREACHABLE_MESSAGES[rejection]})`;
-    if (role !== "leader" && role !== "follower") return `node ${node} is ${role}`;
-    if (leader === null) return `node ${node} has no known leader`;
-    // A node that cannot write still applies entries, so the lag check would miss it.
-    if (writeBlock !== null && writeBlock !== "none") {
-      return WRITE_BLOCK_MESSAGES[writeBlock].describe(`node ${node}`);
-    }
-    if (slowDisk?.isHung) return `the disk of node ${node} is not responding`;
-    const missing = committed - (lastApplied ?? 0);
-    if (missing > 0) return `node ${node} lags by ${missing} entries`;
-  }
-  // In an idle cluster a disconnected follower has no lag, but stopping another node could lose the quorum.
-  for (const { node, unresponsiveFollowers } of members) {
-    const disconnected = members.find((other) => unresponsiveFollowers?.includes(other.node ?? 0));
-    if (disconnected !== undefined) {
-      return `the leader, node ${node}, has lost contact with node ${disconnected.node}`;
-    }
-  }
-  return undefined;
 }
 
 export function statusTable(
@@ -264,7 +282,7 @@ function roleCell({ reachable, rejection, role, member }: NodeStatus, isNewClust
   if (!reachable || role === null) return { text: "down", style: "bad" };
   if (isNewCluster) return { text: "waiting for peers", style: "warning" };
   if (role === "leader") return { text: role, style: "good" };
-  if (member === null) return { text: `${role}, not a member`, style: "warning" };
-  if (role !== "follower") return { text: role, style: "warning" };
+  if (member === null) return { text: `${formatRole(role)}, not a member`, style: "warning" };
+  if (role !== "follower") return { text: formatRole(role), style: "warning" };
   return member === "learner" ? { text: member, style: "warning" } : role;
 }

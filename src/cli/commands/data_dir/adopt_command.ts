@@ -3,21 +3,42 @@
  *
  * @module
  */
-import { DenoFileSystem } from "../../../runtime/deno/mod.ts";
 import { Store } from "../../../kv/mod.ts";
-import { OpaqueState, type ReplicatedState } from "../../../state_machine/mod.ts";
 import { readSurvivor } from "../../../replica/mod.ts";
+import { DenoFileSystem } from "../../../runtime/deno/mod.ts";
+import { OpaqueState, type ReplicatedState } from "../../../state_machine/mod.ts";
 import { adoptDirectory, findCustomMachineName } from "../../../storage/mod.ts";
-import { directoryCommand } from "./data_directory_argument.ts";
+import { defineCommand } from "../../command.ts";
+import { CommandError } from "../../errors.ts";
+import { JSON_OUTPUT, YES } from "../../options.ts";
+import { IRREVERSIBLE, type Output, type Result } from "../../output.ts";
+import { withDirectory } from "./data_directory_argument.ts";
 import { formatSummary } from "./directory_summary.ts";
-import { CommandError, EXIT_CODES } from "../../errors.ts";
 import { withReadProgress } from "./read_progress.ts";
 
-export const runAdopt = directoryCommand("adopt", (path, args, io) => {
+export default [defineCommand({
+  name: "adopt",
+  destructive: true,
+  summary: "trust a copied data directory without checking with peers",
+  parameters: ["DIR"],
+  options: { yes: YES, json: JSON_OUTPUT },
+  details:
+    `A node whose files were copied or restored may have lost votes or entries that it had acknowledged, so it
+checks with its peers before rejoining. Use adopt only if some peers will never respond, for example after
+moving a cluster without one of its hosts. The node must be stopped. Prints a summary and asks for
+confirmation.
+
+Exit codes: 0 adopted or nothing to do, 1 not confirmed, 2 usage error, 4 not a data directory or in use,
+5 data missing, 10 requires a newer drafty.`,
+  examples: ["drafty adopt data/1", "drafty adopt data/1 --yes"],
+  run: (context) => withDirectory("adopt", context.words, (path) => adopt(path, context)),
+})];
+
+async function adopt(path: string, { io, print, confirm }: Output): Promise<Result> {
   const fileSystem = new DenoFileSystem();
   const found = withReadProgress(io, (files) => readSurvivor(files, path, createState(files, path)));
   const { node, clusterId, inspection: { diskState, missingSegment } } = found;
-  io.out(formatSummary(found, Date.now()));
+  print({ text: formatSummary(found, Date.now()) });
   if (missingSegment !== undefined) {
     throw new CommandError(
       "incompleteLog",
@@ -32,23 +53,15 @@ export const runAdopt = directoryCommand("adopt", (path, args, io) => {
       `${path} is missing data that the node had acknowledged; start the node to resync it from its peers`,
     );
   }
-  if (diskState !== "restored") {
-    io.out("nothing to adopt: the files have not been copied or restored\n");
-    return Promise.resolve(EXIT_CODES.success);
-  }
-  if (!args.flags.has("yes")) {
-    io.out(
-      `If node ${node} has run since these files were copied,\nwrites that it acknowledged may be lost.\n` +
-        "Without adopt, the node waits until it has checked with its peers.\n",
-    );
-    if (io.prompt('Adopt this directory? Type "yes": ')?.toLowerCase() !== "yes") {
-      throw new CommandError("declined", `cancelled; ${path} was not changed`);
-    }
-  }
+  const json = { ok: true, path, node, adopted: diskState === "restored" };
+  if (!json.adopted) return { json, text: "nothing to adopt: the files have not been copied or restored\n" };
+  const risk = `If node ${node} has run since these files were copied,
+writes that it acknowledged may be lost. ${IRREVERSIBLE}
+Without adopt, the node waits until it has checked with its peers.`;
+  await confirm({ describe: () => risk, withoutTerminal: "ask" });
   adoptDirectory(fileSystem, path, { clusterId, node });
-  io.out(`adopted ${path}; you can now start node ${node}\n`);
-  return Promise.resolve(EXIT_CODES.success);
-});
+  return { json, text: `adopted ${path}; you can now start node ${node}\n` };
+}
 
 /** Adopting a directory does not require the code of its custom state machine. */
 function createState(fileSystem: DenoFileSystem, path: string): ReplicatedState {

@@ -6,14 +6,18 @@
  */
 import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import { describeDamage, inspectDirectory, type Inspection } from "../../../storage/mod.ts";
+import { defineCommand } from "../../command.ts";
+import { EXIT_CODES } from "../../errors.ts";
+import { checkFileKind } from "../../formats/file_kinds.ts";
+import { toJsonValue } from "../../formats/json.ts";
+import { formatSize } from "../../formats/render.ts";
+import { JSON_OUTPUT } from "../../options.ts";
+import type { Result } from "../../output.ts";
+import type { CliIo } from "../../terminal/io.ts";
 import { formatBackup, readBackup } from "./backup_reader.ts";
-import { directoryCommand } from "./data_directory_argument.ts";
+import { withDirectory } from "./data_directory_argument.ts";
 import { formatLogExtent } from "./directory_summary.ts";
 import { formatEtcdSnapshot, withEtcdSnapshot } from "./etcd_snapshot_file.ts";
-import { checkFileKind } from "../../formats/file_kinds.ts";
-import { EXIT_CODES } from "../../errors.ts";
-import { jsonLine, toJsonValue } from "../../formats/json.ts";
-import { formatSize } from "../../formats/render.ts";
 import { withReadProgress } from "./read_progress.ts";
 
 interface Problem {
@@ -21,28 +25,39 @@ interface Problem {
   readonly exitCode: number;
 }
 
-export const runCheck = directoryCommand("check", async (path, args, io) => {
+export default [defineCommand({
+  name: "check",
+  summary: "verify the integrity of a data directory or a backup",
+  parameters: ["DIR"],
+  usage: ["check DIR [--json]", "check FILE [--json]"],
+  options: { json: JSON_OUTPUT },
+  details: `DIR is the data directory of a stopped node, such as data/1. It is neither modified nor locked.
+FILE is the output of drafty backup or etcdctl snapshot save.
+
+Exit codes: 0 intact, 2 usage error, 4 not a data directory, or wrong permissions or ownership, 5
+corruption or a missing segment.`,
+  examples: ["drafty check data/1", "drafty check data/1 --json", "drafty check shop.backup"],
+  run: (context) =>
+    withDirectory("check", context.words, (path) => check(path, context.io), ["backup", "etcd"]),
+})];
+
+async function check(path: string, io: CliIo): Promise<Result> {
   if (checkFileKind(path, ["backup", "etcd"]) === "etcd") {
     const summary = withEtcdSnapshot(path, io, ({ summary }) => summary);
-    io.out(
-      args.flags.has("json")
-        ? jsonLine(toJsonValue({ ok: true, path, ...summary }))
-        : formatEtcdSnapshot(path, summary),
-    );
-    return EXIT_CODES.success;
+    return { json: toJsonValue({ ok: true, path, ...summary }), text: formatEtcdSnapshot(path, summary) };
   }
   if (await Deno.stat(path).then(({ isFile }) => isFile, () => false)) {
     const backup = readBackup(path, io);
-    io.out(args.flags.has("json") ? jsonLine(toJsonValue({ ok: true, ...backup })) : formatBackup(backup));
-    return EXIT_CODES.success;
+    return { json: toJsonValue({ ok: true, ...backup }), text: formatBackup(backup) };
   }
   const inspection = withReadProgress(io, (files) => inspectDirectory(files, path));
   const problems = findProblems(inspection);
-  const exitCode = problems[0]?.exitCode ?? 0;
-  if (args.flags.has("json")) io.out(jsonLine(toJsonValue(inspectionToJson(inspection, problems))));
-  else io.out(formatReport(inspection, problems).map((line) => line + "\n").join(""));
-  return exitCode;
-}, ["backup", "etcd"]);
+  return {
+    json: toJsonValue(inspectionToJson(inspection, problems)),
+    text: formatReport(inspection, problems).map((line) => line + "\n").join(""),
+    exitCode: problems[0]?.exitCode,
+  };
+}
 
 /** Corruption comes first, because the first problem determines the exit code. */
 function findProblems(inspection: Inspection): Problem[] {

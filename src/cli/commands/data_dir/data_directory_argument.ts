@@ -5,11 +5,9 @@
  */
 import { normalizeDirectoryPath } from "../../../node/deno/recover.ts";
 import { FileSystemError, SHORTAGE_REMEDIES } from "../../../storage/file_system.ts";
-import type { Arguments } from "../../arguments.ts";
-import type { Run } from "../../command.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkFileKind, type FileKind } from "../../formats/file_kinds.ts";
-import type { CliIo } from "../../terminal/io.ts";
+import type { Result } from "../../output.ts";
 
 const NODE_FILE = /^(log|snapshot)-\d+\.pack$/;
 
@@ -18,23 +16,19 @@ const NODE_FILE = /^(log|snapshot)-\d+\.pack$/;
  *
  * @param fileKinds the files that the command takes instead of a directory
  */
-export function directoryCommand(
+export function withDirectory(
   name: string,
-  run: (path: string, args: Arguments, io: CliIo) => number | Promise<number>,
+  [word]: readonly string[],
+  run: (path: string) => Promise<Result>,
   fileKinds: readonly FileKind[] = [],
-): Run {
-  return async (args, io) => {
-    const path = parseDirectory(name, args);
-    checkFileKind(path, fileKinds);
-    rejectWrongDirectory(name, path);
-    return await translateDirectoryErrors(path, () => run(path, args, io));
-  };
+): Promise<Result> {
+  const path = parseDirectory(name, word);
+  checkFileKind(path, fileKinds);
+  rejectWrongDirectory(name, path);
+  return translateDirectoryErrors(path, () => run(path));
 }
 
-export async function translateDirectoryErrors(
-  path: string,
-  run: () => number | Promise<number>,
-): Promise<number> {
+export async function translateDirectoryErrors(path: string, run: () => Result | Promise<Result>) {
   try {
     return await run();
   } catch (error) {
@@ -47,17 +41,9 @@ export function isNodeDirectory(path: string): boolean {
   return listDirectory(path).some((name) => NODE_FILE.test(name));
 }
 
-function parseDirectory(command: string, args: Arguments): string {
-  const [directory, extra] = args.positionals;
-  if (directory === undefined || directory === "") {
-    throw new UsageError(`${command} requires a node's data directory: drafty ${command} data/1`);
-  }
-  if (extra !== undefined) {
-    throw new UsageError(
-      `unexpected argument "${extra}"; usage: drafty ${command} DIR`,
-    );
-  }
-  return normalizeDirectoryPath(directory);
+export function parseDirectory(command: string, word: string | undefined): string {
+  if (word) return normalizeDirectoryPath(word);
+  throw new UsageError(`${command} requires a node's data directory, such as data/1`);
 }
 
 /** etcd's directory, or a parent such as `data`, would otherwise be reported as full of unrecognized files. */

@@ -4,8 +4,8 @@
  * @module
  */
 import { decodeMembership, KEY_VALUE_NAME, type Membership, splitBatch } from "../../../../packraft/mod.ts";
-import { formatMembership } from "../../../observability/console/mod.ts";
 import { decodeCommand, formatStoreCommand, isSingleWrite } from "../../../kv/mod.ts";
+import { formatMembership } from "../../../observability/console/mod.ts";
 import { LoggedCommand } from "../../../state_machine/mod.ts";
 import {
   inspectDirectory,
@@ -13,11 +13,13 @@ import {
   type InspectedSegment,
   type Inspection,
 } from "../../../storage/mod.ts";
-import type { Arguments } from "../../arguments.ts";
-import { directoryCommand } from "./data_directory_argument.ts";
+import { flag, option } from "../../arguments.ts";
+import { defineCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { bytesToJson, toJsonValue } from "../../formats/json.ts";
-import { escapeBytes, formatSize, jsonText } from "../../formats/render.ts";
+import { escapeBytes, formatSize } from "../../formats/render.ts";
+import { integer } from "../../values.ts";
+import { withDirectory } from "./data_directory_argument.ts";
 import { withReadProgress } from "./read_progress.ts";
 
 type RecordContent = Extract<InspectedRecord, { kind: "record" }>["content"];
@@ -31,44 +33,38 @@ interface Range {
 
 /** Longer keys and values are truncated in text output. */
 const MAX_SHOWN_BYTES = 60;
-/** One write per line would dominate the run time. */
-const LINES_PER_WRITE = 500;
 
 const UNVERIFIED_LABELS = {
   rolledBack: "restored from a copy (detected by the leader)",
   forcedBootstrap: "bootstrapped with --new-cluster",
 } as const;
 
-export const runLog = directoryCommand("log", (path, args, io) => {
-  const range = parseRange(args);
-  const inspection = withReadProgress(io, (files) => inspectDirectory(files, path));
-  const lines = args.flags.has("json") ? jsonLines(inspection, range) : textLines(inspection, range);
-  let buffered: string[] = [];
-  for (const line of lines) {
-    buffered.push(line);
-    if (buffered.length < LINES_PER_WRITE) continue;
-    io.out(buffered.join("\n") + "\n");
-    buffered = [];
-  }
-  if (buffered.length > 0) io.out(buffered.join("\n") + "\n");
-  return Promise.resolve(inspection.damage.length > 0 ? EXIT_CODES.corruption : EXIT_CODES.success);
-});
+export default [defineCommand({
+  name: "log",
+  summary: "print the Raft log in a data directory",
+  parameters: ["DIR"],
+  options: {
+    first: option("I", "first log index to print", integer(1)),
+    last: option("I", "last log index to print", integer(1)),
+    json: flag("print one JSON object per line"),
+  },
+  details:
+    `DIR is the data directory of a stopped node, such as data/1. It is neither modified nor locked. Each
+record is printed with its file offset.
 
-function parseRange(args: Arguments): Range {
-  const index = (name: string, fallback: number) => {
-    const text = args.values.get(name);
-    if (text === undefined) return fallback;
-    if (!/^[1-9]\d{0,15}$/.test(text)) {
-      throw new UsageError(`invalid --${name} ${text}: expected a log index (1 or higher)`);
-    }
-    return Number(text);
-  };
-  const range = { from: index("from", 1), to: index("to", Infinity) };
-  if (range.from > range.to) {
-    throw new UsageError(`--from ${range.from} must not be greater than --to ${range.to}`);
-  }
-  return range;
-}
+Exit codes: 0 success, 2 usage error, 4 not a data directory, 5 corruption (everything readable is still
+printed).`,
+  examples: ["drafty log data/1", "drafty log data/1 --first 100 --last 120", "drafty log data/1 --json"],
+  run({ args: { first: from = 1, last: to = Infinity, json }, io, words, printEach }) {
+    if (from > to) throw new UsageError(`--first ${from} must not be greater than --last ${to}`);
+    return withDirectory("log", words, async (path) => {
+      const inspection = withReadProgress(io, (files) => inspectDirectory(files, path));
+      const items = (json ? jsonRecords : textLines)(inspection, { from, to });
+      await printEach(items, { json: toJsonValue, text: (line) => `${line}\n`, lines: true });
+      return inspection.damage.length > 0 ? { exitCode: EXIT_CODES.corruption } : {};
+    });
+  },
+})];
 
 // Text output
 
@@ -176,10 +172,6 @@ function formatUse(use: InspectedSegment["use"]): string {
 }
 
 // JSON output
-
-function* jsonLines(inspection: Inspection, range: Range): Generator<string> {
-  for (const value of jsonRecords(inspection, range)) yield jsonText(toJsonValue(value));
-}
 
 function* jsonRecords(inspection: Inspection, range: Range): Generator<unknown> {
   const { path, owner, diskState, lastIndex, hardState, snapshots, segments } = inspection;

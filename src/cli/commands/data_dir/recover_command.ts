@@ -4,7 +4,6 @@
  * @module
  */
 import { Store } from "../../../kv/mod.ts";
-import { DenoFileSystem } from "../../../runtime/deno/mod.ts";
 import {
   findBackupPath,
   lockForRecovery,
@@ -19,21 +18,45 @@ import {
   requireEntries,
   type Survivor,
 } from "../../../replica/mod.ts";
-import { DataDirectoryError, findCustomMachineName, IdentityError } from "../../../storage/mod.ts";
+import { DenoFileSystem } from "../../../runtime/deno/mod.ts";
 import { FileSystemError } from "../../../storage/file_system.ts";
-import { directoryCommand } from "./data_directory_argument.ts";
-import { formatSummary } from "./directory_summary.ts";
-import { CommandError, EXIT_CODES } from "../../errors.ts";
-import type { CliIo } from "../../terminal/io.ts";
+import { DataDirectoryError, findCustomMachineName, IdentityError } from "../../../storage/mod.ts";
+import { defineCommand } from "../../command.ts";
+import { CommandError } from "../../errors.ts";
+import { toJsonValue } from "../../formats/json.ts";
 import { formatSize } from "../../formats/render.ts";
-import { withReadProgress } from "./read_progress.ts";
+import { JSON_OUTPUT, YES } from "../../options.ts";
+import type { Output, Result } from "../../output.ts";
+import type { CliIo } from "../../terminal/io.ts";
 import { Progress } from "../../terminal/progress.ts";
+import { withDirectory } from "./data_directory_argument.ts";
+import { formatSummary } from "./directory_summary.ts";
+import { withReadProgress } from "./read_progress.ts";
 
-export const runRecover = directoryCommand("recover", (path, args, io) => {
+export default [defineCommand({
+  name: "recover",
+  destructive: true,
+  summary: "force a new cluster from one data directory after quorum loss",
+  parameters: ["DIR"],
+  options: { yes: YES, json: JSON_OUTPUT },
+  details:
+    `Use this only when a majority of the data directories is permanently lost: acknowledged writes may be
+missing from the rest. If a quorum can still be started, start it instead, which loses nothing.
+
+Prints a summary of DIR, asks for confirmation, and creates a single-node cluster from it. The original
+directory is kept next to the new one. Other nodes then join with empty directories.
+
+Exit codes: 0 recovered, 1 not confirmed, 2 usage error, 4 not a data directory, in use or empty, 7
+different state machine, 10 requires a newer drafty.`,
+  examples: ["drafty recover data/1", "drafty recover data/1 --yes"],
+  run: (context) => withDirectory("recover", context.words, (path) => recover(path, context)),
+})];
+
+async function recover(path: string, { io, print, confirm }: Output): Promise<Result> {
   const fileSystem = new DenoFileSystem();
   if (finishReplacing(fileSystem, path)) {
-    io.out(`${path}: completed an interrupted recovery; you can now start the node\n`);
-    return EXIT_CODES.success;
+    const text = `${path}: completed an interrupted recovery; you can now start the node\n`;
+    return { json: { ok: true, path }, text };
   }
   using _lock = acquireLock(fileSystem, path);
   const machineName = findCustomMachineName(fileSystem, path);
@@ -44,21 +67,15 @@ export const runRecover = directoryCommand("recover", (path, args, io) => {
     );
   }
   const survivor = withReadProgress(io, (files) => readSurvivor(files, path, new Store()));
-  io.out(formatSummary(survivor, Date.now()));
+  print({ text: formatSummary(survivor, Date.now()) });
   requireEntries(survivor);
   const backupPath = findBackupPath(fileSystem, path);
-  if (!args.flags.has("yes")) {
-    io.out(formatWarning(survivor, backupPath));
-    const confirmation = io.prompt(`To continue, type the cluster name (${survivor.clusterId}): `);
-    if (confirmation !== survivor.clusterId) {
-      throw new CommandError("declined", `cancelled; ${path} was not changed`);
-    }
-  }
-  const recovered = writeWithProgress(fileSystem, path, survivor, io);
+  const describe = () => formatWarning(survivor, backupPath);
+  await confirm({ describe, name: survivor.clusterId, withoutTerminal: "ask" });
+  const recovery = { ...writeWithProgress(fileSystem, path, survivor, io), backupPath };
   replaceDirectory(fileSystem, path, backupPath);
-  io.out(formatNextSteps(survivor, { ...recovered, backupPath }));
-  return EXIT_CODES.success;
-});
+  return { json: toJsonValue({ ok: true, path, ...recovery }), text: formatNextSteps(survivor, recovery) };
+}
 
 function acquireLock(fileSystem: DenoFileSystem, path: string): Disposable | undefined {
   try {
@@ -105,7 +122,6 @@ If a majority of the nodes can still be started, start them instead: that loses 
 Node ${node} will become a single-node cluster with the data listed above.
 The current directory will be kept as:
   ${backupPath}
-
 `;
 }
 

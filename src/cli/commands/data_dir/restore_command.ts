@@ -4,36 +4,52 @@
  *
  * @module
  */
-import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import { Store } from "../../../kv/mod.ts";
-import { resolveQuota } from "../../../runtime/mod.ts";
-import { DenoFileSystem, getProcessLimits } from "../../../runtime/deno/mod.ts";
+import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import { type ClusterSource, installDirectory } from "../../../replica/mod.ts";
-import type { Arguments } from "../../arguments.ts";
-import type { Run } from "../../command.ts";
-import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
+import { DenoFileSystem, getProcessLimits } from "../../../runtime/deno/mod.ts";
+import { resolveQuota } from "../../../runtime/mod.ts";
+import { type Context, defineCommand } from "../../command.ts";
+import { CommandError } from "../../errors.ts";
 import { checkFileKind } from "../../formats/file_kinds.ts";
+import { toJsonValue } from "../../formats/json.ts";
+import { CONFIG, JSON_OUTPUT } from "../../options.ts";
+import type { Output, Result } from "../../output.ts";
 import { loadConfig } from "../../settings.ts";
-import type { CliIo } from "../../terminal/io.ts";
 import { isNodeId, parseNodeId } from "../../values.ts";
 import { formatBackup, readBackup } from "./backup_reader.ts";
-import { translateDirectoryErrors } from "./data_directory_argument.ts";
+import { parseDirectory, translateDirectoryErrors } from "./data_directory_argument.ts";
 import { formatEtcdSnapshot, withEtcdSnapshot } from "./etcd_snapshot_file.ts";
-import { normalizeDirectoryPath } from "../../../node/deno/recover.ts";
 import { writeWithProgress } from "./recover_command.ts";
 
-export const runRestore: Run = (args, io) => {
-  const [file, directory, extra] = args.positionals;
-  if (!file || !directory || extra !== undefined) {
-    throw new UsageError(
-      "restore takes a backup file and a node's data directory: drafty restore shop.backup data/1",
-    );
-  }
-  const path = normalizeDirectoryPath(directory);
-  return translateDirectoryErrors(path, () => restore(file, path, args, io));
-};
+const OPTIONS = { config: CONFIG, json: JSON_OUTPUT };
 
-function restore(file: string, path: string, args: Arguments, io: CliIo): number {
+export default [defineCommand({
+  name: "restore",
+  destructive: true,
+  summary: "create the first node of a new cluster from a backup",
+  parameters: ["FILE", "DIR"],
+  options: OPTIONS,
+  details:
+    `Verifies FILE before writing anything. DIR is the node's own data directory, and must be empty or missing.
+Its name is the node's ID, as in data/1; any other name means node 1. Keys keep their versions and expiry
+times. Other nodes then join with empty directories.
+
+FILE can also come from etcdctl snapshot save. Its keys go to the database etcd, with their revisions and
+leases, but without users, roles or earlier revisions. The configuration is read only for such a file, to
+find cluster.id and the storage quota.
+
+Exit codes: 0 restored, 2 usage error, 4 DIR is not empty, 5 FILE is damaged or exceeds a limit, 6 I/O
+error, 10 requires a newer drafty.`,
+  examples: ["drafty restore shop.backup data/1", "drafty restore etcd.db data/1 --config cluster.toml"],
+  run(context) {
+    const [file = "", directory] = context.words;
+    const path = parseDirectory("restore", directory);
+    return translateDirectoryErrors(path, () => restore(file, path, context));
+  },
+})];
+
+function restore(file: string, path: string, context: Context<typeof OPTIONS>): Result {
   const fileSystem = new DenoFileSystem();
   const kind = fileSystem.kindOf(path);
   if (kind !== "nothing" && (kind !== "directory" || fileSystem.list(path).length > 0)) {
@@ -45,40 +61,42 @@ function restore(file: string, path: string, args: Arguments, io: CliIo): number
     );
   }
   const name = path.slice(path.lastIndexOf("/") + 1);
-  const node = isNodeId(name) ? parseNodeId("node", name) : 1;
+  const node = isNodeId(name) ? parseNodeId(name) : 1;
   const store = new Store();
   const source = checkFileKind(file, ["backup", "etcd"]) === "etcd"
-    ? loadEtcdSnapshot(file, store, args, io)
-    : loadBackup(file, store, io);
+    ? loadEtcdSnapshot(file, store, context)
+    : loadBackup(file, store, context);
   const { clusterUid, index } = writeWithProgress(fileSystem, path, {
     ...source,
     node,
     store,
     isRelocated: true,
-  }, io);
+  }, context.io);
   installDirectory(fileSystem, path);
   const renameHint = name === `${node}`
     ? ""
     : `drafty serve --data DIR reads DIR/${node}, so move ${path} there first.\n`;
-  io.out(
-    `restored ${
-      formatCount(store.keyCount, "key")
-    } into ${path} as node ${node} of a new cluster (uid ${clusterUid})
+  const keys = store.keyCount;
+  const text = `restored ${
+    formatCount(keys, "key")
+  } into ${path} as node ${node} of a new cluster (uid ${clusterUid})
 resuming after index ${index}, so that versions and fencing tokens are not reused
 
 ${renameHint}Start node ${node} with cluster.id = "${source.clusterId}". For each other node, use an empty directory and run:
   drafty member add N HOST:PEER:CLIENT[:HTTP]
   drafty serve --node N --join HOST:CLIENT      # the client address of node ${node}
-`,
-  );
-  return EXIT_CODES.success;
+`;
+  return {
+    json: toJsonValue({ ok: true, path, node, cluster: source.clusterId, clusterUid, index, keys }),
+    text,
+  };
 }
 
 type Source = Pick<ClusterSource, "clusterId" | "inspection">;
 
-function loadBackup(file: string, store: Store, io: CliIo): Source {
+function loadBackup(file: string, store: Store, { io, print }: Output): Source {
   const backup = readBackup(file, io, store);
-  io.out(formatBackup(backup));
+  print({ text: formatBackup(backup) });
   store.skipTimeTo(Date.now());
   return {
     clusterId: backup.cluster,
@@ -86,7 +104,7 @@ function loadBackup(file: string, store: Store, io: CliIo): Source {
   };
 }
 
-function loadEtcdSnapshot(file: string, store: Store, args: Arguments, io: CliIo): Source {
+function loadEtcdSnapshot(file: string, store: Store, { args, io, print }: Context<typeof OPTIONS>): Source {
   const config = loadConfig(args);
   const quota = resolveQuota(config.quotaBytes, getProcessLimits().memoryBytes)!;
   const { summary, lastIndex } = withEtcdSnapshot(file, io, ({ summary, state }) => {
@@ -98,6 +116,6 @@ function loadEtcdSnapshot(file: string, store: Store, args: Arguments, io: CliIo
       `${file} needs ${summary.quotaBytes} B, but the node ${quota.message}; raise storage.quota_bytes or use a host with more memory`,
     );
   });
-  io.out(formatEtcdSnapshot(file, summary));
+  print({ text: formatEtcdSnapshot(file, summary) });
   return { clusterId: config.clusterId, inspection: { lastIndex, hardState: { currentTerm: 0 } } };
 }

@@ -7,13 +7,14 @@
  * @module
  */
 import { RpcClient } from "../../../client/mod.ts";
-import type { Arguments } from "../../arguments.ts";
-import { CommandError, UsageError } from "../../errors.ts";
-import type { CliIo } from "../../terminal/io.ts";
-import { type LocalCluster, withLocalCluster } from "./local_cluster.ts";
-import { displayCommand } from "../../self.ts";
 import { fetchNodeStatus, type NodeStatus } from "../../../observability/diagnostics/mod.ts";
+import { flag } from "../../arguments.ts";
+import { defineCommand } from "../../command.ts";
+import { CommandError } from "../../errors.ts";
+import { displayCommand } from "../../self.ts";
+import type { CliIo } from "../../terminal/io.ts";
 import { statusTable } from "../cluster/status_command.ts";
+import { type LocalCluster, withLocalCluster } from "./local_cluster.ts";
 
 export class DemoFailure extends CommandError {
   override readonly name = "DemoFailure";
@@ -30,18 +31,24 @@ const POLL_MS = 10;
 const INITIAL_WRITES = 200;
 const WRITES_WHILE_DOWN = 100;
 
-export async function runDemo(args: Arguments, io: CliIo): Promise<number> {
-  const [extra] = args.positionals;
-  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; demo takes no arguments`);
-  if (args.flags.has("classroom")) {
-    return await (await import("./classroom_demo.ts")).runClassroomDemo(io);
-  }
-  return await withLocalCluster(
-    "drafty-demo-",
-    NODE_COUNT,
-    (cluster, directory) => new Demo(cluster, directory, io).run(),
-  );
-}
+export default [defineCommand({
+  name: "demo",
+  summary: "start three nodes, kill the leader and watch the failover",
+  handlesSignals: true,
+  options: { classroom: flag("run slowly and print every message (about 30 seconds)") },
+  details: `Runs three real nodes for a few seconds, on free ports and in a temporary directory.
+
+Exit codes: 0 success, 1 the demo failed.`,
+  examples: ["drafty demo", "drafty demo --classroom"],
+  async run({ args, io }): Promise<number> {
+    if (args.classroom) return await (await import("./classroom_demo.ts")).runClassroomDemo(io);
+    return await withLocalCluster(
+      "drafty-demo-",
+      NODE_COUNT,
+      (cluster, path) => new Demo(cluster, path, io).run(),
+    );
+  },
+})];
 
 class Demo {
   readonly #cluster: LocalCluster;

@@ -4,32 +4,60 @@
  * @module
  */
 import { createSite, serveFile, type Site } from "../../../api/web/mod.ts";
-import type { Arguments } from "../../arguments.ts";
+import { type Arguments, flag, option } from "../../arguments.ts";
+import { type Context, defineCommand } from "../../command.ts";
 import { UsageError } from "../../errors.ts";
-import type { CliIo } from "../../terminal/io.ts";
-import { parseIntegerOption } from "../../values.ts";
+import { integer } from "../../values.ts";
 import { loadPlayground } from "./playground_files.ts";
 
 const DEFAULT_PORT = 9300;
-const RUN_OPTIONS = ["seed", "scenario", "bug", "nodes", "storm"];
 
-export async function runPlayground(args: Arguments, io: CliIo): Promise<number> {
-  const [extra] = args.positionals;
-  if (extra !== undefined) {
-    throw new UsageError(`unexpected argument "${extra}"; playground takes only options`);
-  }
-  const port = parseIntegerOption(args, "port", 0, 65_535);
+const OPTIONS = {
+  bind: option("HOST", "address to listen on (default: 127.0.0.1)"),
+  port: option(
+    "PORT",
+    "port to listen on (default: 9300, or a free one if that is taken)",
+    integer(0, 65_535),
+  ),
+  dir: option("DIR", "write static files for any web server, and exit"),
+  seed: option("S", "open the simulator's run with this seed"),
+  scenario: option("NAME", "open one of the simulator's scenarios"),
+  bug: option("NAME", "open one of the simulator's known bugs"),
+  size: option("N", "the run's cluster size"),
+  storm: flag("the run has a fault storm"),
+};
+
+export default [defineCommand({
+  name: "playground",
+  summary: "explore Raft in a browser, on a simulated cluster",
+  options: OPTIONS,
+  exclusive: [["dir", "bind"], ["dir", "port"]],
+  details:
+    `Serves a page that runs the real node and client code on a simulated network. Crash nodes, cut links, switch
+on bugs, and step forwards and backwards. Everything runs in the browser; no real cluster is involved.
+
+The options that select a run are those of deno task sim in a source checkout. The page reports invalid ones.`,
+  examples: [
+    "drafty playground",
+    "drafty playground --bind 0.0.0.0",
+    "drafty playground --seed 42",
+    "drafty playground --dir site",
+  ],
+  run: runPlayground,
+})];
+
+async function runPlayground({ args, io }: Context<typeof OPTIONS>): Promise<number> {
   const fragment = createFragment(args);
   const site = createSite(await loadPlayground());
-  const folder = args.values.get("out");
+  const folder = args.dir;
   if (folder !== undefined) {
     await Deno.mkdir(folder, { recursive: true }).catch(() => {}); // saving reports the problem
     for (const [name, text] of site) io.save(`${folder}/${name}`, new TextEncoder().encode(text));
     io.out(`Wrote ${site.size} files to ${folder}. Serve them over HTTP and open index.html${fragment}\n`);
     return 0;
   }
-  const host = args.values.get("host") ?? "127.0.0.1";
-  const server = listen(site, host, port);
+  const host = args.bind ?? "127.0.0.1";
+  const server = listen(site, host, args.port);
   const url = `http://${host.includes(":") ? `[${host}]` : host}:${server.addr.port}/${fragment}`;
   io.out(`Open the playground at ${url}\nPress Ctrl-C to stop.\n`);
   await server.finished;
@@ -49,14 +77,15 @@ function listen(site: Site, hostname: string, port: number | undefined): Deno.Ht
     if (port === undefined && error instanceof Deno.errors.AddrInUse) return listen(site, hostname, 0);
     const reason = error instanceof Error ? error.message : error;
     throw new UsageError(
-      `cannot listen on ${hostname} port ${port ?? DEFAULT_PORT}: ${reason}; change --host or --port`,
+      `cannot listen on ${hostname} port ${port ?? DEFAULT_PORT}: ${reason}; change --bind or --port`,
     );
   }
 }
 
 /** Passes the run options on to the page, which validates them: only it knows the scenarios and bugs. */
-function createFragment({ values, flags }: Arguments): string {
-  const fields = RUN_OPTIONS.filter((name) => values.has(name) || flags.has(name))
-    .map((name) => [name, values.get(name) ?? "true"]);
+function createFragment({ seed, scenario, bug, size: nodes, storm }: Arguments<typeof OPTIONS>): string {
+  const fields = Object.entries({ seed, scenario, bug, nodes, storm }).flatMap(([name, value]) =>
+    value ? [[name, `${value}`]] : []
+  );
   return fields.length === 0 ? "" : `#${new URLSearchParams(fields)}`;
 }

@@ -1,121 +1,287 @@
 /**
- * Syntax and help of `drafty queues` and `drafty queue`.
+ * `drafty queue`.
  *
  * @module
  */
-import type { Option } from "../../arguments.ts";
-import { YES_OPTION } from "../../command.ts";
-import type { ClientCommand } from "../client/client_context.ts";
-import { GUID } from "../client/store_commands.ts";
+import {
+  MAX_BACKOFF_INTERVAL_MS,
+  MAX_BACKOFF_INTERVALS,
+  MAX_QUEUE_DELAY_MS,
+  MAX_QUEUE_PAYLOAD_BYTES,
+} from "../../../../packraft/mod.ts";
+import {
+  checkedDatabase,
+  createEnqueue,
+  createQueueCalls,
+  describeMessage,
+  type MessageRecord,
+  parseMessageId,
+  type QueueCalls,
+} from "../../../calls/mod.ts";
+import type { Queue } from "../../../client/mod.ts";
+import { QUEUE_STATES, type QueueState, runToEnd } from "../../../formats/deno_kv/mod.ts";
+import { encodeValueAs, formatQueuedMessage, previewValue, queueToJson } from "../../../formats/mod.ts";
+import {
+  formatCount,
+  formatDuration,
+  joinWithAnd,
+} from "../../../observability/diagnostics/explain/phrases.ts";
+import { flag, option } from "../../arguments.ts";
+import { type ClientContext, defineClientCommand } from "../../command.ts";
+import { CommandError, UsageError } from "../../errors.ts";
+import { printable } from "../../formats/render.ts";
+import { GUID, YES } from "../../options.ts";
+import { IRREVERSIBLE, type Result } from "../../output.ts";
+import type { CliIo } from "../../terminal/io.ts";
+import { Progress } from "../../terminal/progress.ts";
+import { type Cell, table } from "../../terminal/table.ts";
+import { duration, integer, listOf, oneOf, rejectValue } from "../../values.ts";
+import { openDatabase } from "../client/connection.ts";
 
-const DATABASE: Option = {
-  name: "db",
-  value: "NAME",
-  summary: "the queue's database; Deno KV uses the queue default in --db default",
-};
-const STATE: Option = {
-  name: "state",
-  value: "STATE",
-  summary: "only ready, delayed, claimed or failed messages",
-};
+const DEFAULT_LIMIT = 100;
+const MAX_LIMIT = 10_000;
+const PREVIEW_LENGTH = 60;
 
-const actions = () => import("./queue_actions.ts");
+const db = option("NAME", "the queue's database; Deno KV uses the queue default in --db default");
+const state = option("STATE", "only ready, delayed, claimed or failed messages", oneOf(QUEUE_STATES));
+type QueueContext = ClientContext<{ db: typeof db }>;
 
-export const QUEUE_COMMANDS: readonly ClientCommand[] = [
-  {
-    name: "queues",
-    group: "queues",
-    summary: "show the depth and age of all queues",
-    parameters: [],
-    options: [],
-    details:
-      `Lists the queues that have messages, in all databases. With a scoped token, use drafty queue stats. The age is
-how long the oldest ready message has been waiting. Dropped messages had failed and were deleted after 14 days.`,
-    examples: ["drafty queues", "drafty queues --json"],
-    loadAction: async () => (await actions()).listQueues,
+const stats = defineClientCommand({
+  name: "queue stats",
+  summary: "show the depth and age of one queue, or of all",
+  parameters: ["[QUEUE]"],
+  options: { db },
+  details:
+    `Without QUEUE, lists the queues that have messages, which a scoped token cannot do. The age is how long
+the oldest ready message has been waiting. Dropped messages had failed and were deleted after 14 days.`,
+  examples: ["drafty queue stats", "drafty queue stats mail --json"],
+  async run(context) {
+    const { client, io, args, words: [name] } = context;
+    const found = name === undefined ? await client.admin.queues() : [{ database: args.db ?? "", name }];
+    const queues = [];
+    for (const queue of found.filter(({ database }) => database === (args.db ?? database))) {
+      const stats = await openDatabase(context, queue.database).queue(queue.name).stats();
+      queues.push(queueToJson(queue, stats, Date.now()));
+    }
+    const counts = [...QUEUE_STATES, "dropped"] as const;
+    const rows = queues.map((queue) => [
+      printable(queue.db ?? "-"),
+      printable(queue.name),
+      ...counts.map((name) => queue[name]),
+      queue.age_ms === null ? "-" : formatDuration(queue.age_ms),
+    ]);
+    return {
+      json: name === undefined ? queues : queues[0],
+      text: rows.length === 0 ? "no queued messages\n" : table(["db", "queue", ...counts, "age"], rows, io),
+    };
   },
-  {
-    name: "queue stats",
-    group: "queues",
-    summary: "show the depth and age of one queue",
-    parameters: ["QUEUE"],
-    options: [DATABASE],
-    examples: ["drafty queue stats mail"],
-    loadAction: async () => (await actions()).stats,
+});
+
+const enqueue = defineClientCommand({
+  name: "queue enqueue",
+  summary: "add a message and print its id",
+  parameters: ["QUEUE", "MESSAGE"],
+  options: {
+    as: option("KIND", "value encoding: json (default), text or bytes"),
+    delay: option("TIME", "delay the first delivery by up to 30d", duration(0, MAX_QUEUE_DELAY_MS)),
+    backoff: option(
+      "TIMES",
+      "the delay before each retry, or none (default: 100ms,1s,5s,30s,1m)",
+      parseBackoff,
+    ),
+    db,
+    guid: GUID,
   },
-  {
-    name: "queue enqueue",
-    group: "queues",
-    summary: "add a message and print its id",
-    parameters: ["QUEUE", "MESSAGE"],
-    options: [
-      { name: "as", value: "TYPE", summary: "the message's type: json (default), text or bytes" },
-      { name: "delay", value: "TIME", summary: "delay the first delivery by up to 30d" },
-      {
-        name: "backoff",
-        value: "TIMES",
-        summary: "the delay before each retry, or none (default: 100ms,1s,5s,30s,1m)",
+  details: `If MESSAGE is -, it is read from standard input.`,
+  examples: [
+    'drafty queue enqueue mail \'{"to":"ada@example.com"}\'',
+    "drafty queue enqueue reports daily --as text --delay 1h --backoff 1m,10m",
+  ],
+  async run(context) {
+    const { io, args, words: [name = "", word = ""] } = context;
+    const options = { delayMs: args.delay, backoffScheduleMs: args.backoff };
+    const mutation = createEnqueue(args.db ?? "", name, readPayload(io, word, args.as), options);
+    const id = await openEncodedQueue(context).enqueue(mutation);
+    return { json: { ok: true, id }, text: `${id}\n` };
+  },
+});
+
+const list = defineClientCommand({
+  name: "queue list",
+  summary: "list messages with their attempts and last error",
+  parameters: ["QUEUE"],
+  longRunning: true,
+  options: {
+    state,
+    limit: option(
+      "N",
+      "maximum number of messages (default: 100, or all with --json)",
+      integer(1, MAX_LIMIT),
+    ),
+    db,
+  },
+  details:
+    `The time is when a message became ready, is due or failed. --json prints whole messages and errors.`,
+  examples: ["drafty queue list mail --state failed", "drafty queue list default --db default --json"],
+  async run(context) {
+    const { io, args } = context;
+    const rows: Cell[][] = [];
+    const { limit = DEFAULT_LIMIT } = args;
+    await context.printEach(readMessages(openEncodedQueue(context), args.state), {
+      json: (item) => JSON.parse(runToEnd(formatQueuedMessage(...item))),
+      text(item) {
+        rows.push(toRow(item)); // a table needs all its rows first
+        return "";
       },
-      DATABASE,
-      GUID,
-    ],
-    details: `If MESSAGE is -, it is read from standard input.`,
-    examples: [
-      `drafty queue enqueue mail '{"to":"ada@example.com"}'`,
-      "drafty queue enqueue reports daily --as text --delay 1h --backoff 1m,10m",
-    ],
-    loadAction: async () => (await actions()).enqueue,
+      limit: args.json ? args.limit : limit + 1,
+    });
+    if (rows.length === 0) return { text: `no ${args.state ?? "queued"} messages\n` };
+    const text = table(["id", "state", "attempts", "time", "message", "error"], rows.slice(0, limit), io);
+    if (rows.length <= limit) return { text };
+    return { text, note: `showing the first ${limit}; use --limit for more, or --json for all` };
   },
-  {
-    name: "queue list",
-    group: "queues",
-    summary: "list messages with their attempts and last error",
-    parameters: ["QUEUE"],
-    longRunning: true,
-    options: [
-      STATE,
-      { name: "limit", value: "N", summary: "maximum number of messages (default: 100, or all with --json)" },
-      DATABASE,
-    ],
-    details:
-      `The time is when a message became ready, is due or failed. --json prints whole messages and errors.`,
-    examples: ["drafty queue list mail --state failed", "drafty queue list default --db default --json"],
-    loadAction: async () => (await actions()).list,
+});
+
+const retry = defineClientCommand({
+  name: "queue retry",
+  summary: "make one or all failed messages ready again",
+  parameters: ["QUEUE", "[ID]"],
+  longRunning: true,
+  options: { all: flag("retry all failed messages"), db },
+  details: `Each message gets all its attempts back. Exits with code 1 if no failed message has the ID.`,
+  examples: ["drafty queue retry mail 000000000000002a0000", "drafty queue retry mail --all"],
+  async run(context) {
+    const { args, words: [, id] } = context;
+    if ((id === undefined) === !args.all) {
+      throw new UsageError("queue retry requires either a message ID or --all, but not both");
+    }
+    const queue = openQueue(context);
+    if (id === undefined) {
+      return await changeAll(context, "retrying", (onProgress) => queue.retryAll({ onProgress }));
+    }
+    return await queue.retry(id) ? toResult("retrying", 1) : rejectMissing(queue, `failed message ${id}`);
   },
-  {
-    name: "queue retry",
-    group: "queues",
-    summary: "make one or all failed messages ready again",
-    parameters: ["QUEUE", "[ID]"],
-    longRunning: true,
-    options: [{ name: "all", summary: "retry all failed messages" }, DATABASE],
-    details: `Each message gets all its attempts back. Exits with code 1 if no failed message has the ID.`,
-    examples: ["drafty queue retry mail 000000000000002a0000", "drafty queue retry mail --all"],
-    loadAction: async () => (await actions()).retry,
+});
+
+const cancel = defineClientCommand({
+  name: "queue cancel",
+  destructive: true,
+  summary: "delete one message",
+  parameters: ["QUEUE", "ID"],
+  options: { db, yes: YES },
+  details: `Asks first on a terminal. Exits with code 1 if there is no such message.`,
+  examples: ["drafty queue cancel mail 000000000000002a0000"],
+  async run(context) {
+    const { confirm, words: [name = "", id = ""] } = context;
+    const queue = openQueue(context);
+    parseMessageId(id);
+    await confirm({
+      describe: () => `This deletes message ${id} of queue ${printable(name)}. ${IRREVERSIBLE}`,
+    });
+    return await queue.cancel(id) ? toResult("deleted", 1) : rejectMissing(queue, `message ${id}`);
   },
-  {
-    name: "queue cancel",
-    group: "queues",
-    destructive: true,
-    unavailableInRepl: "it asks for confirmation",
-    summary: "delete one message",
-    parameters: ["QUEUE", "ID"],
-    options: [DATABASE, YES_OPTION],
-    details: `Asks first on a terminal. Exits with code 1 if there is no such message.`,
-    examples: ["drafty queue cancel mail 000000000000002a0000"],
-    loadAction: async () => (await actions()).cancel,
+});
+
+const purge = defineClientCommand({
+  name: "queue purge",
+  destructive: true,
+  summary: "delete all messages, or those in one state",
+  parameters: ["QUEUE"],
+  longRunning: true,
+  options: { state, db, yes: YES },
+  details: `Asks first on a terminal. Messages that arrive during the purge may be deleted too.`,
+  examples: ["drafty queue purge mail --state failed"],
+  async run(context) {
+    const { state } = context.args;
+    const queue = openQueue(context);
+    await context.confirm({
+      async describe() {
+        const counts = await queue.stats();
+        const states = joinWithAnd((state ? [state] : QUEUE_STATES).map((one) => `${counts[one]} ${one}`));
+        return `This deletes ${states} messages of queue ${printable(queue.name)}. ${IRREVERSIBLE}`;
+      },
+    });
+    return await changeAll(context, "deleted", (onProgress) => queue.purge({ state, onProgress }));
   },
-  {
-    name: "queue purge",
-    group: "queues",
-    destructive: true,
-    unavailableInRepl: "it asks for confirmation",
-    summary: "delete all messages, or those in one state",
-    parameters: ["QUEUE"],
-    longRunning: true,
-    options: [STATE, DATABASE, YES_OPTION],
-    details: `Asks first on a terminal. Messages that arrive during the purge may be deleted too.`,
-    examples: ["drafty queue purge mail --state failed"],
-    loadAction: async () => (await actions()).purge,
-  },
-];
+});
+
+export default [stats, enqueue, list, retry, cancel, purge];
+
+function openQueue(context: QueueContext): Queue {
+  return openDatabase(context, context.args.db).queue(context.words[0]);
+}
+
+/** A `Queue` would deserialize messages, which is unsafe for untrusted ones, and cannot write raw bytes. */
+function openEncodedQueue({ calls, args, words: [name = ""] }: QueueContext): QueueCalls {
+  return createQueueCalls(calls, args.db === undefined ? "" : checkedDatabase(args.db), name);
+}
+
+function readPayload(io: CliIo, word: string, kind: string | undefined) {
+  const bytes = word === "-" ? io.input("-", MAX_QUEUE_PAYLOAD_BYTES + 1) : new TextEncoder().encode(word);
+  if (bytes.length > MAX_QUEUE_PAYLOAD_BYTES) {
+    throw new UsageError(
+      `the message exceeds ${MAX_QUEUE_PAYLOAD_BYTES} B; store the data and enqueue its key`,
+    );
+  }
+  try {
+    return runToEnd(encodeValueAs(kind ?? "json", bytes, "--as "));
+  } catch (error) {
+    if (!(error instanceof UsageError) || kind !== undefined) throw error;
+    throw new UsageError(
+      "the message is not valid JSON; quote it for the shell, or use --as text or --as bytes",
+    );
+  }
+}
+
+function toRow([state, record]: [QueueState, MessageRecord]) {
+  const { id, attempts, time, error = "-" } = describeMessage(state, record);
+  const summary = error.replace(/\n +at [^]*/, "").replaceAll("\n", "; "); // --json has the stack
+  return [
+    id,
+    state,
+    attempts,
+    time?.toISOString().replace(/\.\d+/, "") ?? "-",
+    printable(previewValue(record.message, PREVIEW_LENGTH)),
+    printable(summary.length > 2 * PREVIEW_LENGTH ? `${summary.slice(0, 2 * PREVIEW_LENGTH)}…` : summary),
+  ];
+}
+
+function parseBackoff(text: string, source: string): number[] {
+  const intervals = text === "none" ? [] : listOf(duration(0, MAX_BACKOFF_INTERVAL_MS))(text, source);
+  if (intervals.length <= MAX_BACKOFF_INTERVALS) return intervals;
+  rejectValue(text, source, `at most ${MAX_BACKOFF_INTERVALS} durations`);
+}
+
+/** Failed messages come first, so that a backlog does not hide them. */
+async function* readMessages(
+  queue: QueueCalls,
+  only?: QueueState,
+): AsyncGenerator<[QueueState, MessageRecord]> {
+  for (const state of only ? [only] : QUEUE_STATES.toReversed()) {
+    for await (const record of queue.list(state)) yield [state, record];
+  }
+}
+
+async function changeAll(
+  { io, args }: ClientContext,
+  verb: string,
+  change: (onProgress: (done: number, total: number) => void) => Promise<number>,
+): Promise<Result> {
+  using progress = new Progress(io, { quiet: args.json });
+  const count = await change((done, total) => {
+    progress.total = total;
+    progress.update(done, "messages");
+  });
+  return toResult(verb, count);
+}
+
+function toResult(verb: string, count: number): Result {
+  return { json: { ok: true, count }, text: `${verb} ${formatCount(count, "message")}\n` };
+}
+
+function rejectMissing({ name }: Queue, message: string): never {
+  throw new CommandError(
+    "noSuchName",
+    `queue ${name} has no ${message}; drafty queue list shows its messages`,
+  );
+}

@@ -7,15 +7,17 @@ import { type CertificateIdentity, parseCertificateIdentity } from "../../../../
 import { type ClusterConfig, configDirectory } from "../../../config/mod.ts";
 import { redactTokens } from "../../../config/secrets.ts";
 import { isIpAddress } from "../../../runtime/deno/mod.ts";
-import type { Arguments } from "../../arguments.ts";
+import { type Arguments, flag, option } from "../../arguments.ts";
+import { defineCommand } from "../../command.ts";
+import { CommandError, UsageError } from "../../errors.ts";
+import { CONFIG, JSON_OUTPUT, YES } from "../../options.ts";
+import { IRREVERSIBLE, type Output, type Result } from "../../output.ts";
 import { loadConfig } from "../../settings.ts";
+import type { CliIo } from "../../terminal/io.ts";
+import { table } from "../../terminal/table.ts";
+import { integer, parseNodeId } from "../../values.ts";
 import { createCa, issue, isUsableKey } from "./certificate_authority.ts";
 import { CertificateFiles } from "./certificate_files.ts";
-import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
-import type { CliIo } from "../../terminal/io.ts";
-import { jsonLine } from "../../formats/json.ts";
-import { table } from "../../terminal/table.ts";
-import { parseNodeId } from "../../values.ts";
 
 /** Imported dynamically to keep other commands' startup fast. */
 const { relative } = await import("node:path");
@@ -28,62 +30,100 @@ const MAX_DAYS = 36_500;
 const CLIENT_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const HOST_NAME = /^(\*\.)?[A-Za-z0-9._-]{1,253}$/;
 
-export async function runCert(args: Arguments, io: CliIo): Promise<number> {
-  const [action, subject, ...more] = args.positionals;
-  const files = new CertificateFiles(
-    args.values.get("dir") ?? configDirectory(args.values.get("config")) + DEFAULT_DIRECTORY,
-  );
-  if (action === "init" && subject === undefined) return await init(files, args, io);
-  if (action === "show" && subject === undefined) return show(files, args, io);
-  if (action === "node" && subject !== undefined && more.length === 0) {
-    return await issueNodeCertificate(files, parseNodeId("node", subject), args, io);
-  }
-  if (action === "client" && subject !== undefined && more.length === 0) {
-    return await issueClientCertificate(files, subject, args, io);
-  }
-  throw new UsageError(
-    `invalid arguments "${args.positionals.join(" ")}"; usage: drafty cert init | node N | ` +
-      "client NAME | show",
-  );
+const FILE_OPTIONS = {
+  dir: option("DIR", "certificate directory (default: tls, next to the configuration)"),
+  config: CONFIG,
+  json: JSON_OUTPUT,
+};
+
+const ISSUE_OPTIONS = {
+  days: option("N", "validity period (default: 365, or 3650 for a CA)", integer(1, MAX_DAYS)),
+  ...FILE_OPTIONS,
+};
+
+type IssueArguments = Arguments<typeof ISSUE_OPTIONS>;
+
+const RENEWAL =
+  `Issuing an existing certificate renews it with the same key and hosts. Running nodes reload it within
+seconds. Under a new CA it gets a new key, in case the old one was compromised. Keys are never
+overwritten.`;
+
+export default [
+  defineCommand({
+    name: "cert init",
+    summary: "create or rotate the cluster's certificate authority (CA)",
+    options: {
+      next: flag("start a CA rotation by creating the next CA"),
+      retire: { ...flag("finish a CA rotation: trust only the newest CA"), destructive: true },
+      yes: YES,
+      ...ISSUE_OPTIONS,
+    },
+    exclusive: [["retire", "next"], ["retire", "days"]],
+    details:
+      `The CA's private key (ca-....key) grants full access to the cluster. Nodes do not need it; store it
+elsewhere.
+
+Exit codes: 0 success, 1 nothing to retire, 2 usage error, 3 CA missing or already present.`,
+    examples: ["drafty cert init", "drafty cert init --next"],
+    run: ({ args, ...output }) => args.retire ? retire(openFiles(args), output) : init(openFiles(args), args),
+  }),
+  defineCommand({
+    name: "cert node",
+    summary: "issue or renew a node's TLS certificate",
+    parameters: ["ID"],
+    options: {
+      host: option("HOST,...", "host names and IP addresses in addition to the configured one"),
+      ...ISSUE_OPTIONS,
+    },
+    details: RENEWAL,
+    examples: ["drafty cert node 1", "drafty cert node 4 --host node4.example,10.0.0.4"],
+    run: ({ args, words: [id = ""] }) => issueForNode(openFiles(args), parseNodeId(id), args),
+  }),
+  defineCommand({
+    name: "cert client",
+    summary: "issue or renew a client's TLS certificate",
+    parameters: ["NAME"],
+    options: ISSUE_OPTIONS,
+    details: RENEWAL,
+    examples: ["drafty cert client backup --days 30"],
+    run: ({ args, words: [name = ""] }) => issueForClient(openFiles(args), name, args),
+  }),
+  defineCommand({
+    name: "cert show",
+    summary: "list the certificates and their validity",
+    options: FILE_OPTIONS,
+    examples: ["drafty cert show"],
+    run: ({ args, io }) => show(openFiles(args), io),
+  }),
+];
+
+function openFiles({ dir, config }: IssueArguments): CertificateFiles {
+  return new CertificateFiles(dir ?? configDirectory(config) + DEFAULT_DIRECTORY);
 }
 
-async function init(files: CertificateFiles, args: Arguments, io: CliIo): Promise<number> {
-  const caCertificates = files.caCertificates();
-  const [oldest] = caCertificates;
-  if (args.flags.has("retire")) return retire(files, caCertificates, args, io);
-  if (oldest !== undefined && !args.flags.has("next")) {
+async function init(files: CertificateFiles, args: IssueArguments & { next?: boolean }): Promise<Result> {
+  const [oldest] = files.caCertificates();
+  if (oldest !== undefined && !args.next) {
     throw new CommandError(
       "caExists",
       `${files.caPath} already exists; use --next to start a CA rotation`,
     );
   }
-  const ca = await createCa({ nowMs: Date.now(), days: parseDays(args, CA_DAYS) });
+  const ca = await createCa({ nowMs: Date.now(), days: args.days ?? CA_DAYS });
   files.addCa(ca);
   const key = files.caKeyPath(ca.cert);
-  if (args.flags.has("json")) {
-    io.out(jsonLine({ ca: files.caPath, key }));
-    return EXIT_CODES.success;
-  }
-  io.out(
-    `${files.caPath}  CA certificate: copy to every node and client\n${key}  CA private ` +
-      "key: do not distribute\n",
-  );
-  io.out(
-    oldest === undefined
-      ? "\nNext, for each node: drafty cert node 1\n"
-      : `\nCopy ca.pem to all nodes and clients so that they trust both CAs. Then reissue each certificate\n` +
-        "(drafty cert node 1) and deploy it with its new key. Finally, run: drafty cert init --retire\n",
-  );
-  return EXIT_CODES.success;
+  const paths = `${files.caPath}  CA certificate: copy to every node and client
+${key}  CA private key: do not distribute\n`;
+  const next = oldest === undefined
+    ? "\nNext, for each node: drafty cert node 1\n"
+    : `\nCopy ca.pem to all nodes and clients so that they trust both CAs. Then reissue each certificate\n` +
+      "(drafty cert node 1) and deploy it with its new key. Finally, run: drafty cert init --retire\n";
+  return { json: { ca: files.caPath, key }, text: paths + next };
 }
 
 /** Removes all but the newest CA from `ca.pem`. */
-function retire(
-  files: CertificateFiles,
-  caCertificates: readonly string[],
-  args: Arguments,
-  io: CliIo,
-): number {
+async function retire(files: CertificateFiles, { io, confirm }: Output): Promise<Result> {
+  const caCertificates = files.caCertificates();
   const newest = caCertificates.at(-1);
   if (newest === undefined || caCertificates.length === 1) {
     throw new CommandError(
@@ -94,49 +134,45 @@ function retire(
   const stale = files.all().filter(({ path, certificate }) =>
     path !== files.caPath && !files.isIssuedBy(certificate, [newest])
   ).map(({ path }) => path);
+  if (stale.length > 1) {
+    await confirm({ describe: () => `This invalidates ${stale.length} certificates. ${IRREVERSIBLE}` });
+  }
   files.trust([newest]);
   if (stale.length > 0) {
     io.err(
       `no longer valid (not issued by the newest CA): ${stale.join(", ")}; reissue those still in use\n`,
     );
   }
-  io.out(
-    args.flags.has("json")
-      ? jsonLine({ ca: files.caPath, retired: caCertificates.length - 1 })
-      : `${files.caPath} now contains only the newest CA; copy it to all nodes and clients\n`,
-  );
-  return EXIT_CODES.success;
+  return {
+    json: { ca: files.caPath, retired: caCertificates.length - 1 },
+    text: `${files.caPath} now contains only the newest CA; copy it to all nodes and clients\n`,
+  };
 }
 
-async function issueNodeCertificate(
-  files: CertificateFiles,
-  node: number,
-  args: Arguments,
-  io: CliIo,
-): Promise<number> {
+async function issueForNode(files: CertificateFiles, node: number, args: IssueArguments & { host?: string }) {
   const config = loadConfig(args);
   const name = `node-${node}`;
   const hosts = resolveHosts(
     config,
     node,
-    args.values.get("host")?.split(",") ?? readExistingHosts(files, name),
+    args.host?.split(",") ?? readExistingHosts(files, name),
   );
-  await issueCertificate(files, name, { cluster: config.clusterId, node }, hosts, args, io);
-  if (args.flags.has("json")) return EXIT_CODES.success;
+  const { json, text } = await issueCertificate(
+    files,
+    name,
+    { cluster: config.clusterId, node },
+    hosts,
+    args,
+  );
   const { cert, key } = files.paths(name);
   const settings = config.tls === undefined
     ? ` Add this to every node's configuration:\n\n${formatTlsConfig(files.directory, args)}`
     : "\n";
-  io.out(`\nCopy ${files.caPath}, ${cert} and ${key} to the same paths on node ${node}.${settings}`);
-  return EXIT_CODES.success;
+  const next = `\nCopy ${files.caPath}, ${cert} and ${key} to the same paths on node ${node}.${settings}`;
+  return { json, text: text + next };
 }
 
-async function issueClientCertificate(
-  files: CertificateFiles,
-  client: string,
-  args: Arguments,
-  io: CliIo,
-): Promise<number> {
+async function issueForClient(files: CertificateFiles, client: string, args: IssueArguments) {
   if (!CLIENT_NAME.test(client)) {
     throw new UsageError(
       `invalid client name ${JSON.stringify(client)}: use up to 64 letters, digits, ".", "_" and "-"`,
@@ -144,14 +180,12 @@ async function issueClientCertificate(
   }
   const { clusterId } = loadConfig(args);
   const name = `client-${client}`;
-  await issueCertificate(files, name, { cluster: clusterId, client }, [], args, io);
-  if (args.flags.has("json")) return EXIT_CODES.success;
+  const { json, text } = await issueCertificate(files, name, { cluster: clusterId, client }, [], args);
   const { cert, key } = files.paths(name);
-  io.out(
+  const next =
     `\nCopy ${files.caPath}, ${cert} and ${key} to the client's host, and use them like this:\n\n` +
-      `DRAFTY_TLS_CERT=${cert} DRAFTY_TLS_KEY=${key} drafty status\n`,
-  );
-  return EXIT_CODES.success;
+    `DRAFTY_TLS_CERT=${cert} DRAFTY_TLS_KEY=${key} drafty status\n`;
+  return { json, text: text + next };
 }
 
 /** Issues or renews a certificate. */
@@ -160,10 +194,9 @@ async function issueCertificate(
   name: string,
   owner: CertificateIdentity,
   hosts: readonly string[],
-  args: Arguments,
-  io: CliIo,
-): Promise<void> {
-  const validity = { nowMs: Date.now(), days: parseDays(args, CERTIFICATE_DAYS) };
+  args: IssueArguments,
+): Promise<Result> {
+  const validity = { nowMs: Date.now(), days: args.days ?? CERTIFICATE_DAYS };
   const { cert, key } = files.paths(name);
   const ca = files.newestCa();
   await requireUsableKey(files.caKeyPath(ca.cert), ca.key, "restore it from a backup");
@@ -175,15 +208,12 @@ async function issueCertificate(
   if (hasKey && oldKey === undefined) files.archiveKey(name);
   files.save(name, issued);
   const until = files.expiresAt(issued.cert);
-  if (args.flags.has("json")) {
-    return io.out(jsonLine({ ca: files.caPath, cert, key, valid_until: until.toISOString() }));
-  }
   const newKey = hasKey ? "new private key (the CA changed): copy it too" : "private key";
-  io.out(
-    `${cert}  valid until ${formatDate(until)}\n${key}  ${
-      oldKey === undefined ? newKey : "private key (unchanged)"
-    }\n`,
-  );
+  const keyLabel = oldKey === undefined ? newKey : "private key (unchanged)";
+  return {
+    json: { ca: files.caPath, cert, key, valid_until: until.toISOString() },
+    text: `${cert}  valid until ${formatDate(until)}\n${key}  ${keyLabel}\n`,
+  };
 }
 
 /**
@@ -200,7 +230,7 @@ async function requireUsableKey(path: string, key: string, remedy: string): Prom
   throw new CommandError("badCertificate", `${path} is not a PEM-encoded ECDSA P-256 key; ${remedy}`);
 }
 
-function show(files: CertificateFiles, args: Arguments, io: CliIo): number {
+function show(files: CertificateFiles, io: CliIo): Result {
   const nowMs = Date.now();
   const caCertificates = files.caCertificates();
   const found = files.all().map(({ path, certificate }) => {
@@ -211,18 +241,15 @@ function show(files: CertificateFiles, args: Arguments, io: CliIo): number {
     const isValid = isTrusted && +from <= nowMs && nowMs < +until;
     return { path, cluster, node, client, from, until, isTrusted, isValid };
   });
-  if (args.flags.has("json")) {
-    io.out(jsonLine(found.map(({ path, cluster, node, client, from, until, isValid }) => ({
-      file: path,
-      cluster: cluster ?? null,
-      node: node ?? null,
-      client: client ?? null,
-      valid_from: from.toISOString(),
-      valid_until: until.toISOString(),
-      is_valid: isValid,
-    }))));
-    return EXIT_CODES.success;
-  }
+  const json = found.map(({ path, cluster, node, client, from, until, isValid }) => ({
+    file: path,
+    cluster: cluster ?? null,
+    node: node ?? null,
+    client: client ?? null,
+    valid_from: from.toISOString(),
+    valid_until: until.toISOString(),
+    is_valid: isValid,
+  }));
   const rows = found.map(({ path, cluster, node, client, until, isTrusted, isValid }) => [
     path,
     node === undefined ? client === undefined ? "CA" : `client ${client}` : `node ${node}`,
@@ -234,12 +261,8 @@ function show(files: CertificateFiles, args: Arguments, io: CliIo): number {
       style: isValid ? "good" : "bad",
     } as const,
   ]);
-  io.out(
-    rows.length === 0
-      ? `${redactTokens(files.directory)} has no certificates\n`
-      : table(["file", "subject", "cluster", "valid"], rows, io),
-  );
-  return EXIT_CODES.success;
+  if (rows.length === 0) return { json, text: `${redactTokens(files.directory)} has no certificates\n` };
+  return { json, text: table(["file", "subject", "cluster", "valid"], rows, io) };
 }
 
 /** The host names and addresses that HTTPS clients verify against the certificate. */
@@ -271,10 +294,8 @@ function readExistingHosts(files: CertificateFiles, name: string): string[] {
   return [...names.matchAll(/(?:^|, )(?:DNS|IP Address):([^,]+)/g)].map(([, host = ""]) => host);
 }
 
-function formatTlsConfig(path: string, { values }: Arguments): string {
-  const directory = path.startsWith("/")
-    ? path
-    : relative(configDirectory(values.get("config")), path) || ".";
+function formatTlsConfig(path: string, args: IssueArguments): string {
+  const directory = path.startsWith("/") ? path : relative(configDirectory(args.config), path) || ".";
   const lines = {
     ca: `${directory}/ca.pem`,
     cert: `${directory}/node-{node}.pem`,
@@ -284,14 +305,6 @@ function formatTlsConfig(path: string, { values }: Arguments): string {
     "\n",
   ) +
     "\n";
-}
-
-function parseDays(args: Arguments, fallback: number): number {
-  const text = args.values.get("days");
-  if (text === undefined) return fallback;
-  const days = Number(text);
-  if (/^\d+$/.test(text) && days >= 1 && days <= MAX_DAYS) return days;
-  throw new UsageError(`invalid --days ${text}: expected an integer from 1 to ${MAX_DAYS}`);
 }
 
 function formatDate(date: Date): string {

@@ -4,30 +4,31 @@
  *
  * @module
  */
+import { DEFAULT_DATABASE, hasPlainKeys } from "../../../../packraft/mod.ts";
 import {
   formatExpiry,
   formatTokenTable,
   type Grant,
   parseTokenFile,
-  type Role,
   ROLES,
   type ScopeConfig,
 } from "../../../auth/mod.ts";
 import { type ClusterConfig, DEFAULT_CLUSTER_TOML, DEFAULT_CONFIG_PATH } from "../../../config/mod.ts";
 import { TOKEN_PREFIX } from "../../../config/secrets.ts";
-import { readPrivateText, replacePrivateText, resolveSymlinks } from "../../../runtime/deno/mod.ts";
-import { DEFAULT_DATABASE, hasPlainKeys } from "../../../../packraft/mod.ts";
-import type { Arguments } from "../../arguments.ts";
-import { loadConfig } from "../../settings.ts";
-import { requireNoToken } from "../client/credentials.ts";
-import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
-import { parseTtlMs } from "../../values.ts";
-import type { CliIo } from "../../terminal/io.ts";
-import { jsonLine } from "../../formats/json.ts";
-import { table } from "../../terminal/table.ts";
-import { encodeKeyText, keyToJson } from "../../../formats/mod.ts";
-import { formatKey } from "../../formats/key_syntax.ts";
 import { parseKeyText } from "../../../formats/deno_kv/mod.ts";
+import { encodeKeyText, keyToJson } from "../../../formats/mod.ts";
+import { readPrivateText, replacePrivateText, resolveSymlinks } from "../../../runtime/deno/mod.ts";
+import { type Arguments, flag, option } from "../../arguments.ts";
+import { type Context, defineCommand } from "../../command.ts";
+import { CommandError, UsageError } from "../../errors.ts";
+import { formatKey } from "../../formats/key_syntax.ts";
+import { CONFIG, JSON_OUTPUT, YES } from "../../options.ts";
+import { IRREVERSIBLE, type Result } from "../../output.ts";
+import { loadConfig, type SettingArguments } from "../../settings.ts";
+import type { CliIo } from "../../terminal/io.ts";
+import { table } from "../../terminal/table.ts";
+import { duration, oneOf } from "../../values.ts";
+import { requireNoToken } from "../client/credentials.ts";
 
 /** With this much entropy, the hash needs no salt or key stretching. */
 const TOKEN_BYTES = 32;
@@ -35,42 +36,87 @@ const DEFAULT_FILE = "tokens.toml";
 /** The lock is normally held only briefly, so a longer wait is reported. */
 const LOCK_NOTICE_MS = 1_000;
 
-export async function runToken(args: Arguments, io: CliIo): Promise<number> {
-  const [action, name, ...more] = args.positionals;
-  if (args.flags.has("retire") && action !== "rotate") {
-    throw new UsageError("--retire applies only to drafty token rotate NAME");
-  }
-  const isRotation = action === "rotate" && !args.flags.has("retire");
-  if (args.values.has("overlap") && !isRotation) {
-    throw new UsageError("--overlap applies only to drafty token rotate NAME, without --retire");
-  }
-  if (args.values.has("expires") && !isRotation && action !== "add") {
-    throw new UsageError("--expires applies only to a new token; use it with drafty token add or rotate");
-  }
-  if (action === "list" && name === undefined) return list(args, io);
-  if (
-    name !== undefined && more.length === 0 &&
-    (action === "add" || action === "rotate" || action === "remove")
-  ) {
-    // The action reloads the configuration under the lock, since a concurrent command may have set
-    // `access.tokens`.
-    using _lock = await lockDirectory(tokenFilePath(loadConfig(args), args), io);
-    return await { add, rotate, remove }[action](name, args, io);
-  }
-  throw new UsageError(
-    `invalid command "${["token", ...args.positionals].join(" ")}"; usage: drafty token add ` +
-      "NAME --role ROLE | list | rotate NAME | remove NAME",
-  );
-}
+const FILE_OPTIONS = { config: CONFIG, json: JSON_OUTPUT };
+const EXPIRES = option("TIME", "lifetime of the new token, such as 90d, or never", parseDeadline);
+const ADD_OPTIONS = {
+  role: { ...option("ROLE", "read, write (includes read) or admin", oneOf(ROLES)), required: true as const },
+  db: option("NAME", "restrict the token to this database"),
+  native: flag("restrict the token to plain keys"),
+  prefix: option("P", "restrict the token to a key prefix: text, or a tuple such as '[\"users\"]'"),
+  certificate: flag("authenticate by a client certificate with this name instead of a token"),
+  expires: EXPIRES,
+  ...FILE_OPTIONS,
+};
 
-async function add(name: string, args: Arguments, io: CliIo): Promise<number> {
-  const role = parseRole(args);
+const ROTATE_OPTIONS = {
+  expires: EXPIRES,
+  overlap: option("TIME", "the previous tokens expire after this time", parseDeadline),
+  retire: flag("finish a rotation: keep only the newest token with this name"),
+  yes: YES,
+  ...FILE_OPTIONS,
+};
+
+export default [
+  defineCommand({
+    name: "token add",
+    summary: "create an access token",
+    parameters: ["NAME"],
+    options: ADD_OPTIONS,
+    exclusive: [["native", "db"]],
+    details:
+      `Token hashes are stored in the file named by access.tokens in cluster.toml. add creates that file and
+setting if needed, and prints the token once, to standard output. Copy the file to every node. Nodes
+reload it when it changes and cancel operations that use a removed token.
+
+Clients read their token from DRAFTY_TOKEN, or from the file named by DRAFTY_TOKEN_FILE or --token-file.
+
+Exit codes: 0 success, 1 name already in use, 2 usage error, 3 configuration error.`,
+    examples: [
+      "drafty token add shop --role write --prefix shop/ --expires 90d",
+      "drafty token add operator --role admin > operator.token && chmod 600 operator.token",
+      "drafty token add report --role read --db default --prefix '[\"orders\"]'",
+    ],
+    run: add,
+  }),
+  defineCommand({
+    name: "token list",
+    summary: "list the tokens with their roles and scopes",
+    options: FILE_OPTIONS,
+    examples: ["drafty token list"],
+    run: list,
+  }),
+  defineCommand({
+    name: "token rotate",
+    summary: "replace a token, keeping its name and permissions",
+    parameters: ["NAME"],
+    options: ROTATE_OPTIONS,
+    exclusive: [["retire", "expires"], ["retire", "overlap"]],
+    details: `Leases and sessions belong to the token's name. rotate prints a new token with the same name and
+permissions; the previous one stays valid until rotate --retire, or for --overlap.`,
+    examples: ["drafty token rotate shop --overlap 1h", "drafty token rotate shop --retire"],
+    run: (context) => context.args.retire ? remove(context, true) : rotate(context),
+  }),
+  defineCommand({
+    name: "token remove",
+    destructive: true,
+    summary: "remove every token with this name",
+    parameters: ["NAME"],
+    options: { yes: YES, ...FILE_OPTIONS },
+    details: "Copy the token file to every node afterwards. Exits with code 1 if there is no such token.",
+    examples: ["drafty token remove shop"],
+    run: (context) => remove(context, false),
+  }),
+];
+
+async function add({ args, io, print, words: [name = ""] }: Context<typeof ADD_OPTIONS>): Promise<Result> {
+  const { role } = args;
   const scope = parseScope(args);
   if (role === "admin" && scope !== undefined) {
     throw new UsageError(
       "the admin role cannot be restricted; omit --db, --native and --prefix",
     );
   }
+  using _lock = await lockDirectory(args, io);
   const file = new TokenFile(args);
   if (file.grants.some((grant) => grant.name === name)) {
     throw new CommandError(
@@ -78,69 +124,59 @@ async function add(name: string, args: Arguments, io: CliIo): Promise<number> {
       `token ${name} already exists; to replace it, use drafty token rotate`,
     );
   }
-  const token = args.flags.has("certificate") ? undefined : newToken();
+  const token = args.certificate ? undefined : newToken();
   const tokenHash = token === undefined ? undefined : await sha256(token);
   const before = file.text === "" || file.text.endsWith("\n\n") ? file.text : `${file.text.trimEnd()}\n\n`;
   file.write(
-    before + formatTokenTable({ name, role, tokenHash, scope, expiresAtMs: parseDeadline("expires", args) }),
+    before + formatTokenTable({ name, role, tokenHash, scope, expiresAtMs: args.expires?.atMs }),
   );
-  if (args.flags.has("json")) {
-    io.out(jsonLine({ name, role, ...scope, token: token ?? null, file: file.path }));
-  } else if (token !== undefined) io.out(`${token}\n`);
-  else io.out(`added ${name}, authenticated by client certificate\n`);
+  print({
+    json: { name, role, ...scope, token: token ?? null, file: file.path },
+    text: `${token ?? `added ${name}, authenticated by client certificate`}\n`,
+  });
   const configuration = file.updateConfiguration();
   if (configuration !== undefined) {
     io.err(`added [access] tokens = "${DEFAULT_FILE}" to ${configuration}; restart the nodes to apply it\n`);
   }
-  return EXIT_CODES.success;
+  return {};
 }
 
-function list(args: Arguments, io: CliIo): number {
+function list({ args, io }: Context<typeof FILE_OPTIONS>): Result {
   const { grants } = new TokenFile(args);
   const isPrevious = (name: string, index: number) =>
     index < grants.findLastIndex((grant) => grant.name === name);
-  if (args.flags.has("json")) {
-    io.out(jsonLine(grants.map(({ name, role, scopes, tokenHash, expiresAtMs }, index) => ({
-      name,
-      role,
-      scopes: scopes === "everywhere" ? null : scopes.map(({ database, prefix }) => ({
-        database: database === "" ? null : database,
-        prefix: prefix.length === 0 ? null : keyToJson(database, prefix),
-      })),
-      has_token: tokenHash !== undefined,
-      ...expiresAtMs !== undefined && { expires: formatExpiry(expiresAtMs) },
-      ...(isPrevious(name, index) ? { previous: true } : {}),
-    }))));
-  } else {
-    const rows = grants.map((grant, index) => [
-      grant.name,
-      grant.role,
-      formatScopes(grant),
-      grant.tokenHash === undefined
-        ? "certificate"
-        : isPrevious(grant.name, index)
-        ? "previous token (not retired)"
-        : "token",
-      describeExpiry(grant),
-    ]);
-    io.out(
-      rows.length === 0 ? "no tokens\n" : table(["name", "role", "scope", "credential", "expires"], rows, io),
-    );
-  }
-  return EXIT_CODES.success;
+  const json = grants.map(({ name, role, scopes, tokenHash, expiresAtMs }, index) => ({
+    name,
+    role,
+    scopes: scopes === "everywhere" ? null : scopes.map(({ database, prefix }) => ({
+      database: database === "" ? null : database,
+      prefix: prefix.length === 0 ? null : keyToJson(database, prefix),
+    })),
+    has_token: tokenHash !== undefined,
+    ...expiresAtMs !== undefined && { expires: formatExpiry(expiresAtMs) },
+    ...(isPrevious(name, index) ? { previous: true } : {}),
+  }));
+  const rows = grants.map((grant, index) => [
+    grant.name,
+    grant.role,
+    formatScopes(grant),
+    grant.tokenHash === undefined
+      ? "certificate"
+      : isPrevious(grant.name, index)
+      ? "previous token (not retired)"
+      : "token",
+    describeExpiry(grant),
+  ]);
+  const head = ["name", "role", "scope", "credential", "expires"];
+  return { json, text: rows.length === 0 ? "no tokens\n" : table(head, rows, io) };
 }
 
 /**
  * Adds a token with the same name and permissions, so that clients keep their leases and sessions when they
  * switch.
  */
-async function rotate(name: string, args: Arguments, io: CliIo): Promise<number> {
-  const option = ["role", "db", "prefix", "native", "certificate"]
-    .find((option) => args.values.has(option) || args.flags.has(option));
-  if (option !== undefined) {
-    throw new UsageError(`token rotate keeps the token's permissions; omit --${option}`);
-  }
-  if (args.flags.has("retire")) return remove(name, args, io);
+async function rotate({ args, io, print, words: [name = ""] }: Context<typeof ROTATE_OPTIONS>) {
+  using _lock = await lockDirectory(args, io);
   const file = new TokenFile(args);
   const { blocks, indexes } = findBlocks(file, name);
   const newest = blocks[indexes.at(-1) ?? 0] ?? "";
@@ -148,12 +184,12 @@ async function rotate(name: string, args: Arguments, io: CliIo): Promise<number>
   if (oldHash === undefined) {
     throw new CommandError("noSuchName", `${name} has only a certificate; renew it with drafty cert client`);
   }
-  if (expiresAtMs !== undefined && !args.values.has("expires")) {
+  if (expiresAtMs !== undefined && args.expires === undefined) {
     throw new UsageError(
       `token ${name} has an expiry time; specify the new token's, such as --expires 90d or --expires never`,
     );
   }
-  const overlapEndMs = parseDeadline("overlap", args);
+  const overlapEndMs = args.overlap?.atMs;
   const previous = blocks.map((block, index) => {
     if (overlapEndMs === undefined || !indexes.includes(index)) return block;
     return withExpiry(
@@ -164,21 +200,20 @@ async function rotate(name: string, args: Arguments, io: CliIo): Promise<number>
   const token = newToken();
   const copy = newest.replace(/^\s*#.*\n?/gm, "").replaceAll(oldHash.toHex(), (await sha256(token)).toHex());
   file.write(
-    `${previous.join("").trimEnd()}\n\n${withExpiry(copy, parseDeadline("expires", args)).trim()}\n`,
+    `${previous.join("").trimEnd()}\n\n${withExpiry(copy, args.expires?.atMs).trim()}\n`,
   );
-  io.out(args.flags.has("json") ? jsonLine({ name, token, file: file.path }) : `${token}\n`);
+  print({ json: { name, token, file: file.path }, text: `${token}\n` });
   io.err(
     overlapEndMs !== undefined
       ? `the previous token expires by ${formatExpiry(overlapEndMs)}\n`
       : `the previous token stays valid; once no client uses it, repeat this command with --retire\n`,
   );
-  return EXIT_CODES.success;
+  return {};
 }
 
-/** Converts a duration option to a Unix time in milliseconds. */
-function parseDeadline(option: string, { values }: Arguments): number | undefined {
-  const text = values.get(option) ?? "never";
-  return text === "never" ? undefined : Date.now() + parseTtlMs(option, text);
+/** Converts a duration to a Unix time in milliseconds. */
+function parseDeadline(text: string, source: string): { atMs?: number } {
+  return text === "never" ? {} : { atMs: Date.now() + duration()(text, source) };
 }
 
 /** Replaces the expiry time in a `[[tokens]]` block. It goes first, so that truncation cannot remove it. */
@@ -193,10 +228,11 @@ function describeExpiry({ expiresAtMs }: Grant): string {
 }
 
 /** Removes every token with this name or, for `rotate --retire`, all but the newest. */
-function remove(name: string, args: Arguments, io: CliIo): number {
+async function remove(context: Context<typeof FILE_OPTIONS>, keepsNewest: boolean): Promise<Result> {
+  const { args, io, confirm, words: [name = ""] } = context;
+  using _lock = await lockDirectory(args, io);
   const file = new TokenFile(args);
   const { blocks, indexes } = findBlocks(file, name);
-  const keepsNewest = args.flags.has("retire");
   if (keepsNewest) indexes.pop();
   if (indexes.length === 0) {
     throw new CommandError(
@@ -204,11 +240,13 @@ function remove(name: string, args: Arguments, io: CliIo): number {
       `${name} has no previous token to retire; rotate it without --retire first`,
     );
   }
+  if (indexes.length > 1) {
+    await confirm({ describe: () => `This removes ${indexes.length} tokens. ${IRREVERSIBLE}` });
+  }
   const kept = blocks.map((block, i) => indexes.includes(i) ? trailingComments(block) : block);
   file.write(kept.join("").replace(/\n{3,}/g, "\n\n"));
   const text = keepsNewest ? `retired the previous tokens of ${name}\n` : `removed ${name}\n`;
-  io.out(args.flags.has("json") ? jsonLine({ ok: true, name }) : text);
-  return EXIT_CODES.success;
+  return { json: { ok: true, name }, text };
 }
 
 /** Splits the file at each `[[tokens]]`, and finds the blocks with this name, oldest first. */
@@ -245,7 +283,7 @@ class TokenFile {
   readonly text: string;
   readonly grants: readonly Grant[];
 
-  constructor(args: Arguments) {
+  constructor(args: SettingArguments) {
     this.#config = loadConfig(args);
     this.path = tokenFilePath(this.#config, args);
     this.text = fileExists(this.path) ? readPrivateText(this.path) : "";
@@ -278,8 +316,8 @@ class TokenFile {
   }
 }
 
-function tokenFilePath({ tokensFile }: ClusterConfig, { values }: Arguments): string {
-  return tokensFile ?? `${parentDirectory(values.get("config") ?? "")}${DEFAULT_FILE}`;
+function tokenFilePath({ tokensFile }: ClusterConfig, args: SettingArguments): string {
+  return tokensFile ?? `${parentDirectory(args.config ?? "")}${DEFAULT_FILE}`;
 }
 
 function parentDirectory(path: string): string {
@@ -290,7 +328,9 @@ function parentDirectory(path: string): string {
  * Serializes edits, since a lost update could resurrect a removed token. Locks the directory because the file
  * is replaced by a rename, and resolves symlinks first so that all paths to the file share one lock.
  */
-async function lockDirectory(path: string, io: CliIo): Promise<Disposable | undefined> {
+async function lockDirectory(args: SettingArguments, io: CliIo): Promise<Disposable | undefined> {
+  // The caller reloads the configuration under the lock, since a concurrent command may set `access.tokens`.
+  const path = tokenFilePath(loadConfig(args), args);
   let directory: Deno.FsFile | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
   try {
@@ -323,18 +363,8 @@ export async function sha256(text: string): Promise<Uint8Array> {
   return new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text)));
 }
 
-function parseRole({ values }: Arguments): Role {
-  const role = ROLES.find((known) => known === values.get("role"));
-  if (role !== undefined) return role;
-  throw new UsageError(`--role is ${values.get("role") ?? "missing"}; expected read, write or admin`);
-}
-
-function parseScope({ flags, values }: Arguments): ScopeConfig | undefined {
-  const [database, prefix] = [values.get("db"), values.get("prefix")];
-  const isNative = flags.has("native");
-  if (isNative && database !== undefined) {
-    throw new UsageError("--native and --db are mutually exclusive");
-  }
+function parseScope(args: Arguments<typeof ADD_OPTIONS>): ScopeConfig | undefined {
+  const { db: database, prefix, native: isNative } = args;
   if (prefix === undefined) return database === undefined ? isNative ? {} : undefined : { database };
   if (database && hasPlainKeys(database)) return { database, prefix };
   if (prefix.startsWith("[") && !isNative) {

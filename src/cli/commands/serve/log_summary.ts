@@ -6,8 +6,8 @@
  * @module
  */
 import type { ClientResponseOf } from "../../../../packraft/mod.ts";
-import { formatCount, formatDuration, nodeList } from "../../../observability/diagnostics/explain/phrases.ts";
 import type { Log, LogLevel } from "../../../observability/console/mod.ts";
+import { formatCount, formatDuration, nodeList } from "../../../observability/diagnostics/explain/phrases.ts";
 import type { LogFields } from "../../../observability/mod.ts";
 import { formatSize } from "../../formats/render.ts";
 import { EXPLAIN_HINT } from "../../hints.ts";
@@ -39,6 +39,7 @@ const ROUTINE_EVENTS: ReadonlySet<unknown> = new Set([
 export class LogSummary {
   readonly #node: number;
   readonly #log: Log;
+  readonly #formatStartCommand: (peer: number) => string;
   /** 0 if unknown. */
   #leader = 0;
   #failedSendsToLeader = 0;
@@ -51,7 +52,8 @@ export class LogSummary {
   #lastCommitLine: { readonly writeCount: number; readonly atMs: number } | undefined;
   #polledWriteCount = 0;
 
-  constructor(node: number, log: Log) {
+  constructor(node: number, log: Log, formatStartCommand: (peer: number) => string) {
+    this.#formatStartCommand = formatStartCommand;
     this.#node = node;
     this.#log = log;
   }
@@ -64,6 +66,12 @@ export class LogSummary {
     // Peers that are already running respond before the second poll.
     if (this.#awaited !== undefined && ++this.#awaited.polls === 2) {
       this.#show(`has no data yet and is waiting for ${nodeList(this.#awaited.peers)}`);
+      for (const peer of this.#awaited.peers) {
+        this.#log(
+          `start node ${peer} in another terminal or on its host: ${this.#formatStartCommand(peer)}`,
+          { level: "info" },
+        );
+      }
     }
     this.#checkLeader(status);
     this.#checkFollowers(status);

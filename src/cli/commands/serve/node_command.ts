@@ -5,8 +5,9 @@
  */
 import { ClientClosedError, RpcClient, type ServerAddress } from "../../../client/mod.ts";
 import { redactTokens } from "../../../config/secrets.ts";
-import { LOG_LEVELS, type LogLevel } from "../../../observability/console/mod.ts";
+import { type EmbeddedNode, startConfiguredNode, type StartNodeOptions } from "../../../node/deno/mod.ts";
 import type { NodeExit } from "../../../node/mod.ts";
+import type { LogLevel } from "../../../observability/console/mod.ts";
 import {
   createLineLog,
   formatLogLine,
@@ -15,30 +16,27 @@ import {
   ListenError,
   type LogFormat,
 } from "../../../runtime/deno/mod.ts";
-import { type EmbeddedNode, startConfiguredNode, type StartNodeOptions } from "../../../node/deno/mod.ts";
 import { VERSION } from "../../../version.ts";
-import type { Arguments } from "../../arguments.ts";
-import { loadConfig } from "../../settings.ts";
 import { CommandError, EXIT_CODES, toErrorReport, UsageError } from "../../errors.ts";
 import { clusterAdvice, nodeAdvice } from "../../hints.ts";
+import { loadConfig } from "../../settings.ts";
 import { processIo } from "../../terminal/io.ts";
 import { pauseSync } from "../../terminal/pause.ts";
 import { isInForeground } from "../../terminal/terminal.ts";
-import { parseMemberAddress, parseOwnNodeId, parseServerAddress } from "../../values.ts";
-import { expectedCluster } from "../client/client_targets.ts";
 import { caEnvironment, nodePlatform } from "../client/client_tls.ts";
+import { expectedCluster } from "../client/connection.ts";
 import { type Credentials, loadCredentials } from "../client/credentials.ts";
 import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
 import { AttachedConsole, ConsoleAwareLog } from "./attached_console.ts";
-import { findRuntimeWarnings } from "./runtime_warnings.ts";
-import { revokePermissions } from "./node_permissions.ts";
-import type { StopSignal, StopSignals } from "./stop_signals.ts";
 import { NodeOutput } from "./node_output.ts";
+import { revokePermissions } from "./node_permissions.ts";
+import { findRuntimeWarnings } from "./runtime_warnings.ts";
+import type { ServeArguments } from "./serve_command.ts";
+import type { StopSignal, StopSignals } from "./stop_signals.ts";
 
 /** Time allowed for writing a crash report. */
 const CRASH_WRITE_MS = 250;
 
-const FORMATS = ["pretty", "text", "json"] as const;
 /** Toggles debug logging. Not available on Windows. */
 const VERBOSE_SIGNAL = "SIGUSR2";
 
@@ -46,7 +44,7 @@ const VERBOSE_SIGNAL = "SIGUSR2";
 const LOG_FLUSH_MS = 100;
 
 /** `signals` must be created before this module is loaded. */
-export async function runNode(args: Arguments, signals: StopSignals): Promise<number> {
+export async function runNode(args: ServeArguments, signals: StopSignals): Promise<number> {
   using _signals = signals;
   const { options, join } = parseServeOptions(args);
   const credentials = loadCredentials(args);
@@ -74,8 +72,8 @@ export async function runNode(args: Arguments, signals: StopSignals): Promise<nu
       lines,
       output,
       signals,
-      hasConsole: args.flags.has("console"),
-      tokenFile: args.values.get("token-file"),
+      hasConsole: args.console === true,
+      tokenFile: args.tokenFile,
     });
     const exit = error && toErrorReport(error);
     log(
@@ -192,25 +190,14 @@ function attachConsole(
   return attached;
 }
 
-function parseServeOptions(args: Arguments): { options: StartNodeOptions; join: ServerAddress | undefined } {
-  const [extra] = args.positionals;
-  if (extra !== undefined) {
-    throw new UsageError(
-      `unexpected argument "${extra}"; usage: drafty serve --node N, or drafty COMMAND [OPTIONS]`,
-    );
-  }
-  const node = parseOwnNodeId(args);
+function parseServeOptions(
+  args: ServeArguments,
+): { options: StartNodeOptions; join: ServerAddress | undefined } {
+  const { node, join, listen, serverMsgs, clientMsgs, polite, newCluster, rejoin } = args;
   if (node === undefined) {
     throw new UsageError("--node or DRAFTY_NODE is required: drafty serve --node 1");
   }
-  if (args.flags.has("new-cluster") && args.flags.has("rejoin")) {
-    throw new UsageError(
-      "--new-cluster and --rejoin are mutually exclusive",
-    );
-  }
   const config = loadConfig(args);
-  const join = args.values.get("join");
-  const listen = args.values.get("listen");
   const parent = config.storageDirectory;
   if (isNodeDirectory(parent)) {
     throw new CommandError(
@@ -223,30 +210,29 @@ function parseServeOptions(args: Arguments): { options: StartNodeOptions; join: 
     config,
     node,
     dataDirectory: `${parent}/${node}`,
-    ...(listen === undefined ? {} : { address: parseMemberAddress("--listen", listen) }),
-    ...(args.flags.has("server-msgs") ? { serverMsgs: true } : {}),
-    ...(args.flags.has("client-msgs") ? { clientMsgs: true } : {}),
-    ...(args.flags.has("polite") ? { polite: true } : {}),
-    ...(args.flags.has("console") ? { consoleEnabled: true } : {}),
+    address: listen,
+    serverMsgs,
+    clientMsgs,
+    polite,
+    consoleEnabled: args.console,
     advise: nodeAdvice,
     adviseOnCluster: clusterAdvice,
-    newCluster: args.flags.has("new-cluster"),
-    rejoin: args.flags.has("rejoin"),
+    newCluster,
+    rejoin,
   };
-  return { options, join: join === undefined ? undefined : parseServerAddress("join", join) };
+  return { options, join };
 }
 
 function parentDirectory(path: string): string {
   return path.replace(/\/*[^/]+\/*$/, "") || (path.startsWith("/") ? "/" : ".");
 }
 
-export function createNodeLog({ values }: Arguments, logsMessages = false): LineLog {
+export function createNodeLog(args: ServeArguments, logsMessages = false): LineLog {
   const log = createLineLog(
     Deno.stderr,
-    parseChoice("log", values.get("log"), FORMATS) ??
-      defaultLogFormat(logsMessages || values.get("log-level") === "debug"),
+    args.log ?? defaultLogFormat(logsMessages || args.logLevel === "debug"),
   );
-  log.level = parseChoice("log-level", values.get("log-level"), LOG_LEVELS) ?? "info";
+  log.level = args.logLevel ?? "info";
   return log;
 }
 
@@ -257,17 +243,6 @@ export function createNodeLog({ values }: Arguments, logsMessages = false): Line
 function defaultLogFormat(isVerbose: boolean): LogFormat {
   if (Deno.stderr.isTerminal() && !isVerbose) return "pretty";
   return [Deno.stderr, Deno.stdout, Deno.stdin].some((stream) => stream.isTerminal()) ? "text" : "json";
-}
-
-function parseChoice<Choice extends string>(
-  option: string,
-  value: string | undefined,
-  choices: readonly Choice[],
-): Choice | undefined {
-  if (value === undefined) return undefined;
-  const choice = choices.find((choice) => choice === value);
-  if (choice !== undefined) return choice;
-  throw new UsageError(`invalid --${option} ${value}: expected one of ${choices.join(", ")}`);
 }
 
 /** Toggles debug logging, which includes message tracing, on SIGUSR2. */

@@ -4,31 +4,31 @@
  * @module
  */
 import { formatServerAddress } from "../../../client/mod.ts";
+import type { EmbeddedNode, StartNodeOptions } from "../../../node/deno/mod.ts";
 import type { Log } from "../../../observability/console/mod.ts";
 import type { LineLog } from "../../../runtime/deno/mod.ts";
-import type { EmbeddedNode, StartNodeOptions } from "../../../node/deno/mod.ts";
 import { VERSION } from "../../../version.ts";
-import type { Arguments } from "../../arguments.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
 import { displayCommand } from "../../self.ts";
 import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
 import { formatBanner } from "./banner.ts";
 import { LogSummary, POLL_MS } from "./log_summary.ts";
+import type { ServeArguments } from "./serve_command.ts";
 
 export class NodeOutput implements Disposable {
   readonly #options: StartNodeOptions;
   readonly #lines: LineLog;
   readonly #output: Log;
   readonly #summary: LogSummary | undefined;
-  readonly #values: Arguments["values"];
+  readonly #args: ServeArguments;
   /** Read before the node gives up its permissions. */
   readonly #program: string | undefined;
   #timer: ReturnType<typeof setInterval> | undefined;
 
   /** @param output writes to `lines`, unless a console has the terminal */
-  constructor(options: StartNodeOptions, { values }: Arguments, lines: LineLog, output: Log) {
+  constructor(options: StartNodeOptions, args: ServeArguments, lines: LineLog, output: Log) {
     this.#options = options;
-    this.#values = values;
+    this.#args = args;
     this.#lines = lines;
     this.#output = output;
     const hasBanner = lines.format === "pretty" || (lines.format === "text" && Deno.stdout.isTerminal());
@@ -36,7 +36,7 @@ export class NodeOutput implements Disposable {
     if (lines.format !== "pretty") return;
     this.#summary = new LogSummary(options.node, (...record) => {
       if (this.#isSummarizing) output(...record);
-    });
+    }, (peer) => this.#formatStartCommand(peer));
     // Recovery can take a while, and the banner follows it.
     if (isNodeDirectory(options.dataDirectory)) {
       output(`node ${options.node} is loading ${options.dataDirectory}`);
@@ -72,9 +72,9 @@ export class NodeOutput implements Disposable {
     if (this.#program === undefined) {
       return `node ${node} of cluster ${cluster}: peers ${peers}, clients ${clients}, data ${dataDirectory}\n`;
     }
-    const file = this.#values.get("config");
+    const file = this.#args.config;
     const target = (file === undefined ? "" : ` --config ${shellWord(file)}`) +
-      (this.#values.has("nodes") || this.#values.has("listen") ? ` --server ${clients}` : "");
+      (this.#args.nodes || this.#args.listen ? ` --server ${clients}` : "");
     return formatBanner({
       title: `drafty ${VERSION}, node ${node} (pid ${Deno.pid})`,
       servers: [clients],
@@ -82,6 +82,14 @@ export class NodeOutput implements Disposable {
       details: { Raft: `${peers}, cluster ${cluster}`, Data: dataDirectory },
       commands: ["client putrnd", "status"].map((command) => `${this.#program} ${command}${target}`),
     });
+  }
+
+  /** Repeats the options that select the cluster. */
+  #formatStartCommand(peer: number): string {
+    const options = ["config", "nodes", "set", "data"].flatMap((name) =>
+      this.#args.sources?.[name]?.text.split("\0").map((text) => ` --${name} ${shellWord(text)}`) ?? []
+    );
+    return `${this.#program} --node ${peer}${options.join("")}${this.#args.insecure ? " --insecure" : ""}`;
   }
 
   [Symbol.dispose](): void {

@@ -4,22 +4,39 @@
  * @module
  */
 import { DEFAULT_CONFIG_PATH } from "../../../config/mod.ts";
-import type { Arguments } from "../../arguments.ts";
+import { type Context, defineCommand } from "../../command.ts";
 import { environmentVariable } from "../../environment.ts";
+import { CommandError } from "../../errors.ts";
+import { CONFIG } from "../../options.ts";
+import type { Result } from "../../output.ts";
 import { loadConfig } from "../../settings.ts";
-import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
-import type { CliIo } from "../../terminal/io.ts";
 import { permissionFlags } from "./node_permissions.ts";
-import { parseOwnNodeId } from "../../values.ts";
+import { NODE_SETTINGS } from "./serve_command.ts";
 
 /** Imported dynamically to keep other commands' startup fast. */
 const { resolve } = await import("node:path");
 
-export function runPermissions(args: Arguments, io: CliIo): number {
-  const { values, positionals: [extra] } = args;
-  if (extra !== undefined) {
-    throw new UsageError(`unexpected argument "${extra}"; usage: drafty permissions --node N`);
-  }
+const OPTIONS = {
+  node: { ...NODE_SETTINGS.node, summary: "print flags for this node (default: flags that suit every node)" },
+  config: CONFIG,
+  data: NODE_SETTINGS.data,
+};
+
+export default [defineCommand({
+  name: "permissions",
+  summary: "print the minimal Deno permission flags for a node",
+  options: OPTIONS,
+  details:
+    `Pass the flags to deno run. They restrict the node to its own files. Network access is unrestricted, because
+members can be added at any address.
+
+Run this command from the same program file as the node, since the flags grant read access to it. The
+parent of the data directories must exist. See deploy/ for a systemd unit that uses it.`,
+  examples: ["deno run $(deno run -R drafty.js permissions --node 1) drafty.js serve --node 1"],
+  run: formatPermissions,
+})];
+
+function formatPermissions({ args }: Context<typeof OPTIONS>): Result {
   const config = loadConfig(args);
   const { storageDirectory } = config;
   const linkedDirectory = resolveSymlinks(storageDirectory);
@@ -33,19 +50,18 @@ export function runPermissions(args: Arguments, io: CliIo): number {
   }
   const flags = permissionFlags({
     config,
-    configPath: values.get("config") ?? DEFAULT_CONFIG_PATH,
+    configPath: args.config ?? DEFAULT_CONFIG_PATH,
     storageDirectory,
     linkedDirectory,
     joinTokenFile: environmentVariable("DRAFTY_TOKEN_FILE"),
-    node: parseOwnNodeId(args),
+    node: args.node,
   });
   // The shell would split the flag.
   const broken = flags.find((flag) => /\s/.test(flag));
   if (broken !== undefined) {
     throw new CommandError("badConfiguration", `${broken}: paths must not contain whitespace`);
   }
-  io.out(`${flags.join(" ")}\n`);
-  return EXIT_CODES.success;
+  return { text: `${flags.join(" ")}\n` };
 }
 
 /** Returns undefined if the path has no symlinks, does not exist or is inaccessible. */

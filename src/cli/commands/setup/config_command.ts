@@ -5,44 +5,52 @@
  */
 import { SETTING_NAMES } from "../../../config/mod.ts";
 import { redactTokens } from "../../../config/secrets.ts";
-import type { Arguments } from "../../arguments.ts";
-import { EXIT_CODES, UsageError } from "../../errors.ts";
-import { jsonLine } from "../../formats/json.ts";
+import { toFlag } from "../../arguments.ts";
+import { defineCommand } from "../../command.ts";
+import { CLIENT_OPTIONS, JSON_OUTPUT } from "../../options.ts";
 import { resolveSettings } from "../../settings.ts";
-import type { CliIo } from "../../terminal/io.ts";
 import { table } from "../../terminal/table.ts";
-import { parseOwnNodeId } from "../../values.ts";
+import { NODE_SETTINGS } from "../serve/serve_command.ts";
 
 /** The options that have a variable but no key in the file. */
-const OPTIONS = ["config", "node", "join", "listen", "log", "log-level", "server"];
+const OPTIONS = ["config", "node", "join", "listen", "log", "logLevel", "server"];
 
-export function runConfig(args: Arguments, io: CliIo): Promise<number> {
-  const [extra] = args.positionals;
-  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; config takes only options`);
-  const { config, describe } = resolveSettings(args);
-  const settings = [
-    ...OPTIONS.filter((name) => args.values.has(name)).map((name) => ({
+export default [defineCommand({
+  name: "config",
+  summary: "show each setting's value and source",
+  usage: ["config [OPTIONS]"],
+  options: { ...NODE_SETTINGS, server: CLIENT_OPTIONS.server, ca: CLIENT_OPTIONS.ca, json: JSON_OUTPUT },
+  details: `Validates and prints the settings that a command would use here. It does not contact any node.
+
+Flags override variables, which override the file. The variable for cluster.heartbeat_ms is
+DRAFTY_CLUSTER_HEARTBEAT_MS, and the one for --log-level is DRAFTY_LOG_LEVEL. A value of "-" is unset, or
+is derived when the node starts.
+
+Exit codes: 0 success, 2 usage error, 3 configuration error.`,
+  examples: ["drafty config", "drafty config --set cluster.heartbeat_ms=200 --json"],
+  run({ args, io }) {
+    const { config, describe } = resolveSettings(args);
+    const settings = [
+      ...OPTIONS.flatMap((key) => {
+        const { name: source, text } = args.sources?.[key] ?? {};
+        return source
+          ? [{ name: toFlag(key).slice(2), value: key === "node" ? args.node : text, source }]
+          : [];
+      }),
+      ...SETTING_NAMES.map((name) => ({ name, ...describe(name) })),
+      ...config.nodes.flatMap(({ listen }, index) =>
+        listen === undefined
+          ? []
+          : [{ name: `nodes[${index + 1}].listen`, value: listen, source: config.source }]
+      ),
+    ];
+    // The value comes last, and the table is never split, because a node list can be wider than the terminal.
+    const rows = settings.map(({ name, value, source }) => [
       name,
-      value: name === "node" ? parseOwnNodeId(args) : args.values.get(name),
-      source: args.variables?.get(name) ?? `--${name}`,
-    })),
-    ...SETTING_NAMES.map((name) => ({ name, ...describe(name) })),
-    ...config.nodes.flatMap(({ listen }, index) =>
-      listen === undefined
-        ? []
-        : [{ name: `nodes[${index + 1}].listen`, value: listen, source: config.source }]
-    ),
-  ];
-  // The value comes last, and the table is never split, because a node list can be wider than the terminal.
-  const rows = settings.map(({ name, value, source }) => [
-    name,
-    source,
-    value === null || typeof value === "string" ? value : JSON.stringify(value),
-  ]);
-  io.out(redactTokens(
-    args.flags.has("json")
-      ? jsonLine(settings)
-      : table(["setting", "source", "value"], rows, { useColour: io.useColour, columns: undefined }),
-  ));
-  return Promise.resolve(EXIT_CODES.success);
-}
+      source,
+      value === null || typeof value === "string" ? value : JSON.stringify(value),
+    ]);
+    const text = table(["setting", "source", "value"], rows, { useColour: io.useColour, columns: undefined });
+    return { json: JSON.parse(redactTokens(JSON.stringify(settings))), text: redactTokens(text) };
+  },
+})];

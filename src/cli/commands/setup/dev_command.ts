@@ -6,35 +6,66 @@
  */
 import { formatServerAddress, RpcClient } from "../../../client/mod.ts";
 import { type ClusterConfig, MAX_NODES, parseOverrides } from "../../../config/mod.ts";
-import type { RunningNode } from "../../../node/mod.ts";
-import { freePorts } from "../../../runtime/deno/mod.ts";
 import { startConfiguredNode } from "../../../node/deno/mod.ts";
-import type { Arguments } from "../../arguments.ts";
+import type { RunningNode } from "../../../node/mod.ts";
+import { LOG_LEVELS } from "../../../observability/console/mod.ts";
+import { joinWithAnd } from "../../../observability/diagnostics/explain/phrases.ts";
+import { freePorts } from "../../../runtime/deno/mod.ts";
+import { type Arguments, flag, option } from "../../arguments.ts";
+import { type Context, defineCommand } from "../../command.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
-import { jsonLine } from "../../formats/json.ts";
 import { clusterAdvice, nodeAdvice } from "../../hints.ts";
-import { type CliIo, IoError } from "../../terminal/io.ts";
-import { parseInteger } from "../../values.ts";
+import type { Result } from "../../output.ts";
+import { displayCommand } from "../../self.ts";
+import { readVariables } from "../../settings.ts";
+import { IoError } from "../../terminal/io.ts";
+import { integer, oneOf } from "../../values.ts";
 import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
 import { interrupts } from "../demo/local_cluster.ts";
-import { createNodeLog } from "../serve/node_command.ts";
 import { formatBanner } from "../serve/banner.ts";
-import { displayCommand } from "../../self.ts";
+import { createNodeLog } from "../serve/node_command.ts";
 
 const HOST = "127.0.0.1";
 /** With these values the ports are those of the built-in configuration, so clients need no options. */
-const DEFAULT_PORT = "9001";
+const DEFAULT_PORT = 9_001;
 const PORT_OFFSETS = { peer: -1_000, http: 100 };
 /** Keeps the derived ports valid and unprivileged. */
 const PORT_RANGE = [2_024, 65_000] as const;
 const LEADER_TIMEOUT_MS = 60_000;
 
-export async function runDev(args: Arguments, io: CliIo): Promise<number> {
-  const [extra] = args.positionals;
-  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; dev takes only options`);
+/** The other settings could expose the nodes, or point them at a real cluster's files. */
+const TUNING = /^(limits\.|storage\.(?!directory))/;
+
+const OPTIONS = {
+  size: option("N", "number of nodes (default: 1, or as many as --data holds)", integer(1, MAX_NODES)),
+  port: option("PORT", "first client port, or 0 to pick free ports (default: 9001)", parsePort),
+  data: option("DIR", "keep data in DIR (default: a temporary directory, deleted on exit)"),
+  logLevel: option("LEVEL", "error, warn (default), info or debug", oneOf(LOG_LEVELS)),
+  json: flag("print the addresses as one line of JSON"),
+};
+
+export default [defineCommand({
+  name: "dev",
+  summary: "run a local node or cluster without configuration",
+  handlesSignals: true,
+  options: OPTIONS,
+  details:
+    `Prints the addresses once a leader is elected, and runs until SIGINT (Ctrl-C) or SIGTERM. The nodes share
+one process and listen on 127.0.0.1, without TLS or tokens. Each HTTP port is the client port plus 100, and
+each peer port is the client port minus 1000. It ignores cluster.toml, and takes only limits and storage
+sizes from variables, such as DRAFTY_STORAGE_QUOTA_BYTES.
+
+The JSON fields are servers, kv_url, dashboard_url, data, pid and nodes.`,
+  examples: ["drafty dev", "drafty dev --size 3 --data dev-data", "drafty dev --port 0 --json"],
+  run: runDev,
+})];
+
+async function runDev({ args, print }: Context<typeof OPTIONS>): Promise<number> {
   const config = createConfig(args);
+  const ignored = readVariables().filter(({ name }) => !TUNING.test(name)).map(({ source }) => source);
+  if (ignored.length > 0) print({ note: `warning: drafty dev ignores ${joinWithAnd(ignored)}` });
   const log = createNodeLog(args);
-  if (!args.values.has("log-level")) log.level = "warn";
+  if (args.logLevel === undefined) log.level = "warn";
 
   await using cleanup = new AsyncDisposableStack();
   const stopped = Promise.withResolvers<Error | undefined>();
@@ -43,7 +74,7 @@ export async function runDev(args: Arguments, io: CliIo): Promise<number> {
     Deno.addSignalListener(signal, stop);
     cleanup.defer(() => Deno.removeSignalListener(signal, stop));
   }
-  const data = args.values.get("data") ??
+  const data = args.data ??
     cleanup.adopt(createTemporaryDirectory(), (path) => Deno.remove(path, { recursive: true }));
   const nodes: RunningNode[] = [];
   cleanup.defer(async () => {
@@ -63,36 +94,36 @@ export async function runDev(args: Arguments, io: CliIo): Promise<number> {
     nodes.push(node);
     void node.exited.then(({ error }) => stopped.resolve(error));
   }
-  if (await waitForLeader(config, stopped.promise)) io.out(formatAddresses(config, data, args));
+  if (await waitForLeader(config, stopped.promise)) print(formatAddresses(config, data, args));
   const error = await stopped.promise;
   if (error !== undefined) throw error;
   return EXIT_CODES.success;
 }
 
-function createConfig({ values }: Arguments): ClusterConfig {
-  const count = chooseNodeCount(values.get("nodes"), values.get("data"));
-  const port = values.get("port") ?? DEFAULT_PORT;
-  const free = port === "0" ? freePorts(HOST, count * 3) : undefined;
+function createConfig(args: Arguments<typeof OPTIONS>): ClusterConfig {
+  const count = chooseNodeCount(args.size, args.data);
+  const port = args.port ?? DEFAULT_PORT;
+  const free = port === 0 ? freePorts(HOST, count * 3) : undefined;
   const nodes = Array.from({ length: count }, (_, index) => {
     if (free !== undefined) return [HOST, ...free.splice(0, 3)].join(":");
-    const client = parseInteger("port", port, ...PORT_RANGE) + index;
+    const client = port + index;
     return [HOST, client + PORT_OFFSETS.peer, client, client + PORT_OFFSETS.http].join(":");
   });
-  return parseOverrides([{ name: "nodes", text: nodes.join(), source: "--port" }], "drafty dev");
+  const tuning = readVariables().filter(({ name }) => TUNING.test(name));
+  return parseOverrides([...tuning, { name: "nodes", text: nodes.join(), source: "--port" }], "drafty dev");
 }
 
 /** Existing data fixes the number of nodes: with fewer there might be no quorum, and more would not be members. */
-function chooseNodeCount(option: string | undefined, data: string | undefined): number {
+function chooseNodeCount(count: number | undefined, data: string | undefined): number {
   if (data !== undefined && isNodeDirectory(data)) {
     throw new CommandError("badDirectory", `--data ${data} is a node's data directory; specify its parent`);
   }
   let existing = 0;
   while (data !== undefined && isNodeDirectory(`${data}/${existing + 1}`)) existing++;
-  if (option === undefined) return existing || 1;
-  const count = parseInteger("nodes", option, 1, MAX_NODES);
+  if (count === undefined) return existing || 1;
   if (existing === 0 || existing === count) return count;
   throw new UsageError(
-    `--nodes ${count} does not match the ${existing}-node cluster in ${data}; omit it or use another --data`,
+    `--size ${count} does not match the ${existing}-node cluster in ${data}; omit it or use another --data`,
   );
 }
 
@@ -119,18 +150,23 @@ async function waitForLeader({ nodes }: ClusterConfig, stopped: Promise<unknown>
   return await Promise.race([elected.then(() => true), stopped.then(() => false)]);
 }
 
-function formatAddresses(config: ClusterConfig, data: string, { flags, values }: Arguments): string {
+function formatAddresses(config: ClusterConfig, data: string, args: Arguments<typeof OPTIONS>): Result {
   const servers = config.nodes.map(({ host, clientPort }) => formatServerAddress({ host, port: clientPort }));
   const urls = config.nodes.map(({ host, httpPort }) => `http://${host}:${httpPort}`);
-  if (flags.has("json")) {
-    const nodes = config.nodes.map(({ id }, index) => ({ id, client: servers[index], kv_url: urls[index] }));
-    return jsonLine({ servers, kv_url: urls[0], dashboard_url: `${urls[0]}/`, data, pid: Deno.pid, nodes });
-  }
-  return formatBanner({
+  const nodes = config.nodes.map(({ id }, index) => ({ id, client: servers[index], kv_url: urls[index] }));
+  const json = { servers, kv_url: urls[0], dashboard_url: `${urls[0]}/`, data, pid: Deno.pid, nodes };
+  const text = formatBanner({
     title: `drafty is ready (${servers.length === 1 ? "1 node" : `${servers.length} nodes`})`,
     servers,
     httpUrls: urls,
-    details: { Data: values.has("data") ? data : `${data} (deleted on exit; use --data DIR to keep it)` },
+    details: {
+      Data: args.data !== undefined ? data : `${data} (deleted on exit; use --data DIR to keep it)`,
+    },
     commands: [`${displayCommand()} put colour green --server ${servers[0]}`, `curl ${urls[0]}/v1/kv/colour`],
   });
+  return { json, text };
+}
+
+function parsePort(text: string, source: string): number {
+  return text === "0" ? 0 : integer(...PORT_RANGE)(text, source);
 }

@@ -7,11 +7,11 @@
 import { formatTokenTable } from "../../../auth/mod.ts";
 import { type ClusterConfig, parseOverrides } from "../../../config/mod.ts";
 import { isIpAddress } from "../../../runtime/deno/mod.ts";
-import type { Arguments } from "../../arguments.ts";
-import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
-import { jsonLine } from "../../formats/json.ts";
+import { flag, option } from "../../arguments.ts";
+import { defineCommand } from "../../command.ts";
+import { CommandError } from "../../errors.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
-import { type CliIo, IoError } from "../../terminal/io.ts";
+import { IoError } from "../../terminal/io.ts";
 import { CA_DAYS, CERTIFICATE_DAYS } from "../security/cert_command.ts";
 import { createCa, issue } from "../security/certificate_authority.ts";
 import { CertificateFiles } from "../security/certificate_files.ts";
@@ -19,29 +19,41 @@ import { newToken, sha256 } from "../security/token_command.ts";
 
 const DEFAULT_DIRECTORY = "drafty-cluster";
 
-export async function runInit({ positionals, values, flags }: Arguments, io: CliIo): Promise<number> {
-  const hosts = values.get("hosts");
-  if (hosts === undefined || positionals.length > 0) {
-    throw new UsageError("init requires hosts, separated by commas: drafty init --hosts a,b,c");
-  }
-  const config = parseOverrides([
-    { name: "nodes", text: hosts, source: "--hosts" },
-    { name: "cluster.id", text: values.get("name") ?? "drafty", source: "--name" },
-  ], "--hosts");
-  const directory = values.get("dir")?.replace(/(?<=.)\/+$/, "") ?? DEFAULT_DIRECTORY;
-  writeFiles(directory, await generateFiles(config));
-  io.out(
-    flags.has("json")
-      ? jsonLine({
-        config: `${directory}/admin/cluster.toml`,
-        token_file: `${directory}/admin/admin.token`,
-        ca: `${directory}/admin/tls/ca.pem`,
-        nodes: config.nodes.map(({ id, host }) => ({ id, host, directory: `${directory}/node-${id}` })),
-      })
-      : formatSteps(config, shellWord(directory)),
-  );
-  return EXIT_CODES.success;
-}
+export default [defineCommand({
+  name: "init",
+  summary: "generate a cluster's configuration and credentials",
+  options: {
+    hosts: {
+      ...option("LIST", "HOST[:PEER:CLIENT[:HTTP]], separated by commas (default ports: 8001, 9001, 9101)"),
+      required: true,
+    },
+    name: option("NAME", "cluster name (default: drafty)"),
+    dir: option("DIR", "new or empty output directory (default: drafty-cluster)"),
+    json: flag("print the paths as one JSON object"),
+  },
+  details:
+    `Writes DIR/node-N for each host, with its configuration, certificate and token hashes, and prints the
+remaining steps. DIR/admin holds the admin token and the CA's private key; run drafty cert and drafty token
+there. No host is contacted.
+
+Exit codes: 0 success, 2 usage error, 3 invalid host or name, 4 directory not empty, 6 I/O error.`,
+  examples: ["drafty init --hosts 10.0.0.1,10.0.0.2,10.0.0.3", "drafty init --hosts a,b,c --name shop"],
+  async run({ args }) {
+    const config = parseOverrides([
+      { name: "nodes", text: args.hosts, source: "--hosts" },
+      { name: "cluster.id", text: args.name ?? "drafty", source: "--name" },
+    ], "--hosts");
+    const directory = args.dir?.replace(/(?<=.)\/+$/, "") ?? DEFAULT_DIRECTORY;
+    writeFiles(directory, await generateFiles(config));
+    const json = {
+      config: `${directory}/admin/cluster.toml`,
+      token_file: `${directory}/admin/admin.token`,
+      ca: `${directory}/admin/tls/ca.pem`,
+      nodes: config.nodes.map(({ id, host }) => ({ id, host, directory: `${directory}/node-${id}` })),
+    };
+    return { json, text: formatSteps(config, shellWord(directory)) };
+  },
+})];
 
 /** Returns the contents by path. The admin folder has the layout that `drafty cert` and `drafty token` use. */
 async function generateFiles(config: ClusterConfig): Promise<Map<string, string>> {

@@ -30,6 +30,8 @@ export type ClusterNotice =
   }
   /** The quorum depends on a voter whose data directory was superseded. `intact` are the voters that still count. */
   | { readonly code: "voterSuperseded"; readonly intact: readonly number[] }
+  /** Too few voters are reachable, and the others may never return. */
+  | { readonly code: "quorumLost" }
   /** There is no leader, so only stale reads are served. */
   | { readonly code: "onlyStaleReads" };
 
@@ -52,6 +54,8 @@ export function defaultClusterAdvice(notice: ClusterNotice): string {
       }`;
     case "voterSuperseded":
       return `recover the cluster from ${formatBestDirectory(notice.intact)}`;
+    case "quorumLost":
+      return "take a stale backup";
     case "onlyStaleReads":
       return "stale reads still work";
   }

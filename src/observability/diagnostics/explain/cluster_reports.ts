@@ -87,6 +87,21 @@ export class ClusterPoller implements Disposable {
     );
   }
 
+  /** Polls twice if once is not conclusive. Rejects if no node accepts the token. */
+  async pollSettled(): Promise<ClusterReports> {
+    let cluster = await this.poll();
+    const committed = Math.max(...cluster.reports.map(({ commitIndex }) => commitIndex));
+    const areLagging = cluster.reports.some((report) =>
+      hasLaggingFollowers(report) || report.lastApplied < committed
+    );
+    if (areLagging) await new Promise((resolve) => setTimeout(resolve, CATCH_UP_MS));
+    // An election may have happened while waiting for unreachable nodes.
+    if (areLagging || this.errors.length > 0) cluster = await this.refresh();
+    const rejection = this.errors.find((error) => error instanceof UnauthenticatedError);
+    if (cluster.reports.length === 0 && rejection !== undefined) throw rejection;
+    return cluster;
+  }
+
   /** The errors of the latest poll. */
   get errors(): ClientError[] {
     return this.#previous.flatMap(({ error }) => error ?? []);
@@ -159,14 +174,7 @@ export async function fetchClusterReports(
   options: StatusOptions,
 ): Promise<ClusterReports> {
   using poller = new ClusterPoller(targets, options);
-  let cluster = await poller.poll();
-  const areLagging = cluster.reports.some(hasLaggingFollowers);
-  if (areLagging) await new Promise((resolve) => setTimeout(resolve, CATCH_UP_MS));
-  // An election may have happened while waiting for unreachable nodes.
-  if (areLagging || poller.errors.length > 0) cluster = await poller.refresh();
-  const rejection = poller.errors.find((error) => error instanceof UnauthenticatedError);
-  if (cluster.reports.length === 0 && rejection !== undefined) throw rejection;
-  return cluster;
+  return await poller.pollSettled();
 }
 
 export function summarize(results: readonly PollResult[]): Omit<ClusterReports, "earlier" | "configured"> {

@@ -128,9 +128,9 @@ export class ClusterView {
   }
 
   /** The index that a healthy follower should have reached. Newer entries may still be in flight. */
-  expectedIndex({ node, term, lastLogIndex }: NodeReport): number {
-    const earlier = this.#earlier.find((report) => report.node === node);
-    return earlier?.role === "leader" && earlier.term === term ? earlier.lastLogIndex : lastLogIndex;
+  expectedIndex(leader: NodeReport, index: "lastLogIndex" | "commitIndex" = "lastLogIndex"): number {
+    const earlier = this.#earlier.find(({ node }) => node === leader.node);
+    return (earlier?.role === "leader" && earlier.term === leader.term ? earlier : leader)[index];
   }
 
   /** The members that returned no report. */

@@ -204,7 +204,7 @@ function explainLeaderView(view: ClusterView, leader: NodeReport, report: NodeRe
  * Explains nodes with different cluster uids, if any. Their terms and memberships are not comparable, so any
  * other explanation or advice would be wrong.
  */
-function explainMixedClusters(reports: readonly NodeReport[]): string[] {
+export function explainMixedClusters(reports: readonly NodeReport[]): string[] {
   // During bootstrap, each leader generates a new uid until one is committed.
   const certain = reports.filter(({ isConfigurationCommitted }) => isConfigurationCommitted);
   const clusters = Map.groupBy(certain, ({ configuration }) => configuration.clusterUid);

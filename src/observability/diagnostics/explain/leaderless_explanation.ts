@@ -32,6 +32,7 @@ export function explainNoLeader(view: ClusterView): string[] {
       ...isUncertain ? explainUnreachableLeader(view, claim) : explainDeposed(view, claim),
       ...noQuorum === undefined ? [] : [noQuorum],
     ];
+  const advice = [...adviseRestored(view), ...isUncertain ? [] : adviseSuperseded(view)];
   const unreachable = missing.filter((node) => !isUncertain || node !== claim.leader);
   return [
     ...headline,
@@ -42,8 +43,7 @@ export function explainNoLeader(view: ClusterView): string[] {
     ...members.filter((report) => !isCandidate(report) && !claim?.by.includes(report))
       .filter((report) => pendingBootstrap === undefined || !hasEmptyDisk(report))
       .flatMap((report) => explainOther(view, report)),
-    ...adviseRestored(view),
-    ...isUncertain ? [] : adviseSuperseded(view),
+    ...advice.length > 0 || pendingBootstrap || !noQuorum ? advice : adviseNoQuorum(view),
     ...isUncertain
       ? []
       : [`writes and linearizable reads wait for a leader; ${view.advise({ code: "onlyStaleReads" })}`],
@@ -106,6 +106,16 @@ export function explainPendingBootstrap(view: ClusterView): string | undefined {
     `${nodes} has an empty disk, and bootstrapping requires every voter: start ${nodeList(unreachable)}`,
     `${nodes} have empty disks, and bootstrapping requires every voter: start ${nodeList(unreachable)}`,
   );
+}
+
+/** Only steps that lose nothing: from here, a lost node looks the same as a partitioned one. */
+function adviseNoQuorum(view: ClusterView): string[] {
+  const down = view.missing.filter((node) => view.isVoter(node));
+  if (down.length === 0) return [];
+  return [
+    `next, start or reconnect ${nodeList(down)}, keeping all data directories, which loses nothing; ` +
+    `if that is impossible, ${view.advise({ code: "quorumLost" })} and read docs/operating/recovery.md`,
+  ];
 }
 
 /** Restored nodes wait for all other members, one of which may never return. */

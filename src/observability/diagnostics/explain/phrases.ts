@@ -62,3 +62,8 @@ export const VOTE_REJECTION_REASONS: Readonly<Record<VoteRejection, string>> = {
   leaderAlive: "it is in contact with a leader",
   removed: "the candidate is no longer a member",
 };
+
+/** For a reader, the pre-vote is part of being a candidate. */
+export function formatRole(role: string): string {
+  return role === "preCandidate" ? "candidate" : role;
+}

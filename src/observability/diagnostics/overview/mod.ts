@@ -15,3 +15,5 @@ export type {
   Overview,
   TimelineEvent,
 } from "./overview.ts";
+
+export { assessCluster } from "./overview_builder.ts";

@@ -39,7 +39,7 @@ export interface Overview {
 
 /** A short summary of the cluster's health. */
 export interface Health {
-  /** "degraded" is available but needs attention; "down" does not accept writes. */
+  /** "healthy" may come with a warning; "degraded" is available, but a member is missing or behind; "down" does not accept writes. */
   readonly status: "healthy" | "degraded" | "down";
   readonly text: string;
 }

@@ -12,7 +12,7 @@ import {
   isOverdue,
   isUnresponsive,
 } from "../explain/cluster_view.ts";
-import { explainCluster, QUOTA_WARNING_PERCENT } from "../explain/explanation.ts";
+import { explainCluster, explainMixedClusters, QUOTA_WARNING_PERCENT } from "../explain/explanation.ts";
 import { explainPendingBootstrap } from "../explain/leaderless_explanation.ts";
 import { knownFreeBytes, knownKeyCount } from "../explain/node_status.ts";
 import { capitalize, describeRoleReason, formatCount, formatDuration, nodeList } from "../explain/phrases.ts";
@@ -85,9 +85,7 @@ export function buildOverview(
     wallMs,
     clusterId: first?.clusterId ?? "",
     clusterUid: first?.clusterUid ?? "",
-    health: explainPendingBootstrap(view) === undefined
-      ? assessHealth(nodes, leader, brokenLinks, quota, countAvailableVoters(view) >= view.quorum)
-      : { status: "down", text: "Waiting for all members to start" },
+    health: assessHealth(view, nodes, leader, brokenLinks, quota),
     leader,
     term: Math.max(0, ...cluster.reports.map(({ term }) => term)),
     voters: { total: view.voters.length, available: countAvailableVoters(view), quorum: view.quorum },
@@ -269,13 +267,23 @@ function toTimelineEvent(node: number, { wallMs, kind, text, leaderlessMs }: Eve
   return { wallMs, node, kind, text: `${capitalize(sentence)}${gap}.`, leaderlessMs };
 }
 
+/** The one verdict of `drafty status`, `status --wait`, `explain` and the dashboard. */
+export function assessCluster(cluster: ClusterReports): Health {
+  return buildOverview(cluster, { atMs: 0, wallMs: 0 }).health;
+}
+
 function assessHealth(
+  view: ClusterView,
   nodes: readonly NodeOverview[],
   leader: number,
   brokenLinks: readonly BrokenLink[],
   quota: Overview["quota"],
-  hasQuorum: boolean,
 ): Health {
+  if (explainPendingBootstrap(view)) return { status: "down", text: "Waiting for all members to start" };
+  if (explainMixedClusters(view.reports).length > 0) {
+    return { status: "degraded", text: "The nodes belong to different clusters" };
+  }
+  const hasQuorum = countAvailableVoters(view) >= view.quorum;
   const members = nodes.filter(({ member }) => member !== null);
   const ids = (those: readonly NodeOverview[]) => nodeList(those.map(({ node }) => node));
   const rejected = assessRejections(nodes);
@@ -314,10 +322,16 @@ function assessHealth(
       } not following the leader`,
     };
   }
+  const rejoining = members.find(({ report }) => report?.role === "rejoining");
+  if (rejoining !== undefined) return { status: "degraded", text: `Node ${rejoining.node} is rejoining` };
+  // A node that has the entries but cannot apply them has not caught up either.
+  const committed = view.leader === undefined ? 0 : view.expectedIndex(view.leader, "commitIndex");
+  const findLag = ({ report }: NodeOverview) =>
+    report ? Math.max(report.lagEntries, committed - report.log.applied) : 0;
+  const lagging = members.filter((member) => findLag(member) > 0);
+  const maxLag = Math.max(0, ...lagging.map(findLag));
   const slow = assessDisks(members, "disk", "slow");
-  if (slow !== undefined) return slow;
-  const lagging = members.filter(({ report }) => (report?.lagEntries ?? 0) > 0);
-  const maxLag = Math.max(0, ...lagging.map(({ report }) => report?.lagEntries ?? 0));
+  if (slow !== undefined && lagging.length > 0) return slow; // the likely cause
   if (lagging.length > 0) {
     const entries = formatCount(maxLag, "entry", "entries");
     return {
@@ -329,9 +343,11 @@ function assessHealth(
   if (link !== undefined) {
     return { status: "degraded", text: `Node ${link.node} receives no messages from node ${link.to}` };
   }
+  // These need attention, but stopping a node is safe, so a rolling upgrade must not wait for them.
+  if (slow !== undefined) return { status: "healthy", text: `Healthy, but ${slow.text.toLowerCase()}` };
   if (quota?.isNearlyFull) {
     const percent = Math.floor(100 * quota.usedBytes / quota.limitBytes);
-    return { status: "degraded", text: `The storage quota is ${percent}% full` };
+    return { status: "healthy", text: `Healthy, but the storage quota is ${percent}% full` };
   }
   return { status: "healthy", text: "Healthy" };
 }

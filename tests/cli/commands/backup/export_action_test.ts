@@ -1,4 +1,4 @@
-import { formatVersions } from "../../../../src/cli/commands/backup/export_action.ts";
+import { formatVersions } from "../../../../src/cli/commands/backup/export_command.ts";
 import { goldenFile } from "../../../support/golden.ts";
 import expected from "./testdata/export_action.golden" with { type: "text" };
 

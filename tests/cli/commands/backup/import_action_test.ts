@@ -36,7 +36,7 @@ testOnLoopback("--db renames a backup's only database and refuses to merge sever
     const stream = () => ReadableStream.from([new TextEncoder().encode(input)]);
     return runWith({ stream }, "client", "--server", server, "--timeout", "20s", ...args);
   };
-  const backup = async () => (await client("", "export", "--everything", "-")).out;
+  const backup = async () => (await client("", "export", "--all", "-")).out;
   await client("", "put", '["name"]', "a blog", "--db", "blog");
   golden("renamed-database", (await client(await backup(), "import", "-", "--db", "shop")).out);
   await client("", "put", '["name"]', "a shop", "--db", "shop");

@@ -379,7 +379,7 @@ netTest("a node id can refer to a member added after the configuration was writt
   }
 });
 
-netTest("leader transfer retries transient failures a few times, and only with a target", async (server) => {
+netTest("member transfer retries transient failures a few times, and only with a target", async (server) => {
   const elected = (leader: number): ClientResponse => ({ type: "TransferResponse", leader });
   const late = errorResponse("failedPrecondition", { reason: "transferTimeout", outcome: "unknown" });
   const silent = errorResponse("failedPrecondition", { reason: "unreachableNode" });
@@ -390,7 +390,7 @@ netTest("leader transfer retries transient failures a few times, and only with a
     [["3"], [errorResponse("failedPrecondition", { reason: "learner" })], 1, /failedPrecondition/],
     [[], [late], 1, /"outcome":"unknown"/],
   ];
-  const command = ["leader", "transfer", "--json", "--server", formatServerAddress(server.address)];
+  const command = ["member", "transfer", "--json", "--server", formatServerAddress(server.address)];
   for (const [args, responses, expectedCode, output] of cases) {
     server.handler = () => responses.shift() ?? elected(3);
     const platform = new IdleAdvancingTime();

@@ -98,7 +98,7 @@ processTest("names chosen by other clients cannot inject terminal escapes", asyn
   const store = createStore(fixture);
   await store.database(name).put(["k"], "v");
   await using _held = await store.lock("odd", { value: name });
-  const commands = [["list"], ["export", "-"], ["lock", "odd", "--wait", "100ms", "--", "true"]];
+  const commands = [["list"], ["export", "-"], ["lock", "odd", "--max-wait", "100ms", "--", "true"]];
   const texts = await Promise.all(commands.map(async (words) => (await fixture.run(...words)).err));
   const config = `${fixture.folder}/cluster.toml`;
   texts.push((await run("db", "list", "--config", config, "--timeout", "20s")).out);
@@ -116,7 +116,7 @@ processTest("export reports omitted databases, and import detects a truncated fi
 
   Deno.writeTextFileSync(file, "");
   Deno.symlinkSync(file, `${fixture.folder}/link`);
-  assertEquals((await fixture.run("export", "--everything", "link")).code, 0);
+  assertEquals((await fixture.run("export", "--all", "link")).code, 0);
   const lines = Deno.readTextFileSync(file).trimEnd().split("\n");
   for (const [count, code] of [[0, 2], [1, 2], [2, 2], [3, 0]]) {
     Deno.writeTextFileSync(file, lines.slice(0, count).join("\n"));
@@ -269,7 +269,7 @@ processTest(
     const holder = fixture.spawn("lock", "deploy", "--", "sh", "-c", "echo started; exec sleep 60");
     const lines = readLines(holder.stdout)[Symbol.asyncIterator]();
     assertEquals((await lines.next()).value, "started");
-    const busy = await fixture.run("lock", "deploy", "--wait", "100ms", "--", "echo", "never");
+    const busy = await fixture.run("lock", "deploy", "--max-wait", "100ms", "--", "echo", "never");
     assertEquals([busy.code, busy.out], [8, ""]);
     golden(
       "lock-busy",

@@ -1,5 +1,5 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { setUpClient } from "../../../../src/cli/commands/client/client_targets.ts";
+import { setUpClient } from "../../../../src/cli/commands/client/connection.ts";
 import { formatErrorReport, toErrorReport } from "../../../../src/cli/errors.ts";
 import { status } from "../../../../src/cli/commands/cluster/status_command.ts";
 import { formatServerAddress } from "../../../../src/client/mod.ts";

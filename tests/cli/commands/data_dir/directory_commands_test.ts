@@ -20,9 +20,9 @@ directoryTest("drafty log prints the node identity, segments and entries", async
 });
 
 directoryTest(
-  "drafty log --from --to selects a range, and --json prints one object per line",
+  "drafty log --first --last selects a range, and --json prints one object per line",
   async (path) => {
-    const { exitCode, out } = await run("log", path, "--from", "5", "--to", "6", "--json");
+    const { exitCode, out } = await run("log", path, "--first", "5", "--last", "6", "--json");
     assertEquals(exitCode, 0);
     const objects = out.trim().split("\n").map((line) => JSON.parse(line));
     assertEquals(objects[0].kind, "directory");
@@ -33,7 +33,7 @@ directoryTest(
       [5, "put", "key 5", "value 5"],
       [6, "put", "key 6", "value 6"],
     ]);
-    for (const args of [["--from", "0"], ["--to", "x"], ["--from", "7", "--to", "6"]]) {
+    for (const args of [["--first", "0"], ["--last", "x"], ["--first", "7", "--last", "6"]]) {
       assertEquals((await run("log", path, ...args)).exitCode, 2);
     }
   },
@@ -123,7 +123,7 @@ directoryTest("drafty log lists the members of a configuration entry", async (pa
   });
   append(path, { index: 32, term: 2, kind: "configuration", data });
   golden("log-membership", (await run("log", path)).out.split("\n").filter((line) => line.includes("0.3.0")));
-  const lines = (await run("log", path, "--from", "32", "--json")).out.trim().split("\n");
+  const lines = (await run("log", path, "--first", "32", "--json")).out.trim().split("\n");
   const entry = lines.map((line) => JSON.parse(line)).find(({ kind }) => kind === "entry");
   assertSnakeCase(entry);
   assertEquals([entry.entry, entry.levels, entry.members[1]], [

@@ -15,16 +15,19 @@ import {
   type StoredEntry,
 } from "../../../../packraft/mod.ts";
 import { keyBounds, keyBytes, MAX_DATE_MS, selectorBounds, toRejectedError } from "../../../calls/mod.ts";
-import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import { keyToJson, previewValue } from "../../../formats/mod.ts";
-import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
+import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
+import { type Arguments, flag, option } from "../../arguments.ts";
+import { type ClientContext, defineClientCommand, LONG_TIMEOUT_MS } from "../../command.ts";
+import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
-import { formatKey, parseKey, selectedDatabase } from "../../formats/key_syntax.ts";
+import { formatKey, parseSelection, selectedDatabase } from "../../formats/key_syntax.ts";
 import { formatTime, printable } from "../../formats/render.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
+import { KEY_OPTIONS, YES } from "../../options.ts";
+import type { Result } from "../../output.ts";
 import { Progress } from "../../terminal/progress.ts";
-import type { ActionContext } from "../client/client_context.ts";
-import { createStore, createStoreCalls, requireCluster } from "../client/store_access.ts";
+import { openDatabase, requireCluster } from "../client/connection.ts";
 import { onExitSignal } from "../serve/stop_signals.ts";
 import {
   type EarlierEntry,
@@ -62,10 +65,48 @@ const LABELS = {
 };
 type Plan = Record<keyof typeof LABELS, Step[]>;
 
-export async function revert(context: ActionContext, [word]: readonly string[]): Promise<number> {
-  const { io, isJson, args } = context;
+const OPTIONS = {
+  prefix: option("P", "revert all keys with this prefix"),
+  all: flag("revert all plain keys, or all keys of --db"),
+  to: option("WHEN", "a revision, a version, an age (10m) or a time (2030-01-31T12:00:00Z)"),
+  from: option("FILE", "a file from drafty backup or, with --db etcd, etcdctl snapshot save"),
+  onlyMissing: flag("only create keys; change and delete none"),
+  dryRun: flag("list every affected key, and write nothing"),
+  yes: { ...YES, summary: "skip the confirmation prompt; required without a terminal" },
+  ...KEY_OPTIONS,
+};
+
+export default [defineClientCommand({
+  name: "revert",
+  destructive: true,
+  summary: "return keys to an earlier state, from history or a backup",
+  parameters: ["[K]"],
+  usage: ["revert (K | --prefix P | --all) [--to WHEN] [--from FILE]"],
+  longRunning: true,
+  timeoutMs: LONG_TIMEOUT_MS,
+  unavailableInRepl: "it would block the prompt while reading a backup",
+  options: OPTIONS,
+  details:
+    `Shows what it would create, change and delete, and asks first. It then writes new versions, in batches (not
+atomically). Keys that changed after the preview are left alone and listed, and the exit code is then 1.
+After an interruption, run it again with the revision or file that the preview named.
+
+A key that had a TTL keeps its original deadline. Keys whose deadline has passed and keys with a lease are
+skipped and listed.`,
+  examples: [
+    "drafty revert --prefix orders/ --to 10m",
+    "drafty revert colour --to 42 --yes",
+    "drafty revert --prefix orders/ --from shop.backup --only-missing",
+    "drafty revert --all --db shop --from shop.backup --dry-run",
+    "drafty revert --db etcd --prefix /app/ --from etcd.db",
+  ],
+  run: revert,
+})];
+
+async function revert(context: ClientContext<typeof OPTIONS>): Promise<Result> {
+  const { args, print, confirm, words: [word] } = context;
   const scope = parseScope(args, word);
-  const [to, path] = [args.values.get("to"), args.values.get("from")];
+  const [to, path] = [args.to, args.from];
   if (to === undefined && path === undefined) {
     throw new UsageError("revert requires either --to WHEN for history or --from FILE for a backup");
   }
@@ -78,56 +119,55 @@ export async function revert(context: ActionContext, [word]: readonly string[]):
     : readFromFile(context, scope, path);
   const plan = await createPlan(context, scope, state, Date.now());
   const steps = [...plan.create, ...plan.change, ...plan.delete];
-  const isDryRun = args.flags.has("dry-run");
-  const mustAsk = steps.length > 0 && !isDryRun && !args.flags.has("yes");
-  if (!isJson) await io.print(formatPlan(scope, state, plan, isDryRun ? Infinity : PREVIEW_KEYS));
+  const { dryRun = false } = args;
+  print({ text: formatPlan(scope, state, plan, dryRun ? Infinity : PREVIEW_KEYS) });
   // Not an error, because the second run of a revert that only deletes ends here too.
-  if (!isJson && state.entries.length === 0 && steps.length === 0) {
+  if (state.entries.length === 0 && steps.length === 0) {
     const hint = word === undefined ? "" : "; a prefix needs --prefix";
-    io.err(`warning: no key matches in that state; check the spelling and --db, or go further back${hint}\n`);
+    print({
+      note: `warning: no key matches in that state; check the spelling and --db, or go further back${hint}`,
+    });
   }
-  if (mustAsk) confirm(context, steps.length);
-  const conflicts = isDryRun ? new Set<Step>() : await applySteps(context, scope, state, steps);
-  if (isJson) {
-    const toKeys = (steps: Step[]) => steps.map(({ key }) => keyToJson(scope.database, key));
-    const lists = Object.entries(plan).map((
-      [name, steps],
-    ) => [name, toKeys(steps.filter((step) => !conflicts.has(step)))]);
-    await io.print(jsonLine({
+  if (steps.length > 0 && !dryRun) {
+    const undo = state.livePoint
+      ? "Another revert can undo this."
+      : "Undoing this needs history or a newer backup.";
+    const describe = () => `This reverts ${formatCount(steps.length, "key")}. ${undo}`;
+    await confirm({ describe, withoutTerminal: "refuse" });
+  }
+  const conflicts = dryRun ? new Set<Step>() : await applySteps(context, scope, state, steps);
+  const toKeys = (steps: Step[]) => steps.map(({ key }) => keyToJson(scope.database, key));
+  const lists = Object.entries(plan).map((
+    [name, steps],
+  ) => [name, toKeys(steps.filter((step) => !conflicts.has(step)))]);
+  for (const { key } of conflicts) print({ text: `  conflict ${formatKey(scope.database, key)}\n` });
+  const rest = conflicts.size === 0 ? "" : `; left alone ${conflicts.size} that changed after the preview`;
+  const reverted = formatCount(steps.length - conflicts.size, "key");
+  return {
+    json: {
       ok: conflicts.size === 0,
-      dry_run: isDryRun,
+      dry_run: dryRun,
       revision: state.revision ?? null,
       ...Object.fromEntries(lists),
       conflicts: toKeys([...conflicts]),
-    }));
-  } else if (isDryRun) io.out("dry run: nothing was written\n");
-  else {
-    for (const { key } of conflicts) io.out(`  conflict ${formatKey(scope.database, key)}\n`);
-    const rest = conflicts.size === 0 ? "" : `; left alone ${conflicts.size} that changed after the preview`;
-    io.out(`reverted ${formatCount(steps.length - conflicts.size, "key")}${rest}\n`);
-  }
-  return conflicts.size === 0 ? EXIT_CODES.success : EXIT_CODES.failure;
+    },
+    text: dryRun ? "dry run: nothing was written\n" : `reverted ${reverted}${rest}\n`,
+    exitCode: conflicts.size === 0 ? EXIT_CODES.success : EXIT_CODES.failure,
+  };
 }
 
-function parseScope(args: ActionContext["args"], word: string | undefined): Scope {
-  const [prefix, isAll] = [args.values.get("prefix"), args.flags.has("all")];
-  if ([word !== undefined, prefix !== undefined, isAll].filter(Boolean).length !== 1) {
-    throw new UsageError("revert requires exactly one of a key, --prefix P and --all");
+function parseScope(args: Arguments<typeof OPTIONS>, word: string | undefined): Scope {
+  if ([LOCK_DATABASE, QUEUE_DATABASE].includes(selectedDatabase(args))) {
+    throw new UsageError(`the internal database ${args.db} cannot be reverted`);
   }
-  const database = selectedDatabase(args);
-  if ([LOCK_DATABASE, QUEUE_DATABASE].includes(database)) {
-    throw new UsageError(`the internal database ${database} cannot be reverted`);
-  }
-  if (isAll) return { database, ...selectorBounds(database, {}) };
-  const key = parseKey(args, word ?? prefix ?? "");
-  if (word !== undefined) return { database: key.database, ...keyBounds(keyBytes(key.database, key.bytes)) };
-  if (key.bytes.length === 0) throw new UsageError("--prefix is empty; selecting every key requires --all");
-  return { database: key.database, ...selectorBounds(key.database, { prefix: key.bytes }) };
+  const { database, bytes } = parseSelection("revert", args, word);
+  if (word !== undefined) return { database, ...keyBounds(keyBytes(database, bytes)) };
+  return { database, ...selectorBounds(database, args.all ? {} : { prefix: bytes }) };
 }
 
 /** Merges the earlier entries with a consistent read of the current ones. */
 async function createPlan(
-  context: ActionContext,
+  context: ClientContext<typeof OPTIONS>,
   scope: Scope,
   { entries, hasOnlyValues }: EarlierState,
   nowMs: number,
@@ -135,7 +175,7 @@ async function createPlan(
   const plan: Plan = { create: [], change: [], delete: [], expired: [], leased: [] };
   const isSame = hasOnlyValues ? hasSameValue : isUnchanged;
   const add = (earlier: EarlierEntry | undefined, current?: StoredEntry) => {
-    if (current && (context.args.flags.has("only-missing") || earlier && isSame(earlier, current))) {
+    if (current && (context.args.onlyMissing || earlier && isSame(earlier, current))) {
       return;
     }
     const step = { key: (earlier ?? current)!.key, earlier, current };
@@ -144,7 +184,7 @@ async function createPlan(
   using progress = new Progress(context.io, { log: true });
   let at = 0;
   const compareNext = (key: Uint8Array) => at < entries.length ? compareBytes(entries[at]!.key, key) : 1;
-  for await (const page of createStoreCalls(context).readStream(toRead(scope))) {
+  for await (const page of context.calls.readStream(toRead(scope))) {
     for (const current of page.entries) {
       while (compareNext(current.key) < 0) add(entries[at++]);
       add(compareNext(current.key) === 0 ? entries[at++] : undefined, current);
@@ -199,34 +239,21 @@ function formatPlan({ database }: Scope, state: EarlierState, plan: Plan, limit:
   return `${lines.join("\n")}\n`;
 }
 
-function confirm({ io, isJson }: ActionContext, count: number): void {
-  if (!io.canPrompt || isJson) {
-    throw new UsageError(
-      "nothing was written: with --json or without a terminal, revert requires --dry-run or --yes",
-    );
-  }
-  if (io.prompt(`Revert ${formatCount(count, "key")}? Type "yes" to confirm: `)?.toLowerCase() === "yes") {
-    return;
-  }
-  throw new CommandError("declined", "not confirmed; nothing was written");
-}
-
 /** Returns the steps whose keys have changed since they were read. */
 async function applySteps(
-  context: ActionContext,
+  context: ClientContext,
   scope: Scope,
   state: EarlierState,
   steps: readonly Step[],
 ): Promise<Set<Step>> {
   const { database } = scope;
-  const { io, isJson } = context;
-  const calls = createStoreCalls(context);
+  const { io, args, calls } = context;
   const conflicts = new Set<Step>();
   const { advice, savedPath } = await prepareResume(context, scope, state, steps);
   using progress = new Progress(io, { total: steps.length, log: true });
   const reportIncomplete = () => {
     const message = `revert stopped after at least ${progress.done} of ${steps.length} keys; ${advice}`;
-    io.err(isJson ? jsonLine({ warning: message, revision: state.revision ?? null }) : `${message}\n`);
+    io.err(args.json ? jsonLine({ warning: message, revision: state.revision ?? null }) : `${message}\n`);
   };
   using _onSignals = onExitSignal(reportIncomplete);
   const write = async (batch: Step[]): Promise<void> => {
@@ -255,19 +282,19 @@ async function applySteps(
 
 /** Saves a backup if the steps may evict the history that they came from, which a second run would need. */
 async function prepareResume(
-  context: ActionContext,
+  context: ClientContext,
   scope: Scope,
   { option, livePoint }: EarlierState,
   steps: readonly Step[],
 ): Promise<{ advice: string; savedPath?: string }> {
-  const { client, io, isJson } = context;
+  const { client, rpc, io, args } = context;
   const advice = `to continue, run it again with ${option}`;
   const [, secondBatch] = splitIntoBatches(steps);
   if (livePoint === undefined || secondBatch === undefined) return { advice }; // one batch is atomic
-  const warn = (warning: string) => io.err(isJson ? jsonLine({ warning }) : `warning: ${warning}\n`);
+  const warn = (warning: string) => io.err(args.json ? jsonLine({ warning }) : `warning: ${warning}\n`);
   try {
-    const { usedBytes = 0, quotaBytes = Infinity } = await client.status();
-    let bytes = (await createStore(context, scope.database).history.status())?.usedBytes ?? 0;
+    const { usedBytes = 0, quotaBytes = Infinity } = await rpc.status();
+    let bytes = (await openDatabase(context, scope.database).history.status())?.usedBytes ?? 0;
     for (const { key, earlier } of steps) {
       // Doubled as a margin for other writers and the histories of other databases.
       bytes += 2 * (3 * key.length + (earlier?.value.length ?? 0) + STORED_OVERHEAD_BYTES);
@@ -275,9 +302,7 @@ async function prepareResume(
     if (usedBytes + bytes <= quotaBytes) return { advice };
     const savedPath = `drafty-revert-${Date.now()}.backup`;
     await using output = await openOutput(savedPath, io);
-    for await (const { results } of client.stream({ type: "BackupRequest", mode: "any" }, "QueryResponse")) {
-      for (const chunk of results) output.writeSync(chunk);
-    }
+    await client.admin.backup((chunk) => output.writeSync(chunk));
     // The backup has the earlier state only if the cluster still does.
     await readFromHistory(context, { ...scope, ...keyBounds(steps[0]!.key) }, livePoint);
     await output.finish();

@@ -7,17 +7,20 @@
  */
 import { formatVersionstamp, QUEUE_DATABASE, type Range } from "../../../../packraft/mod.ts";
 import { Entry } from "../../../client/mod.ts";
-import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../../formats/deno_kv/mod.ts";
-import type { ActionContext } from "../client/client_context.ts";
-import { EXIT_CODES, suggestion, UsageError } from "../../errors.ts";
-import { jsonLine } from "../../formats/json.ts";
 import { entryToJson } from "../../../formats/mod.ts";
-import { Progress } from "../../terminal/progress.ts";
-import { printable } from "../../formats/render.ts";
-import { createStore, createStoreCalls, ignoreForbidden, requireCluster } from "../client/store_access.ts";
-import { openOutput, type TextOutput } from "./text_files.ts";
+import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
+import { flag } from "../../arguments.ts";
+import { type ClientContext, defineClientCommand, LONG_TIMEOUT_MS } from "../../command.ts";
+import { suggestion, UsageError } from "../../errors.ts";
+import { jsonLine } from "../../formats/json.ts";
 import { selectedDatabase } from "../../formats/key_syntax.ts";
+import { printable } from "../../formats/render.ts";
+import { DATABASE } from "../../options.ts";
+import type { Result } from "../../output.ts";
+import { Progress } from "../../terminal/progress.ts";
+import { ignoreForbidden, requireCluster } from "../client/connection.ts";
+import { openOutput, type TextOutput } from "./text_files.ts";
 
 /** Approximate size of each write, in characters. */
 const CHUNK_LENGTH = 256 * 1024;
@@ -34,27 +37,36 @@ export interface ExportHeader {
   readonly databases_remaining: number;
 }
 
-export async function exportEntries(
-  context: ActionContext,
-  [path = "-"]: readonly string[],
-): Promise<number> {
-  const { io, isJson, args } = context;
-  if (isJson && path === "-") {
+const OPTIONS = { db: DATABASE, all: flag("export the plain keys and all databases") };
+
+export default [defineClientCommand({
+  name: "export",
+  summary: "write keys to a JSON Lines file",
+  parameters: ["[FILE]"],
+  longRunning: true,
+  timeoutMs: LONG_TIMEOUT_MS,
+  options: OPTIONS,
+  exclusive: [["all", "db"]],
+  details: `Writes one JSON object per key, including its expiry time. The plain keys and each database are
+individually consistent, but are read at different times. FILE appears only once the export is complete.`,
+  examples: ["drafty export --all backup.jsonl", "drafty export - | gzip > all.gz"],
+  run: exportEntries,
+})];
+
+async function exportEntries(context: ClientContext<typeof OPTIONS>): Promise<Result> {
+  const { io, args, print, words: [path = "-"] } = context;
+  if (args.json && path === "-") {
     throw new UsageError(
       "--json cannot be used when exporting to standard output; omit it or specify a file",
     );
   }
-  const exportAll = args.flags.has("everything");
-  if (exportAll && args.values.has("db")) {
-    throw new UsageError("--everything and --db are mutually exclusive");
-  }
   await requireCluster(context);
-  if (args.values.has("db") && path !== "-") await rejectMistypedDatabase(context, selectedDatabase(args));
-  const databases = exportAll ? ["", ...await listNonEmptyDatabases(context)] : [selectedDatabase(args)];
-  const isExplicit = exportAll || args.values.has("db");
+  if (args.db !== undefined && path !== "-") await rejectMistypedDatabase(context, selectedDatabase(args));
+  const databases = args.all ? ["", ...await listNonEmptyDatabases(context)] : [selectedDatabase(args)];
+  const isExplicit = args.all || args.db !== undefined;
   const skipped = isExplicit ? [] : await listNonEmptyDatabases(context).catch(ignoreForbidden) ?? [];
   const warning =
-    await hasQueuedMessages(context, exportAll ? undefined : selectedDatabase(args)).catch(ignoreForbidden)
+    await hasQueuedMessages(context, args.all ? undefined : selectedDatabase(args)).catch(ignoreForbidden)
       ? "queued messages were not exported; use drafty backup to include them"
       : undefined;
   await using output = await openOutput(path, io);
@@ -65,28 +77,23 @@ export async function exportEntries(
   }
   await output.finish();
   const total = headers.reduce((sum, { keys }) => sum + keys, 0);
-  if (isJson) {
-    io.out(jsonLine({ ok: true, keys: total, databases: headers, databases_skipped: skipped, warning }));
-  } else {
-    io.err(
-      `exported ${formatCount(total, "key")}, ${formatVersions(headers.map(({ version }) => version))}\n`,
-    );
-  }
+  const versions = formatVersions(headers.map(({ version }) => version));
+  print({ note: `exported ${formatCount(total, "key")}, ${versions}` });
   // Otherwise a Deno KV user could mistake this for a full backup.
-  if (!isJson && skipped.length > 0) {
+  if (skipped.length > 0) {
     const names = printable(skipped.join(", "));
-    io.err(`only plain keys were exported; use --everything to include these databases: ${names}\n`);
+    print({ note: `only plain keys were exported; use --all to include these databases: ${names}` });
   }
-  if (!isJson && warning !== undefined) io.err(`warning: ${warning}\n`);
-  return EXIT_CODES.success;
+  const json = { ok: true, keys: total, databases: headers, databases_skipped: skipped, warning };
+  return { json, note: warning && `warning: ${warning}` };
 }
 
 /** @param database undefined for any database */
-async function hasQueuedMessages(context: ActionContext, database: string | undefined): Promise<boolean> {
+async function hasQueuedMessages(context: ClientContext, database: string | undefined): Promise<boolean> {
   const bounds = database === undefined
     ? { from: UNBOUNDED, before: UNBOUNDED }
     : tuplePrefixRange(queueKeyPrefix(database));
-  const { ranges } = await createStoreCalls(context).read({
+  const { ranges } = await context.calls.read({
     database: QUEUE_DATABASE,
     ranges: [{ ...bounds, limit: 1, reverse: false, select: "keys" }],
   });
@@ -103,7 +110,7 @@ export function formatVersions(versions: readonly string[]): string {
  * A typo would overwrite a good backup with an empty one. Empty databases are valid, so only near misses
  * fail.
  */
-async function rejectMistypedDatabase(context: ActionContext, name: string): Promise<void> {
+async function rejectMistypedDatabase(context: ClientContext, name: string): Promise<void> {
   const known = await listNonEmptyDatabases(context).catch(ignoreForbidden) ?? [];
   const match = known.includes(name) ? "" : await suggestion(name, known);
   if (match !== "") {
@@ -111,13 +118,13 @@ async function rejectMistypedDatabase(context: ActionContext, name: string): Pro
   }
 }
 
-async function listNonEmptyDatabases(context: ActionContext): Promise<string[]> {
-  const databases = await createStore(context).databases();
+async function listNonEmptyDatabases(context: ClientContext): Promise<string[]> {
+  const databases = await context.client.databases();
   return databases.filter(({ keyCount }) => keyCount > 0).map(({ name }) => name);
 }
 
 async function exportDatabase(
-  context: ActionContext,
+  context: ClientContext,
   database: string,
   databasesRemaining: number,
   output: TextOutput,
@@ -134,7 +141,7 @@ async function exportDatabase(
   let chunk = "";
   // Both ranges are read at the same version.
   const read = { database, ranges: [all("count"), all("entries")] };
-  for await (const { range, entries, count, version } of createStoreCalls(context).readStream(read)) {
+  for await (const { range, entries, count, version } of context.calls.readStream(read)) {
     if (range === 0) {
       header = { db: database === "" ? null : database, version: formatVersionstamp(version), keys: count };
       chunk = jsonLine({ export: header, databases_remaining: databasesRemaining });

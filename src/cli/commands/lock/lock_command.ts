@@ -1,19 +1,21 @@
 /**
- * `drafty lock` and `drafty elect` run a program while holding a lock.
+ * `drafty lock` runs a program while holding a lock.
  *
  * @module
  */
 import { type Lock, LockBusyError } from "../../../client/mod.ts";
-import type { ActionContext } from "../client/client_context.ts";
+import { option } from "../../arguments.ts";
+import { type ClientContext, defineClientCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
+import { printable } from "../../formats/render.ts";
+import { DATABASE } from "../../options.ts";
+import type { CommandLine } from "../../self.ts";
+import { duration, HOUR_MS } from "../../values.ts";
+import { openDatabase } from "../client/connection.ts";
 import { ProcessGuard } from "./process_guard.ts";
 import { SHELL } from "./process_tree.ts";
-import { printable } from "../../formats/render.ts";
 import { RunningProgram } from "./running_program.ts";
-import type { CommandLine } from "../../self.ts";
 import { SignalRelay } from "./signal_relay.ts";
-import { createStore } from "../client/store_access.ts";
-import { parseDurationMs } from "../../values.ts";
 
 /** How long the lock stays held after this host fails. */
 const DEFAULT_TTL_MS = 10_000;
@@ -23,18 +25,53 @@ const DEFAULT_TTL_MS = 10_000;
  */
 const GRACE_FRACTION = 0.1;
 
-export async function lock(context: ActionContext, words: readonly string[]): Promise<number> {
-  const { io, args: { values } } = context;
-  const [name = "", program = "", ...args] = words;
-  // --wait defaults to --timeout.
-  const limit = ["wait", "timeout"].find((name) => values.has(name)) ?? "";
-  const [wait, ttl] = [values.get(limit), values.get("ttl")];
-  const ttlMs = ttl === undefined ? DEFAULT_TTL_MS : Math.round(parseDurationMs("ttl", ttl));
-  const timeoutMs = wait === undefined ? undefined : parseDurationMs(limit, wait, 0);
-  const store = createStore(context, values.get("db"));
+const OPTIONS = {
+  maxWait: option(
+    "TIME",
+    "exit with code 8 if not acquired in time; 0s tries once (default: --timeout if set, otherwise no limit)",
+    duration(0, HOUR_MS),
+  ),
+  ttl: option(
+    "TIME",
+    "lease TTL: how long others wait if this host fails (default: 10s)",
+    duration(1, HOUR_MS),
+  ),
+  db: DATABASE,
+};
+
+export default [defineClientCommand({
+  name: "lock",
+  summary: "run a program while holding a distributed lock",
+  parameters: ["NAME", "COMMAND..."],
+  usage: ["lock NAME [--max-wait TIME] [--ttl TIME] [--db NAME] -- COMMAND..."],
+  handlesSignals: true,
+  longRunning: true,
+  unavailableInRepl: "the program it runs needs the terminal",
+  aliases: ["elect"],
+  options: OPTIONS,
+  details: `To elect a leader, run it on several hosts: the next takes over when one exits or fails.
+
+Exits with the program's exit code, 8 if the wait timed out, or 9 if the lock was lost. When the lock is
+lost, the program and its descendants receive SIGTERM, then SIGKILL. If drafty dies, even by SIGKILL, a
+guard process kills them. Other signals are forwarded, and the lock is held until the program exits.
+
+The program can outlive the lock if drafty is stopped (SIGSTOP), if the guard is killed too, or if it
+daemonizes. To detach from a terminal, use setsid rather than nohup.
+
+A paused program cannot notice that it has lost the lock. DRAFTY_FENCING_TOKEN therefore holds a fencing
+token, which increases with each holder. The protected resource should reject a token lower than one it
+has seen.`,
+  examples: ["drafty lock deploy -- ./deploy.sh", "drafty lock nightly --max-wait 0s -- make backup"],
+  run: lock,
+})];
+
+async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
+  const { io, words: [name = "", program = "", ...args] } = context;
+  const { db, ttl: ttlMs = DEFAULT_TTL_MS, maxWait: timeoutMs = context.args.timeout } = context.args;
+  const store = openDatabase(context, db);
   const signals = new SignalRelay();
   try {
-    // An unreachable cluster is an error even without --wait, since the address may be wrong.
+    // An unreachable cluster is an error even without --max-wait, since the address may be wrong.
     const holder = await store.lockHolder(name, {
       signal: signals.cancelled,
       timeoutMs: Math.max(timeoutMs ?? 0, context.timeoutMs),
@@ -47,7 +84,7 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
     const held = await store.lock(name, {
       signal: signals.cancelled,
       value: `process ${Deno.pid}`,
-      ...(timeoutMs === undefined ? {} : { timeoutMs }),
+      timeoutMs,
       ttlMs,
     });
     await using _released = held;
@@ -71,7 +108,7 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
 }
 
 async function runWhileHeld(
-  { io }: ActionContext,
+  { io }: ClientContext,
   { held, graceMs }: { readonly held: Lock; readonly graceMs: number },
   { program, args }: CommandLine,
   signals: SignalRelay,
@@ -99,7 +136,7 @@ function startGuard(): ProcessGuard {
     return new ProcessGuard();
   } catch (error) {
     throw new UsageError(
-      `cannot start the guard process: ${errorMessage(error)}; lock and elect need to run ${SHELL}`,
+      `cannot start the guard process: ${errorMessage(error)}; lock needs to run ${SHELL}`,
     );
   }
 }

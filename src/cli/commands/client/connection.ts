@@ -5,40 +5,56 @@
  */
 import {
   type CallOptions,
+  Client,
   type ClientOptions,
   type ClientPlatform,
+  ForbiddenError,
   formatServerAddress,
+  type MemberAddress,
+  RpcCalls,
   RpcClient,
+  runtimePlatform,
   type ServerAddress,
 } from "../../../client/mod.ts";
 import { type ClusterConfig, DEFAULT_CLUSTER_SOURCE, nodeAddress } from "../../../config/mod.ts";
-import type { Arguments } from "../../arguments.ts";
-import { loadConfig } from "../../settings.ts";
-import type { ActionContext } from "./client_context.ts";
-import { addressPlatform, clientPlatform } from "./client_tls.ts";
 import type { Target } from "../../../observability/diagnostics/mod.ts";
-import { loadCredentials } from "./credentials.ts";
 import { UsageError } from "../../errors.ts";
-import { parseDurationMs, parseGuid, parseServerAddress } from "../../values.ts";
+import type { ClientArguments } from "../../options.ts";
+import { loadConfig } from "../../settings.ts";
+import { addressPlatform, clientPlatform } from "./client_tls.ts";
+import { type Credentials, loadCredentials } from "./credentials.ts";
 
 export const DEFAULT_TIMEOUT_MS = 5_000;
 /** Timeout for looking up a member's address. It covers a redirect on a slow link with TLS. */
 export const MEMBERS_TIMEOUT_MS = 3_000;
 
 /** A client and the settings it was created with. */
-export type ClientSetup = Pick<
-  ActionContext,
-  "client" | "credentials" | "targets" | "cluster" | "isSingleNode" | "isPolite" | "timeoutMs"
->;
+export interface Connection extends Disposable {
+  /** The public client. It contacts the selected node first. */
+  readonly client: Client;
+  /** The layers below it, for diagnostics and for copying stored values without decoding them. */
+  readonly rpc: RpcClient;
+  readonly calls: RpcCalls;
+  readonly credentials: Credentials;
+  /** The client's nodes, for commands that query each one. */
+  readonly targets: readonly Target[];
+  /** The expected cluster; empty to accept any. */
+  readonly cluster: NonNullable<ClientOptions["cluster"]>;
+  /** Whether `--node` or `--server` selected one node. */
+  readonly isSingleNode: boolean;
+  /** Whether to use the courteous classroom wording. */
+  readonly isPolite: boolean;
+  readonly timeoutMs: number;
+}
 
 /** A short timeout for the first request, so that long commands fail fast if the cluster is unreachable. */
-export function probeOptions(args: Pick<Arguments, "values">): CallOptions | undefined {
-  return args.values.has("timeout") ? undefined : { timeoutMs: DEFAULT_TIMEOUT_MS };
+export function probeOptions(args: ClientArguments): CallOptions | undefined {
+  return args.timeout !== undefined ? undefined : { timeoutMs: DEFAULT_TIMEOUT_MS };
 }
 
 /** `--timeout` takes precedence over `options.timeoutMs`. */
 export function setUpClient(
-  args: Arguments,
+  args: ClientArguments,
   node: number | undefined,
   options: Pick<ClientOptions, "oneShot" | "onRedirect"> & {
     readonly timeoutMs?: number | undefined;
@@ -48,30 +64,25 @@ export function setUpClient(
     /** Fallback addresses, tried if the selected nodes do not respond. */
     readonly others?: readonly ServerAddress[];
     /**
-     * The advertised HOST:PORT of `node`. Unlike `--server`, keeps the configuration's other settings,
+     * The advertised address of `node`. Unlike `--server`, keeps the configuration's other settings,
      * notably TLS.
      */
-    readonly nodeAddress?: string | undefined;
+    readonly nodeAddress?: ServerAddress | undefined;
   },
-): ClientSetup {
-  const timeout = args.values.get("timeout");
-  const timeoutMs = timeout === undefined
-    ? options.timeoutMs ?? DEFAULT_TIMEOUT_MS
-    : parseDurationMs("timeout", timeout);
-  const guid = args.values.get("guid");
-  const clientId = guid === undefined ? undefined : parseGuid("guid", guid);
+): Connection {
+  const timeoutMs = args.timeout ?? options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
   const { targets, readFrom, cluster, isPolite, platform, insecure } = options.nodeAddress === undefined
     ? resolveTargets(args, node)
     : {
       ...resolveTargets(args, undefined),
-      targets: [{ node, address: parseServerAddress("server", options.nodeAddress) }],
+      targets: [{ node, address: options.nodeAddress }],
     };
   const selected = targets.map((target) => target.address);
   const others = (options.others ?? []).filter((item) =>
     !selected.some((other) => formatServerAddress(other) === formatServerAddress(item))
   );
   const credentials = { ...loadCredentials(args), platform: options.platform ?? platform, insecure };
-  const client = new RpcClient({
+  const rpc = new RpcClient({
     oneShot: options.oneShot,
     onRedirect: options.onRedirect,
     ...credentials,
@@ -79,15 +90,19 @@ export function setUpClient(
     timeoutMs,
     readFrom,
     cluster,
-    ...(clientId === undefined ? {} : { clientId }),
+    clientId: args.guid,
   }, options.onWaiting);
+  const calls = new RpcCalls(rpc, runtimePlatform());
   return {
-    client,
+    client: new Client(calls),
+    rpc,
+    calls,
+    [Symbol.dispose]: () => rpc.close(),
     credentials,
     targets,
     cluster,
-    isSingleNode: node !== undefined || (args.values.has("server") && targets.length === 1),
-    isPolite: isPolite || args.flags.has("polite"),
+    isSingleNode: node !== undefined || (args.server !== undefined && targets.length === 1),
+    isPolite: isPolite || args.polite === true,
     timeoutMs,
   };
 }
@@ -96,7 +111,7 @@ interface Targets {
   readonly targets: Target[];
   readonly readFrom: "leader" | "any";
   /** The expected cluster; empty to accept any. */
-  readonly cluster: ActionContext["cluster"];
+  readonly cluster: Connection["cluster"];
   readonly isPolite: boolean;
   /** Carries the TLS settings. */
   readonly platform: ClientPlatform;
@@ -105,8 +120,8 @@ interface Targets {
 }
 
 /** No configuration file is required with `--server`. If one is named, it supplies all but the addresses. */
-export function resolveTargets(args: Arguments, node: number | undefined): Targets {
-  const server = args.values.get("server");
+export function resolveTargets(args: ClientArguments, node: number | undefined): Targets {
+  const server = args.server;
   if (server === undefined) {
     const config = loadConfig(args);
     const nodes = node === undefined ? config.nodes : [nodeAddress(config, node)];
@@ -124,19 +139,16 @@ export function resolveTargets(args: Arguments, node: number | undefined): Targe
     };
   }
   if (node !== undefined) throw new UsageError("--server and a node ID are mutually exclusive");
-  const config = args.values.has("config") ? loadConfig(args) : undefined;
+  const config = args.config !== undefined ? loadConfig(args) : undefined;
   return {
-    targets: server.split(",").map((text) => ({
-      node: undefined,
-      address: parseServerAddress("server", text.trim()),
-    })),
+    targets: server.map((address) => ({ node: undefined, address })),
     readFrom: config?.readFrom ?? "leader",
     cluster: config === undefined ? {} : expectedCluster(config),
     isPolite: false,
     platform: config === undefined
       ? addressPlatform(args)
       : clientPlatform(args, config.tls, config.clusterId),
-    insecure: args.flags.has("insecure"),
+    insecure: args.insecure === true,
   };
 }
 
@@ -144,4 +156,26 @@ export function resolveTargets(args: Arguments, node: number | undefined): Targe
 export function expectedCluster({ source, clusterId, expectedUid }: ClusterConfig): Targets["cluster"] {
   if (source === DEFAULT_CLUSTER_SOURCE) return {};
   return { id: clusterId, ...(expectedUid === undefined ? {} : { uid: expectedUid }) };
+}
+
+export function clientAddress({ host, clientPort }: MemberAddress): ServerAddress {
+  return { host, port: clientPort };
+}
+
+/** @param database "" or undefined for plain keys */
+export function openDatabase({ client }: Connection, database: string | undefined): Client {
+  return database ? client.database(database) : client;
+}
+
+/** Fails fast if there is no leader. */
+export async function requireCluster(
+  { client, args }: Connection & { args: ClientArguments },
+): Promise<void> {
+  const options = probeOptions(args);
+  if (options !== undefined) await client.cluster.members(options);
+}
+
+/** For optional requests, such as those behind hints, that a restricted token may not be allowed to make. */
+export function ignoreForbidden(error: unknown): undefined {
+  if (!(error instanceof ForbiddenError)) throw error;
 }

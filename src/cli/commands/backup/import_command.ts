@@ -16,7 +16,6 @@ import {
   parseVersionstamp,
   RESTORE_VERSION_MARGIN,
 } from "../../../../packraft/mod.ts";
-import { runToEnd } from "../../../formats/deno_kv/mod.ts";
 import {
   checkedDatabase,
   createEnqueue,
@@ -25,19 +24,7 @@ import {
   toRejectedError,
 } from "../../../calls/mod.ts";
 import { ClientError, RequestError } from "../../../client/mod.ts";
-import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
-import type { ActionContext } from "../client/client_context.ts";
-import {
-  type ImportedEntry,
-  type ImportedMessage,
-  readDenoKvEntries,
-  readDenoKvMessages,
-  readDenoKvVersion,
-} from "./deno_kv_file.ts";
-import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
-import { IoError } from "../../terminal/io.ts";
-import { jsonLine } from "../../formats/json.ts";
-import { readLines } from "../../terminal/lines.ts";
+import { runToEnd } from "../../../formats/deno_kv/mod.ts";
 import {
   expiryFromJson,
   jsonExcerpt,
@@ -46,12 +33,26 @@ import {
   parseJsonObject,
   valueFromJson,
 } from "../../../formats/mod.ts";
+import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
+import { option } from "../../arguments.ts";
+import { type ClientContext, defineClientCommand, LONG_TIMEOUT_MS } from "../../command.ts";
+import { CommandError, UsageError } from "../../errors.ts";
+import { checkFileKind, checkStreamKind } from "../../formats/file_kinds.ts";
+import type { Result } from "../../output.ts";
+import { IoError } from "../../terminal/io.ts";
+import { readLines } from "../../terminal/lines.ts";
 import { Progress } from "../../terminal/progress.ts";
+import { ignoreForbidden, requireCluster } from "../client/connection.ts";
 import { onExitSignal } from "../serve/stop_signals.ts";
-import { createStoreCalls, ignoreForbidden, requireCluster } from "../client/store_access.ts";
+import {
+  type ImportedEntry,
+  type ImportedMessage,
+  readDenoKvEntries,
+  readDenoKvMessages,
+  readDenoKvVersion,
+} from "./deno_kv_file.ts";
 import { isKvUtilsEntry, parseKvUtilsEntry } from "./kv_utils_dump.ts";
 import { readChunks } from "./text_files.ts";
-import { checkFileKind, checkStreamKind } from "../../formats/file_kinds.ts";
 
 /** JSON escaping can expand one byte to six characters. */
 const MAX_LINE_LENGTH = 6 * MAX_COMMAND_BYTES;
@@ -59,26 +60,48 @@ const MAX_LINE_LENGTH = 6 * MAX_COMMAND_BYTES;
 const BATCH_BYTES = MAX_COMMAND_BYTES / 2;
 const ENTRY_OVERHEAD_BYTES = 64;
 
-export async function importEntries(
-  context: ActionContext,
-  [path = "-"]: readonly string[],
-): Promise<number> {
-  const { io, isJson, args } = context;
+const OPTIONS = {
+  db: option("NAME", "import tuple keys into this database; the file must not contain several databases"),
+};
+
+export default [defineClientCommand({
+  name: "import",
+  destructive: true,
+  summary: "load keys from an export or a Deno KV file",
+  parameters: ["[FILE]"],
+  longRunning: true,
+  timeoutMs: LONG_TIMEOUT_MS,
+  options: OPTIONS,
+  details: `Writes keys in batches, overwriting existing values and leaving other keys unchanged. New versions
+continue above those in the file, which requires the admin role. FILE may also be an NDJSON dump of
+@deno/kv-utils, or the SQLite file of Deno.openKv or denokv; stop its writers first. The queued messages
+in a SQLite file are enqueued each time it is imported.
+
+A malformed or truncated file exits with code 2. Keys imported before the error are kept.`,
+  examples: [
+    "drafty import backup.jsonl",
+    "zcat all.gz | drafty import -",
+    "drafty import old.sqlite --db shop",
+  ],
+  run: importEntries,
+})];
+
+async function importEntries(context: ClientContext<typeof OPTIONS>): Promise<Result> {
+  const { io, args, print, words: [path = "-"] } = context;
   const progress = new Progress(io, { log: true });
   const batch = new Batch(context, progress);
   const isSqlite = checkFileKind(path, ["export", "sqlite"]) === "sqlite";
   await requireCluster(context);
   const reportIncomplete = () => {
-    if (isJson || batch.count + batch.messageCount === 0) return;
-    io.err(
-      `import stopped after at least ${formatCount(batch.count, "key")}; imported keys are kept, and ` +
-        (batch.hasMessages ? "a retry may enqueue messages twice\n" : "it is safe to retry\n"),
-    );
+    if (batch.count + batch.messageCount === 0) return;
+    const retry = batch.hasMessages ? "a retry may enqueue messages twice" : "it is safe to retry";
+    const keys = formatCount(batch.count, "key");
+    print({ note: `import stopped after at least ${keys}; imported keys are kept, and ${retry}` });
   };
   using _onSignals = onExitSignal(reportIncomplete);
   try {
     if (isSqlite) {
-      const destination = checkedDatabase(args.values.get("db") ?? DEFAULT_DATABASE);
+      const destination = checkedDatabase(args.db ?? DEFAULT_DATABASE);
       await batch.advanceVersion(await readDenoKvVersion(path));
       for await (const entry of readDenoKvEntries(path)) await batch.add(destination, entry, path);
       // Messages come last, because their handlers may read the keys.
@@ -86,7 +109,7 @@ export async function importEntries(
         await batch.addMessage(destination, message);
       }
       await batch.flush();
-      return reportImported(context, batch);
+      return toResult(batch);
     }
     return await importLines(context, path, batch, progress);
   } catch (error) {
@@ -94,23 +117,24 @@ export async function importEntries(
     throw error;
   } finally {
     // Also after a failure: the keys that were imported stay.
-    if (!isJson && batch.warning !== undefined) io.err(`warning: ${batch.warning}\n`);
-    if (!isJson && batch.hasDumpEntries) {
-      io.err(
-        "note: a @deno/kv-utils dump has no expiry times or queued messages; import the SQLite file to keep them\n",
-      );
+    if (batch.warning !== undefined) print({ note: `warning: ${batch.warning}` });
+    if (batch.hasDumpEntries) {
+      print({
+        note:
+          "note: a @deno/kv-utils dump has no expiry times or queued messages; import the SQLite file to keep them",
+      });
     }
   }
 }
 
 async function importLines(
-  context: ActionContext,
+  context: ClientContext<typeof OPTIONS>,
   path: string,
   batch: Batch,
   progress: Progress,
-): Promise<number> {
+): Promise<Result> {
   const { io, args } = context;
-  const destination = args.values.get("db");
+  const destination = args.db;
   const source = path === "-" ? "standard input" : path;
   let [line, expected, count, databasesRemaining] = [0, 0, 0, 0];
   try {
@@ -163,7 +187,7 @@ async function importLines(
       `${source} is truncated after ${detail}; its keys were imported; retry with the complete file`,
     );
   }
-  return reportImported(context, batch);
+  return toResult(batch);
 }
 
 /**
@@ -215,24 +239,20 @@ function parseHeader(
   return { version: parseVersionstamp(version), databasesRemaining };
 }
 
-function reportImported({ io, isJson }: ActionContext, batch: Batch): number {
+function toResult(batch: Batch): Result {
   const { count: keys, skipped, warning } = batch;
   const messages = batch.hasMessages ? batch.messageCount : undefined;
-  if (isJson) {
-    io.out(
-      jsonLine({ ok: true, keys, messages, skipped: skipped.values().reduce((a, b) => a + b, 0), warning }),
-    );
-  } else {
-    const rest = [...skipped].map(([label, count]) => `, skipped ${count} ${label}`).join("");
-    const queued = messages === undefined ? "" : ` and ${formatCount(messages, "queued message")}`;
-    io.out(`imported ${formatCount(keys, "key")}${queued}${rest}\n`);
-  }
-  return EXIT_CODES.success;
+  const rest = [...skipped].map(([label, count]) => `, skipped ${count} ${label}`).join("");
+  const queued = messages === undefined ? "" : ` and ${formatCount(messages, "queued message")}`;
+  return {
+    json: { ok: true, keys, messages, skipped: skipped.values().reduce((a, b) => a + b, 0), warning },
+    text: `imported ${formatCount(keys, "key")}${queued}${rest}\n`,
+  };
 }
 
 /** Groups entries of one database into atomic writes. */
 class Batch {
-  readonly #context: ActionContext;
+  readonly #context: ClientContext;
   readonly #progress: Progress;
   #database = "";
   #pending: Mutation[] = [];
@@ -250,7 +270,7 @@ class Batch {
   /** Counts of skipped entries, by reason. */
   readonly skipped = new Map<string, number>();
 
-  constructor(context: ActionContext, progress: Progress) {
+  constructor(context: ClientContext, progress: Progress) {
     this.#context = context;
     this.#progress = progress;
   }
@@ -274,7 +294,7 @@ class Batch {
   async advanceVersion(fileVersion: number | undefined): Promise<void> {
     if (fileVersion === undefined) return;
     this.#hasVersion = true;
-    const calls = createStoreCalls(this.#context);
+    const calls = this.#context.calls;
     const version = fileVersion + RESTORE_VERSION_MARGIN;
     if (version > MAX_ADVANCED_VERSION) {
       const limit = formatVersionstamp(MAX_ADVANCED_VERSION - RESTORE_VERSION_MARGIN);
@@ -365,7 +385,7 @@ class Batch {
       this.#advancedLineVersion = this.#highestLineVersion;
       await this.advanceVersion(this.#highestLineVersion);
     }
-    const { result } = await createStoreCalls(this.#context).write({
+    const { result } = await this.#context.calls.write({
       database: this.#database,
       checks: [],
       mutations,

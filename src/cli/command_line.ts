@@ -1,0 +1,205 @@
+/**
+ * Finds the command that a line names and validates its arguments, before anything runs.
+ *
+ * @module
+ */
+import { joinWithAnd } from "../observability/diagnostics/explain/phrases.ts";
+import { type Arguments, isOption, listOptions, type Options, parseArguments, toFlag } from "./arguments.ts";
+import {
+  type Command,
+  type CommandTable,
+  type CommandText,
+  findCommand,
+  findSubcommands,
+  type Invocation,
+  loadCommands,
+  nextWords,
+} from "./command.ts";
+import { nearest, UsageError } from "./errors.ts";
+import { CLIENT_OPTIONS } from "./options.ts";
+import { isNodeId, parseNodeId } from "./values.ts";
+
+/** Returns the topic if the line asks for help. Throws a {@linkcode UsageError} if it is invalid. */
+export async function parseCommandLine(
+  table: CommandTable,
+  line: readonly string[],
+): Promise<Invocation | { topic: string[] }> {
+  const [rest, shared] = [[...line], [] as string[]];
+  const takeWord = () => {
+    shared.push(...takeSharedOptions(rest));
+    return rest.splice(0, 1);
+  };
+  let name = takeWord();
+  const isClient = name[0]?.toLowerCase() === "client";
+  if (isClient) name = takeWord();
+  // Only a number before the command selects a node: "put price 10 2" has one argument too many.
+  if (isNodeId(name[0] ?? "")) {
+    shared.push("--node", ...name);
+    name = takeWord();
+  }
+  if (isClient && name.length === 0) name = ["client"];
+  if (name[0]?.toLowerCase() === "help") return { topic: isClient ? ["client", ...rest] : rest };
+  const commands = await loadCommands(table, name[0]);
+  if (findSubcommands(commands, name[0]).length > 0) name.push(...takeWord());
+  if (shared.includes("--help") || shared.includes("-h")) return { topic: name };
+  const { command } = findCommand(commands, name) ??
+    await rejectUnknownCommand(await loadCommands(table), name);
+  const { args, words, wantsHelp } = await parseArguments(
+    [...shared, ...rest],
+    command.options,
+    (option) => findOptionHint(table, option, command, rest),
+    `drafty help ${command.name}`,
+  );
+  if (wantsHelp) return { topic: name };
+  validateInvocation(command, args, words);
+  if (command.parameters?.[0] !== "[N]" || words[0] === undefined) return { command, args, words };
+  if (args.node !== undefined) {
+    throw new UsageError(`node specified more than once (${args.node}, ${words[0]})`);
+  }
+  return { command, args: { ...args, node: parseNodeId(words[0]) }, words };
+}
+
+/** Only these can precede the command. The value of any other option could be mistaken for one: `--db delete get k`. */
+function takeSharedOptions(words: string[]): string[] {
+  const [first = ""] = words;
+  if (!isOption(first)) return [];
+  const [spelling = "", value] = first.split("=");
+  const option = listOptions(CLIENT_OPTIONS).find(({ name }) => `--${name}` === spelling.toLowerCase());
+  // The parser explains why there is no --token.
+  if (option === undefined && first !== "-h" && spelling !== "--token") {
+    throw new UsageError(`unexpected ${spelling}; a command's options come after its name`);
+  }
+  const hasValue = (option?.value !== undefined || spelling === "--token") && value === undefined;
+  return [...words.splice(0, hasValue ? 2 : 1), ...takeSharedOptions(words)];
+}
+
+export function validateInvocation(
+  command: CommandText,
+  args: Arguments<Options>,
+  words: readonly string[],
+): void {
+  checkArgumentCount(command, words);
+  for (const { key, name, value, required } of listOptions(command.options)) {
+    if (required && args[key] === undefined) {
+      throw new UsageError(`${command.name} requires --${name} ${value}, as in: ${command.examples[0]}`);
+    }
+  }
+  for (const names of command.exclusive ?? []) {
+    const given = names.filter((name) => args[name] !== undefined).map(toFlag);
+    if (given.length > 1) throw new UsageError(`${joinWithAnd(given)} are mutually exclusive`);
+  }
+}
+
+function checkArgumentCount(command: CommandText, words: readonly string[]): void {
+  const { name, parameters = [], usage: [customUsage] = [] } = command;
+  const min = parameters.filter((parameter) => !parameter.startsWith("[")).length;
+  const max = /\.\.\.\]?$/.test(parameters.at(-1) ?? "") ? Infinity : parameters.length;
+  if (words.length >= min && words.length <= max) return;
+  const takes = max === 0 ? "no arguments" : max === 1 ? "1 argument" : `${parameters.length} arguments`;
+  const last = words.at(-1) ?? "";
+  const hints = [
+    ...(name === "put" && words.length > max ? ["quote a value with spaces, or use set"] : []),
+    ...(name === "snapshot" && words[0] === "save" ? ["for a backup, use drafty backup FILE"] : []),
+    ...(name === "lock" && words[0] === "list" ? ["to list locks, use drafty locks"] : []),
+    // "delete member 3" must not lead to a command that deletes the key "member".
+    ...(!command.destructive && "node" in command.options && words.length === max + 1 && isNodeId(last)
+      ? [`to select a node, use --node ${last}`]
+      : []),
+  ];
+  const usage = `drafty ${customUsage ?? [name, ...parameters].join(" ")}`;
+  throw new UsageError([`${name} takes ${takes}, got ${words.length}; usage: ${usage}`, ...hints].join("; "));
+}
+
+/** Equivalents of etcdctl's options. */
+const EQUIVALENT_OPTIONS: ReadonlyMap<string, string> = new Map([
+  ["cacert", "use --ca FILE"],
+  ["endpoints", "use --server HOST:PORT"],
+  ["prev-kv", "use --previous with watch"],
+  ["rev", "use --at with get and list, or --after with watch"],
+  ["revision", "use --at with get and list, or --after with watch"],
+  ["write-out", "use --json"],
+]);
+
+/** The options in each set are easily confused. */
+const SIMILAR_OPTIONS = [
+  ["at", "after", "to", "last"],
+  ["from", "first"],
+  ["keys", "keys-only"],
+  ["nodes", "size"],
+  ["wait", "max-wait"],
+];
+const MAX_LISTED_OWNERS = 6;
+
+/** The option may belong to a wrapped program (`drafty lock NAME ls -l`) or to another command. */
+async function findOptionHint(table: CommandTable, option: string, command: Command, words: string[]) {
+  const has = ({ options }: Command, wanted: string) =>
+    listOptions(options).some(({ name }) => name === wanted);
+  const [usage = ""] = command.usage ?? [];
+  if (usage.includes(" -- ") && !words.includes("--")) {
+    return `put -- before a program that has options: drafty ${usage}`;
+  }
+  if (command.name === "get" && option === "prefix") return "use drafty list PREFIX";
+  const similar = SIMILAR_OPTIONS.find((names) => names.includes(option))?.find((name) => has(command, name));
+  if (similar !== undefined) return `use --${similar}`;
+  const owners = (await loadCommands(table)).filter((other) => has(other, option)).map(({ name }) => name);
+  if (owners.length > MAX_LISTED_OWNERS) return `it does not apply to ${command.name}`;
+  return owners.length === 0 ? EQUIVALENT_OPTIONS.get(option) : `it is an option of ${joinWithAnd(owners)}`;
+}
+
+/** Equivalents of commands that users know from other systems. */
+const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
+  ...["agent", "node", "run", "server", "start"].map((name) => [name, "drafty serve --node N"] as const),
+  ...["auth", "role", "user"].map((name) => [name, "drafty token"] as const),
+  ...["compact", "compaction"].map((name) => [name, "drafty help history"] as const),
+  ...["rollback", "undelete", "undo"].map((name) => [name, "drafty help revert"] as const),
+  ["decr", "drafty increment K -1"],
+  ["endpoint", "drafty status"],
+  ["expire", "drafty touch K --ttl 10s"],
+  ["incr", "drafty increment K"],
+  ["keys", "drafty list --keys-only"],
+  ["lease grant", "drafty put K V --ttl 10s, or the client library's leases"],
+  ["lease keep-alive", "drafty touch K --ttl 10s, or the client library's leases"],
+  ["mget", "drafty get K..."],
+  ["move-leader", "drafty member transfer"],
+  ["range", "drafty list --start K --end K"],
+  ["scan", "drafty list PREFIX"],
+  ["setnx", "drafty put K V --if-absent"],
+  ["sim", "deno task sim in a source checkout, or drafty playground"],
+  ["subscribe", "drafty watch"],
+  ["ttl", "drafty get K --json to read a TTL, or drafty touch to set one"],
+  ["txn", "drafty atomic"],
+]);
+
+/** Throws a {@linkcode UsageError} for `words` that match no command, with a suggestion if there is a safe one. */
+export async function rejectUnknownCommand(
+  commands: readonly CommandText[],
+  [word, next]: readonly string[],
+): Promise<never> {
+  if (word === undefined) throw new UsageError("missing command; see drafty help");
+  const lower = word.toLowerCase();
+  const subcommands = nextWords(commands, lower).map(({ name }) => name);
+  if (subcommands.length > 0) {
+    const problem = next === undefined ? "missing subcommand" : `unknown subcommand ${next}`;
+    const equivalent = EQUIVALENTS.get(`${lower} ${next}`);
+    if (equivalent !== undefined) throw new UsageError(`${problem}; use ${equivalent}`);
+    throw new UsageError(`${problem}; usage: drafty ${lower} ${subcommands.join("|")}`);
+  }
+  if (lower === "remove" || lower === "rm") {
+    throw new UsageError(
+      `${word} is ambiguous: delete is for keys, member remove is for members; see drafty help`,
+    );
+  }
+  const equivalent = EQUIVALENTS.get(lower);
+  if (equivalent !== undefined) throw new UsageError(`unknown command ${word}; use ${equivalent}`);
+  const candidates = commands.flatMap(({ name, aliases = [], destructive }) => {
+    const [parent = "", child] = name.split(" ");
+    return child === undefined
+      ? [{ name, destructive }]
+      : [{ name: parent }, ...aliases.map((name) => ({ name, destructive }))];
+  });
+  const match = await nearest(lower, [...candidates, "help"]);
+  const hint = match === undefined
+    ? "see drafty help"
+    : `did you mean ${findCommand(commands, [match])?.command.name ?? match}?`;
+  throw new UsageError(`unknown command ${word}; ${hint}`);
+}

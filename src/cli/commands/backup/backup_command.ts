@@ -1,0 +1,100 @@
+/**
+ * `drafty backup` saves the snapshot that a node streams from its memory.
+ *
+ * @module
+ */
+import { ClientError } from "../../../client/mod.ts";
+import { formatDuration } from "../../../observability/diagnostics/explain/phrases.ts";
+import { decodeHeaderPage } from "../../../state_machine/mod.ts";
+import { type ClientContext, defineClientCommand, LONG_TIMEOUT_MS } from "../../command.ts";
+import { UsageError } from "../../errors.ts";
+import { formatSize, formatTime } from "../../formats/render.ts";
+import { STALE } from "../../options.ts";
+import type { Result } from "../../output.ts";
+import { Progress } from "../../terminal/progress.ts";
+import { probeOptions } from "../client/connection.ts";
+import { openOutput } from "./text_files.ts";
+
+/** A node sends the file's header, a page header and then the state's header page, each as one result. */
+const HEADER_PAGE_CHUNK = 2;
+const RECORD_TIMEOUT_MS = 30_000;
+
+export default [defineClientCommand({
+  name: "backup",
+  summary: "save a consistent backup of every database",
+  parameters: ["FILE"],
+  longRunning: true,
+  timeoutMs: LONG_TIMEOUT_MS,
+  unavailableInRepl: "it would block the prompt while writing",
+  options: { stale: STALE },
+  details:
+    `Streams a checksummed snapshot from any node while the cluster keeps serving. Requires the admin role. FILE
+appears only once the backup is complete; - writes to standard output. Verify it with drafty check. Get
+keys back from it with drafty revert, or the whole cluster with drafty restore.`,
+  examples: [
+    "drafty backup shop.backup",
+    "drafty backup - | gzip > shop.backup.gz",
+    "drafty backup survivor.backup --stale --node 2",
+  ],
+  run: backUp,
+})];
+
+async function backUp(context: ClientContext<{ stale: typeof STALE }>): Promise<Result> {
+  const { client, rpc, io, args, print, words: [path = "-"] } = context;
+  if (path === "-" && args.json) {
+    throw new UsageError(
+      "--json cannot be used when backing up to standard output; omit it or specify a file",
+    );
+  }
+  if (path === "-" && io.columns !== undefined) {
+    throw new UsageError(
+      "a backup is binary and standard output is a terminal; redirect it or specify a file",
+    );
+  }
+  // Fail fast if no node is reachable.
+  const { leader } = await rpc.ping(probeOptions(args));
+  const { stale } = args;
+  if (leader === 0 && !stale) {
+    print({
+      note: "waiting for the cluster: no leader; if the quorum is lost, --stale saves one node's state",
+    });
+  }
+  await using output = await openOutput(path, io);
+  using progress = new Progress(io, { log: true });
+  let [bytes, chunkCount, writtenMs] = [0, 0, 0];
+  const { version, ageMs } = await client.admin.backup((chunk) => {
+    if (chunkCount++ === HEADER_PAGE_CHUNK) writtenMs = decodeHeaderPage(chunk).time.timeMs;
+    // Blocking provides backpressure: the client would buffer the whole backup for a slow destination.
+    output.writeSync(chunk);
+    bytes += chunk.length;
+    progress.update(Math.floor(bytes / 1e6), "MB backed up");
+  }, { stale });
+  await output.finish();
+  // A stale backup may be arbitrarily old, so it must not silence the alert.
+  const warning = stale ? describeStaleness(ageMs, writtenMs) : await recordBackup(context);
+  print({ note: `backed up ${formatSize(bytes)}, as of version ${version}` });
+  return {
+    json: { ok: true, path, bytes, version, age_ms: ageMs ?? null, written_ms: writtenMs, warning },
+    note: warning && `warning: ${warning}`,
+  };
+}
+
+/** A node that has not reached a leader since it started knows only the time of its last entry. */
+function describeStaleness(ageMs: number | undefined, writtenMs: number): string {
+  if (ageMs === undefined && writtenMs === 0) {
+    return "this node has applied no writes; try another with --node";
+  }
+  const age = formatDuration(ageMs ?? Math.max(0, Date.now() - writtenMs));
+  const newest = writtenMs === 0 ? "" : `; its newest entry is from ${formatTime(writtenMs)}`;
+  return `this backup may lack the writes of the last ${age}${newest}`;
+}
+
+/** Only the client knows that the file was saved. Returns a warning on failure, because the backup is still good. */
+async function recordBackup(context: ClientContext): Promise<string | undefined> {
+  try {
+    await context.client.admin.recordBackup({ timeoutMs: Math.min(context.timeoutMs, RECORD_TIMEOUT_MS) });
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    return `the backup is complete, but the cluster did not record its time: ${error.message}`;
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * What several data commands report or ask.
+ *
+ * @module
+ */
+import { parseVersionstamp } from "../../../../packraft/mod.ts";
+import { Client, type ReadAge, type ReadOptions } from "../../../client/mod.ts";
+import type { ParsedKey } from "../../../formats/mod.ts";
+import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
+import { POLITE_NOT_FOUND } from "../../../observability/log/courtesy.ts";
+import type { ClientContext } from "../../command.ts";
+import { EXIT_CODES } from "../../errors.ts";
+import { formatKey } from "../../formats/key_syntax.ts";
+import { STALE } from "../../options.ts";
+import type { Output, Result } from "../../output.ts";
+import { ignoreForbidden } from "./connection.ts";
+
+export function noSuchKey({ isPolite }: ClientContext, { database, bytes }: ParsedKey): Result {
+  const note = isPolite ? POLITE_NOT_FOUND : `no such key: ${formatKey(database, bytes)}`;
+  return { note, exitCode: EXIT_CODES.failure };
+}
+
+export function commitToJson({ version }: { readonly version: string }) {
+  return { ok: true, index: parseVersionstamp(version), version };
+}
+
+export function describeConflict(database: string, key: Uint8Array, version: string | null): string {
+  return `${formatKey(database, key)} ${version === null ? "does not exist" : `has version ${version}`}`;
+}
+
+/** The options of a read. A stale one reports the age of its first page. */
+export function readOptions({ args: { stale }, print }: ClientContext<{ stale: typeof STALE }>): ReadOptions {
+  let isReported = !stale;
+  const onAge = ({ appliedIndex, ageMs }: ReadAge) => {
+    const age = ageMs === undefined ? "staleness unknown" : `at most ${ageMs} ms stale`;
+    if (!isReported) print({ note: `as of log index ${appliedIndex}, ${age}` });
+    isReported = true;
+  };
+  return { stale, onAge };
+}
+
+/** Asks before the keys with these prefixes are deleted. */
+export function confirmDeletion({ confirm }: Output, store: Client, prefixes: Uint8Array[]): Promise<void> {
+  return confirm({
+    async describe() {
+      let count = 0;
+      for (const prefix of prefixes) count += await store.count({ prefix });
+      if (count === 0) return undefined;
+      const history = await store.history.status().catch(ignoreForbidden);
+      const undo = history === undefined
+        ? "History is off, so only a backup can undo this."
+        : `drafty revert --to ${history.revision} can undo this, until that revision is compacted.`;
+      return `This deletes ${formatCount(count, "key")}. ${undo}`;
+    },
+  });
+}

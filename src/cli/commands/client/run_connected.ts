@@ -1,0 +1,74 @@
+/**
+ * Runs a client command outside the REPL, on a connection of its own.
+ *
+ * @module
+ */
+import { notTheLeader } from "../../../observability/log/courtesy.ts";
+import { isFromVariable } from "../../arguments.ts";
+import { type Invocation, runCommand } from "../../command.ts";
+import { UsageError } from "../../errors.ts";
+import type { ClientArguments } from "../../options.ts";
+import { loadConfig } from "../../settings.ts";
+import type { CliIo } from "../../terminal/io.ts";
+import { showWaiting } from "../../terminal/progress.ts";
+import { createWaitNotice } from "../../wait_notice.ts";
+import { clientAddress, type Connection, MEMBERS_TIMEOUT_MS, setUpClient } from "./connection.ts";
+
+export async function runConnected(invocation: Invocation, io: CliIo): Promise<number> {
+  const { command } = invocation;
+  const args: ClientArguments = invocation.args;
+  const { node } = args;
+  const nodeAddress = node === undefined ? undefined : await lookUpMemberAddress(args, node, io);
+  // Long-running commands show their own progress, or hand the terminal to another program.
+  using spinner = command.longRunning === true ? undefined : showWaiting(io);
+  // Only `lock` handles signals, and it must never block on standard error.
+  await using errors = command.handlesSignals === true ? new BufferedStderr(io) : undefined;
+  const commandIo = spinner?.io ?? errors?.io ?? io;
+  let reportedLeader: number | undefined;
+  using connection: Connection = setUpClient(args, node, {
+    nodeAddress,
+    onWaiting: createWaitNotice(commandIo, args),
+    platform: io.platform,
+    timeoutMs: command.timeoutMs,
+    oneShot: command.longRunning !== true,
+    onRedirect(leader) {
+      if (args.json || leader === reportedLeader) return;
+      commandIo.err(`${connection.isPolite ? notTheLeader(leader) : `redirecting to node ${leader}`}\n`);
+      reportedLeader = leader;
+    },
+  });
+  return await runCommand(invocation, commandIo, connection);
+}
+
+/** Looks up a member that the configuration does not list, or any member if DRAFTY_SERVER is set. */
+async function lookUpMemberAddress(args: ClientArguments, node: number, io: CliIo) {
+  const isNode = ({ id }: { id: number }) => id === node;
+  if (args.server ? !isFromVariable(args, "server") : loadConfig(args).nodes.some(isNode)) return undefined;
+  using connection = setUpClient(args, undefined, { oneShot: true, onWaiting: createWaitNotice(io, args) });
+  const { members } = args.server
+    ? (await connection.rpc.status()).configuration
+    : await connection.rpc.members({ timeoutMs: MEMBERS_TIMEOUT_MS }).catch(() => ({ members: [] }));
+  const member = members.find(isNode);
+  if (args.server && !member) throw new UsageError(`unknown node ${node}; see drafty member list`);
+  return member && clientAddress(member);
+}
+
+/**
+ * Non-blocking standard error for `drafty lock`. The child program shares the stream and may fill it. A
+ * blocked write would prevent both renewing the lease and terminating the program.
+ */
+class BufferedStderr implements AsyncDisposable {
+  /** Its `err` queues messages in order and returns immediately. */
+  readonly io: CliIo;
+  #written = Promise.resolve();
+
+  constructor(io: CliIo) {
+    const write = (text: string) => io.printError?.(text) ?? io.err(text);
+    this.io = { ...io, err: (text) => this.#written = this.#written.then(() => write(text)) };
+  }
+
+  /** Flushes the queue. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#written;
+  }
+}

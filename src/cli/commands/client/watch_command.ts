@@ -1,0 +1,98 @@
+/**
+ * `drafty watch` prints one line per event.
+ *
+ * @module
+ */
+import type { PointInTime, WatchSelector, WatchStatus } from "../../../client/mod.ts";
+import { flag, option } from "../../arguments.ts";
+import { defineClientCommand } from "../../command.ts";
+import { UsageError } from "../../errors.ts";
+import { parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
+import { changeToJson, formatChange } from "../../formats/value_syntax.ts";
+import { KEY_OPTIONS, type KeyArguments, LIMIT, pointOption, TUPLES } from "../../options.ts";
+import { openDatabase } from "./connection.ts";
+
+export default [defineClientCommand({
+  name: "watch",
+  summary: "stream changes to keys",
+  parameters: ["[K...]"],
+  longRunning: true,
+  options: {
+    prefix: option("P", "watch all keys with this prefix"),
+    all: flag("watch all keys"),
+    initial: flag("print the current contents first, and resynchronize after compaction"),
+    after: pointOption("start after this version or, with history, revision (default: now)"),
+    previous: flag("also print the value that each change replaced; needs history"),
+    limit: LIMIT,
+    ...KEY_OPTIONS,
+  },
+  exclusive: [["initial", "after"]],
+  details:
+    `Prints one line per event (set, deleted or expired) with its version. Events arrive in order and exactly
+once, even across failovers. Existing values are printed only with --initial. Their end is reported on
+standard error, and with --json by a line of the kind "loaded".
+
+To resume, pass a printed version to --after. Events of one transaction share a version, and --limit or
+Ctrl-C can stop between them, so pass the second-to-last version to be sure of missing nothing. Exits with
+code 1 if that history has been compacted.
+
+${TUPLES}`,
+  examples: [
+    "drafty watch colour",
+    "drafty watch --prefix config/ --json",
+    "drafty watch --all --after 00000000000000070000",
+    "drafty watch --prefix config/ --after 42 --previous",
+  ],
+  async run(context) {
+    const { io, args, words, client } = context;
+    const { database, selector } = parseSelector(args, words);
+    const { initial, previous } = args;
+    let { after, limit = Infinity } = args;
+    // The watch itself would retry a wrong address indefinitely.
+    if (typeof after !== "string") {
+      const { version } = await client.getRanges([]);
+      if (!initial) after ??= version;
+    }
+    // Readiness signal for scripts: no event after this line is missed.
+    const announce = (point: PointInTime) => {
+      const text = typeof point === "string" ? `version ${point}` : `revision ${point.revision}`;
+      io.err(`watching for changes after ${text}\n`);
+    };
+    let wasDisconnected = false;
+    const onStatus = ({ connected, error }: WatchStatus) => {
+      if (!connected) io.err(`watch disconnected (${error?.code}); reconnecting\n`);
+      else if (wasDisconnected) io.err("watch reconnected\n");
+      wasDisconnected = !connected;
+    };
+    using watcher = openDatabase(context, database).watch(selector, { initial, after, previous, onStatus });
+    await watcher.ready;
+    if (after !== undefined) announce(after);
+    for await (const batch of watcher.batches()) {
+      limit -= await context.printEach(batch.events, {
+        json: (event) => changeToJson(database, event),
+        text: (event) => `${event.version} ${formatChange(database, event)}`,
+        lines: true,
+        limit,
+      });
+      if (limit === 0) break;
+      if (!batch.initial) continue;
+      context.print({ json: { kind: "loaded", version: batch.version } });
+      announce(batch.version);
+    }
+    return {};
+  },
+})];
+
+function parseSelector(
+  args: KeyArguments & { readonly prefix?: string; readonly all?: boolean },
+  words: readonly string[],
+): { readonly database: string; readonly selector: WatchSelector } {
+  const { prefix, all: isAll = false } = args;
+  if (isAll === (words.length > 0 || prefix !== undefined)) {
+    throw new UsageError("watch requires keys or --prefix, or --all on its own");
+  }
+  if (isAll) return { database: selectedDatabase(args), selector: {} };
+  const { database, keys } = parseKeys(args, [...words, ...(prefix === undefined ? [] : [prefix])]);
+  if (prefix === undefined) return { database, selector: { keys } };
+  return { database, selector: { keys: keys.slice(0, -1), prefix: keys.at(-1) ?? "" } };
+}

@@ -1,0 +1,93 @@
+/**
+ * The one printer, which shows results as text or JSON, and the one confirmation prompt.
+ *
+ * @module
+ */
+import { CommandError, UsageError } from "./errors.ts";
+import { jsonLine } from "./formats/json.ts";
+import { jsonText, printable } from "./formats/render.ts";
+import type { CliIo } from "./terminal/io.ts";
+
+export interface Result {
+  /** For standard output with `--json`. */
+  readonly json?: unknown;
+  /** For standard output otherwise. Pass stored values as bytes: they are escaped on a terminal. */
+  readonly text?: string | Uint8Array;
+  /** A line for standard error. Omitted with `--json`, where that carries only the error object. */
+  readonly note?: string;
+  readonly exitCode?: number;
+}
+
+export interface ItemFormat<Item> {
+  json(item: Item): unknown;
+  text(item: Item): string;
+  /** Prints JSON Lines instead of an array. */
+  readonly lines?: boolean;
+  /** Prints each item as it arrives. */
+  readonly live?: boolean;
+  readonly limit?: number;
+}
+
+export interface Question {
+  /** Says how much is affected, and whether that can be undone. Returns undefined if nothing is at stake. */
+  describe(): string | undefined | Promise<string | undefined>;
+  /** Must be typed instead of "y". */
+  readonly name?: string;
+  /** Whether a script must answer on standard input, or pass `--yes`. By default, it is not asked. */
+  readonly withoutTerminal?: "ask" | "refuse";
+}
+
+export interface Output {
+  readonly io: CliIo;
+  /** For what a command reports before it returns its result. */
+  print(result: Result): void;
+  /** For a result that is too large to hold, or never ends. Resolves to the number of items. */
+  printEach<Item>(items: AsyncIterable<Item> | Iterable<Item>, format: ItemFormat<Item>): Promise<number>;
+  /** Rejects unless the user agrees or passed `--yes`. */
+  confirm(question: Question): Promise<void>;
+}
+
+export const IRREVERSIBLE = "This cannot be undone.";
+/** Approximate size of each write, in characters. The full output may exceed the maximum string length. */
+const CHUNK_LENGTH = 64 * 1024;
+
+export function createOutput(io: CliIo, args: Readonly<Record<string, unknown>>): Output {
+  return {
+    io,
+    print({ json, text, note }) {
+      if (args.json) return json === undefined ? undefined : io.out(jsonLine(json));
+      if (text !== undefined) io.out(text);
+      if (note !== undefined) io.err(`${note}\n`);
+    },
+    async printEach(items, { json, text, lines, live, limit }) {
+      let [chunk, count] = ["", 0];
+      for await (const item of items) {
+        if (!args.json) chunk += text(item);
+        else chunk += lines ? jsonLine(json(item)) : (count === 0 ? "[\n" : ",\n") + jsonText(json(item));
+        if (++count === limit) break;
+        if (!live && chunk.length < CHUNK_LENGTH) continue;
+        await io.print(chunk);
+        chunk = "";
+      }
+      if (args.json && !lines) chunk += count === 0 ? "[]\n" : "\n]\n";
+      await io.print(chunk);
+      return count;
+    },
+    async confirm({ describe, name, withoutTerminal }) {
+      if (args.yes || (!io.canPrompt && withoutTerminal === undefined)) return;
+      const description = await describe();
+      if (description === undefined) return;
+      if (withoutTerminal === "refuse" && (!io.canPrompt || args.json)) {
+        throw new UsageError(
+          "nothing was changed: with --json or without a terminal, use --dry-run or --yes",
+        );
+      }
+      const question = name === undefined
+        ? "Continue? [y/N] "
+        : `Continue? Type the name (${printable(name)}): `;
+      const answer = await io.prompt(`${description}\n${question}`) ?? "";
+      if (name === undefined ? /^y(es)?$/i.test(answer) : answer === name) return;
+      throw new CommandError("declined", "not confirmed; nothing was changed");
+    },
+  };
+}

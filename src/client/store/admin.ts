@@ -1,0 +1,150 @@
+/**
+ * Operations on the whole store.
+ *
+ * @module
+ */
+import { ETCD_DATABASE, formatVersionstamp, LOCK_DATABASE } from "../../../packraft/mod.ts";
+import {
+  CALL_OPTIONS,
+  type CallOptions,
+  checkedDatabase,
+  checkInteger,
+  findQueues,
+  groupLocks,
+  type LeaseInfo,
+  type LockInfo,
+  pickCallOptions,
+  readAge,
+  readEtcdLocks,
+  selectorBounds,
+  toLeaseInfo,
+  toRejectedError,
+  validateOptions,
+} from "../../calls/mod.ts";
+import type { RpcCalls } from "./rpc_calls.ts";
+
+/**
+ * Backups, and the leases, locks and queues of all databases: `client.admin`. A call rejects with
+ * `ForbiddenError` if it needs the admin role and the token lacks it.
+ *
+ * @example
+ * ```ts ignore
+ * const lease = await client.lease();
+ * console.log((await client.admin.leases()).length); // 1
+ * console.log(await client.admin.revokeLease(lease.id)); // true
+ * ```
+ */
+export class Admin {
+  readonly #calls: RpcCalls;
+
+  /** Use `client.admin`. */
+  constructor(calls: RpcCalls) {
+    this.#calls = calls;
+  }
+
+  /**
+   * Passes a consistent backup to `write`, chunk by chunk, in the format that `drafty restore` reads. Chunks that
+   * arrive while `write` is pending are buffered. If the call rejects, discard what was written.
+   *
+   * Resolves to the backup's version. With `stale`, it needs no quorum, and `ageMs` bounds how far behind it is, if
+   * the node knows.
+   *
+   * @example
+   * ```ts ignore
+   * const chunks: Uint8Array[] = [];
+   * const { version } = await client.admin.backup((chunk) => chunks.push(chunk), { timeoutMs: 600_000 });
+   * await client.admin.recordBackup();
+   * console.log(`${chunks.length} chunks, as of version ${version}`);
+   * ```
+   */
+  async backup(
+    write: (chunk: Uint8Array) => unknown,
+    options?: CallOptions & { readonly stale?: boolean | undefined },
+  ): Promise<{ readonly version: string; readonly ageMs: number | undefined }> {
+    validateOptions("backup()", options, { stale: "boolean", ...CALL_OPTIONS });
+    const { client, platform } = this.#calls;
+    platform.expectMany?.(); // loads the native CRC-32
+    const request = { type: "BackupRequest", mode: options?.stale ? "stale" : "any" } as const;
+    let version = "";
+    let ageMs: number | undefined;
+    for await (const page of client.stream(request, "QueryResponse", pickCallOptions(options))) {
+      version ||= formatVersionstamp(page.appliedIndex);
+      ageMs = readAge(page).ageMs;
+      for (const chunk of page.results) await write(chunk);
+    }
+    return { version, ageMs };
+  }
+
+  /** Sets the time of the last backup, which alerts and the dashboard use. Call it once the backup is durable. */
+  async recordBackup(options?: CallOptions): Promise<void> {
+    validateOptions("recordBackup()", options, CALL_OPTIONS);
+    await this.#calls.command("recordBackup", {}, options);
+  }
+
+  /** Lists all leases. */
+  async leases(options?: CallOptions): Promise<LeaseInfo[]> {
+    validateOptions("leases()", options, CALL_OPTIONS);
+    return (await this.#calls.leases(options)).map(toLeaseInfo);
+  }
+
+  /**
+   * Revokes a lease by its `id` or its `etcdId`, which deletes its keys and releases its lock. Resolves to false if it
+   * does not exist. Only the leases of other tokens need the admin role.
+   */
+  async revokeLease(id: number | bigint, options?: CallOptions): Promise<boolean> {
+    validateOptions("revokeLease()", options, CALL_OPTIONS);
+    if (typeof id !== "bigint") checkInteger("id", id, 0);
+    const revocation = { database: ETCD_DATABASE, action: "revoke", ttlMs: 0 } as const;
+    const { result } = typeof id === "bigint"
+      ? await this.#calls.command("aliasedLease", { ...revocation, alias: id }, options)
+      : await this.#calls.command("revokeLease", { lease: id }, options);
+    if (result.status !== "done" && result.rejection !== "noSuchLease") throw toRejectedError(result);
+    return result.status === "done";
+  }
+
+  /**
+   * Lists the held locks of one `database` or of all, including those of etcd clients.
+   *
+   * @example
+   * ```ts ignore
+   * await using _lock = await client.lock("deploy");
+   * console.log((await client.admin.locks()).map(({ name }) => name).join()); // deploy
+   * ```
+   */
+  async locks(options?: CallOptions & { readonly database?: string | undefined }): Promise<LockInfo[]> {
+    validateOptions("locks()", options, { database: "string", ...CALL_OPTIONS });
+    const only = options?.database && checkedDatabase(options.database);
+    const isListed = (database: string) => only === undefined || database === only;
+    const call = pickCallOptions(options);
+    const range = {
+      ...selectorBounds(LOCK_DATABASE, {}),
+      limit: 0,
+      reverse: false,
+      select: "entries",
+    } as const;
+    const { ranges: [all] } = await this.#calls.read({ database: LOCK_DATABASE, ranges: [range] }, call);
+    const leases = await this.#calls.leases(call);
+    return [
+      ...groupLocks(all?.entries ?? [], leases).filter(({ database }) => isListed(database)),
+      ...isListed(ETCD_DATABASE) ? await readEtcdLocks(this.#calls, leases, call) : [],
+    ];
+  }
+
+  /**
+   * Lists the queues that have messages. `database` is empty for the plain keys. Any token without a scope may call it.
+   *
+   * @example
+   * ```ts ignore
+   * await client.queue("mail").enqueue("hello");
+   * console.log((await client.admin.queues()).map(({ name }) => name).join()); // mail
+   * ```
+   */
+  async queues(options?: CallOptions): Promise<{ readonly database: string; readonly name: string }[]> {
+    validateOptions("queues()", options, CALL_OPTIONS);
+    const queues = [];
+    for await (const { keys } of findQueues(this.#calls, undefined, undefined, options)) {
+      queues.push({ database: keys.database, name: keys.name });
+    }
+    return queues;
+  }
+}
