@@ -134,3 +134,5 @@ export const MAX_CLAIMS = 100;
 export const MAX_HISTORIES = 16;
 /** Maximum number of operations, and separately of comparisons, in a Transaction. Its outcomes must fit in a result. */
 export const MAX_TRANSACTION_STEPS = 768;
+/** How often a transaction with writes may compare each key of a large range, on average. */
+export const MAX_COMPARISONS_PER_KEY = 4;

@@ -267,7 +267,9 @@ export type AtomicResult = {
     | "compacted"
     | "futureRevision"
     | "keyNotFound"
-    | "leaseExists";
+    | "leaseExists"
+    /** A transaction would compare or copy the same keys too often. */
+    | "tooExpensive";
   /** The 0-based position of the rejected mutation. */
   readonly mutation: number;
   /** The number of keys deleted. */
@@ -304,6 +306,7 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
     "futureRevision",
     "keyNotFound",
     "leaseExists",
+    "tooExpensive",
   ),
   mutation: varint,
   deletedCount: varint,

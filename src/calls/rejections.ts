@@ -5,6 +5,7 @@
  */
 import {
   type AtomicResult,
+  MAX_COMPARISONS_PER_KEY,
   MAX_HISTORIES,
   MAX_LEASES,
   MAX_LEASES_PER_OWNER,
@@ -35,6 +36,8 @@ export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], stri
   futureRevision: "the revision does not exist yet",
   keyNotFound: "the key does not exist, so it has no value or lease to keep",
   leaseExists: "a lease with this id already exists",
+  tooExpensive:
+    `a transaction can compare the keys of a large range ${MAX_COMPARISONS_PER_KEY} times, and keep a key's value once; remove the repetitions`,
 };
 
 /** Says which mutation was rejected only if the caller sent several. */

@@ -47,6 +47,8 @@ const encoder = new TextEncoder();
 const TRANSACTION_DEPTH = 3;
 /** One per eight bytes of the largest value. */
 const MAX_CONTAINERS = 200_000;
+/** V8 takes 2 to 7 µs for a field name that it has not yet seen after the same names, and 0.1 µs otherwise. */
+const MAX_LAYOUTS = 20_000;
 const HEX = /^([0-9a-f]{2})*$/i;
 
 export function entryToJson(database: string, entry: Entry, isLeased = false): JsonObject {
@@ -149,8 +151,9 @@ export function expiryFromJson(
   return { ...(time === undefined ? {} : { expiresAt: time }), ...(ttlMs === undefined ? {} : { ttlMs }) };
 }
 
-export function parseJsonObject(text: string, location: string): JsonObject {
-  checkStructure(text, location);
+/** @param maxLayouts Infinity outside a node, where a slow parse delays no other client */
+export function parseJsonObject(text: string, location: string, maxLayouts = MAX_LAYOUTS): JsonObject {
+  checkStructure(text, location, maxLayouts);
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -163,15 +166,27 @@ export function parseJsonObject(text: string, location: string): JsonObject {
   );
 }
 
-/** `JSON.parse` cannot be interrupted, and is slowest on many or deeply nested objects and arrays. */
-function checkStructure(text: string, location: string): void {
-  for (let at = 0, depth = 0, count = 0; at < text.length; at++) {
+/** `JSON.parse` cannot be interrupted, and is slowest on many or deeply nested objects, and on new field names. */
+function checkStructure(text: string, location: string, maxLayouts: number): void {
+  // A layout is a hash of the field names that an object has so far.
+  const layouts = new Set<number>();
+  const enclosing: number[] = [];
+  for (let at = 0, count = 0, layout = 0, nameAt = 0; at < text.length; at++) {
     const character = text[at];
     if (character === '"') {
-      for (at++; at < text.length && text[at] !== '"'; at++) if (text[at] === "\\") at++;
-    } else if (character === "]" || character === "}") depth--;
+      for (nameAt = at++; at < text.length && text[at] !== '"'; at++) if (text[at] === "\\") at++;
+    } else if (character === ":") {
+      while (nameAt < at) layout = Math.imul(layout ^ text.charCodeAt(nameAt++), 0x01000193); // FNV-1a
+      if (layouts.add(layout).size > maxLayouts) {
+        throw new UsageError(
+          `${location} has more than ${maxLayouts} fields, counting objects with the same field names once; split it, or store it as text`,
+        );
+      }
+    } else if (character === "]" || character === "}") layout = enclosing.pop() ?? 0;
     else if (character === "[" || character === "{") {
-      if (++depth > MAX_V8_DEPTH + TRANSACTION_DEPTH) {
+      enclosing.push(layout);
+      layout = 1;
+      if (enclosing.length > MAX_V8_DEPTH + TRANSACTION_DEPTH) {
         throw new UsageError(`${location} is nested too deeply (max ${MAX_V8_DEPTH} levels); flatten it`);
       }
       if (++count > MAX_CONTAINERS) {
@@ -266,8 +281,8 @@ export function* encodeValueAs(kind: string, bytes: Uint8Array, option: string):
   }
 }
 
-export function parseJson(text: string): unknown {
-  checkStructure(text, "the value");
+export function parseJson(text: string, maxLayouts = MAX_LAYOUTS): unknown {
+  checkStructure(text, "the value", maxLayouts);
   try {
     return JSON.parse(text);
   } catch (error) {

@@ -46,7 +46,9 @@ const FORMS =
 /** @param args selects the database for tuple keys and the syntax of plain keys */
 export async function parseSteps(text: string, args: OptionArgs): Promise<Step[]> {
   if (text.trimStart().startsWith("{")) {
-    return runToEnd(parseJsonSteps(parseJsonObject(text, "the transaction"), args.values.get("db")));
+    return runToEnd(
+      parseJsonSteps(parseJsonObject(text, "the transaction", Infinity), args.values.get("db")),
+    );
   }
   const steps: Step[] = [];
   for (const [i, line] of text.split("\n").entries()) {

@@ -8,7 +8,7 @@ import { DATABASE_OVERHEAD_BYTES } from "../quota.ts";
 import { DONE, encodeHistoryResult, encodeRejection } from "../results.ts";
 import type { KeyValueState } from "../state.ts";
 import { andThen, type CommandWork } from "../work.ts";
-import { compareRanges, TransactionPlan } from "./transaction.ts";
+import { compareRanges, comparesTooOften, TransactionPlan } from "./transaction.ts";
 
 /** The changes that a compaction trims itself. Later log entries trim the rest, so that other commands need not wait. */
 const COMPACTION_BATCH_SIZE = 2_000;
@@ -20,6 +20,7 @@ export function applyTransaction(
 ): CommandWork {
   const history = state.histories.use(transaction.database);
   if (history === undefined) return encodeRejection("noHistory");
+  if (comparesTooOften(transaction, history)) return encodeRejection("tooExpensive");
   const position = history.log.end;
   return andThen(compareRanges(transaction, () => history, position), (failed) => {
     const plan = new TransactionPlan(state, history);

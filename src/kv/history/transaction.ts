@@ -10,6 +10,7 @@ import {
   type Comparison,
   type HistoryEntry,
   isSingleKey,
+  MAX_COMPARISONS_PER_KEY,
   MAX_KEY_BYTES,
   nextKey,
   type Operation,
@@ -22,12 +23,15 @@ import { type ExpirySpec, LEASE } from "../expiry/key_expiry.ts";
 import type { MutationRejection } from "../numbers.ts";
 import { computeEntryBytes, estimateHistoryBytes } from "../quota.ts";
 import type { KeyValueState } from "../state.ts";
+import { disjoint, type KeyRange } from "../watch/range_tree.ts";
 import { MAX_UNSLICED_WRITES } from "../work.ts";
 import type { History } from "./history.ts";
 
 /** A slice of range comparisons ends after about this many keys, or compared bytes. */
 const COMPARED_KEYS = 256;
 const COMPARED_BYTES = 256 * 1024;
+/** Comparing this many keys takes about 10 ms, so it is always allowed. */
+const FREE_COMPARISONS = 10_000;
 
 interface Step {
   readonly operation: Operation;
@@ -42,6 +46,14 @@ export function isValidTransaction({ operations }: Transaction): boolean {
   return operations.every(({ kind, from }) =>
     kind !== "put" || (from.length > 0 && from.length <= MAX_KEY_BYTES)
   );
+}
+
+/** Whether comparing would cost far more than reading the ranges once. Every client waits while a command does so. */
+export function comparesTooOften({ comparisons }: Transaction, { entries }: History): boolean {
+  if (comparisons.length <= MAX_COMPARISONS_PER_KEY || entries === undefined) return false;
+  const count = (ranges: KeyRange[]) => ranges.reduce((sum, range) => sum + entries.countIn(range), 0);
+  const ranges = comparisons.filter((each) => !isSingleKey(each));
+  return count(ranges) > Math.max(FREE_COMPARISONS, MAX_COMPARISONS_PER_KEY * count(disjoint(ranges)));
 }
 
 /**
@@ -103,6 +115,8 @@ export class TransactionPlan {
   #writeCount = 0;
   /** The leases without an owner that have been checked. Checking for each put could stall every node for seconds. */
   #openLeases: Set<bigint> | undefined;
+  /** The keys whose value a put keeps, in hex. By repeating one, a 10 kB command could copy a gigabyte. */
+  #keptKeys: Set<string> | undefined;
 
   /** Only a transaction without writes can be evaluated at an earlier position and revision. */
   constructor(
@@ -214,7 +228,11 @@ export class TransactionPlan {
     const old = this.#history.entries?.peek(key);
     if (old === undefined && (keepValue || keepLease)) return "keyNotFound";
     const { value } = old && keepValue ? splitEntry(old.bytes) : step.operation;
-    if (old && keepValue) step.encoding = old.encoding;
+    if (old && keepValue) {
+      if (this.#keptKeys?.has(key.toHex())) return "tooExpensive";
+      (this.#keptKeys ??= new Set()).add(key.toHex());
+      step.encoding = old.encoding;
+    }
     if (keepLease) step.expiry = old?.expiry;
     else if (alias !== 0n) {
       const lease = this.#state.leases.getByAlias(alias);

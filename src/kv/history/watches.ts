@@ -61,6 +61,7 @@ class Selection {
 
   constructor(
     readonly database: WatchedDatabase,
+    /** Empty if it is not shared. */
     readonly id: string,
     { keys, ranges }: WatchSpec,
     hashSeed: number,
@@ -80,7 +81,7 @@ class Selection {
 
   add(watcher: HistoryWatcher): void {
     const { index, watchers, selections } = this.database;
-    if (this.#watcherCount++ === 0) selections.set(this.id, this);
+    if (this.#watcherCount++ === 0 && this.id !== "") selections.set(this.id, this);
     watchers.add(watcher);
     for (const hash of this.#hashes) index.addKey(watcher, hash);
     for (const range of this.#indexedRanges) index.addRange(watcher, range);
@@ -178,7 +179,9 @@ export class HistoryWatches {
   #add(spec: WatchSpec, changed: () => void): HistoryWatcher {
     const database = this.#databases.get(spec.database) ?? this.#addDatabase(spec.database);
     const bounds = [...spec.keys, ...spec.ranges.flatMap(({ from, before }) => [from, before])];
-    const id = [spec.keys.length, ...bounds.map((bytes) => bytes.toBase64())].join();
+    // V8 hashes a string above 16 kB by its length, so a longer id would be compared with those of all other watches.
+    const isShared = bounds.length <= 2;
+    const id = isShared ? [spec.keys.length, ...bounds.map((bytes) => bytes.toBase64())].join() : "";
     const selection = database.selections.get(id) ?? new Selection(database, id, spec, this.#hashSeed);
     const watcher = new HistoryWatcher(spec, selection, changed);
     selection.add(watcher);

@@ -122,7 +122,7 @@ async function importLines(
     ) {
       const location = `line ${++line}`;
       if (text.trim() === "") continue;
-      const entry = parseJsonObject(text, location);
+      const entry = parseJsonObject(text, location, Infinity);
       if (entry.export !== undefined) {
         const keys = parseKeyCount(entry.export, location);
         const header = parseHeader(entry, location);

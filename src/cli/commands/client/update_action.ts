@@ -24,7 +24,7 @@ export async function update(
     // JSON.stringify() would silently lose a Map or Date in a Deno KV value.
     const json = formatV8AsJson(encodeV8(value), MAX_JSON_LENGTH);
     if (json === undefined) throw new UsageError(`the value of ${word} is not JSON; use put --if-version`);
-    return parseJson(await runFilter(program, args, `${json}\n`));
+    return parseJson(await runFilter(program, args, `${json}\n`), Infinity);
   }, parseExpiry(context.args));
   context.io.out(jsonLine(context.isJson ? { ok: true, ...result } : result.value));
   return EXIT_CODES.success;
