@@ -14,6 +14,7 @@ import { shellQuoted } from "../src/cli/formats/shell_quoting.ts";
 import { V8_FLAGS } from "../src/cli/self.ts";
 import { OLDEST_DENO } from "../src/runtime/deno/deno_version.ts";
 import { VERSION } from "../src/version.ts";
+import { linkChunks, RESERVED_LINES } from "./link_chunks.ts";
 import { PERMISSIONS } from "./permissions.ts";
 
 const PROGRAM = fileURLToPath(new URL("../drafty.ts", import.meta.url));
@@ -106,22 +107,18 @@ async function smokeTest(program: string): Promise<string | undefined> {
   return ok ? undefined : extractReason(stderr);
 }
 
+/** Bundles a program into one file. drafty itself is split first, so that a command loads only its own code. */
 export async function createBundle(entry = PROGRAM, ...flags: string[]): Promise<string> {
-  const bundle = await Deno.makeTempFile({ suffix: ".js" });
+  const folder = await Deno.makeTempDir({ prefix: "drafty-bundle-" });
   try {
-    const { ok, stderr } = await run([
-      "bundle",
-      "--quiet",
-      "--platform=deno",
-      ...flags,
-      "--output",
-      bundle,
-      entry,
-    ]);
+    const output = entry === PROGRAM ? ["--code-splitting", "--outdir", folder] : ["--output", `${folder}/all.js`];
+    const { ok, stderr } = await run(["bundle", "--quiet", "--platform=deno", ...flags, ...output, entry]);
     if (!ok) throw new Error(`deno bundle failed: ${stderr}`);
-    return await embedPlayground(toAscii(await Deno.readTextFile(bundle)));
+    const names = Array.from(Deno.readDirSync(folder), ({ name }) => name).sort();
+    const chunks = new Map(names.map((name) => [name, Deno.readTextFileSync(`${folder}/${name}`)]));
+    return await embedPlayground(toAscii(chunks.get("all.js") ?? linkChunks(chunks, "drafty.js")));
   } finally {
-    await Deno.remove(bundle);
+    await Deno.remove(folder, { recursive: true });
   }
 }
 
@@ -142,7 +139,7 @@ export async function writeScript(path: string, bundle: string, deno: string): P
     V8_FLAGS,
     "--ext=js",
   ];
-  await Deno.writeTextFile(path, `#!/bin/sh\n//bin/true; ${launcher(deno, flags)}\n${bundle}`);
+  await Deno.writeTextFile(path, `#!/bin/sh\n//bin/true; ${launcher(deno, flags)}\n${bundle.slice(RESERVED_LINES.length)}`);
   await Deno.chmod(path, 0o755);
 }
 

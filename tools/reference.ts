@@ -48,7 +48,9 @@ export async function generateCliReference(): Promise<string> {
   for (const [title, rows] of Object.entries(OVERVIEW)) {
     parts.push(`## ${title}`);
     const words = Object.keys(rows).flatMap((names) => names.split(", "));
-    for (const { name } of words.flatMap((word) => commands.filter(({ name }) => name.split(" ")[0] === word))) {
+    for (
+      const { name } of words.flatMap((word) => commands.filter(({ name }) => name.split(" ")[0] === word))
+    ) {
       parts.push(
         `### drafty ${name}`,
         "```text\n" + await formatHelp(COMMANDS, name.split(" "), 100) + "```",

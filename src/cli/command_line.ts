@@ -16,7 +16,7 @@ import {
   nextWords,
 } from "./command.ts";
 import { nearest, UsageError } from "./errors.ts";
-import { CLIENT_OPTIONS } from "./options.ts";
+import { CLIENT_OPTIONS, GUID, STALE } from "./options.ts";
 import { isNodeId, parseNodeId } from "./values.ts";
 
 /** Returns the topic if the line asks for help. Throws a {@linkcode UsageError} if it is invalid. */
@@ -64,7 +64,9 @@ function takeSharedOptions(words: string[]): string[] {
   const [first = ""] = words;
   if (!isOption(first)) return [];
   const [spelling = "", value] = first.split("=");
-  const option = listOptions(CLIENT_OPTIONS).find(({ name }) => `--${name}` === spelling.toLowerCase());
+  const option = listOptions({ ...CLIENT_OPTIONS, guid: GUID, stale: STALE }).find(({ name }) =>
+    `--${name}` === spelling.toLowerCase()
+  );
   // The parser explains why there is no --token.
   if (option === undefined && first !== "-h" && spelling !== "--token") {
     throw new UsageError(`unexpected ${spelling}; a command's options come after its name`);

@@ -158,7 +158,7 @@ slowTest(
     const file = await cluster.startWith(1, SHOP, next);
     const path = `${cluster.folder}/token`;
     Deno.writeTextFileSync(path, "drafty_wrong");
-    const options = { ...cluster.options(), ...loadCredentials({ values: new Map([["token-file", path]]) }) };
+    const options = { ...cluster.options(), ...loadCredentials({ tokenFile: path }) };
     using early = new RpcClient(options);
     await assertRejects(() => early.put("shop/a", "1"), UnauthenticatedError);
     Deno.writeTextFileSync(path, SHOP.token);

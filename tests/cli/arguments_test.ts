@@ -1,22 +1,22 @@
 /** Keys and values must be passed through verbatim; `parseArgs` would coerce these. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { parseArguments } from "../../src/cli/arguments.ts";
+import { flag, option, parseArguments } from "../../src/cli/arguments.ts";
 import { UsageError } from "../../src/cli/errors.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/arguments.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-const OPTIONS = [{ name: "json", summary: "" }, { name: "prefix", value: "TEXT", summary: "" }];
+const OPTIONS = { json: flag(""), prefix: option("TEXT", "") };
 const WORDS = ["007", "0x10", "1e3", "-5", "-", "true", "false", ":", ":a", "a=b", "a\nb"];
 
 Deno.test("arguments are preserved verbatim after a flag, as an option value and after --", async () => {
   for (const word of WORDS) {
     for (const prefix of [["--prefix", word], [`--prefix=${word}`]]) {
       assertEquals(await parseArguments(["--json", word, ...prefix, "", "--", word, "--json"], OPTIONS), {
-        positionals: [word, "", word, "--json"],
-        flags: new Set(["json"]),
-        values: new Map([["prefix", word]]),
+        words: [word, "", word, "--json"],
+        args: { json: true, prefix: word, sources: { prefix: { name: "--prefix", text: word } } },
+        wantsHelp: false,
       });
     }
   }
@@ -49,5 +49,5 @@ Deno.test("-h requests help unless it is an option value", async () => {
     await parseArguments(["-h"], OPTIONS),
     await parseArguments(["--prefix", "-h"], OPTIONS),
   ];
-  assertEquals([[...help.flags], [...value.flags], [...value.values]], [["help"], [], [["prefix", "-h"]]]);
+  assertEquals([help.wantsHelp, value.wantsHelp, value.args.prefix], [true, false, "-h"]);
 });

@@ -25,15 +25,9 @@ Deno.test({
       config,
       '[cluster]\ninsecure = true\n[[nodes]]\nid = 1\nhost = "192.0.2.1"\npeer_port = 1\nclient_port = 2\n',
     );
-    for (const [target, flags] of [[{ config }, []], [{ server }, ["insecure"]]] as const) {
-      const values = new Map(Object.entries({ ...target, "token-file": token }));
-      const { client, credentials } = setUpClient(
-        { positionals: [], flags: new Set(flags), values },
-        undefined,
-        {},
-      );
-      client.close();
-      assertEquals(credentials.insecure, true);
+    for (const target of [{ config }, { server: [{ host: "192.0.2.1", port: 2 }], insecure: true }]) {
+      using connection = setUpClient({ ...target, tokenFile: token }, undefined, {});
+      assertEquals(connection.credentials.insecure, true);
     }
   },
 });

@@ -1,7 +1,7 @@
 /** Runs the completion scripts in real shells. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { CLIENT_COMMANDS } from "../../src/cli/commands/client/client_commands.ts";
-import { COMMANDS } from "../../src/cli/commands.ts";
+import { loadCommands } from "../../src/cli/command.ts";
+import { COMMANDS as TABLE } from "../../src/cli/commands.ts";
 import { completionContexts } from "../../src/cli/completion_command.ts";
 import { shellQuoted } from "../../src/cli/formats/shell_quoting.ts";
 import { permitted, run } from "../support/cli/capture.ts";
@@ -9,6 +9,8 @@ import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/completion_slow.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
+const COMMANDS = await loadCommands(TABLE);
+const CLIENT_COMMANDS = COMMANDS.filter(({ isClient }) => isClient);
 
 const { isAllowed, named } = await permitted("run", "write", "read", "env");
 

@@ -1,9 +1,10 @@
 import { fileURLToPath } from "node:url";
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { redactTokens } from "../../src/config/secrets.ts";
-import { CLIENT_COMMANDS } from "../../src/cli/commands/client/client_commands.ts";
-import type { CommandText } from "../../src/cli/command.ts";
-import { COMMANDS } from "../../src/cli/commands.ts";
+import { type Command, loadCommands } from "../../src/cli/command.ts";
+import { listOptions } from "../../src/cli/arguments.ts";
+import { CLIENT_OPTIONS } from "../../src/cli/options.ts";
+import { COMMANDS as TABLE } from "../../src/cli/commands.ts";
 import { EXIT_CODES } from "../../src/cli/errors.ts";
 import { ClosedPipe } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
@@ -13,6 +14,8 @@ import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/main.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
+const COMMANDS = await loadCommands(TABLE);
+const CLIENT_COMMANDS = COMMANDS.filter(({ isClient }) => isClient);
 
 const USAGE_ERRORS = [
   "clinet ping",
@@ -39,10 +42,7 @@ const USAGE_ERRORS = [
   "--node 0",
   "--node 1.5",
   "--node 70000",
-  "--node 1 ping",
   "--data d",
-  "--stale client data",
-  "--timeout 5s client ping",
   "--version now",
   "version now",
   "help client put k",
@@ -55,8 +55,12 @@ const USAGE_ERRORS = [
   "client",
   "client gte k",
   "client get",
-  "client get a b",
-  "client data x",
+  "client get a b --raw",
+  "client --db delete get k",
+  "token remove bob --prefix shop/",
+  "dev --nodes 3",
+  "touch k",
+  "client data x y",
   "client set k",
   "client lock deploy",
   "client lock deploy ls -la",
@@ -67,13 +71,12 @@ const USAGE_ERRORS = [
   "client get k --raw --out f",
   "client put k v w",
   "client put price 10 2",
-  "client get k 2",
   "client status 2",
   "client ping x",
   "client 1 putrnd 2",
   "client --node 1 putrnd 2",
   "client --node 1 --server a:1 ping",
-  "client --server nowhere ping",
+  "client --server 9001 ping",
   "client --server a:70000 ping",
   "client --timeout 1O0ms ping",
   "client --timeout 5 ping",
@@ -84,7 +87,7 @@ const USAGE_ERRORS = [
   "client --stale --stale get k",
   "client --stale put k v",
   "client put k caf\ufffd",
-  "client --server 127.0.0.1:1 get -- --x --y",
+  "client --server 127.0.0.1:1 delete -- --x --y",
 ];
 
 // Client commands read the configuration file.
@@ -104,7 +107,7 @@ Deno.test("--json formats errors as JSON, including argument parsing errors", as
     assertEquals([typeof error, rest], ["string", { code: "badUsage", exit_code: 2 }]);
   }
   // It is a value here, not an option.
-  assertStringIncludes((await run("client", "get", "--", "--json", "x")).err, "drafty: ");
+  assertStringIncludes((await run("client", "delete", "--", "--json", "x")).err, "drafty: ");
 });
 
 const { isAllowed, named } = await permitted("read");
@@ -188,14 +191,14 @@ Deno.test({
 Deno.test("drafty without arguments lists the commands and exits with 2", async () => {
   const { exitCode, out, err } = await run();
   assertEquals([exitCode, out], [2, ""]);
-  for (const command of COMMANDS) assertStringIncludes(err, `  ${command.name} `);
+  assertListsCommands(err);
 });
 
 Deno.test("drafty help, --help and -h list every command", async () => {
   for (const args of [["help"], ["--help"], ["-h"], ["HELP"], ["help", "help"]]) {
     const { exitCode, out, err } = await run(...args);
     assertEquals([exitCode, err], [0, ""]);
-    for (const command of COMMANDS) assertStringIncludes(out, `  ${command.name} `);
+    assertListsCommands(out);
     golden("overview", out.replace(VERSION, "VERSION"));
   }
 });
@@ -205,8 +208,10 @@ function unwrap(text: string): string {
   return text.replaceAll(/( \\)?\s+/g, " ");
 }
 
-function assertDescribes(text: string, { options, usage = [], examples }: CommandText): void {
-  for (const option of options) assertStringIncludes(text, `  --${option.name}`);
+function assertDescribes(text: string, { options, usage = [], examples, isClient }: Command): void {
+  for (const { key, name } of listOptions(options)) {
+    if (!isClient || !(key in CLIENT_OPTIONS)) assertStringIncludes(text, `  --${name}`);
+  }
   for (const line of usage) assertStringIncludes(unwrap(text), unwrap(` drafty ${line}`));
   assert(examples.length > 0);
   for (const example of examples) assertStringIncludes(unwrap(text), ` ${example} `);
@@ -228,7 +233,6 @@ for (const command of CLIENT_COMMANDS) {
     assertEquals([exitCode, err], [0, ""]);
     assertDescribes(out, command);
     assertStringIncludes(unwrap(out), `drafty ${command.name}`);
-    assertStringIncludes((await run("help", "client")).out, `  ${command.name} `);
     const words = command.name.split(" ");
     for (
       const args of [
@@ -306,7 +310,6 @@ Deno.test("the original command names resolve to the canonical commands", async 
       "--node 1": "serve",
       "client register": "member add",
       "client deregister": "member remove",
-      "client move": "member update",
       "client members": "member list",
       "client transfer": "member transfer",
     })
@@ -314,3 +317,13 @@ Deno.test("the original command names resolve to the canonical commands", async 
     assertStringIncludes((await run(...original.split(" "), "--help")).out, `drafty ${canonical}: `);
   }
 });
+
+function assertListsCommands(help: string): void {
+  const listed = help.match(/^ {2}\w+(, \w+)*/gm)?.flatMap((row) => row.trim().split(", "));
+  // `set` is only there for the users of the original systems.
+  assertEquals(
+    new Set([...listed ?? [], "set"]),
+    new Set([...COMMANDS.map(({ name }) => name.split(" ")[0]), "version"]),
+  );
+  assert(help.trimEnd().split("\n").length <= 45, help);
+}

@@ -7,7 +7,7 @@ import {
   parseVersionstamp,
   RESTORE_VERSION_MARGIN,
 } from "../../packraft/mod.ts";
-import { createStore, createStoreCalls } from "../../src/cli/commands/client/store_access.ts";
+import { createStore, createStoreCalls } from "../support/cli/store_access.ts";
 import { encodeTupleKey, encodeV8, openKv, RpcClient } from "../../src/client/mod.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
 import { mutation, range } from "../support/kv/store_commands.ts";

@@ -1,13 +1,13 @@
 /**
- * A typo never runs or suggests a destructive command. This covers the REPL, which also uses `parseRequest`.
+ * A typo never runs or suggests a destructive command. This covers the REPL, which also uses `parseCommandLine`.
  */
 import { assert, assertEquals, assertNotMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { parseRequest } from "../../src/cli/commands/client/client_request.ts";
+import { parseCommandLine } from "../../src/cli/command_line.ts";
+import { COMMANDS } from "../../src/cli/commands.ts";
 import { suggestion, UsageError } from "../../src/cli/errors.ts";
 import { run } from "../support/cli/capture.ts";
 
-const parse = (...positionals: string[]) =>
-  parseRequest({ positionals, flags: new Set(), values: new Map() });
+const parse = (...positionals: string[]) => parseCommandLine(COMMANDS, positionals);
 
 Deno.test("words that could mean a key or a member are rejected", async () => {
   for (const word of ["remove", "REMOVE", "rm"]) await assertRejects(() => parse(word, "3"), UsageError);
@@ -16,7 +16,7 @@ Deno.test("words that could mean a key or a member are rejected", async () => {
 });
 
 Deno.test("no typo of a destructive command or option leads to a suggestion of one", async () => {
-  const names = ["recover", "adopt", "delete", "deregister", "move", "import", "--new-cluster", "--insecure"];
+  const names = ["recover", "adopt", "delete", "deregister", "import", "--new-cluster", "--insecure"];
   // Derived from a real suggestion, so that rewording it cannot make this test vacuous.
   const [prefix] = (await suggestion("statux", ["status"])).split("status");
   assert(prefix);

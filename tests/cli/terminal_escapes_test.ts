@@ -2,7 +2,7 @@
 import { assertEquals, assertNotMatch, assertStringIncludes } from "@std/assert";
 import { processIo } from "../../src/cli/terminal/io.ts";
 import { main } from "../../src/cli/main.ts";
-import { createStore } from "../../src/cli/commands/client/store_access.ts";
+import { createStore } from "../support/cli/store_access.ts";
 import { encodeV8, RpcClient } from "../../src/client/mod.ts";
 import { formatLogLine } from "../../src/runtime/deno/log_formats.ts";
 import { HttpCluster } from "../support/api/http_node.ts";

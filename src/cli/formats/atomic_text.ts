@@ -41,7 +41,7 @@ const FORMS =
 /** @param args selects the database for tuple keys and the syntax of plain keys */
 export async function parseSteps(text: string, args: KeyArguments): Promise<Step[]> {
   if (text.trimStart().startsWith("{")) {
-    return runToEnd(parseJsonSteps(parseJsonObject(text, "the transaction"), args.db));
+    return runToEnd(parseJsonSteps(parseJsonObject(text, "the transaction", Infinity), args.db));
   }
   const steps: Step[] = [];
   for (const [i, line] of text.split("\n").entries()) {

@@ -7,7 +7,7 @@ import expected from "./testdata/atomic_text.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-const NO_OPTIONS = { flags: new Set<string>(), values: new Map<string, string>() };
+const NO_OPTIONS = {};
 const VERSION = "00000000000000070000";
 
 const TEXT = `
@@ -68,7 +68,7 @@ Deno.test("an invalid line is rejected with its line number and the expected syn
 });
 
 Deno.test("JSON with ignored, conflicting or imprecise fields is rejected", async () => {
-  const inShop = { ...NO_OPTIONS, values: new Map([["db", "shop"]]) };
+  const inShop = { db: "shop" };
   const inputs = [
     '{"writes":[{"db":"shop","delete_prefix":[]}]}',
     '{"checks":[{"db":"shop","key":["a"],"version":null}]}',

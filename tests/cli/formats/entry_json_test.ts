@@ -11,10 +11,10 @@ import {
   valueFromJson,
 } from "../../../src/formats/mod.ts";
 import {
+  entryFormat,
   formatRawValue,
   formatValue,
   parseValue,
-  valueToJson,
 } from "../../../src/cli/formats/value_syntax.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/entry_json.golden" with { type: "text" };
@@ -22,7 +22,7 @@ import { NO_REVISIONS } from "../../../packraft/mod.ts";
 
 const golden = goldenFile(import.meta, expected);
 
-const NO_OPTIONS = { values: new Map<string, string>() };
+const NO_OPTIONS = {};
 
 function createEntry(
   key: Uint8Array,
@@ -86,7 +86,8 @@ Deno.test("unreadable, circular and exponentially large values get a bounded pre
   const shown = (value: Uint8Array) => {
     const entry = createEntry(new Uint8Array(1), { value, encoding: "v8" });
     assertEquals(formatRawValue(entry), formatValue(entry));
-    return [formatValue(entry), valueToJson(entry)];
+    const [name, json] = Object.entries(entryFormat("").json(entry)).at(-1) ?? [];
+    return [formatValue(entry), name === "u64" || name === "v8" ? { [name]: json } : json];
   };
   const [placeholder, bytes] = shown(HOST_OBJECT);
   golden("no-preview", `${placeholder}`);
@@ -113,7 +114,7 @@ Deno.test("an invalid entry is rejected with its line number and the expected fo
 });
 
 Deno.test("values default to bytes for plain keys and strings for tuple keys, and --as overrides that", () => {
-  const as = (kind: string) => ({ values: new Map([["as", kind]]) });
+  const as = (kind: string) => ({ as: kind });
   const shown = (stored: EncodedValue) => {
     const entry = createEntry(new Uint8Array(1), stored);
     return [stored.encoding, formatValue(entry), formatRawValue(entry)];

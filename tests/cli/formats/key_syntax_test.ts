@@ -12,7 +12,7 @@ const golden = goldenFile(import.meta, expected);
 const encoder = new TextEncoder();
 
 function createArgs(values: Record<string, string> = {}, ...flags: string[]) {
-  return { flags: new Set(flags), values: new Map(Object.entries(values)) };
+  return { ...values, ...Object.fromEntries(flags.map((name) => [name, true])) };
 }
 
 Deno.test("a key starting with [ is a tuple in a database, and any other is a plain key", () => {

@@ -4,18 +4,17 @@ import { completeLine, type CompletionSource } from "../../../src/cli/repl/promp
 const encoder = new TextEncoder();
 const KEYS = ["colour", "comet", "it", "my key", "my kite", "x\ny", "é"];
 
-/** A fake cluster of nodes 1, 2 and 12 that returns one key per page and records fetched keys in `sent`. */
+/** A fake cluster of nodes 1, 2 and 12 that records fetched keys in `sent`. */
 function createSource(sent: string[] = [], keys = KEYS): CompletionSource {
   return {
     members: () => Promise.resolve([{ id: 1 }, { id: 2 }, { id: 12 }]),
     client: {
-      async *stream() {
-        for (const key of keys) {
-          sent.push(key);
-          yield await Promise.resolve({
-            entries: [{ key: encoder.encode(key), value: new Uint8Array() }],
-          } as never);
-        }
+      list({ prefix } = {}, { limit, keysOnly } = {}) {
+        const found = keys.filter((key) => key.startsWith(`${prefix}`)).slice(0, limit);
+        sent.push(...found.map((key) => keysOnly ? key : `${key} and its value`));
+        return {
+          toArray: () => Promise.resolve(found.map((key) => ({ key: encoder.encode(key) }))),
+        } as never;
       },
     },
   };
@@ -27,7 +26,7 @@ const COMPLETIONS: readonly (readonly [typed: string, replaced: string, choices:
   ["member r", "r", ["remove "]],
   ["member remove 1", "1", ["1", "12"]],
   ["2 stat", "stat", ["status "]],
-  ["help leader tra", "tra", ["transfer "]],
+  ["help member tra", "tra", ["transfer "]],
   ["get co", "co", ["colour", "comet"]],
   ["GET col", "col", ["colour "]],
   ["2 get col", "col", ["colour "]],
@@ -45,7 +44,7 @@ const COMPLETIONS: readonly (readonly [typed: string, replaced: string, choices:
   ["ping 1", "1", ["1", "12"]],
   ["status --node 2", "2", ["2 "]],
   ["get k --out f", "f", []],
-  ["data ", "", []],
+  ["ls com", "com", ["comet "]],
   ["bogus ", "", []],
 ];
 
@@ -55,12 +54,12 @@ for (const [typed, replaced, choices] of COMPLETIONS) {
   });
 }
 
-Deno.test("completion stops fetching after the last matching key", async () => {
+Deno.test("completion reads only the keys that it offers", async () => {
   const sent: string[] = [];
   await completeLine("get co", createSource(sent));
-  assertEquals(sent, ["colour", "comet", "it"]);
+  assertEquals(sent, ["colour", "comet"]);
   await completeLine("get d", createSource(sent));
-  assertEquals(sent.slice(3), ["colour", "comet", "it"]);
+  assertEquals(sent.slice(2), []);
 });
 
 Deno.test("a truncated candidate list does not extend the common prefix", async () => {

@@ -1,7 +1,8 @@
 /** Tests the `drafty client` REPL with a fake terminal and a fake server. */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { type ClientRequest, type ClientResponse, NO_METADATA } from "../../../packraft/mod.ts";
-import { CLIENT_COMMANDS } from "../../../src/cli/commands/client/client_commands.ts";
+import { CLIENT_COMMANDS } from "../../../src/cli/client_commands.ts";
+import { loadCommands } from "../../../src/cli/command.ts";
 import { ClosedPipe } from "../../../src/cli/terminal/io.ts";
 import { main } from "../../../src/cli/main.ts";
 import { formatServerAddress } from "../../../src/client/mod.ts";
@@ -40,12 +41,6 @@ class Cluster {
           value: encoder.encode(value),
           ...read,
         };
-      }
-      case "DataRequest": {
-        const entries = [...this.entries].sort().map(([key, value]) => (
-          { key: encoder.encode(key), value: encoder.encode(value) }
-        ));
-        return { type: "DataResponse", more: false, entries, ...read };
       }
       case "QueryRequest": {
         const machine = new KeyValueMachine();
@@ -323,7 +318,7 @@ promptTest("Tab completes the cluster's current keys", async (server, cluster) =
 
 promptTest("the REPL has help for every client command", async (server) => {
   const { out } = await piped(server, "help");
-  for (const { name, summary } of CLIENT_COMMANDS) {
+  for (const { name, summary } of await loadCommands(CLIENT_COMMANDS)) {
     assertMatch(out.replaceAll(/\s+/g, " "), new RegExp(`(^| )${name} `));
     assertStringIncludes(out.replaceAll(/\s+/g, " "), summary);
     assertStringIncludes((await piped(server, `help ${name}`)).out, `${name}: `);

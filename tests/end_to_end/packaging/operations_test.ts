@@ -62,8 +62,7 @@ testOnProcesses("the operating guides set up, restore, resize and rotate a secur
     await run(`rm -r ~/host${host}/*`);
   }
   // The load overwrites its keys during the backup; backup_test.ts checks the consistency of such keys.
-  const readDigest = () =>
-    run(`drafty export --all - --timeout 1m | grep '"key":"fixed-' | sha256sum`);
+  const readDigest = () => run(`drafty export --all - --timeout 1m | grep '"key":"fixed-' | sha256sum`);
   /** A learner is promoted only if its whole state digest matches the leader's. */
   async function assertIntact(...voters: number[]): Promise<void> {
     await until(`[ "$(drafty member list | awk '/voter/ { print $1 }' | xargs)" = "${voters.join(" ")}" ]`);

@@ -6,7 +6,7 @@ export default [
     file: "src/cli/commands/client/write_commands.ts",
     find: '["del"]',
     replace: '["del", "remove"]',
-    test: "tests/cli/suggestions_test.ts",
+    test: "tests/cli/commands_test.ts",
   },
   {
     name: "destructive commands are suggested",

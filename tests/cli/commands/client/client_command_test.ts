@@ -67,8 +67,8 @@ function leader(request: ClientRequest): ClientResponse {
         ...CURRENT,
       };
     }
-    case "DataRequest":
-      return { type: "DataResponse", more: false, entries: ENTRIES, ...CURRENT };
+    case "QueryRequest":
+      return toPage(ENTRIES);
     case "PingRequest":
       return { type: "PingResponse", node: 2, role: "leader", leader: 2 };
     case "SnapshotRequest":
@@ -76,6 +76,12 @@ function leader(request: ClientRequest): ClientResponse {
     default:
       return errorResponse("badRequest");
   }
+}
+
+function toPage(entries: readonly KeyValue[]): ClientResponse {
+  const page = { range: 0, entries: entries.map((entry) => ({ ...NO_METADATA, ...entry })), count: 3 };
+  const results = [encodeRecord(READ_RESULT, { ...page, isEnd: true, hasMore: false })];
+  return { type: "QueryResponse", more: false, results, ...CURRENT };
 }
 
 function netTest(
@@ -102,8 +108,8 @@ function client(server: FakeServer, ...args: string[]): Promise<Captured> {
 }
 
 const NO_FIELDS =
-  '"create_revision":null,"mod_revision":null,"write_count":null,"ttl_ms":null,"expires_at":null,"lease":null,"last_applied":12,"age_ms":0';
-const FOUND = `"found":true,"version":"00000000000000000000",${NO_FIELDS}`;
+  '"create_revision":null,"mod_revision":null,"write_count":null,"ttl_ms":null,"expires_at":null,"lease":null';
+const FOUND = `"version":"00000000000000000000",${NO_FIELDS}`;
 
 /** Output that scripts depend on. */
 const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: string])[] = [
@@ -112,9 +118,9 @@ const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: strin
   [["set", "k", "v", "w"], 0, "OK\n"],
   [["get", "10"], 0, "ten\n"],
   [["get", "9"], 0, "two\nlines \\ é\n"],
-  [["get", "10", "--json"], 0, `{"key":"10","value":"ten",${FOUND}}\n`],
-  [["get", "binary", "--json"], 0, `{"key":"binary","value":{"hex":"ff0041"},${FOUND}}\n`],
-  [["get", "none", "--json"], 1, `{"key":"none","value":null,"found":false,"version":null,${NO_FIELDS}}\n`],
+  [["get", "10", "--json"], 0, `{"key":"10",${FOUND},"value":"ten"}\n`],
+  [["get", "binary", "--json"], 0, `{"key":"binary",${FOUND},"value":{"hex":"ff0041"}}\n`],
+  [["get", "none", "--json"], 1, "null\n"],
   [["delete", "k", "--json"], 0, '{"ok":true,"index":13,"version":"000000000000000d0000","found":true}\n'],
   [["data"], 0, "10 = ten\n9 = two\\nlines \\\\ é\n\\xff\\x00A = \\xff\\x00A\n"],
   [["show"], 0, "10 = ten\n9 = two\\nlines \\\\ é\n\\xff\\x00A = \\xff\\x00A\n"],
@@ -126,7 +132,7 @@ const COMMANDS: readonly (readonly [args: string[], exitCode: number, out: strin
   [
     ["get", "--escaped", "\\xff\\x00A", "--json"],
     0,
-    `{"key":{"hex":"ff0041"},"value":{"hex":"ff0041"},${FOUND}}\n`,
+    `{"key":{"hex":"ff0041"},${FOUND},"value":{"hex":"ff0041"}}\n`,
   ],
   [["ping", "--json"], 0, '{"node":2,"role":"leader","leader":2}\n'],
 ];
@@ -215,7 +221,7 @@ netTest(
         "f",
       );
     golden("saved-to-file", successText(await get("binary")));
-    assertEquals((await get("binary", "--json")).out, `{"key":"binary","file":"f","bytes":3,${FOUND}}\n`);
+    assertEquals((await get("binary", "--json")).out, `{"key":"binary",${FOUND},"file":"f","bytes":3}\n`);
     assertEquals((await get("none")).exitCode, 1);
     assertEquals(saved, [["f", BINARY], ["f", BINARY]]);
   },
@@ -226,12 +232,7 @@ netTest(
   async (server) => {
     const value = new Uint8Array(100_000);
     const entries = ["a", "b", "c"].map((key) => ({ key: bytes(key), value }));
-    const page = { range: 0, entries: entries.map((entry) => ({ ...NO_METADATA, ...entry })), count: 3 };
-    const results = [encodeRecord(READ_RESULT, { ...page, isEnd: true, hasMore: false })];
-    server.handler = ({ type }) =>
-      type === "DataRequest"
-        ? { type: "DataResponse", more: false, entries, ...CURRENT }
-        : { type: "QueryResponse", more: false, results, ...CURRENT };
+    server.handler = () => toPage(entries);
     for (const more of [[], ["--json"]]) {
       const chunks: string[] = [];
       const print = (chunk: string) => {

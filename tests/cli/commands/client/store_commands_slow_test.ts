@@ -4,7 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { LOCK_DATABASE } from "../../../../packraft/mod.ts";
 import { LocalCluster } from "../../../../src/cli/commands/demo/local_cluster.ts";
 import { readLines } from "../../../../src/cli/terminal/lines.ts";
-import { createStore } from "../../../../src/cli/commands/client/store_access.ts";
+import { createStore } from "../../../support/cli/store_access.ts";
 import { encodeV8, RpcCalls, RpcClient, runtimePlatform } from "../../../../src/client/mod.ts";
 import { encodeTupleKey, tuplePrefixRange } from "../../../../src/formats/deno_kv/mod.ts";
 import { programCommand } from "../../../support/processes/program.ts";

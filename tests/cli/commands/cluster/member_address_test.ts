@@ -8,8 +8,8 @@ const golden = goldenFile(import.meta, expected);
 
 Deno.test("parseMemberAddress() parses a host, peer port, client port and optional HTTP port", () => {
   const address = { host: "::1", peerPort: 8004, clientPort: 9004 };
-  assertEquals(parseMemberAddress("--listen", "[::1]:8004:9004"), address);
-  assertEquals(parseMemberAddress("--listen", "[::1]:8004:9004:9104"), {
+  assertEquals(parseMemberAddress("[::1]:8004:9004", "--listen"), address);
+  assertEquals(parseMemberAddress("[::1]:8004:9004:9104", "--listen"), {
     ...address,
     endpoints: [{ name: "http", port: 9104 }],
   });
@@ -29,7 +29,7 @@ Deno.test("parseMemberAddress() rejects invalid hosts and missing, extra or dupl
       "h h:1:2",
     ]
   ) {
-    const { message } = assertThrows(() => parseMemberAddress("--listen", text), UsageError);
+    const { message } = assertThrows(() => parseMemberAddress(text, "--listen"), UsageError);
     golden("invalid-address", message.replace(text, "ADDRESS"));
   }
 });

@@ -1,14 +1,13 @@
-import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { setUpClient } from "../../../../src/cli/commands/client/connection.ts";
-import { formatErrorReport, toErrorReport } from "../../../../src/cli/errors.ts";
-import { status } from "../../../../src/cli/commands/cluster/status_command.ts";
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { main } from "../../../../src/cli/main.ts";
+import { ClosedPipe } from "../../../../src/cli/terminal/io.ts";
 import { formatServerAddress } from "../../../../src/client/mod.ts";
 import type { NodeReport } from "../../../../src/observability/diagnostics/explain/cluster_reports.ts";
 import { fetchClusterStatuses } from "../../../../src/observability/diagnostics/explain/node_status.ts";
 import { freePorts } from "../../../../src/runtime/deno/net/free_ports.ts";
-import { FakeServer, refusingAddress } from "../../../support/client/fake_server.ts";
+import { errorResponse, FakeServer, refusingAddress } from "../../../support/client/fake_server.ts";
 import { SocketTime } from "../../../support/client/fake_time.ts";
-import { type Captured, failureText, permitted, SILENT_IO } from "../../../support/cli/capture.ts";
+import { capture, type Captured, failureText, permitted, SILENT_IO } from "../../../support/cli/capture.ts";
 import { run, runWith } from "../../../support/cli/fake_clock_capture.ts";
 import { follower, leader, member, report, voters } from "../../../support/observability/node_reports.ts";
 import { goldenFile } from "../../../support/golden.ts";
@@ -78,20 +77,18 @@ async function expectWaitFailure(
   options: Record<string, string>,
   time = new SocketTime(),
 ): Promise<Captured> {
-  const values = new Map(Object.entries({ timeout: "1s", ...options }));
-  const args = { positionals: [], flags: new Set<string>(), values };
-  const setup = setUpClient(args, undefined, {});
-  using _client = setup.client;
-  let out = "";
-  const io = { ...SILENT_IO, out: (text: string | Uint8Array) => out += text };
-  const context = { ...setup, credentials: { platform: time }, io, isJson: false, args };
-  const failure = toErrorReport(await assertRejects(() => status(context)));
-  return { exitCode: failure.exitCode, out, err: formatErrorReport(failure, false) };
+  const flags = Object.entries({ timeout: "1s", ...options }).map(([name, value]) => `--${name}=${value}`);
+  return await capture(main, { platform: time }, ["status", ...flags]);
 }
 
 /** Uses a long timeout to tolerate busy hosts. */
 function waitUntilHealthy(config: string): Promise<Captured> {
   return run("client", "--config", config, "status", "--wait", "healthy", "--timeout", "60s");
+}
+
+/** The report of a cluster's only member. */
+function alone(fields: Partial<NodeReport> = {}): NodeReport {
+  return leader({ leader: 1, configuration: voters(1), followers: [], ...fields });
 }
 
 function parseTable(table: string): string[][] {
@@ -231,7 +228,7 @@ statusTest("client status --wait waits for a leader or a healthy cluster", async
   let requestCount = 0;
   const becomes = (after: number, before: Partial<NodeReport>): void => {
     requestCount = 0;
-    first.handler = () => report(1, requestCount++ < after ? before : { commitIndex: 60 });
+    first.handler = () => alone(requestCount++ < after ? before : {});
   };
   becomes(4, { leader: 0, role: "candidate" });
   assertEquals((await status("leader")).exitCode, 0);
@@ -240,10 +237,10 @@ statusTest("client status --wait waits for a leader or a healthy cluster", async
   // Under load: each poll has applied the previous poll's commit index, which has since advanced.
   first.handler = () => {
     const entry = 57 + 3 * requestCount++;
-    return report(1, { lastApplied: entry, commitIndex: entry + 3 });
+    return alone({ lastApplied: entry, commitIndex: entry + 3 });
   };
   assertEquals((await status("healthy")).exitCode, 0);
-  becomes(0, {});
+  becomes(Infinity, { commitIndex: 60 });
   const late = await expectWaitFailure({ server: formatServerAddress(first.address), wait: "healthy" });
   assertEquals(late.exitCode, 8);
   golden("wait-lagging", late.err);
@@ -251,7 +248,7 @@ statusTest("client status --wait waits for a leader or a healthy cluster", async
 });
 
 statusTest("client status --wait healthy keeps waiting while a disk is full", async ({ first }) => {
-  first.handler = () => leader({ writeBlock: "noSpace" });
+  first.handler = () => alone({ writeBlock: "noSpace" });
   const { exitCode, err } = await expectWaitFailure({
     server: formatServerAddress(first.address),
     wait: "healthy",
@@ -298,7 +295,7 @@ statusTest(
 statusTest(
   "client status rejects a cluster that does not match the configuration",
   async ({ config, first }) => {
-    first.handler = () => leader({ leader: 1, configuration: voters(1) });
+    first.handler = () => alone();
     const [node] = Deno.readTextFileSync(config).split("\n\n");
     const uid = "0123456789abcdef0123456789abcdef";
     const other = "f".repeat(32);
@@ -336,7 +333,7 @@ statusTest(
 
 statusTest("tables wrap on a narrow terminal and repeat the first column", async ({ config }) => {
   const args = ["client", "--config", config, "--timeout", "1s", "status"];
-  const wide = parseTable((await run(...args)).out).slice(0, -1);
+  const wide = parseTable((await run(...args)).out).slice(0, -2);
   for (const columns of [80, 40]) {
     const { out } = await runWith({ columns }, ...args);
     for (const line of out.split("\n")) assertEquals(line.length <= columns, true, line);
@@ -434,11 +431,56 @@ Deno.test({
 
 statusTest("client status warns about a slow disk, and a hung one is not healthy", async ({ first }) => {
   const server = formatServerAddress(first.address);
-  first.handler = () => leader({ diskLatencyMs: 300 });
+  first.handler = () => alone({ diskLatencyMs: 300 });
   const slow = await run("client", "--server", server, "status", "--wait", "healthy", "--timeout", "60s");
   assertEquals(slow.exitCode, 0);
   assertStringIncludes(slow.out, "warning: the disk of node 1 is slow");
-  first.handler = () => leader({ diskWaitMs: 7_000 });
+  first.handler = () => alone({ diskWaitMs: 7_000 });
   const hung = await expectWaitFailure({ server, wait: "healthy" });
   assertStringIncludes(hung.err, "the disk of node 1 is not responding");
+});
+
+statusTest(
+  "status --wait healthy does not pass a lagging node after an unanswered poll",
+  async ({ first }) => {
+    let requestCount = 0;
+    first.handler = () => requestCount++ === 0 ? errorResponse("badRequest") : alone({ lastApplied: 3 });
+    const { exitCode } = await expectWaitFailure({
+      server: formatServerAddress(first.address),
+      wait: "healthy",
+    });
+    assertEquals(exitCode, 8);
+  },
+);
+
+statusTest("status and explain agree that a nearly full quota is only a warning", async ({ first }) => {
+  first.handler = () => alone({ usedBytes: 95, quotaBytes: 100 });
+  for (const command of [["status", "--wait", "healthy"], ["explain"]]) {
+    const { exitCode, out } = await run(
+      ...command,
+      "--server",
+      formatServerAddress(first.address),
+      "--timeout",
+      "60s",
+    );
+    assertEquals(exitCode, 0);
+    assertStringIncludes(out, "Healthy, but the storage quota is 95% full");
+  }
+});
+
+statusTest("status --watch redraws the table, and rejects another cluster", async ({ config, first }) => {
+  const frames: string[] = [];
+  first.handler = () => alone({ writeBlock: frames.length === 0 ? "noSpace" : "none" });
+  const out = (text: unknown) => {
+    if (frames.push(`${text}`) === 2) throw new ClosedPipe();
+  };
+  const io = { ...SILENT_IO, out, columns: 80, platform: new SocketTime() };
+  const args = ["status", "--watch", "--server", formatServerAddress(first.address)];
+  assertEquals(await main(args, io), 0);
+  assertEquals(frames.map((text) => [text.startsWith("\x1b[H"), text.includes("Healthy")]), [[true, false], [
+    true,
+    true,
+  ]]);
+  Deno.writeTextFileSync(config, `[cluster]\nid = "shop"\n${Deno.readTextFileSync(config)}`);
+  assertEquals(await main([...args, "--config", config], io), 7);
 });

@@ -1,7 +1,7 @@
 /** Tests `drafty log` and `drafty check` on real data directories. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { encodeMembership } from "../../../../packraft/mod.ts";
-import { directoryCommand } from "../../../../src/cli/commands/data_dir/data_directory_argument.ts";
+import { withDirectory } from "../../../../src/cli/commands/data_dir/data_directory_argument.ts";
 import { CommandError, toErrorReport } from "../../../../src/cli/errors.ts";
 import { FileSystemError } from "../../../../src/storage/file_system.ts";
 import { assertSnakeCase, run, SILENT_IO } from "../../../support/cli/capture.ts";
@@ -149,11 +149,11 @@ directoryTest("commands detect a mix-up between a node's directory and its paren
 Deno.test("file system errors are not reported as internal errors", async () => {
   // Inject the error, because file permissions do not apply when the tests run as root.
   for (const [code, exitCode] of [["denied", 4], ["io", 6]] as const) {
-    const run = directoryCommand("log", () => {
-      throw new FileSystemError(code, "list", "nowhere/1", "Permission denied");
-    });
-    const given = { positionals: ["nowhere/1"], flags: new Set<string>(), values: new Map<string, string>() };
-    const error = await assertRejects(() => run(given, SILENT_IO), CommandError);
+    const run = () =>
+      withDirectory("log", ["nowhere/1"], () => {
+        throw new FileSystemError(code, "list", "nowhere/1", "Permission denied");
+      });
+    const error = await assertRejects(run, CommandError);
     golden(`file-system-${code}`, error.message);
     assertEquals(toErrorReport(error).exitCode, exitCode);
   }

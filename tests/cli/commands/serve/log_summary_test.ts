@@ -13,7 +13,11 @@ const golden = goldenFile(import.meta, expected);
 
 function createTerminal() {
   const lines: string[] = [];
-  const summary = new LogSummary(1, (line, details) => lines.push(`${details?.level}: ${line}`));
+  const summary = new LogSummary(
+    1,
+    (line, details) => lines.push(`${details?.level}: ${line}`),
+    (peer) => `drafty --node ${peer}`,
+  );
   let status = {
     ...report(1, { uptimeMs: 0, lastApplied: 3, isAgeKnown: true, configuredTimeoutMs: 270 }),
     writeCount: 0,

@@ -1,7 +1,7 @@
 /** Tests JSON log lines and log levels. */
-import { assertEquals, assertThrows } from "@std/assert";
-import { UsageError } from "../../../../src/cli/errors.ts";
-import { createNodeLog, Verbosity } from "../../../../src/cli/commands/serve/node_command.ts";
+import { assertEquals } from "@std/assert";
+import { failureText, run } from "../../../support/cli/capture.ts";
+import { Verbosity } from "../../../../src/cli/commands/serve/node_command.ts";
 import { eventLogDetails } from "../../../../src/observability/console/mod.ts";
 import { ThrottledLog } from "../../../../src/observability/mod.ts";
 import { createLineLog } from "../../../../src/runtime/deno/mod.ts";
@@ -105,15 +105,7 @@ Deno.test("the log filters by level, and SIGUSR2 toggles debug logging", async (
   assertEquals(isVerbose, [false, true, false]);
 });
 
-Deno.test("an unknown log format or level is rejected", () => {
-  const createArgs = (option: string, value: string) => ({
-    positionals: [],
-    flags: new Set<string>(),
-    values: new Map([[option, value]]),
-  });
-  golden("unknown-format", assertThrows(() => createNodeLog(createArgs("log", "xml")), UsageError).message);
-  golden(
-    "unknown-level",
-    assertThrows(() => createNodeLog(createArgs("log-level", "loud")), UsageError).message,
-  );
+Deno.test("an unknown log format or level is rejected", async () => {
+  golden("unknown-format", failureText(await run("serve", "--log", "xml"), 2));
+  golden("unknown-level", failureText(await run("serve", "--log-level", "loud"), 2));
 });
