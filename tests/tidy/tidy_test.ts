@@ -321,7 +321,7 @@ const DIRECT_IMPORTS: readonly { readonly from: string; readonly to: readonly st
       "src/observability/diagnostics/explain/advice.ts",
       "src/observability/diagnostics/explain/json.ts",
       "src/observability/diagnostics/explain/phrases.ts",
-      "src/observability/log/courtesy.ts",
+      "src/observability/log/courteous_replies.ts",
       "src/runtime/deno/deno_version.ts",
       "src/replica/foreign_nodes.ts",
       "src/node/deno/recover.ts",

@@ -6,6 +6,7 @@
  */
 import type { ClientRequest, ClientResponse, PeerMessage, VoteRejection } from "../../../packraft/mod.ts";
 import { lastIndexOf } from "../../raft/mod.ts";
+import { AYE, notTheLeader, POLITE_NOT_FOUND } from "./courteous_replies.ts";
 import { formatClientRequest, formatClientResponse, previewBytes } from "./message_format.ts";
 
 export function politePeerMessage(message: PeerMessage): string {
@@ -156,15 +157,3 @@ export function politeResponse(response: ClientResponse): string {
   }
 }
 
-/** The response to a successful write. */
-export const AYE = "Aye aye, cap'n!";
-
-/** The response to a read of a missing key. */
-export const POLITE_NOT_FOUND = "I'm sorry, there is nothing under that name.";
-
-/** A follower's redirect. `leader` is 0 if unknown. */
-export function notTheLeader(leader: number): string {
-  return leader === 0
-    ? "I am not the leader, and I do not know of one."
-    : `I am not the leader. The last leader I heard from is node ${leader}.`;
-}

@@ -7,7 +7,7 @@ import { parseVersionstamp } from "../../../../packraft/mod.ts";
 import { Client, type ReadAge, type ReadOptions } from "../../../client/mod.ts";
 import type { ParsedKey } from "../../../formats/mod.ts";
 import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
-import { POLITE_NOT_FOUND } from "../../../observability/log/courtesy.ts";
+import { POLITE_NOT_FOUND } from "../../../observability/log/courteous_replies.ts";
 import type { ClientContext } from "../../command.ts";
 import { EXIT_CODES } from "../../errors.ts";
 import { formatKey } from "../../formats/key_syntax.ts";

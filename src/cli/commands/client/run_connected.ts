@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { notTheLeader } from "../../../observability/log/courtesy.ts";
+import { notTheLeader } from "../../../observability/log/courteous_replies.ts";
 import { isFromVariable } from "../../arguments.ts";
 import { type Invocation, runCommand } from "../../command.ts";
 import { UsageError } from "../../errors.ts";

@@ -6,7 +6,7 @@
 import { MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
 import type { CommitResult } from "../../../client/mod.ts";
 import { keyToJson, type ParsedKey, parseIncrement } from "../../../formats/mod.ts";
-import { AYE } from "../../../observability/log/courtesy.ts";
+import { AYE } from "../../../observability/log/courteous_replies.ts";
 import { flag, option } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
