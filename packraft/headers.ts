@@ -25,7 +25,6 @@ export const ENVELOPE_HEADERS = record({ headers: bytes({ min: 1, max: MAX_HEADE
 const TIME = 1;
 const TRACE = 2;
 const MACHINE = 3;
-const LEVEL_CHECKSUMS = 4;
 const QUOTA = 5;
 const MEMBER_QUOTAS = 6;
 const TOKEN_CHECKSUM = 7;
@@ -99,21 +98,6 @@ export function encodeMachineName(name: string): Uint8Array {
 /** The name of a state machine in the headers of an envelope, if there is one. */
 export function decodeMachineName(headers: Uint8Array): string | undefined {
   return readField(headers, MACHINE, (reader) => reader.text(MAX_MACHINE_NAME_BYTES));
-}
-
-/** The number of most recent feature levels for which a sender includes a checksum. */
-export const MAX_LEVEL_CHECKSUMS = 4;
-
-/** Encodes the last {@linkcode MAX_LEVEL_CHECKSUMS} feature level checksums as envelope headers. */
-export function encodeLevelChecksums(checksums: readonly number[]): Uint8Array {
-  const value = new ByteWriter();
-  for (const checksum of checksums.slice(-MAX_LEVEL_CHECKSUMS)) value.u32(checksum);
-  return Uint8Array.of(LEVEL_CHECKSUMS, value.length, ...value.view());
-}
-
-/** Returns `count` feature level checksums from envelope headers, if present. */
-export function decodeLevelChecksums(headers: Uint8Array, count: number): number[] | undefined {
-  return readField(headers, LEVEL_CHECKSUMS, (reader) => Array.from({ length: count }, () => reader.u32()));
 }
 
 /** Encodes the sender's storage quota as envelope headers. */

@@ -4,15 +4,10 @@
  * @module
  */
 import type { LogPosition, NodeId, Persist, Recovered } from "../../src/raft/mod.ts";
-import {
-  type DiskTask,
-  type DurableStorage,
-  type EntriesRead,
-  ForwardingStorage,
-  type SnapshotWriter,
-} from "../../src/storage/mod.ts";
+import type { DiskTask, DurableStorage, EntriesRead, SnapshotWriter } from "../../src/storage/mod.ts";
 import type { Checker } from "./checker.ts";
 import type { MutantHooks } from "../mutant.ts";
+import { ForwardingStorage } from "./forwarding_storage.ts";
 
 export class InstrumentedStorage extends ForwardingStorage {
   readonly #node: NodeId;

@@ -3,10 +3,9 @@
  *
  * @module
  */
-import type { RateReport } from "../../packraft/mod.ts";
 import type { Log } from "../observability/console/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
-import type { Outgoing } from "../observability/metrics/mod.ts";
+import type { NodeMetrics, WriteTracer } from "../observability/metrics/mod.ts";
 import type { HostInfo, Replica, ReplicaOptions, ReplicaOutput } from "../replica/mod.ts";
 import type { Requester } from "../service/requests/mod.ts";
 import type { NodeAddresses } from "./lifecycle/node_addresses.ts";
@@ -20,8 +19,8 @@ export interface NodeDependencies {
   /** Undefined if the addresses must be read from the data directory. */
   readonly addresses: NodeAddresses | undefined;
   readonly hostInfo: () => HostInfo;
-  /** Throughput and latency over the last ten minutes, if metrics are collected. */
-  readonly rates?: () => readonly RateReport[];
+  readonly metrics?: NodeMetrics;
+  readonly tracer?: WriteTracer | undefined;
   readonly hostMemoryBytes?: number;
   /** 0 if unknown. */
   readonly openFileLimit?: number;
@@ -40,10 +39,8 @@ export interface NodeDependencies {
   readonly stopTimeoutMs?: number;
   /** Overrides how much of the committed log recovery keeps in memory. */
   readonly recoveredLogBytes?: number;
-  /** Lets callers substitute an instrumented replica. */
+  /** Lets the simulator substitute an instrumented replica. */
   readonly createReplica?: ReplicaFactory;
-  /** Envelope headers that the replica sets for the message being sent, such as trace context. */
-  readonly outgoing?: Outgoing;
 }
 
 export type ReplicaFactory = (

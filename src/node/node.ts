@@ -11,16 +11,12 @@ import {
   type ClientRequestOf,
   type ClientResponse,
   concatHeaders,
-  crc32,
-  decodeLevelChecksums,
   decodeMembership,
-  encodeLevelChecksums,
   encodeMachineName,
   encodeMembership,
   encodeQuota,
   isProposalMessage,
   KEY_VALUE_NAME,
-  MAX_LEVEL_CHECKSUMS,
   type PeerEnvelope,
   type PeerMessage,
   type ProposalMessage,
@@ -37,7 +33,7 @@ import {
   MessageLogger,
 } from "../observability/console/mod.ts";
 import { formatReplicaEvent, namedEvent, ThrottledLog } from "../observability/mod.ts";
-import type { NodeInternals } from "../observability/metrics/mod.ts";
+import { type NodeInternals, toRateReports } from "../observability/metrics/mod.ts";
 import { lastIndexAfter, type MemberAddress } from "../raft/mod.ts";
 import {
   type Cluster,
@@ -174,9 +170,7 @@ export class Node {
   readonly #activity: ActivityTracker;
   readonly #consoleHandler: ConsoleHandler | undefined;
   readonly #foreignNodes: ForeignNodes;
-  /** Undefined if the state machine has no feature levels. */
-  readonly #levelNames: LevelNames | undefined;
-  /** Headers for every envelope: the feature level checksums and the name of a custom state machine. */
+  /** Headers for every envelope: the name of a custom state machine. */
   readonly #ownHeaders: Uint8Array | undefined;
   /** Adds the storage quota, which only the leader needs. */
   readonly #appendResponseHeaders: Uint8Array | undefined;
@@ -191,7 +185,7 @@ export class Node {
    * @throws {DraftyError} if the directory is unusable or does not match the options
    */
   constructor(options: BareNodeOptions, deps: NodeDependencies) {
-    const { platform, log, rates } = deps;
+    const { platform, log, metrics } = deps;
     this.#options = options;
     this.#deps = deps;
     this.#platform = platform;
@@ -210,7 +204,7 @@ export class Node {
     const clock = this.#clock = new LoopClock(platform);
     this.#activity = new ActivityTracker(
       { now: () => clock.now(), wallNow: () => platform.wallNow() },
-      rates,
+      metrics && (() => toRateReports(metrics.recent)),
       config.electionTimeoutMs.max,
     );
     this.#activity.recordStart();
@@ -238,11 +232,9 @@ export class Node {
       closeDirectory: () => this.#directory.close(),
     });
     const store = deps.store ?? createReplicatedState(options, platform);
-    if (store.levels.length > 0) this.#levelNames = new LevelNames(store.levels);
-    const machineHeader = store.machineName === KEY_VALUE_NAME
+    this.#ownHeaders = store.machineName === KEY_VALUE_NAME
       ? undefined
       : encodeMachineName(store.machineName);
-    this.#ownHeaders = concatHeaders(machineHeader, this.#levelNames?.header);
     this.#quota = store.nativeRequests && resolveQuota(config.quotaBytes, deps.hostMemoryBytes);
     this.#appendResponseHeaders = concatHeaders(
       this.#ownHeaders,
@@ -377,11 +369,7 @@ export class Node {
     this.#foreignNodes.recordMember(from);
     this.#tokens.record(envelope, this.#clock.now());
     this.#links.recordContact(from, envelope);
-    const checkedEnvelope = this.#levelNames?.clampLevel(
-      envelope,
-      this.#replica.committedConfiguration.levels?.length ?? 0,
-    );
-    this.#replica.receive(from, message, checkedEnvelope ?? envelope);
+    this.#replica.receive(from, message, envelope);
   };
 
   /** The fatal error to report when a majority of the voters are foreign nodes like this sender. */
@@ -441,6 +429,9 @@ export class Node {
   #encodeFrame(to: number, message: PeerMessage | ProposalMessage, luid: string): Uint8Array {
     const { host, peerPort, addressIndex } = this.#advertiser.current;
     const headers = message.type === "AppendEntriesResponse" ? this.#appendResponseHeaders : this.#ownHeaders;
+    const trace = message.type === "AppendEntriesRequest"
+      ? this.#deps.tracer?.encodeHeaders(message.entries)
+      : undefined;
     // Avoid object spread here: it took a third of a follower's CPU time per heartbeat.
     const envelope = {
       clusterId: this.#options.config.clusterId,
@@ -454,7 +445,7 @@ export class Node {
       host,
       peerPort,
       addressIndex,
-      headers: concatHeaders(concatHeaders(headers, this.#tokens.header), this.#deps.outgoing?.headers),
+      headers: concatHeaders(concatHeaders(headers, this.#tokens.header), trace),
     };
     this.#frame.reset();
     appendPacket(this.#frame, { family: "peer", envelope, message });
@@ -510,13 +501,14 @@ export class Node {
   // Construction
 
   #createReplica(store: ReplicatedState): Replica<Requester> {
-    const { platform, hostInfo, createReplica = newReplica } = this.#deps;
+    const { platform, hostInfo, metrics, tracer, createReplica = newReplica } = this.#deps;
     return createReplica(
       {
         ...replicaOptions(this.#options, this.#directory, store, platform, hostInfo),
         quotaBytes: this.#quota?.bytes,
       },
       {
+        observers: [metrics, tracer].filter((observer) => observer !== undefined),
         send: (to, message) => this.#send(to, message),
         replaying: () => this.#warnIfMemoryLow(),
         respond: (requester, responses) => {
@@ -830,45 +822,6 @@ class AddressAdvertiser {
     }
     this.#last = { sourceHost: host, host: isWildcardAddress(host) ? "" : host, peerPort, addressIndex };
     return this.#last;
-  }
-}
-
-/**
- * Detects peers whose feature levels have different names.
- *
- * Nodes advertise how many levels they support, and the leader logs its own names once all of them support
- * that many. Every node with different names would then exit, even a majority. Envelopes therefore carry
- * checksums of the names, and a mismatched level counts as unsupported by that peer.
- */
-export class LevelNames {
-  /** Sent in every envelope. */
-  readonly header: Uint8Array;
-  /** Cumulative checksum of the names up to each level. */
-  readonly #checksums: number[] = [];
-
-  constructor(names: readonly string[]) {
-    const encoder = new TextEncoder();
-    for (const name of names) {
-      this.#checksums.push(crc32(encoder.encode(`${name}\0`), this.#checksums.at(-1)));
-    }
-    this.header = encodeLevelChecksums(this.#checksums);
-  }
-
-  /**
-   * Lowers the envelope's level to the highest one whose names match, but never below `loggedLevel`: a node
-   * that disagrees about a logged level must receive that entry, so that it exits with an explanation.
-   */
-  clampLevel(envelope: PeerEnvelope, loggedLevel: number): PeerEnvelope {
-    const { level, headers } = envelope;
-    const shared = Math.min(level, this.#checksums.length);
-    if (shared <= loggedLevel || headers === undefined) return envelope;
-    const checksums = decodeLevelChecksums(headers, Math.min(level, MAX_LEVEL_CHECKSUMS));
-    const checksumAt = (target: number) => checksums?.at(target - level - 1);
-    // A sender that is far ahead no longer includes this level's checksum.
-    if (checksumAt(shared) === undefined) return envelope;
-    let agreed = shared;
-    while (agreed > loggedLevel && checksumAt(agreed) !== this.#checksums[agreed - 1]) agreed--;
-    return agreed === shared ? envelope : { ...envelope, level: agreed };
   }
 }
 

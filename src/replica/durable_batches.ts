@@ -8,11 +8,9 @@
  *
  * @module
  */
-import type { WriteBlock } from "../../packraft/mod.ts";
 import { type Entry, entryBytes, type HardState, type Persist } from "../raft/mod.ts";
-import { type DiskTask, type DurableStorage, StorageBlockedError } from "../storage/mod.ts";
-import type { DiskQueue } from "./disk_tasks.ts";
-import type { ReplicaEvent } from "./events.ts";
+import { type DiskTask, StorageBlockedError } from "../storage/mod.ts";
+import type { ReplicaState } from "./state.ts";
 
 const RETRY_MS = 200;
 /** Batches are merged up to this size, which takes about a millisecond to encode. */
@@ -27,14 +25,6 @@ const LATENCY_SAMPLES = 3;
 /** When the storage is told of a pause. That takes an fsync, which a write should rarely have to wait for. */
 const IDLE = { afterMs: 500, afterFsyncs: 10 };
 
-export interface DurableBatchesOptions {
-  readonly storage: DurableStorage;
-  readonly run: DiskQueue;
-  readonly now: () => number;
-  readonly emit: (event: ReplicaEvent) => void;
-  readonly onDurable: (sequence: number) => void;
-}
-
 interface WriteResult {
   /** The last durable batch, if any was written. */
   readonly sequence: number | undefined;
@@ -42,7 +32,7 @@ interface WriteResult {
 }
 
 export class DurableBatches {
-  readonly #options: DurableBatchesOptions;
+  readonly #state: ReplicaState;
   #queue: Persist[] = [];
   #unwrittenBytes = 0;
   /** Whether a write is waiting to start. It will take every batch that is queued by then. */
@@ -53,19 +43,9 @@ export class DurableBatches {
   #latencyMs = 0;
   #retryMs = -Infinity;
   #idleMs = Infinity;
-  #writeBlock: WriteBlock = "none";
 
-  constructor(options: DurableBatchesOptions) {
-    this.#options = options;
-  }
-
-  /** Why the last write was blocked, or "none". */
-  get writeBlock(): WriteBlock {
-    return this.#writeBlock;
-  }
-
-  get isBlocked(): boolean {
-    return this.#writeBlock !== "none";
+  constructor(state: ReplicaState) {
+    this.#state = state;
   }
 
   get isFull(): boolean {
@@ -74,7 +54,7 @@ export class DurableBatches {
 
   /** The time of the next attempt. */
   get retryMs(): number {
-    return this.isBlocked ? this.#retryMs : Infinity;
+    return this.#state.isBlocked ? this.#retryMs : Infinity;
   }
 
   /** The slowest disk call, normally the fsync, in the fastest of the last few writes. */
@@ -84,7 +64,7 @@ export class DurableBatches {
 
   /** How long the current write has been waiting for the disk, or 0. */
   get waitingMs(): number {
-    return this.#pendingWrites === 0 ? 0 : this.#options.now() - this.#progressMs;
+    return this.#pendingWrites === 0 ? 0 : this.#state.now() - this.#progressMs;
   }
 
   push(persist: Persist): void {
@@ -94,7 +74,7 @@ export class DurableBatches {
 
   /** Records the commit index at shutdown. The entries up to it must be durable. */
   recordCommit(commitIndex: number): void {
-    if (this.isBlocked || commitIndex === 0) return;
+    if (this.#state.isBlocked || commitIndex === 0) return;
     this.push({ sequence: 0, hardState: undefined, entries: [], commitIndex });
     this.write();
   }
@@ -114,22 +94,22 @@ export class DurableBatches {
   write(): void {
     if (this.#queue.length === 0) return this.#maybeRecordIdle();
     if (this.#isScheduled) return;
-    const nowMs = this.#options.now();
-    if (this.isBlocked && nowMs < this.#retryMs) return;
+    const nowMs = this.#state.now();
+    if (this.#state.isBlocked && nowMs < this.#retryMs) return;
     this.#isScheduled = true;
     this.#retryMs = this.#idleMs = Infinity;
     if (this.#pendingWrites++ === 0) this.#progressMs = nowMs;
-    this.#options.run(timeSlowestCall(this.#writeQueued(), this.#options.now), this.#onWritten);
+    this.#state.disk.exclusive(timeSlowestCall(this.#writeQueued(), this.#state.now), this.#onWritten);
   }
 
   #maybeRecordIdle(): void {
-    if (this.#idleMs === Infinity || this.#options.now() < this.#idleMs) return;
+    if (this.#idleMs === Infinity || this.#state.now() < this.#idleMs) return;
     this.#idleMs = Infinity;
-    this.#options.run(this.#options.storage.recordIdle());
+    this.#state.disk.exclusive(this.#state.storage.recordIdle());
   }
 
   *#writeQueued(): DiskTask<WriteResult> {
-    const { storage } = this.#options;
+    const { storage } = this.#state;
     const batches = mergeBatches(this.#queue);
     this.#queue = [];
     this.#isScheduled = false;
@@ -145,19 +125,23 @@ export class DurableBatches {
       blocked = error;
       this.#queue = [...batches.splice(count), ...this.#queue];
     }
-    if (count > 0) yield* storage.sync();
+    if (count > 0) {
+      const callbacks = this.#state.observers.map((observer) => observer.onFsync());
+      yield* storage.sync();
+      for (const onSynced of callbacks) onSynced();
+    }
     for (const { entries } of batches) this.#unwrittenBytes -= entryBytes(entries);
     return { sequence: batches.at(-1)?.sequence, blocked };
   }
 
   readonly #onWritten = ([{ sequence, blocked }, durationMs]: [WriteResult, number]): void => {
-    const { storage, run, now, emit, onDurable } = this.#options;
+    const { storage, disk, now, emit, raft } = this.#state;
     this.#pendingWrites--;
     this.#progressMs = now();
     this.#retryMs = this.#pendingWrites === 0 ? this.#progressMs + RETRY_MS : Infinity;
     const writeBlock = blocked?.writeBlock ?? "none";
-    if (writeBlock !== this.#writeBlock) {
-      this.#writeBlock = writeBlock;
+    if (writeBlock !== this.#state.writeBlock) {
+      this.#state.writeBlock = writeBlock;
       emit({ kind: "writeBlock", writeBlock, detail: blocked?.message ?? "" });
     }
     if (sequence === undefined) return;
@@ -166,9 +150,9 @@ export class DurableBatches {
     if (this.#pendingWrites === 0) {
       this.#idleMs = now() + Math.max(IDLE.afterMs, IDLE.afterFsyncs * durationMs);
     }
-    onDurable(sequence);
+    raft.step({ kind: "persisted", sequence, latencyMs: this.#latencyMs });
     // A task of its own, so that it overlaps with the acknowledgement's round trip.
-    run(storage.preallocate());
+    disk.exclusive(storage.preallocate());
   };
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 export { Replica } from "./replica.ts";
-export type { ReplicaOptions, ReplicaOutput } from "./options.ts";
+export type { ReplicaObserver, ReplicaOptions, ReplicaOutput } from "./options.ts";
 export { DivergedError, MembersError, type ReplicaErrorCode } from "./errors.ts";
 export type { ReplicaEvent } from "./events.ts";
 export {

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
+import type { ClientRequest, ClientResponse, Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { Principal, ReplicatedState, WriteResult } from "../state_machine/mod.ts";
-import type { LogPosition, NodeId, RaftOptions } from "../raft/mod.ts";
+import type { LogPosition, NodeId, RaftOptions, RaftView } from "../raft/mod.ts";
 import type { DurableStorage } from "../storage/mod.ts";
 import type { ReplicaEvent } from "./events.ts";
 import type { WatchStream } from "./requests/watch_stream.ts";
@@ -38,8 +38,25 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
   readonly hostInfo?: () => HostInfo;
 }
 
+/** Sees what a replica does, for metrics or tracing, and changes nothing. */
+export interface ReplicaObserver<Requester> {
+  /** An event loop iteration starts with this, and ends with `onFlushed`. */
+  onAdvance?(nowMs: number): void;
+  onMessage(message: PeerMessage, headers: Uint8Array | undefined): void;
+  onRequest(requester: Requester, request: ClientRequest): void;
+  /** Must not consume lazy responses. */
+  onResponse(requester: Requester, responses: Iterable<ClientResponse>): void;
+  onEvent?(event: ReplicaEvent): void;
+  /** An entry, or a slice of one, was applied. */
+  onApplied?(durationMs: number): void;
+  /** An fsync of the log starts. The result is called when it has succeeded. */
+  onFsync(): () => void;
+  onFlushed(view: RaftView): void;
+}
+
 /** The replica calls these synchronously, so they must not re-enter it. */
 export interface ReplicaOutput<Requester> extends DiskOutput {
+  readonly observers?: readonly ReplicaObserver<Requester>[];
   send(to: NodeId, message: PeerMessage): void;
   /**
    * Delivers the result of a request: an array with one response, or a lazy iterable of pages. Encode or copy each

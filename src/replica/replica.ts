@@ -15,52 +15,40 @@
  *
  * @module
  */
+import type { ClientRequest, ClientResponseOf, Entry, PeerMessage } from "../../packraft/mod.ts";
 import {
-  type ClientRequest,
-  type ClientResponseOf,
-  concatHeaders,
-  encodeTimestamp,
-  type Entry,
-  type PeerMessage,
-  type Timestamp,
-} from "../../packraft/mod.ts";
-import {
-  type Configuration,
+  createRoleReason,
   type Input,
   type LogPosition,
   type MemberAddress,
   type NodeId,
   type RaftEvent,
-  RaftServer,
+  type RaftServer,
   type RaftView,
   type Ready,
   type RequestedRole,
   type SenderInfo,
-  withAddresses,
 } from "../raft/mod.ts";
 import { type ReplicatedState, UpgradeRequiredError, type WriteResult } from "../state_machine/mod.ts";
 import { type EntriesRead, runSync } from "../storage/mod.ts";
-import { ApplyThrottle } from "./apply_throttle.ts";
 import { Backlog } from "./backlog.ts";
 import { ClockJumpDetector } from "./clock_jumps.ts";
 import { DurableBatches } from "./durable_batches.ts";
-import { DivergedError, MembersError } from "./errors.ts";
+import { DivergedError } from "./errors.ts";
 import { ExpiryTicker } from "./expiry_ticker.ts";
 import { LogReplay } from "./log_replay.ts";
 import type { ReplicaOptions, ReplicaOutput } from "./options.ts";
-import { QuotaRecorder } from "./quota_recorder.ts";
 import type { PendingRequestInfo } from "./requests/pending_writes.ts";
 import { Requests } from "./requests/requests.ts";
-import type { Timings } from "./requests/status.ts";
+import { buildStatus, leaderWarnings, type Timings } from "./requests/status.ts";
 import { behindBecauseOfDisk, NO_HOST, shuttingDown } from "./requests/responses.ts";
-import { SnapshotScheduler } from "./snapshots/snapshot_scheduler.ts";
+import { SnapshotBuilder } from "./snapshots/snapshot_builder.ts";
 import { SnapshotInstaller, SnapshotSender } from "./snapshots/snapshot_transfer.ts";
 import { AppendLoader } from "./append_loader.ts";
-import { DiskHealth, ServingCheck, STUCK_MS } from "./disk_health.ts";
-import { DiskTasks } from "./disk_tasks.ts";
+import { DiskHealth, STUCK_MS } from "./disk_health.ts";
 import { TimeoutChanges } from "./timeout_changes.ts";
 import { describeSlowDisk, isLeaderDiskSlow, isReplayDelayingClients, StepDownPolicy } from "./step_down.ts";
-import type { ReplicaEvent } from "./events.ts";
+import { checkInitialMembers, ReplicaState } from "./state.ts";
 
 /** With the default timeouts, a leader that is both overloaded and partitioned still steps down after about a second. */
 const MAX_INPUT_DELAY_MS = 800;
@@ -77,24 +65,19 @@ interface Applying {
 export class Replica<Requester = string, State extends ReplicatedState = ReplicatedState> {
   /** While set, flushes apply no entries. */
   isApplyPaused = false;
-  readonly #options: ReplicaOptions<State>;
-  readonly #output: ReplicaOutput<Requester>;
+  readonly #state: ReplicaState<Requester>;
   readonly #raft: RaftServer;
   readonly #store: State;
   readonly #replay: LogReplay;
-  readonly #disk: DiskTasks;
   readonly #loader: AppendLoader;
   readonly #batches: DurableBatches;
-  readonly #snapshots: SnapshotScheduler<Requester>;
+  readonly #snapshots: SnapshotBuilder<Requester>;
   readonly #sender: SnapshotSender;
   readonly #installer: SnapshotInstaller;
   readonly #requests: Requests<Requester>;
-  readonly #throttle: ApplyThrottle;
   readonly #diskHealth = new DiskHealth();
-  readonly #serving = new ServingCheck();
   readonly #stepDown = new StepDownPolicy();
   readonly #expiryTicker: ExpiryTicker;
-  readonly #quotas: QuotaRecorder;
   readonly #clockJumps: ClockJumpDetector;
   readonly #timeoutChanges: TimeoutChanges;
   #backlog: Backlog | undefined;
@@ -103,16 +86,14 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   /** When a command paused, and what was committed by then. Cleared once that is applied. */
   #delayed: { readonly sinceMs: number; readonly upTo: number } | undefined;
   readonly #shouldPause = (): boolean => this.isSliceOver();
-  #isStopping = false;
-  /** Never decreases, unlike `#clockMs`, the last value passed to `advance`. */
-  #nowMs: number;
-  #clockMs: number;
+  /** The reason for the last role change. Its time uses Raft's clock, like the other times in status reports. */
+  #roleReason = createRoleReason("started");
+  #roleSinceMs: number;
   /** The wake-up time set by the last flush; `Infinity` between `advance` and the next flush. */
   #dueMs = Infinity;
   /** The input of the last `advance`. */
   #time: Extract<Input, { kind: "time" }> | undefined;
   #lastReceiveMs = -Infinity;
-  readonly #hasTime = (): boolean => this.#output.hasTime?.() !== false;
 
   constructor(
     options: ReplicaOptions<State>,
@@ -120,92 +101,21 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     nowMs: number,
     monotonicMs = nowMs,
   ) {
-    const { storage, store } = options;
-    this.#options = options;
-    this.#output = output;
-    this.#nowMs = nowMs;
-    this.#clockMs = nowMs;
-    const configuration = startupConfiguration(options.raft.configuration, store);
-    this.#quotas = new QuotaRecorder(store, options.raft.id, options.quotaBytes);
-    const encodeHeaders = (stamp: Timestamp) => {
-      const time = encodeTimestamp(stamp);
-      return concatHeaders(time, this.#quotas.encodeChanges()) ?? time;
-    };
-    const raftOptions = {
-      ...options.raft,
-      configuration,
-      encodeTimestamp: encodeHeaders,
-      levels: store.levels,
-    };
-    this.#raft = new RaftServer(raftOptions, storage.takeRecovered(), nowMs, monotonicMs);
-    this.#store = store;
-    this.#throttle = new ApplyThrottle(options.applyStepMs, options.maxBatchCommands);
+    const state = this.#state = new ReplicaState(options, output, nowMs, monotonicMs);
+    this.#raft = state.raft;
+    this.#store = options.store;
+    this.#roleSinceMs = state.raft.nowMs;
     this.#reportRestoredHash();
-    this.#expiryTicker = new ExpiryTicker(this.#raft, store);
-    this.#clockJumps = new ClockJumpDetector(store.time);
+    this.#expiryTicker = new ExpiryTicker(state.raft, state.store);
+    this.#clockJumps = new ClockJumpDetector(state.store.time);
     this.#timeoutChanges = new TimeoutChanges(options.raft.electionTimeoutMs.max);
-    this.#replay = new LogReplay(this.#raft, storage);
-    const disk = this.#disk = new DiskTasks(output, () => this.#nowMs);
-    const raft = this.#raft;
-    const emit = (event: ReplicaEvent) => output.emit(event);
-    const send = (to: NodeId, message: PeerMessage) => output.send(to, message);
-    const now = () => this.#nowMs + Math.max(0, (output.now?.() ?? -Infinity) - this.#clockMs);
-    this.#batches = new DurableBatches({
-      storage,
-      run: disk.exclusive,
-      now,
-      emit,
-      onDurable: this.#onDurable,
-    });
-    this.#loader = new AppendLoader({
-      raft,
-      storage,
-      run: disk.createQueue(),
-      send,
-      needsSnapshot: this.#onLogUnreadable,
-    });
-    this.#snapshots = new SnapshotScheduler({
-      node: options.raft.id,
-      storage,
-      store,
-      afterBytes: options.snapshotAfterBytes,
-      termAt: (index) => this.#raft.view().log.termAt(index),
-      // On a full disk, retain no log for followers: this snapshot may be the only way to free space.
-      retainAfter: () => this.isBlocked ? Infinity : raft.retainAfter,
-      onTaken: (index) => raft.step({ kind: "snapshotTaken", index }),
-      disk,
-      now,
-      emit,
-      respond: output.respond,
-    });
-    const transfers = { raft, storage, disk, local: this.#snapshots };
-    this.#sender = new SnapshotSender({ ...transfers, chunkBytes: options.snapshotChunkBytes, send });
-    this.#installer = new SnapshotInstaller({ ...transfers, emit, onInstalled: this.#onInstalled });
-    this.#requests = new Requests({
-      raft: this.#raft,
-      store,
-      throttle: this.#throttle,
-      clusterId: options.clusterId,
-      maxPending: options.maxPendingRequests,
-      maxUncommittedBatches: options.maxUncommittedBatches,
-      writeBlock: () => this.#batches.writeBlock,
-      cannotServe: () => this.cannotServe,
-      principal: (requester) => output.principal?.(requester),
-      hasTime: this.#hasTime,
-      hostInfo: options.hostInfo ?? (() => NO_HOST),
-      timings: () => this.#timings(),
-      warnings: () => [
-        ...this.#snapshots.warnings,
-        ...this.#installer.warningsAt(store.lastApplied),
-        ...this.#clockJumps.warnings(this.#nowMs),
-      ],
-      requestSnapshot: (requester) => this.#snapshots.request(requester),
-      respond: output.respond,
-      subscribed: (requester, stream) => {
-        if (output.subscribed === undefined) output.respond(requester, [stream.close()]);
-        else output.subscribed(requester, stream);
-      },
-    });
+    this.#replay = new LogReplay(state.raft, state.storage);
+    this.#batches = new DurableBatches(state);
+    this.#snapshots = new SnapshotBuilder(state);
+    this.#loader = new AppendLoader(state, this.#snapshots);
+    this.#sender = new SnapshotSender(state, this.#snapshots);
+    this.#installer = new SnapshotInstaller(state, this.#snapshots, this.#onInstalled);
+    this.#requests = new Requests(state);
   }
 
   get store(): State {
@@ -219,7 +129,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   /** Returns the entries in (`after`, `upTo`], reading from disk those that are not in memory. Blocks: for the console only. */
   readEntries(after: number, upTo: number): EntriesRead {
     const { log } = this.#raft.view();
-    const read = runSync(this.#options.storage.readEntries(after, Math.min(upTo, log.loadedAfter)));
+    const read = runSync(this.#state.storage.readEntries(after, Math.min(upTo, log.loadedAfter)));
     return "problem" in read ? read : { entries: [...read.entries, ...log.slice(after, upTo)] };
   }
 
@@ -252,10 +162,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   /** The deadline for the next call to {@linkcode Replica.advance}. */
   nextWakeMs(): number {
-    if (this.#applying !== undefined) return this.#clockMs;
-    if (this.#requests.reads.hasReadable || this.#disk.hasResults) return this.#clockMs;
-    const dueMs = Math.min(this.#batches.retryMs, this.#expiryTicker.dueMs(this.#nowMs));
-    return Math.min(this.#raft.nextWakeMs(), this.#clockMs + (dueMs - this.#nowMs));
+    if (this.#applying !== undefined) return this.#state.clockMs;
+    if (this.#requests.reads.hasReadable || this.#state.disk.hasResults) return this.#state.clockMs;
+    const dueMs = Math.min(this.#batches.retryMs, this.#expiryTicker.dueMs(this.#state.nowMs));
+    return Math.min(this.#raft.nextWakeMs(), this.#state.clockMs + (dueMs - this.#state.nowMs));
   }
 
   get isLeader(): boolean {
@@ -264,17 +174,17 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   /** Whether disk writes are blocked, for example by a full disk. */
   get isBlocked(): boolean {
-    return this.#batches.isBlocked;
+    return this.#state.isBlocked;
   }
 
   /** Whether reads and watches are rejected, so that clients use another node. See {@linkcode ServingCheck}. */
   get cannotServe(): boolean {
-    return this.#serving.cannotServe;
+    return this.#state.serving.cannotServe;
   }
 
   /** Whether no disk task is queued or running. */
   get isDiskIdle(): boolean {
-    return this.#disk.isIdle;
+    return this.#state.disk.isIdle;
   }
 
   /** Whether there is something for {@linkcode Replica.work} to do. */
@@ -287,7 +197,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * `flush`.
    */
   work(): void {
-    this.#snapshots.slice(this.#hasTime);
+    this.#snapshots.slice();
   }
 
   /**
@@ -300,17 +210,18 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * @param wallMs wall-clock time for the state machine; if omitted, entries carry none
    */
   advance(nowMs: number, monotonicMs = nowMs, wallMs?: number): void {
+    for (const observer of this.#state.observers) observer.onAdvance?.(nowMs);
     // Ignore backward steps, as the Raft core does.
-    this.#nowMs += Math.max(0, nowMs - this.#clockMs);
-    this.#clockMs = nowMs;
+    this.#state.nowMs += Math.max(0, nowMs - this.#state.clockMs);
+    this.#state.clockMs = nowMs;
     const lateMs = nowMs - this.#dueMs;
     this.#dueMs = Infinity;
-    const stalledMs = lateMs > this.#options.raft.heartbeatMs / 2 ? lateMs : 0;
+    const stalledMs = lateMs > this.#state.options.raft.heartbeatMs / 2 ? lateMs : 0;
     if (this.#delayed !== undefined && this.#store.lastApplied >= this.#delayed.upTo) {
       this.#delayed = undefined;
     }
-    const applyWaitMs = this.#delayed === undefined ? 0 : this.#nowMs - this.#delayed.sinceMs;
-    const applyingMs = this.#applying === undefined ? 0 : this.#nowMs - this.#applying.sinceMs;
+    const applyWaitMs = this.#delayed === undefined ? 0 : this.#state.nowMs - this.#delayed.sinceMs;
+    const applyingMs = this.#applying === undefined ? 0 : this.#state.nowMs - this.#applying.sinceMs;
     this.#time = { kind: "time", nowMs, monotonicMs, stalledMs, wallMs, applyWaitMs, applyingMs };
     this.#raft.step(this.#time);
   }
@@ -320,7 +231,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * stall, it lengthens its election timeout instead of stepping down. No clock moves, so heartbeats stay on time.
    */
   recordInputDelay(delayMs: number): void {
-    const stalledMs = Math.min(delayMs, this.#nowMs - this.#lastReceiveMs, MAX_INPUT_DELAY_MS);
+    const stalledMs = Math.min(delayMs, this.#state.nowMs - this.#lastReceiveMs, MAX_INPUT_DELAY_MS);
     if (this.#time !== undefined) this.#raft.step({ ...this.#time, stalledMs });
   }
 
@@ -332,9 +243,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
       readonly headers?: Uint8Array | undefined;
     } = {},
   ): void {
-    this.#lastReceiveMs = this.#nowMs;
+    for (const observer of this.#state.observers) observer.onMessage(message, headers);
+    this.#lastReceiveMs = this.#state.nowMs;
     this.#raft.step({ kind: "message", from, incarnation, wallMs, level, clusterUid, message });
-    if (this.#raft.isLeader) this.#quotas.observe(from, headers);
+    if (this.#raft.isLeader) this.#state.quotas.observe(from, headers);
     this.#backlog?.onMessage(from, message, this.#raft.view());
   }
 
@@ -343,7 +255,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * request's buffers after this returns.
    */
   request(requester: Requester, request: ClientRequest): void {
-    this.#requests.handle(requester, request);
+    for (const observer of this.#state.observers) observer.onRequest(requester, request);
+    if (request.type === "StatusRequest") this.#state.respond(requester, [this.status()]);
+    else if (request.type === "SnapshotRequest") this.#snapshots.request(requester);
+    else this.#requests.handle(requester, request);
   }
 
   /**
@@ -374,15 +289,34 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   /** The status report, without the activity lists, which the node adds. */
   status(): ClientResponseOf<"StatusResponse"> {
-    return this.#requests.status();
+    const { raft, store, options, writeBlock, nowMs } = this.#state;
+    const host = options.hostInfo?.() ?? NO_HOST;
+    return buildStatus(raft.view(), {
+      store,
+      clusterId: options.clusterId,
+      host,
+      roleReason: this.#roleReason,
+      roleSinceMs: this.#roleSinceMs,
+      writeBlock,
+      timings: this.#timings(),
+      warnings: [
+        ...host.warnings,
+        ...this.#snapshots.warnings,
+        ...this.#installer.warningsAt(store.lastApplied),
+        ...this.#clockJumps.warnings(nowMs),
+        ...leaderWarnings(raft, store),
+      ],
+      oldestWrite: this.#requests.writes.oldest,
+      waitingWrites: this.#requests.writes.size,
+    });
   }
 
   #timings(): Timings {
     const { latencyMs, waitingMs } = this.#batches;
     return {
-      configuredTimeoutMs: Math.ceil(this.#options.raft.electionTimeoutMs.max),
+      configuredTimeoutMs: Math.ceil(this.#state.options.raft.electionTimeoutMs.max),
       diskLatencyMs: Math.max(0, Math.round(latencyMs)),
-      diskWaitMs: Math.max(0, Math.round(Math.min(waitingMs, this.#disk.sinceExclusiveCallMs))),
+      diskWaitMs: Math.max(0, Math.round(Math.min(waitingMs, this.#state.disk.sinceExclusiveCallMs))),
     };
   }
 
@@ -395,7 +329,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * reads if it restarts without its peers.
    */
   stop(): void {
-    this.#isStopping = true;
+    this.#state.isStopping = true;
     this.#batches.recordCommit(this.#raft.durableCommitIndex);
     this.#requests.stop();
     this.#snapshots.respondToAll(shuttingDown("notDone"));
@@ -410,7 +344,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   /** Call after `stop` or `abort`. Once `onIdle` is called, with any storage error, the storage can be closed. */
   drainDisk(onIdle: (error: unknown) => void): void {
-    this.#disk.drain(onIdle);
+    this.#state.disk.drain(onIdle);
   }
 
   /**
@@ -430,38 +364,42 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * Storage errors propagate and are fatal. Nothing has been acknowledged that is not durable.
    */
   flush(): void {
-    if (this.#raft.isReplaying) this.#output.replaying?.();
-    this.#disk.deliverResults();
+    if (this.#raft.isReplaying) this.#state.output.replaying?.();
+    this.#state.disk.deliverResults();
     this.#maybeStepDown();
     this.#reportDiskHealth();
     this.#checkServing();
-    const timeoutChange = this.#timeoutChanges.observe(this.#raft.electionTimeoutMs, this.#nowMs);
-    if (timeoutChange !== undefined) this.#output.emit(timeoutChange);
+    const timeoutChange = this.#timeoutChanges.observe(this.#raft.electionTimeoutMs, this.#state.nowMs);
+    if (timeoutChange !== undefined) this.#state.emit(timeoutChange);
     if (!this.#batches.isFull || !this.#raft.isLeader) this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
-    this.#expiryTicker.maybeLog(this.#nowMs, this.#quotas);
+    this.#expiryTicker.maybeLog(this.#state.nowMs, this.#state.quotas);
     if (this.#applying !== undefined) this.#resumeApplying(this.#applying.entry);
     else while (this.#processReady() && this.#mayContinue());
     const isBehind = this.#store.lastApplied < this.#raft.commitIndex && !this.#raft.isLeader;
     this.#backlog = isBehind ? this.#backlog ?? new Backlog(this.#store) : undefined;
     this.#installer.abortIfObsolete(this.#store.lastApplied);
     this.#requests.handOverWatchersIfIsolated();
-    this.#store.releaseRetained(this.#nowMs);
+    this.#store.releaseRetained(this.#state.nowMs);
     // A snapshot taken during replay would retain every value that the rest of the log overwrites.
     if (this.#raft.isReplaying) this.#snapshots.recordSize();
-    else if (!this.#isStopping) this.#snapshots.maybeStart();
+    else if (!this.#state.isStopping) this.#snapshots.maybeStart();
     this.#dueMs = Math.max(this.nextWakeMs(), this.#busyUntilMs());
+    for (const observer of this.#state.observers) observer.onFlushed(this.view());
   }
 
   /** Starts no further entry, so that the readers who have waited run between two long commands. */
   #resumeApplying(entry: Entry): void {
-    if (!this.isApplyPaused) this.applySlice(entry);
+    if (!this.isApplyPaused) this.#applySlice(entry);
     this.#processReady(false);
   }
 
   /** The flush's own duration must not count as a stall, or Raft's timers would freeze during a backlog. */
   #busyUntilMs(): number {
-    return Math.min(this.#output.now?.() ?? -Infinity, this.#clockMs + this.#options.raft.heartbeatMs);
+    return Math.min(
+      this.#state.output.now?.() ?? -Infinity,
+      this.#state.clockMs + this.#state.options.raft.heartbeatMs,
+    );
   }
 
   /**
@@ -470,20 +408,20 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    */
   #mayContinue(): boolean {
     if (this.#applying !== undefined) return false;
-    return this.#store.lastApplied >= this.#raft.commitIndex || this.#hasTime();
+    return this.#store.lastApplied >= this.#raft.commitIndex || this.#state.hasTime();
   }
 
   #reportDiskHealth(): void {
     const { diskLatencyMs, diskWaitMs } = this.#timings();
-    const change = this.#diskHealth.observe(diskLatencyMs, diskWaitMs, this.#nowMs);
-    if (change !== undefined) this.#output.emit(change);
+    const change = this.#diskHealth.observe(diskLatencyMs, diskWaitMs, this.#state.nowMs);
+    if (change !== undefined) this.#state.emit(change);
   }
 
   #checkServing(): void {
-    const isDiskStuck = this.isBlocked || this.#disk.stalledMs > STUCK_MS ||
+    const isDiskStuck = this.isBlocked || this.#state.disk.stalledMs > STUCK_MS ||
       this.#installer.warningsAt(this.#store.lastApplied).length > 0;
-    if (!this.#serving.observe(isDiskStuck, this.#raft)) return;
-    this.#output.emit({ kind: this.cannotServe ? "servingSuspended" : "servingResumed" });
+    if (!this.#state.serving.observe(isDiskStuck, this.#raft)) return;
+    this.#state.emit({ kind: this.cannotServe ? "servingSuspended" : "servingResumed" });
     if (this.cannotServe) this.#requests.reads.failAll(behindBecauseOfDisk());
   }
 
@@ -496,9 +434,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   #maybeStepDown(): void {
     const reason = this.#findStepDownReason();
-    const successor = this.#stepDown.next(reason !== undefined, this.#raft, this.#nowMs);
+    const successor = this.#stepDown.next(reason !== undefined, this.#raft, this.#state.nowMs);
     if (reason === undefined || successor === undefined) return;
-    this.#output.emit({ kind: "stepDown", reason });
+    this.#state.emit({ kind: "stepDown", reason });
     this.#requests.cluster.transferLeadership(() => {}, successor);
   }
 
@@ -506,14 +444,14 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   #processReady(mayApply = !this.isApplyPaused): boolean {
     // One batch at a time: each may take milliseconds.
     const ready = mayApply ? this.#raft.ready(1, this.#replay.next()) : this.#raft.ready(0);
-    throwOnFatalEvent(ready.events, this.#options.raft.id, this.#store.programName);
+    throwOnFatalEvent(ready.events, this.#state.options.raft.id, this.#store.programName);
     for (const outgoing of ready.messages) this.#loader.send(outgoing);
     this.#persist(ready);
     this.#applyAndRespond(ready);
     for (const chunk of ready.chunksToStore) this.#installer.handle(chunk);
     const hasApplied = ready.committed.length > 0;
     // A task that made no disk call has already ended. `flush` must check its time budget before applying more.
-    return (this.#disk.deliverResults() && this.#processReady(mayApply && !hasApplied)) || hasApplied;
+    return (this.#state.disk.deliverResults() && this.#processReady(mayApply && !hasApplied)) || hasApplied;
   }
 
   #persist({ persist, chunksToStore }: Ready): void {
@@ -528,52 +466,59 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#backlog?.onWritten();
   }
 
-  readonly #onDurable = (sequence: number): void => {
-    this.#raft.step({ kind: "persisted", sequence, latencyMs: this.#batches.latencyMs });
-  };
-
   #applyAndRespond(ready: Ready): void {
     for (const accepted of ready.accepted) this.#requests.accepted(accepted);
-    if (ready.committed[0] !== undefined) this.applySlice(ready.committed[0]);
+    if (ready.committed[0] !== undefined) this.#applySlice(ready.committed[0]);
     for (const token of ready.reads) this.#requests.readable(token);
     for (const rejected of ready.rejected) this.#requests.rejected(rejected);
     for (const transferred of ready.transferred) this.#requests.cluster.transferred(transferred);
     this.#sender.send(ready.chunksToSend);
     for (const event of ready.events) {
-      this.#output.emit(event);
-      if (event.kind === "role") this.#quotas.reset();
-      if (event.kind === "role") this.#requests.onRoleChange(event);
+      this.#state.emit(event);
+      if (event.kind !== "role") continue;
+      this.#state.quotas.reset();
+      this.#roleReason = event.reason;
+      this.#roleSinceMs = this.#raft.nowMs;
+      if (event.from === "leader") this.#requests.writes.onLeadershipLost();
     }
   }
 
   /** Starts or continues applying an entry. Almost all entries take one slice. */
-  protected applySlice(entry: Entry): void {
+  #applySlice(entry: Entry): void {
     const isResumed = this.#applying !== undefined;
-    const applying = this.#applying ??= { entry, sinceMs: this.#nowMs, stateHashes: [], executedCount: 0 };
-    this.#sliceStartMs = this.#output.now?.() ?? 0;
+    const applying = this.#applying ??= {
+      entry,
+      sinceMs: this.#state.nowMs,
+      stateHashes: [],
+      executedCount: 0,
+    };
+    this.#sliceStartMs = this.#state.output.now?.() ?? 0;
     if (isResumed) this.#store.resume();
     else this.#store.apply(entry, this.#onApplied.bind(this, applying), this.#shouldPause);
     const { isPaused } = this.#store.slicer;
-    const durationMs = (this.#output.now?.() ?? 0) - this.#sliceStartMs;
+    const durationMs = (this.#state.output.now?.() ?? 0) - this.#sliceStartMs;
+    for (const observer of this.#state.observers) observer.onApplied?.(durationMs);
     // Part of a long command says nothing about the cost of others.
-    if (!isPaused && !isResumed) this.#throttle.recordBatch(applying.executedCount, durationMs);
+    if (!isPaused && !isResumed) this.#state.throttle.recordBatch(applying.executedCount, durationMs);
     this.#backlog?.onApplied(isPaused ? [] : [entry], durationMs);
-    if (isPaused) return void (this.#delayed ??= { sinceMs: this.#nowMs, upTo: this.#raft.commitIndex });
+    if (isPaused) {
+      return void (this.#delayed ??= { sinceMs: this.#state.nowMs, upTo: this.#raft.commitIndex });
+    }
     this.#applying = undefined;
-    const jump = this.#clockJumps.observe(entry, this.#store.time, this.#nowMs);
-    if (jump !== undefined) this.#output.emit(jump);
+    const jump = this.#clockJumps.observe(entry, this.#store.time, this.#state.nowMs);
+    if (jump !== undefined) this.#state.emit(jump);
     this.#raft.step({ kind: "applied", upTo: this.#store.lastApplied, stateHashes: applying.stateHashes });
   }
 
   /** Called after each step of a long command. */
   protected isSliceOver(): boolean {
-    return (this.#output.now?.() ?? 0) - this.#sliceStartMs >= this.#throttle.batchMs;
+    return (this.#state.output.now?.() ?? 0) - this.#sliceStartMs >= this.#state.throttle.batchMs;
   }
 
   #onApplied(applying: Applying, index: number, result: WriteResult | undefined): void {
     const { entry, stateHashes } = applying;
     if (entry.kind === "configuration") this.#updateClusterUid();
-    this.#output.applied?.(entry, index, result);
+    this.#state.output.applied?.(entry, index, result);
     this.#requests.writes.applied(entry, index, result);
     if (result?.kind === "done" && result.index === this.store.versionAt(index)) applying.executedCount++;
     stateHashes.push(this.#store.digest);
@@ -581,21 +526,16 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   // --------------------------------------------------------------------------------------- snapshots
 
-  readonly #onLogUnreadable = (upTo: number, reason: string): void => {
-    this.#output.emit({ kind: "logUnreadable", reason });
-    this.#snapshots.requireUpTo(upTo);
-  };
-
   readonly #onInstalled = (from: NodeId, position: LogPosition, keepsLog: boolean): void => {
     this.#applying = undefined; // the snapshot includes it
     const { configuration } = this.#store;
     if (configuration === undefined) throw new Error("snapshot has no configuration");
-    checkInitialMembers(configuration, this.#options.raft.configuration);
+    checkInitialMembers(configuration, this.#state.options.raft.configuration);
     this.#updateClusterUid();
     if (!keepsLog) this.#batches.dropEntries();
     this.#raft.step({ kind: "snapshotInstalled", from, position, configuration });
     this.#reportRestoredHash();
-    this.#output.installed?.(position);
+    this.#state.output.installed?.(position);
     // A former leader may have pending writes in this range, and a snapshot yields no results for them.
     this.#requests.writes.failUpTo(position.index);
   };
@@ -607,7 +547,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   }
 
   #updateClusterUid(): void {
-    this.#options.storage.setClusterUid(this.#store.configuration?.clusterUid ?? "");
+    this.#state.storage.setClusterUid(this.#store.configuration?.clusterUid ?? "");
   }
 }
 
@@ -621,26 +561,4 @@ function throwOnFatalEvent(events: readonly RaftEvent[], self: NodeId, programNa
     if (event.kind === "disputed" || event.kind === "contradicted") throw new DivergedError(event);
     if (event.kind === "upgradeRequired") throw new UpgradeRequiredError(programName, event.neededVersion);
   }
-}
-
-/**
- * Returns the snapshot's configuration unless `given` is newer. A cluster whose membership has never changed
- * uses its configuration file.
- */
-function startupConfiguration(given: Configuration, store: ReplicatedState): Configuration {
-  const stored = store.configuration;
-  if (stored === undefined || stored.members.length === 0) {
-    store.bootstrap(given);
-    return given;
-  }
-  if (given.index > stored.index) return given;
-  checkInitialMembers(stored, given);
-  return stored.index > 0 ? withAddresses(stored, given) : given;
-}
-
-/** Nodes that bootstrap with different members could form disjoint quorums. */
-function checkInitialMembers(stored: Configuration, given: Configuration): void {
-  if (stored.index > 0 || given.index > 0) return;
-  const ids = ({ members }: Configuration) => members.map(({ id }) => id);
-  if (ids(stored).join() !== ids(given).join()) throw new MembersError(ids(stored), ids(given));
 }

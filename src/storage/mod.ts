@@ -50,7 +50,6 @@ export {
   runInBackground,
   runSync,
 } from "./disk_task.ts";
-export { ForwardingStorage } from "./forwarding_storage.ts";
 export { decodeLockText, LOCK_FILE_NAME, LockFileWriter } from "./lock_file.ts";
 export { SECTOR_BYTES } from "./file_header.ts";
 export { NO_POSITION, recoverLog } from "./wal/recovery.ts";

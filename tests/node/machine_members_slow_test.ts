@@ -21,7 +21,7 @@ import { eventually } from "../support/waiting.ts";
 import { run } from "../support/cli/capture.ts";
 import { run as runPatiently } from "../support/cli/fake_clock_capture.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
-import { HOST, pause, testOnLoopback, until } from "../support/loopback.ts";
+import { HOST, testOnLoopback, until } from "../support/loopback.ts";
 import { redact } from "../support/redact.ts";
 import { RecordedLog } from "../support/recorded_log.ts";
 import { goldenFile } from "../support/golden.ts";
@@ -325,7 +325,7 @@ Deno.test("the state machine mismatch error advises keeping a directory that has
   golden("keep-directory", message);
 });
 
-testOnLoopback("a feature level is not activated while members disagree on its name", async () => {
+testOnLoopback("a feature level is activated once every member supports it", async () => {
   await using fixture = new Fixture();
   const { client } = fixture;
   const first = await fixture.startFirst();
@@ -334,12 +334,6 @@ testOnLoopback("a feature level is not activated while members disagree on its n
   const second = await fixture.start("new", { members, machine: new Counter(), levels: ["2.0"] });
   await fixture.untilPromoted();
   await first.stop();
-  const canary = await fixture.startFirst({ levels: ["2.0-rc1"] });
-  await client.submit("1"); // the leader now knows its peer's levels
-  await pause(1_000); // activation would happen within an election timeout
-  assertEquals((await client.status()).configuration.levels, undefined);
-
-  await canary.stop();
   await fixture.startFirst({ levels: ["2.0"] });
   await eventually(
     "the level to be activated",

@@ -2,9 +2,9 @@
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { DurableBatches, MAX_UNWRITTEN_BYTES } from "../../src/replica/durable_batches.ts";
 import { appendRequest, command } from "../support/raft/messages.ts";
-import { runSync } from "../../src/storage/mod.ts";
 import { createStubStorage, task } from "../support/replica/stub_storage.ts";
 import { Fixture } from "../support/replica/fixture.ts";
+import { createReplicaState } from "../support/replica/state.ts";
 
 function leaderWithPausedDisk(voters = [1, 2, 3]): Fixture {
   const fixture = new Fixture(voters);
@@ -111,17 +111,17 @@ Deno.test("batches that share an fsync persist the latest term and vote, whichev
     ]]
   ) {
     const written: unknown[] = [];
-    const batches = new DurableBatches({
+    const state = createReplicaState({
       storage: createStubStorage({ append: ({ hardState }) => written.push(hardState) }),
-      run: (task, onDone) => onDone?.(runSync(task)),
       now: () => 0,
-      emit() {},
-      onDurable: (sequence) => written.push(sequence),
+      step: (input) => input.kind === "persisted" && written.push(input.sequence),
     });
+    const batches = new DurableBatches(state);
     hardStates.forEach((hardState, at) =>
       batches.push({ sequence: at + 1, hardState, entries: [command(at + 1, 2)] })
     );
     batches.write();
+    state.disk.deliverResults();
     assertEquals(written, [vote, hardStates.length]);
   }
 });
@@ -130,18 +130,19 @@ Deno.test("the storage is told of each pause once, and later if its disk is slow
   for (const [syncMs, expectedMs] of [[0, 500], [200, 2_200]] as const) {
     let nowMs = 0;
     const idleMs: number[] = [];
-    const batches = new DurableBatches({
+    const state = createReplicaState({
       storage: {
         ...createStubStorage({ sync: () => nowMs += syncMs }),
         recordIdle: () => task(() => void idleMs.push(nowMs)),
       },
-      run: (task, onDone) => (onDone ?? (() => {}))(runSync(task)),
       now: () => nowMs,
-      emit() {},
-      onDurable() {},
     });
+    const batches = new DurableBatches(state);
     batches.push({ sequence: 1, hardState: undefined, entries: [command(1, 1)] });
-    for (; nowMs < 5_000; nowMs += 100) batches.write();
+    for (; nowMs < 5_000; nowMs += 100) {
+      batches.write();
+      state.disk.deliverResults();
+    }
     assertEquals(idleMs, [expectedMs]);
   }
 });
@@ -192,16 +193,15 @@ Deno.test("a leader stays after spikes, and when all disks are slow", () => {
 Deno.test("a busy event loop's delay counts once towards the disk's latency, not once per call", () => {
   const [turnMs, syncMs] = [30, 2];
   let nowMs = 0;
-  const batches = new DurableBatches({
+  const state = createReplicaState({
     storage: createStubStorage({ append: () => nowMs += turnMs, sync: () => nowMs += turnMs + syncMs }),
-    run: (task, onDone) => onDone?.(runSync(task)),
     now: () => nowMs,
-    emit() {},
-    onDurable() {},
   });
+  const batches = new DurableBatches(state);
   for (const sequence of [1, 2, 3]) {
     batches.push({ sequence, hardState: undefined, entries: [command(sequence, 1)] });
     batches.write();
+    state.disk.deliverResults();
   }
   assertEquals(batches.latencyMs, turnMs + syncMs);
 });

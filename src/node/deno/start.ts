@@ -21,11 +21,9 @@ import {
   collectMetrics,
   type Family,
   gauge,
-  MeasuredReplica,
   NodeMetrics,
-  toRateReports,
-  TracedReplica,
   trafficFamilies,
+  WriteTracer,
 } from "../../observability/metrics/mod.ts";
 import {
   closePorts,
@@ -85,7 +83,6 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
     );
     const now = () => platform.now();
     const tracer = createDenoTracer();
-    const outgoing = { headers: undefined };
     const metrics = new NodeMetrics({
       now,
       wallNow: () => platform.wallNow(),
@@ -93,16 +90,11 @@ export async function startBareNode(options: BareNodeOptions): Promise<BareNode>
     });
     node = new Node(options, {
       platform,
-      createReplica: (...args) => {
-        return tracer === undefined
-          ? new MeasuredReplica(metrics, now, ...args)
-          : new TracedReplica({ tracer, outgoing }, metrics, now, ...args);
-      },
-      outgoing,
+      metrics,
+      tracer: tracer && new WriteTracer(tracer, options.node),
       log,
       addresses: known,
       hostInfo: monitor.sample,
-      rates: () => toRateReports(metrics.recent),
       hostMemoryBytes: getProcessLimits().memoryBytes,
       openFileLimit: getProcessLimits().openFiles,
       residentBytes: () => Deno.memoryUsage().rss,

@@ -19,9 +19,8 @@ export {
 } from "./families.ts";
 export { listenerFamilies, memoryFamilies } from "./listeners.ts";
 export { Histogram } from "./histogram.ts";
-export { MeasuredReplica, type RequestTiming } from "./measured_replica.ts";
-export { NodeMetrics } from "./node_metrics.ts";
+export { NodeMetrics, type RequestTiming } from "./node_metrics.ts";
 export { toRateReports } from "./rate_reports.ts";
 export { LabeledCounter } from "./labeled_counter.ts";
 export { formatMetrics, METRICS_CONTENT_TYPE } from "./text_format.ts";
-export { type Outgoing, type Span, TracedReplica, type Tracer } from "./tracing.ts";
+export { type Span, type Tracer, WriteTracer } from "./tracing.ts";

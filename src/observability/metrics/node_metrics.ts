@@ -4,8 +4,14 @@
  *
  * @module
  */
-import { Fifo } from "../../../packraft/mod.ts";
-import type { ReplicaEvent } from "../../replica/mod.ts";
+import {
+  type ClientRequest,
+  type ClientResponse,
+  countRequests,
+  Fifo,
+  type PeerMessage,
+} from "../../../packraft/mod.ts";
+import type { ReplicaEvent, ReplicaObserver } from "../../replica/mod.ts";
 import { Histogram } from "./histogram.ts";
 import { LabeledCounter } from "./labeled_counter.ts";
 import { RecentMetrics, type Totals } from "./recent.ts";
@@ -20,7 +26,18 @@ export interface NodeMetricsOptions {
   readonly requestCounts: () => Iterable<[type: string, count: number]>;
 }
 
-export class NodeMetrics {
+/** One timed request, which represents all requests of its kind from the same event loop iteration. */
+export interface RequestTiming {
+  readonly kind: RequestKind;
+  readonly startMs: number;
+  count: number;
+}
+
+export interface TimedRequester {
+  timed: RequestTiming | undefined;
+}
+
+export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   /** Time from an iteration's first input to its end, during which the event loop is blocked. */
   readonly iterations = new Histogram();
   /** Time from a write's arrival to the iteration that proposes it. */
@@ -47,6 +64,13 @@ export class NodeMetrics {
   /** When this node last received a message from a leader or was the leader. */
   #leaderContactMs: number | undefined;
   #leader = 0;
+  /** The start of the current iteration. */
+  #startMs = 0;
+  #timed: Partial<Record<RequestKind, RequestTiming>> = {};
+  /** The arrival time of the oldest write that has not been proposed yet. */
+  #queuedMs: number | undefined;
+  #queuedCount = 0;
+  #lastLogIndex = 0;
 
   constructor(options: NodeMetricsOptions) {
     this.#options = options;
@@ -58,11 +82,49 @@ export class NodeMetrics {
     return this.#options.wallNow();
   }
 
-  recordLeaderContact(nowMs: number): void {
-    this.#leaderContactMs = nowMs;
+  onAdvance(nowMs: number): void {
+    this.#startMs = nowMs;
+    this.#timed = {};
   }
 
-  recordIteration(startMs: number, endMs: number, log: LogProgress): void {
+  onMessage({ type }: Pick<PeerMessage, "type">): void {
+    if (type === "AppendEntriesRequest") this.#leaderContactMs = this.#startMs;
+  }
+
+  onRequest(requester: TimedRequester, request: ClientRequest): void {
+    const kind = classifyRequest(request.type);
+    const timed = this.#timed[kind];
+    if (timed === undefined) {
+      this.#timed[kind] = requester.timed = { kind, startMs: this.#startMs, count: countRequests(request) };
+      if (kind === "write") this.#queuedMs ??= this.#startMs;
+    } else timed.count += countRequests(request);
+  }
+
+  onResponse({ timed }: TimedRequester, responses: Iterable<ClientResponse>): void {
+    if (timed !== undefined) this.latencies[timed.kind].add(this.#options.now() - timed.startMs, timed.count);
+    const first: ClientResponse | undefined = Array.isArray(responses) ? responses[0] : undefined;
+    if (first?.type === "ErrorResponse") this.requestsFailed.add(first.code);
+  }
+
+  onApplied(durationMs: number): void {
+    this.applies.add(durationMs);
+  }
+
+  onFsync(): () => void {
+    const startMs = this.#options.now();
+    return () => this.fsyncs.add(this.#options.now() - startMs);
+  }
+
+  onFlushed(log: LogProgress): void {
+    const [startMs, endMs] = [this.#startMs, this.#options.now()];
+    this.#queuedCount += this.#timed.write?.count ?? 0;
+    if (this.#queuedMs !== undefined && (log.role !== "leader" || log.lastLogIndex > this.#lastLogIndex)) {
+      // A flush proposes either all queued writes or none.
+      if (log.role === "leader") this.queue.add(startMs - this.#queuedMs, this.#queuedCount);
+      this.#queuedMs = undefined;
+      this.#queuedCount = 0;
+    }
+    this.#lastLogIndex = log.lastLogIndex;
     this.iterations.add(endMs - startMs);
     this.#commitTimer.recordIteration(startMs, endMs, log);
     if (log.role === "leader") this.#leaderContactMs = startMs;
@@ -75,7 +137,7 @@ export class NodeMetrics {
     return { reads: totals.read, writes: totals.write };
   }
 
-  recordEvent(event: ReplicaEvent): void {
+  onEvent(event: ReplicaEvent): void {
     switch (event.kind) {
       case "role":
         // A pre-vote and the vote that follows it count as one election.

@@ -1,5 +1,5 @@
 /**
- * Distributed tracing of writes across the leader and its followers. This subclass is used only when tracing
+ * Distributed tracing of writes across the leader and its followers. This observer exists only when tracing
  * is enabled, so other nodes have no overhead.
  *
  * @module
@@ -9,16 +9,12 @@ import {
   decodeTraceParent,
   encodeTraceParent,
   type Entry,
-  type PeerEnvelope,
   type PeerMessage,
   type TraceParent,
 } from "../../../packraft/mod.ts";
-import { lastIndexOf, type NodeId, type SenderInfo } from "../../raft/mod.ts";
-import type { ReplicaOptions, ReplicaOutput } from "../../replica/mod.ts";
-import type { DiskTask, DurableStorage } from "../../storage/mod.ts";
-import { MeasuredReplica, type TimedRequester } from "./measured_replica.ts";
-import { StorageWithSync } from "./measured_storage.ts";
-import { classifyRequest, type NodeMetrics } from "./node_metrics.ts";
+import { lastIndexOf, type NodeId, type RaftView } from "../../raft/mod.ts";
+import type { ReplicaObserver } from "../../replica/mod.ts";
+import { classifyRequest } from "./node_metrics.ts";
 
 export interface Span extends TraceParent {
   end(): void;
@@ -29,23 +25,13 @@ export interface Tracer {
   startSpan(name: string, attributes: Readonly<Record<string, string | number>>, parent?: TraceParent): Span;
 }
 
-/** Passes the trace headers of the message being sent to the transport. */
-export interface Outgoing {
-  headers: Uint8Array | undefined;
-}
-
-export interface Tracing {
-  readonly tracer: Tracer;
-  readonly outgoing: Outgoing;
-}
-
 /** A follower that lags by more batches than this receives them without trace context. */
 const MAX_RETAINED_TRACES = 64;
 
-export class TracedReplica<Requester extends TimedRequester> extends MeasuredReplica<Requester> {
+export class WriteTracer implements ReplicaObserver<object> {
   readonly #tracer: Tracer;
   readonly #node: NodeId;
-  readonly #requests = new Map<Requester, Span>();
+  readonly #requests = new Map<object, Span>();
   /** The span of the first write not yet in the log, which represents its whole batch. */
   #write: Span | undefined;
   /** The spans of recent batches, oldest first, for lagging followers. */
@@ -56,65 +42,36 @@ export class TracedReplica<Requester extends TimedRequester> extends MeasuredRep
   /** The traced write that is waiting for an fsync. */
   #unsynced: Span | undefined;
 
-  constructor(
-    { tracer, outgoing }: Tracing,
-    metrics: NodeMetrics,
-    now: () => number,
-    options: ReplicaOptions,
-    output: ReplicaOutput<Requester>,
-    nowMs: number,
-    monotonicMs: number,
-  ) {
-    const { storage } = options;
-    super(
-      metrics,
-      now,
-      { ...options, storage: new StorageWithSync(storage, () => this.#sync(storage)) },
-      {
-        ...output,
-        send: (to, message) => {
-          const write = message.type === "AppendEntriesRequest"
-            ? this.#findWriteSpan(message.entries)
-            : undefined;
-          outgoing.headers = write && encodeTraceParent(write);
-          output.send(to, message);
-          outgoing.headers = undefined;
-        },
-        respond: (requester, responses) => {
-          this.#requests.get(requester)?.end();
-          this.#requests.delete(requester);
-          output.respond(requester, responses);
-        },
-      },
-      nowMs,
-      monotonicMs,
-    );
+  constructor(tracer: Tracer, node: NodeId) {
     this.#tracer = tracer;
-    this.#node = options.raft.id;
+    this.#node = node;
   }
 
-  override request(requester: Requester, request: ClientRequest): void {
+  /** The trace context for the envelope of an AppendEntriesRequest. */
+  encodeHeaders(entries: readonly Entry[]): Uint8Array | undefined {
+    const write = this.#findWriteSpan(entries);
+    return write && encodeTraceParent(write);
+  }
+
+  onRequest(requester: object, request: ClientRequest): void {
     if (classifyRequest(request.type) === "write") {
       const span = this.#startSpan("drafty write");
       this.#requests.set(requester, span);
       this.#write ??= span;
     }
-    super.request(requester, request);
   }
 
-  override receive(
-    from: NodeId,
-    message: PeerMessage,
-    speaker: SenderInfo & Partial<PeerEnvelope> = {},
-  ): void {
-    const parent = speaker.headers && decodeTraceParent(speaker.headers);
+  onResponse(requester: object): void {
+    this.#requests.get(requester)?.end();
+    this.#requests.delete(requester);
+  }
+
+  onMessage(_message: PeerMessage, headers: Uint8Array | undefined): void {
+    const parent = headers && decodeTraceParent(headers);
     if (parent !== undefined) this.#followerSpan ??= this.#startSpan("drafty follow", parent);
-    super.receive(from, message, speaker);
   }
 
-  override flush(): void {
-    super.flush();
-    const { role, lastLogIndex, log } = this.view();
+  onFlushed({ role, lastLogIndex, log }: RaftView): void {
     if (role !== "leader") {
       this.#write = undefined;
       this.#logged.length = 0;
@@ -141,14 +98,15 @@ export class TracedReplica<Requester extends TimedRequester> extends MeasuredRep
     return logged?.write ?? (upTo > this.#lastLogIndex ? this.#write : undefined);
   }
 
-  *#sync(storage: DurableStorage): DiskTask {
+  onFsync(): () => void {
     const followerSpan = this.#followerSpan;
     const parent = this.#unsynced ?? followerSpan;
     this.#followerSpan = this.#unsynced = undefined;
     const span = parent && this.#startSpan("drafty fsync", parent);
-    yield* storage.sync();
-    span?.end();
-    followerSpan?.end();
+    return () => {
+      span?.end();
+      followerSpan?.end();
+    };
   }
 
   #startSpan(name: string, parent?: TraceParent): Span {

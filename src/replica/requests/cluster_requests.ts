@@ -4,14 +4,16 @@
  *
  * @module
  */
+import type { ClientResponse } from "../../../packraft/mod.ts";
 import type { ClientRequestOf } from "../../../packraft/mod.ts";
 import type { MemberChange, Rejected, Transferred } from "../../raft/mod.ts";
-import { type ClusterRequest, type RequestContext, WAIT_DESCRIPTIONS } from "./request_context.ts";
+import { type ClusterRequest, WAIT_DESCRIPTIONS } from "./request_context.ts";
 import { membersResponse, shuttingDown, validateMember } from "./responses.ts";
 import { type PendingRequestInfo, Writes } from "./pending_writes.ts";
+import type { ReplicaState } from "../state.ts";
 
 export class ClusterRequests<Requester> {
-  readonly #context: RequestContext<Requester>;
+  readonly #state: ReplicaState<Requester>;
   readonly #pending = new Map<
     number,
     { readonly requester: Requester; readonly type: ClusterRequest["type"] }
@@ -19,8 +21,8 @@ export class ClusterRequests<Requester> {
   /** Callbacks for the transfers and read indexes that the node itself requested. */
   readonly #callbacks = new Map<number, (failure: string | undefined) => void>();
 
-  constructor(context: RequestContext<Requester>) {
-    this.#context = context;
+  constructor(state: ReplicaState<Requester>) {
+    this.#state = state;
   }
 
   get size(): number {
@@ -33,9 +35,9 @@ export class ClusterRequests<Requester> {
     }
   }
 
-  handle(requester: Requester, request: ClusterRequest): void {
-    const { raft, respond, checkAdmission, nextToken } = this.#context;
-    const rejection = validateMember(request) ?? checkAdmission();
+  handle(requester: Requester, request: ClusterRequest, overload: ClientResponse | undefined): void {
+    const { raft, respond, nextToken } = this.#state;
+    const rejection = validateMember(request) ?? overload;
     if (rejection !== undefined) return respond(requester, [rejection]);
     const token = nextToken();
     this.#pending.set(token, { requester, type: request.type });
@@ -56,7 +58,7 @@ export class ClusterRequests<Requester> {
 
   /** If `to` is 0, the Raft core picks the target. */
   transferLeadership(onDone: (failure: string | undefined) => void, to: number): void {
-    const { raft, nextToken } = this.#context;
+    const { raft, nextToken } = this.#state;
     if (!raft.isLeader) return onDone(undefined);
     const token = nextToken();
     this.#callbacks.set(token, onDone);
@@ -65,9 +67,9 @@ export class ClusterRequests<Requester> {
 
   /** See `Replica.readIndex`. */
   readIndex(onDone: (failure: string | undefined) => void): void {
-    const token = this.#context.nextToken();
+    const token = this.#state.nextToken();
     this.#callbacks.set(token, onDone);
-    this.#context.raft.step({ kind: "read", token, allowFollower: true });
+    this.#state.raft.step({ kind: "read", token, allowFollower: true });
   }
 
   /** Once a membership change is in the log, it is tracked as a pending write. */
@@ -90,12 +92,12 @@ export class ClusterRequests<Requester> {
     this.#callBack(token, undefined);
     const pending = this.#take(token);
     if (pending !== undefined) {
-      this.#context.respond(pending.requester, [{ type: "TransferResponse", leader }]);
+      this.#state.respond(pending.requester, [{ type: "TransferResponse", leader }]);
     }
   }
 
   readable(token: number): void {
-    const { raft, clusterId, respond } = this.#context;
+    const { raft, options: { clusterId }, respond } = this.#state;
     this.#callBack(token, undefined);
     const pending = this.#take(token);
     if (pending?.type === "MembersRequest") {
@@ -107,7 +109,7 @@ export class ClusterRequests<Requester> {
   stop(): void {
     for (const { requester, type } of this.#pending.values()) {
       // TimeoutNow may already have been sent, so a transfer's outcome is unknown.
-      this.#context.respond(requester, [shuttingDown(type === "TransferRequest" ? "unknown" : "notDone")]);
+      this.#state.respond(requester, [shuttingDown(type === "TransferRequest" ? "unknown" : "notDone")]);
     }
     this.#pending.clear();
   }

@@ -14,7 +14,7 @@ import {
   type StateMachine,
 } from "../../state_machine/mod.ts";
 import { encodeBackup } from "../../storage/mod.ts";
-import type { RequestContext } from "./request_context.ts";
+import type { ReplicaState } from "../state.ts";
 import { stateMachineError } from "./responses.ts";
 
 /** Returns an array if the state machine returned a small array, otherwise a lazy iterable. */
@@ -40,7 +40,7 @@ export function respondToQuery(
  * snapshots, or a restore during one.
  */
 export function respondToBackup(
-  { raft, store, clusterId }: Pick<RequestContext<never>, "raft" | "store" | "clusterId">,
+  { raft, store, options: { clusterId } }: ReplicaState,
   readMetadata: () => ReadFreshness,
 ): Iterable<ClientResponse> {
   return resultPages(function* () {

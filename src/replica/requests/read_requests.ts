@@ -6,7 +6,7 @@
  */
 import { ByteArena, type ClientResponse } from "../../../packraft/mod.ts";
 import type { Read } from "../../state_machine/mod.ts";
-import { type RequestContext, requireRequestHandler, WAIT_DESCRIPTIONS } from "./request_context.ts";
+import { requireRequestHandler, WAIT_DESCRIPTIONS } from "./request_context.ts";
 import { respondToBackup, respondToQuery } from "./query_responses.ts";
 import { ReadQueue } from "./read_queue.ts";
 import {
@@ -20,10 +20,10 @@ import {
   staleReadAge,
 } from "./responses.ts";
 import type { PendingRequestInfo } from "./pending_writes.ts";
+import type { ReplicaState } from "../state.ts";
 
 export class ReadRequests<Requester> {
-  readonly #context: RequestContext<Requester>;
-  readonly #hasTime: () => boolean;
+  readonly #state: ReplicaState<Requester>;
   readonly #queue: ReadQueue<Requester>;
   /**
    * Holds the keys of pending gets, because request buffers are reused. Queries are allocated separately,
@@ -31,13 +31,9 @@ export class ReadRequests<Requester> {
    */
   readonly #keys = new ByteArena();
 
-  constructor(
-    context: RequestContext<Requester>,
-    hasTime: () => boolean,
-  ) {
-    this.#context = context;
-    this.#hasTime = hasTime;
-    this.#queue = new ReadQueue(context.raft, context.nextToken);
+  constructor(state: ReplicaState<Requester>) {
+    this.#state = state;
+    this.#queue = new ReadQueue(state.raft, state.nextToken);
   }
 
   get size(): number {
@@ -57,19 +53,18 @@ export class ReadRequests<Requester> {
     }
   }
 
-  handle(requester: Requester, request: Read): void {
-    const { store, respond, checkAdmission, cannotServe } = this.#context;
+  handle(requester: Requester, request: Read, overload: ClientResponse | undefined): void {
+    const { store, respond, serving } = this.#state;
     if (request.type !== "QueryRequest" && store.nativeRequests === undefined) {
       return respond(requester, [keysUnsupported(store.machine.name)]);
     }
     // A read for the leader gets a redirect instead.
-    if (request.mode !== "leader" && cannotServe()) return respond(requester, [behindBecauseOfDisk()]);
+    if (request.mode !== "leader" && serving.cannotServe) return respond(requester, [behindBecauseOfDisk()]);
     if (request.mode === "stale" && !store.slicer.isPaused) {
       // Copying the keys of gets that never wait would spread pending keys over many arena chunks and pin them all.
       return this.#serveStale(requester, request.type === "GetRequest" ? request : this.#copy(request));
     }
-    const rejection = checkAdmission();
-    if (rejection !== undefined) respond(requester, [rejection]);
+    if (overload !== undefined) respond(requester, [overload]);
     else if (request.mode === "stale") this.#queue.addReadable(requester, this.#copy(request));
     else this.#queue.add(requester, this.#copy(request));
   }
@@ -100,7 +95,7 @@ export class ReadRequests<Requester> {
   }
 
   failAll(response: ClientResponse): void {
-    for (const { requester } of [...this.pending()]) this.#context.respond(requester, [response]);
+    for (const { requester } of [...this.pending()]) this.#state.respond(requester, [response]);
     this.#queue.clear();
   }
 
@@ -112,33 +107,33 @@ export class ReadRequests<Requester> {
   }
 
   #serveReadable(): void {
-    if (this.#context.store.slicer.isPaused) return;
+    if (this.#state.store.slicer.isPaused) return;
     // One round can confirm thousands of reads.
     do {
       const run = this.#queue.takeReadable();
       if (run === undefined) return;
-      this.#context.store.nativeRequests?.prefetch?.(run.reads);
+      this.#state.store.nativeRequests?.prefetch?.(run.reads);
       run.reads.forEach((read, position) => {
         const requester = run.requesters[position] as Requester;
         if (read.mode === "stale") this.#serveStale(requester, read);
         else this.#serve(requester, read, currentAge);
       });
-    } while (this.#queue.hasReadable && this.#hasTime());
+    } while (this.#queue.hasReadable && this.#state.hasTime());
   }
 
   /** A rejoining node may have lost data; with an empty disk, it would report every key as missing. */
   #serveStale(requester: Requester, read: Read): void {
-    const { raft, respond } = this.#context;
+    const { raft, respond } = this.#state;
     if (raft.view().role === "rejoining") respond(requester, [rejoining(raft.view())]);
     else this.#serve(requester, read, () => staleReadAge(raft.view()));
   }
 
   /** A lazy response reads a later state, which is equally valid. */
   #serve(requester: Requester, read: Read, ageNow: () => Age): void {
-    const { store, respond } = this.#context;
+    const { store, respond } = this.#state;
     const readMetadata = () => createReadMetadata(store.versionAt(store.lastApplied), ageNow());
     if (read.type === "BackupRequest") {
-      return respond(requester, respondToBackup(this.#context, readMetadata));
+      return respond(requester, respondToBackup(this.#state, readMetadata));
     }
     respond(
       requester,

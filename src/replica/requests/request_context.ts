@@ -1,18 +1,10 @@
 /**
- * Request categories and the context shared by their handlers.
+ * Request categories, for their handlers.
  *
  * @module
  */
-import type { ClientRequest, ClientRequestOf, ClientResponse, WriteBlock } from "../../../packraft/mod.ts";
-import type {
-  NativeRequests,
-  NativeWrite,
-  Principal,
-  Read,
-  ReplicatedState,
-} from "../../state_machine/mod.ts";
-import type { RaftServer } from "../../raft/mod.ts";
-import type { ApplyThrottle } from "../apply_throttle.ts";
+import type { ClientRequest, ClientRequestOf } from "../../../packraft/mod.ts";
+import type { NativeRequests, NativeWrite, Read, ReplicatedState } from "../../state_machine/mod.ts";
 
 /** Requests that go to the Raft core individually, unlike reads and writes, which are batched. */
 export type ClusterRequest = Exclude<
@@ -31,23 +23,6 @@ export type ClusterRequest = Exclude<
 >;
 
 export type Write = NativeWrite | ClientRequestOf<"SubmitRequest">;
-
-/** Shared by the write, read and cluster request handlers. */
-export interface RequestContext<Requester> {
-  readonly raft: RaftServer;
-  readonly store: ReplicatedState;
-  readonly throttle: Pick<ApplyThrottle, "count">;
-  readonly clusterId: string;
-  readonly writeBlock: () => WriteBlock;
-  /** See `Replica.cannotServe`. */
-  readonly cannotServe: () => boolean;
-  readonly respond: (requester: Requester, responses: Iterable<ClientResponse>) => void;
-  readonly principal: (requester: Requester) => Principal | undefined;
-  /** Allocates an id that correlates a request with the Raft core's output. */
-  readonly nextToken: () => number;
-  /** Returns a rejection if the node is shutting down or has too many pending requests. */
-  readonly checkAdmission: () => ClientResponse | undefined;
-}
 
 /** What each request type waits for, as shown in the console. */
 export const WAIT_DESCRIPTIONS: Readonly<Record<ClusterRequest["type"], string>> = {

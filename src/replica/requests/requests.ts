@@ -4,24 +4,15 @@
  *
  * @module
  */
-import type { ClientRequest, ClientResponse, ClientResponseOf, MachineField } from "../../../packraft/mod.ts";
-import {
-  type Accepted,
-  createRoleReason,
-  type RaftEvent,
-  type RaftServer,
-  type Rejected,
-} from "../../raft/mod.ts";
-import type { RequestContext } from "./request_context.ts";
+import type { ClientRequest, ClientResponse, MachineField } from "../../../packraft/mod.ts";
+import type { Accepted, Rejected } from "../../raft/mod.ts";
 import { ClusterRequests } from "./cluster_requests.ts";
-import { buildStatus, leaderWarnings, type Timings } from "./status.ts";
 import { openWatchStream, WatchStream } from "./watch_stream.ts";
 import { ReadRequests } from "./read_requests.ts";
 import {
   behindBecauseOfDisk,
   busy,
   hello,
-  type HostInfo,
   machineMismatch,
   noConsole,
   notLeader,
@@ -31,120 +22,72 @@ import {
 } from "./responses.ts";
 import type { PendingRequestInfo } from "./pending_writes.ts";
 import { WriteRequests } from "./write_requests.ts";
+import type { ReplicaState } from "../state.ts";
 
 /** Long enough for a normal election, so that a leader change alone does not disconnect watchers. */
 const HANDOVER_ELECTION_TIMEOUTS = 3;
-
-export interface RequestsOptions<Requester>
-  extends Omit<RequestContext<Requester>, "nextToken" | "checkAdmission"> {
-  /** Requests beyond this limit are rejected as `busy`. */
-  readonly maxPending: number;
-  /** With this many batches in flight, new writes accumulate until one commits. */
-  readonly maxUncommittedBatches: number;
-  readonly hasTime: () => boolean;
-  readonly hostInfo: () => HostInfo;
-  readonly timings: () => Timings;
-  readonly warnings: () => readonly string[];
-  readonly requestSnapshot: (requester: Requester) => void;
-  readonly subscribed: (requester: Requester, stream: WatchStream) => void;
-}
 
 export class Requests<Requester> {
   readonly writes: WriteRequests<Requester>;
   readonly reads: ReadRequests<Requester>;
   readonly cluster: ClusterRequests<Requester>;
-  readonly #options: RequestsOptions<Requester>;
-  readonly #raft: RaftServer;
-  /**
-   * The reason for the last role change. Its time uses Raft's clock, like the other times in status reports.
-   */
-  #roleReason = createRoleReason("started");
-  #roleSinceMs: number;
-  #nextToken = 1;
+  readonly #state: ReplicaState<Requester>;
   readonly #streams = new Set<WatchStream>();
   #observerCount = 0;
   #wasIsolated = false;
-  #isStopping = false;
 
-  constructor(options: RequestsOptions<Requester>) {
-    this.#options = options;
-    this.#raft = options.raft;
-    this.#roleSinceMs = this.#raft.nowMs;
-    const context = {
-      ...options,
-      nextToken: () => this.#nextToken++,
-      checkAdmission: () => this.#checkAdmission(),
-    };
-    this.writes = new WriteRequests(context, options.maxUncommittedBatches);
-    this.reads = new ReadRequests(context, options.hasTime);
-    this.cluster = new ClusterRequests(context);
+  constructor(state: ReplicaState<Requester>) {
+    this.#state = state;
+    this.writes = new WriteRequests(state);
+    this.reads = new ReadRequests(state);
+    this.cluster = new ClusterRequests(state);
   }
 
   /** The caller may reuse the request's buffers after this returns. */
-  handle(requester: Requester, request: ClientRequest): void {
+  handle(
+    requester: Requester,
+    request: Exclude<ClientRequest, { type: "StatusRequest" | "SnapshotRequest" }>,
+  ): void {
     switch (request.type) {
       case "ForwardRequest": // the connection ends at this node
       case "PingRequest": {
-        const { id, role, leader } = this.#raft.view();
-        return this.#options.respond(requester, [{ type: "PingResponse", node: id, role, leader }]);
+        const { id, role, leader } = this.#state.raft.view();
+        return this.#state.respond(requester, [{ type: "PingResponse", node: id, role, leader }]);
       }
       case "HelloRequest":
-        return this.#options.respond(requester, [
-          hello(this.#options.clusterId, this.#raft.view().id, this.#raft.committedConfiguration),
+        return this.#state.respond(requester, [
+          hello(
+            this.#state.options.clusterId,
+            this.#state.raft.view().id,
+            this.#state.raft.committedConfiguration,
+          ),
         ]);
-      case "SnapshotRequest":
-        if (this.#isStopping) return this.#options.respond(requester, [shuttingDown("notDone")]);
-        return this.#options.requestSnapshot(requester);
-      case "StatusRequest":
-        return this.#options.respond(requester, [this.status()]);
       case "ConsoleRequest":
-        return this.#options.respond(requester, [noConsole()]); // a node with a console intercepts these
+        return this.#state.respond(requester, [noConsole()]); // a node with a console intercepts these
       case "SubscribeRequest":
         if (this.#rejectIfWrongMachine(requester, request)) return;
         return this.#subscribe(requester, request.query.slice());
       case "UnsubscribeRequest":
-        return this.#options.respond(requester, [{ type: "UnsubscribeResponse" }]); // normally intercepted by the node
+        return this.#state.respond(requester, [{ type: "UnsubscribeResponse" }]); // normally intercepted by the node
       case "PutRequest":
       case "PutManyRequest":
       case "DeleteRequest":
-        return this.writes.handle(requester, request);
+        return this.writes.handle(requester, request, this.#checkAdmission());
       case "SubmitRequest":
         if (this.#rejectIfWrongMachine(requester, request)) return;
-        return this.writes.handle(requester, request);
+        return this.writes.handle(requester, request, this.#checkAdmission());
       case "QueryRequest":
         if (this.#rejectIfWrongMachine(requester, request)) return;
-        return this.reads.handle(requester, request);
+        return this.reads.handle(requester, request, this.#checkAdmission());
       case "GetRequest":
       case "DataRequest":
       case "BackupRequest":
-        return this.reads.handle(requester, request);
+        return this.reads.handle(requester, request, this.#checkAdmission());
       case "MembersRequest":
       case "ChangeMembersRequest":
       case "TransferRequest":
-        return this.cluster.handle(requester, request);
+        return this.cluster.handle(requester, request, this.#checkAdmission());
     }
-  }
-
-  /** The status report, without the activity lists, which the node adds. */
-  status(): ClientResponseOf<"StatusResponse"> {
-    const { store, clusterId, hostInfo } = this.#options;
-    const host = hostInfo();
-    return buildStatus(this.#raft.view(), {
-      store,
-      clusterId,
-      host,
-      roleReason: this.#roleReason,
-      roleSinceMs: this.#roleSinceMs,
-      writeBlock: this.#options.writeBlock(),
-      timings: this.#options.timings(),
-      warnings: [
-        ...host.warnings,
-        ...this.#options.warnings(),
-        ...leaderWarnings(this.#raft, store),
-      ],
-      oldestWrite: this.writes.oldest,
-      waitingWrites: this.writes.size,
-    });
   }
 
   /** Writes come first, in log order. */
@@ -160,77 +103,73 @@ export class Requests<Requester> {
   }
 
   countObservers(delta: 1 | -1): void {
-    this.#raft.step({ kind: "watched", isWatched: (this.#observerCount += delta) > 0 });
+    this.#state.raft.step({ kind: "watched", isWatched: (this.#observerCount += delta) > 0 });
   }
 
-  /** Fails pending requests and rejects new ones. */
+  /** Fails pending requests. */
   stop(): void {
-    this.#isStopping = true;
     for (const handler of [this.writes, this.reads, this.cluster]) handler.stop();
   }
 
   accepted(accepted: Accepted): void {
     const writes = this.writes.take(accepted.token) ?? this.cluster.takeAsWrites(accepted.token);
-    if (writes !== undefined) this.writes.accepted(writes, accepted, this.#raft.nowMs);
+    if (writes !== undefined) this.writes.accepted(writes, accepted, this.#state.raft.nowMs);
   }
 
   rejected(rejected: Rejected): void {
     const { token } = rejected;
     const requesters = this.writes.take(token)?.requesters ?? this.reads.take(token) ??
       this.cluster.takeRejected(rejected);
-    const view = this.#raft.view();
-    const response = rejectionResponse(rejected) ?? notLeader(view, this.#raft.addressOf(view.leader));
-    for (const requester of requesters) this.#options.respond(requester, [response]);
+    const view = this.#state.raft.view();
+    const response = rejectionResponse(rejected) ?? notLeader(view, this.#state.raft.addressOf(view.leader));
+    for (const requester of requesters) this.#state.respond(requester, [response]);
   }
 
   readable(token: number): void {
     if (!this.reads.readable(token)) this.cluster.readable(token);
   }
 
-  onRoleChange({ from, reason }: Extract<RaftEvent, { kind: "role" }>): void {
-    this.#roleReason = reason;
-    this.#roleSinceMs = this.#raft.nowMs;
-    if (from === "leader") this.writes.onLeadershipLost();
-  }
-
   /**
    * Subscribes to the local state. A client that must observe earlier writes does a linearizable read first.
    */
   #subscribe(requester: Requester, query: Uint8Array): void {
-    if (this.#isStopping) return this.#options.respond(requester, [shuttingDown("notDone")]);
-    if (this.#raft.view().role === "rejoining") {
-      return this.#options.respond(requester, [rejoining(this.#raft.view())]);
+    if (this.#state.isStopping) return this.#state.respond(requester, [shuttingDown("notDone")]);
+    if (this.#state.raft.view().role === "rejoining") {
+      return this.#state.respond(requester, [rejoining(this.#state.raft.view())]);
     }
-    if (this.#options.cannotServe()) return this.#options.respond(requester, [behindBecauseOfDisk()]);
-    const stream = openWatchStream(this.#options.store, query, () => this.#isIsolated());
-    if (!(stream instanceof WatchStream)) return this.#options.respond(requester, [stream]);
+    if (this.#state.serving.cannotServe) return this.#state.respond(requester, [behindBecauseOfDisk()]);
+    const stream = openWatchStream(this.#state.store, query, () => this.#isIsolated());
+    if (!(stream instanceof WatchStream)) return this.#state.respond(requester, [stream]);
     this.#streams.add(stream);
     this.countObservers(1);
     stream.onClose = () => {
       this.#streams.delete(stream);
       this.countObservers(-1);
     };
-    this.#options.subscribed(requester, stream);
+    const { output, respond } = this.#state;
+    if (output.subscribed === undefined) respond(requester, [stream.close()]);
+    else output.subscribed(requester, stream);
   }
 
   /** A node that lags but still has a leader gets more time: it may be working through a burst of writes. */
   #isIsolated(): boolean {
-    const { isOutOfSync, leader, ageMs = Infinity, electionTimeoutMs } = this.#raft.view();
-    return isOutOfSync || this.#options.cannotServe() ||
+    const { isOutOfSync, leader, ageMs = Infinity, electionTimeoutMs } = this.#state.raft.view();
+    return isOutOfSync || this.#state.serving.cannotServe ||
       (leader === 0 && ageMs > HANDOVER_ELECTION_TIMEOUTS * electionTimeoutMs);
   }
 
   /** Rejects a request meant for another state machine, whose bytes this one would misinterpret. */
   #rejectIfWrongMachine(requester: Requester, { machine: wanted }: MachineField): boolean {
-    const { name } = this.#options.store.machine;
+    const { name } = this.#state.store.machine;
     if (wanted === undefined || wanted === name) return false;
-    this.#options.respond(requester, [machineMismatch(name, wanted)]);
+    this.#state.respond(requester, [machineMismatch(name, wanted)]);
     return true;
   }
 
+  /** The rejection for a request that would have to wait, if the node is stopping or has too many of them. */
   #checkAdmission(): ClientResponse | undefined {
-    if (this.#isStopping) return shuttingDown("notDone");
-    const { maxPending } = this.#options;
+    if (this.#state.isStopping) return shuttingDown("notDone");
+    const maxPending = this.#state.options.maxPendingRequests;
     return this.writes.size + this.reads.size + this.cluster.size >= maxPending
       ? busy(maxPending)
       : undefined;

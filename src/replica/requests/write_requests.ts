@@ -6,7 +6,7 @@
 import type { ClientResponse, Entry } from "../../../packraft/mod.ts";
 import type { WriteResult } from "../../state_machine/mod.ts";
 import type { Accepted } from "../../raft/mod.ts";
-import { type RequestContext, requireRequestHandler, type Write } from "./request_context.ts";
+import { requireRequestHandler, type Write } from "./request_context.ts";
 import { checkFeatureLevel } from "./level_gate.ts";
 import { ProposalQueue } from "./proposal_queue.ts";
 import {
@@ -21,15 +21,16 @@ import {
   validatePuts,
 } from "./responses.ts";
 import { type AppliedWrite, type PendingRequestInfo, PendingWrites, type Writes } from "./pending_writes.ts";
+import type { ReplicaState } from "../state.ts";
 
 export class WriteRequests<Requester> {
-  readonly #context: RequestContext<Requester>;
+  readonly #state: ReplicaState<Requester>;
   readonly #proposals: ProposalQueue<Requester>;
   readonly #logged = new PendingWrites<Requester>();
 
-  constructor(context: RequestContext<Requester>, maxUncommittedBatches: number) {
-    this.#context = context;
-    this.#proposals = new ProposalQueue(context.raft, maxUncommittedBatches, context.nextToken);
+  constructor(state: ReplicaState<Requester>) {
+    this.#state = state;
+    this.#proposals = new ProposalQueue(state.raft, state.options.maxUncommittedBatches, state.nextToken);
   }
 
   /** The number of pending commands. */
@@ -54,11 +55,17 @@ export class WriteRequests<Requester> {
     }
   }
 
-  handle(requester: Requester, request: Write): void {
-    const rejection = this.#validate(request) ?? this.#context.checkAdmission();
-    const { store, throttle, principal } = this.#context;
-    if (rejection !== undefined) return this.#context.respond(requester, [rejection]);
-    this.#proposals.add(requester, request, principal(requester), store.nativeRequests, throttle.count);
+  handle(requester: Requester, request: Write, overload: ClientResponse | undefined): void {
+    const rejection = this.#validate(request) ?? overload;
+    const { store, throttle, output } = this.#state;
+    if (rejection !== undefined) return this.#state.respond(requester, [rejection]);
+    this.#proposals.add(
+      requester,
+      request,
+      output.principal?.(requester),
+      store.nativeRequests,
+      throttle.count,
+    );
   }
 
   propose(): void {
@@ -82,18 +89,18 @@ export class WriteRequests<Requester> {
     const tookEffect = result?.kind === "done" && this.#checkQuotaResult(result.result) === undefined;
     const write = this.#logged.take(index, tookEffect ? result.index : 0);
     if (write !== undefined) {
-      this.#context.respond(write.requester, [this.#buildResponse(entry, write, result)]);
+      this.#state.respond(write.requester, [this.#buildResponse(entry, write, result)]);
     }
   }
 
   #checkQuotaResult(result: Uint8Array): ClientResponse | undefined {
-    return this.#context.store.nativeRequests?.checkQuotaResult(result);
+    return this.#state.store.nativeRequests?.checkQuotaResult(result);
   }
 
   /** Fails the pending writes up to `index` with an unknown outcome. */
   failUpTo(index: number): void {
     for (const requester of this.#logged.takeUpTo(index)) {
-      this.#context.respond(requester, [leadershipLost()]);
+      this.#state.respond(requester, [leadershipLost()]);
     }
   }
 
@@ -106,16 +113,16 @@ export class WriteRequests<Requester> {
   /** Fails all pending writes. */
   stop(): void {
     for (const { requesters } of [...this.#proposals]) {
-      for (const requester of requesters) this.#context.respond(requester, [shuttingDown("notDone")]);
+      for (const requester of requesters) this.#state.respond(requester, [shuttingDown("notDone")]);
     }
     for (const requester of this.#logged.takeUpTo(Infinity)) {
-      this.#context.respond(requester, [shuttingDown("unknown")]);
+      this.#state.respond(requester, [shuttingDown("unknown")]);
     }
     this.#proposals.clear();
   }
 
   #validate(request: Write): ClientResponse | undefined {
-    const { store, raft, writeBlock } = this.#context;
+    const { store, raft, writeBlock } = this.#state;
     if (request.type !== "SubmitRequest" && store.nativeRequests === undefined) {
       return keysUnsupported(store.machine.name);
     }
@@ -124,7 +131,7 @@ export class WriteRequests<Requester> {
     if (request.acknowledgedUpTo >= request.sequence) return badSession(request);
     return (request.type === "PutManyRequest" ? validatePuts(request) : undefined) ??
       (request.type === "SubmitRequest" ? checkFeatureLevel(request.command, store, raft) : undefined) ??
-      (raft.isLeader ? checkWriteBlock(writeBlock()) : undefined);
+      (raft.isLeader ? checkWriteBlock(writeBlock) : undefined);
   }
 
   /**
@@ -136,7 +143,7 @@ export class WriteRequests<Requester> {
     { type, term, resultIndexes }: AppliedWrite<Requester>,
     result: WriteResult | undefined,
   ): ClientResponse {
-    const { raft, clusterId, store } = this.#context;
+    const { raft, options: { clusterId }, store } = this.#state;
     if (term !== entry.term) return leadershipLost();
     if (entry.kind === "configuration") return membersResponse(clusterId, raft.view());
     if (result === undefined) return leadershipLost();

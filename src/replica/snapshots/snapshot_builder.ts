@@ -11,16 +11,19 @@
  *
  * @module
  */
-import { readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
+import type { ClientResponse } from "../../../packraft/mod.ts";
+import { readEstimate } from "../../state_machine/mod.ts";
 import type { LogPosition } from "../../raft/mod.ts";
 import {
   type DiskTask,
-  type DurableStorage,
+  SnapshotDamage,
   type SnapshotInfo,
   type SnapshotWriter,
   StorageBlockedError,
 } from "../../storage/mod.ts";
-import type { DiskQueue, DiskTasks } from "../disk_tasks.ts";
+import type { DiskQueue } from "../disk_tasks.ts";
+import type { ReplicaState } from "../state.ts";
+import { nothingToSnapshot, shuttingDown, snapshotFailed } from "../requests/responses.ts";
 
 /** Takes about a millisecond to encode. */
 const SLICE_BYTES = 256 * 1024;
@@ -42,28 +45,8 @@ interface Job {
   isWaitingForDisk: boolean;
 }
 
-export interface SnapshotBuilderOptions {
-  readonly storage: DurableStorage;
-  readonly store: ReplicatedState;
-  readonly disk: DiskTasks;
-  /** The minimum log growth that triggers a snapshot. */
-  readonly afterBytes: number;
-  /** The index after which compaction retains the log. */
-  readonly retainAfter: () => number;
-  readonly now: () => number;
-}
-
-/** Receives the outcome of a snapshot that was not aborted. */
-interface SnapshotCallbacks {
-  onTaken(info: SnapshotInfo): void;
-  onFailed(reason: string): void;
-}
-
-export class SnapshotBuilder {
-  readonly #storage: DurableStorage;
-  readonly #store: ReplicatedState;
-  readonly #options: SnapshotBuilderOptions;
-  readonly #callbacks: SnapshotCallbacks;
+export class SnapshotBuilder<Requester = never> {
+  readonly #state: ReplicaState<Requester>;
   readonly #queue: DiskQueue;
   #job: Job | undefined;
   /** The log's size right after the last snapshot. */
@@ -78,20 +61,23 @@ export class SnapshotBuilder {
   #attemptedReplayBytes = 0;
   #notBeforeMs = -Infinity;
   /** Forces a snapshot that covers this index, regardless of the log's size. */
-  requiredUpTo = 0;
+  #requiredUpTo = 0;
   /** The last snapshot whose file was found damaged. */
-  damaged: SnapshotInfo | undefined;
+  #damaged: SnapshotInfo | undefined;
+  /** Clients waiting for the snapshot in progress. */
+  #requesters: Requester[] = [];
+  /** Whether they wait for a check that the existing snapshot, which is up to date, is still on disk. */
+  #isChecking = false;
+  /** Why the last attempt failed; cleared when new damage is found. */
+  #failure: string | undefined;
 
-  constructor(options: SnapshotBuilderOptions, callbacks: SnapshotCallbacks) {
-    this.#storage = options.storage;
-    this.#store = options.store;
-    this.#options = options;
-    this.#callbacks = callbacks;
-    this.#queue = options.disk.createQueue();
+  constructor(state: ReplicaState<Requester>) {
+    this.#state = state;
+    this.#queue = state.disk.createQueue();
     this.recordSize();
   }
 
-  get isInProgress(): boolean {
+  get #isInProgress(): boolean {
     return this.#job !== undefined;
   }
 
@@ -102,47 +88,139 @@ export class SnapshotBuilder {
 
   /** Whether the newest snapshot is damaged. */
   get isDamaged(): boolean {
-    return this.damaged !== undefined && this.damaged === this.#storage.snapshot;
+    return this.#damaged !== undefined && this.#damaged === this.#state.storage.snapshot;
+  }
+
+  /**
+   * Whether the snapshot is damaged and could not be replaced. Followers that need one then need another
+   * leader.
+   */
+  get isStuck(): boolean {
+    return this.isDamaged && this.#failure !== undefined;
+  }
+
+  /** For status reports, since peers only see a transfer that never finishes. */
+  get warnings(): string[] {
+    return this.isStuck ? [`failed to replace a damaged snapshot: ${this.#failure}`] : [];
+  }
+
+  /** Schedules a replacement for a damaged snapshot file from the intact state, even at the same index. */
+  replace(damaged: SnapshotInfo, reason: string): void {
+    this.#state.emit({ kind: "snapshotUnreadable", reason });
+    if (!this.isDamaged) this.#failure = undefined;
+    this.#damaged = damaged;
+  }
+
+  /** Handles a client's request for an immediate snapshot. */
+  request(requester: Requester): void {
+    const { storage: { snapshot }, store: { lastApplied }, respond } = this.#state;
+    if (this.#state.isStopping) return respond(requester, [shuttingDown("notDone")]);
+    if (lastApplied === 0) return respond(requester, [nothingToSnapshot()]);
+    this.#requesters.push(requester);
+    if (this.#isInProgress || this.#isChecking) return;
+    if (snapshot?.index !== lastApplied || this.isDamaged) return this.#start();
+    this.#isChecking = true;
+    this.#state.disk.exclusive(this.#detectRemoval(), (problem) => {
+      this.#isChecking = false;
+      if (problem !== undefined) this.replace(snapshot, problem);
+      else if (this.#state.store.lastApplied === lastApplied) this.respondToAll(this.#toResponse(snapshot));
+    });
+  }
+
+  /** Schedules a snapshot that covers `index`, which must be applied. */
+  requireUpTo(index: number): void {
+    this.#requiredUpTo = Math.max(this.#requiredUpTo, index);
+  }
+
+  maybeStart(): void {
+    this.recordSize();
+    this.#scheduleIfPaused();
+    const { storage: { snapshot }, store: { lastApplied } } = this.#state;
+    if (this.#isInProgress) return;
+    // The state changed during the check, or a restore aborted the requested snapshot.
+    const isRequested = this.#requesters.length > 0;
+    if (!isRequested && !(this.#isNeeded() && this.#state.now() >= this.#notBeforeMs)) return;
+    if (lastApplied > (snapshot?.index ?? 0) || this.isDamaged) this.#start();
+  }
+
+  respondToAll(response: ClientResponse): void {
+    const requesters = this.#requesters;
+    this.#requesters = [];
+    for (const requester of requesters) this.#state.respond(requester, [response]);
+  }
+
+  /**
+   * Restores the state from a peer's snapshot. Aborts the local snapshot first: a state machine may buffer
+   * writes during a snapshot, and would later merge them into the restored state.
+   */
+  restore(pages: Iterable<Uint8Array>): void {
+    this.abort();
+    this.#state.store.restore(pages);
+  }
+
+  /** Call once a peer's snapshot has replaced the log. It also satisfies the waiting clients. */
+  onInstalled(): void {
+    this.#resetBaseline();
+    const { snapshot } = this.#state.storage;
+    if (snapshot?.index === this.#state.store.lastApplied) this.respondToAll(this.#toResponse(snapshot));
+  }
+
+  *#detectRemoval(): DiskTask<string | undefined> {
+    try {
+      const reader = yield* this.#state.storage.openSnapshot();
+      if (reader !== undefined) yield* reader.close();
+    } catch (error) {
+      if (error instanceof SnapshotDamage) return error.message;
+      if (!(error instanceof StorageBlockedError)) throw error;
+    }
+  }
+
+  #toResponse({ index, totalBytes }: SnapshotInfo): ClientResponse {
+    return { type: "SnapshotResponse", node: this.#state.options.raft.id, index, totalBytes };
   }
 
   get #stateBytes(): number {
-    return this.#store.approximateBytes +
-      ITEM_OVERHEAD_BYTES * readEstimate(this.#store.machine, "itemCount");
+    return this.#state.store.approximateBytes +
+      ITEM_OVERHEAD_BYTES * readEstimate(this.#state.store.machine, "itemCount");
   }
 
   /** The cost of replaying the log, as the snapshot size that takes as long to write. */
   get #replayBytes(): number {
-    const grownBytes = this.#storage.logBytes - this.#baselineLogBytes;
-    const commandCount = this.#store.lastApplied - (this.#storage.snapshot?.index ?? 0);
+    const grownBytes = this.#state.storage.logBytes - this.#baselineLogBytes;
+    const commandCount = this.#state.store.lastApplied - (this.#state.storage.snapshot?.index ?? 0);
     // A transaction can write many items. Assume that they are of average size.
-    const itemCount = readEstimate(this.#store.machine, "itemCount") * grownBytes /
+    const itemCount = readEstimate(this.#state.store.machine, "itemCount") * grownBytes /
       Math.max(1, this.#stateBytes);
     return grownBytes + Math.max(commandCount, itemCount) * WRITE_REPLAY_BYTES;
   }
 
   get #isReclaimPending(): boolean {
-    return this.#reclaimIndex > (this.#storage.snapshot?.index ?? 0);
+    return this.#reclaimIndex > (this.#state.storage.snapshot?.index ?? 0);
   }
 
-  /** Tracks the state's size, and schedules a snapshot once it has halved. */
+  /** Tracks the state's size, and schedules a snapshot once it has halved. `maybeStart` includes this. */
   recordSize(): void {
     const bytes = this.#stateBytes;
     this.#peakBytes = Math.max(this.#peakBytes, bytes);
-    if (this.isInProgress || this.#peakBytes - bytes <= Math.max(bytes, MIN_SAVED_BYTES)) return;
+    if (this.#isInProgress || this.#peakBytes - bytes <= Math.max(bytes, MIN_SAVED_BYTES)) return;
     this.#peakBytes = bytes;
     this.#attemptedReplayBytes = 0;
     this.#reclaimLog();
   }
 
   /** Tracks the cost of replaying the log, and schedules a snapshot that is cheaper once writes pause. */
-  scheduleIfPaused(): void {
-    const [previous, atMs] = [this.#checked, this.#options.now()];
+  #scheduleIfPaused(): void {
+    const [previous, atMs] = [this.#checked, this.#state.now()];
     if (atMs < previous.atMs + PAUSE.intervalMs) return;
     const replayBytes = this.#replayBytes;
     this.#checked = { atMs, replayBytes };
     const isPaused = Math.abs(replayBytes - previous.replayBytes) < PAUSE.maxBytes;
-    if (!isPaused || this.isInProgress || this.#isReclaimPending) return;
-    const minBytes = Math.max(MIN_SAVED_BYTES, this.#options.afterBytes / 4, 2 * this.#attemptedReplayBytes);
+    if (!isPaused || this.#isInProgress || this.#isReclaimPending) return;
+    const minBytes = Math.max(
+      MIN_SAVED_BYTES,
+      this.#state.options.snapshotAfterBytes / 4,
+      2 * this.#attemptedReplayBytes,
+    );
     if (replayBytes <= Math.max(minBytes, this.#stateBytes)) return;
     this.#attemptedReplayBytes = replayBytes;
     this.#reclaimLog();
@@ -150,42 +228,47 @@ export class SnapshotBuilder {
 
   /** Schedules a snapshot that replaces the whole log. Only whole segments are removed, so the log rotates first. */
   #reclaimLog(): void {
-    const { lastApplied } = this.#store;
-    this.#options.disk.exclusive(
-      this.#storage.rotateLog(),
+    const { lastApplied } = this.#state.store;
+    this.#state.disk.exclusive(
+      this.#state.storage.rotateLog(),
       (index) => this.#reclaimIndex = Math.max(index, lastApplied),
     );
   }
 
-  isDue(): boolean {
-    if (this.#job !== undefined) return false;
-    return this.#isNeeded() && this.#options.now() >= this.#notBeforeMs;
-  }
-
   #isNeeded(): boolean {
-    if (this.isDamaged || this.requiredUpTo > (this.#storage.snapshot?.index ?? 0)) return true;
-    if (this.#isReclaimPending && this.#store.lastApplied >= this.#reclaimIndex) return true;
-    const grownBytes = this.#storage.logBytes - this.#baselineLogBytes;
-    return grownBytes >= this.#options.afterBytes && grownBytes >= this.#store.approximateBytes;
+    if (this.isDamaged || this.#requiredUpTo > (this.#state.storage.snapshot?.index ?? 0)) return true;
+    if (this.#isReclaimPending && this.#state.store.lastApplied >= this.#reclaimIndex) return true;
+    const grownBytes = this.#state.storage.logBytes - this.#baselineLogBytes;
+    return grownBytes >= this.#state.options.snapshotAfterBytes &&
+      grownBytes >= this.#state.store.approximateBytes;
   }
 
-  /** Starts a snapshot of the current state, whose last entry is `position`. */
-  start(position: LogPosition): void {
-    const job = this.#job = { pages: this.#store.snapshotPages(), writer: undefined, isWaitingForDisk: true };
-    this.#run(job, this.#queue, this.#open(job, position));
+  #start(): void {
+    if (this.#state.store.slicer.isPaused) return; // `maybeStart` tries again after every flush
+    const index = this.#state.store.lastApplied;
+    const term = this.#state.raft.view().log.termAt(index);
+    if (term === undefined) throw new Error(`applied entry ${index} is not in the log`);
+    const job = this.#job = {
+      pages: this.#state.store.snapshotPages(),
+      writer: undefined,
+      isWaitingForDisk: true,
+    };
+    this.#run(job, this.#queue, this.#open(job, { index, term }));
   }
 
   /** Encodes one slice and starts writing it. After the last, publishes the snapshot and compacts the log. */
-  slice(hasTime: () => boolean): void {
+  slice(): void {
     const job = this.#job;
     if (job?.writer === undefined || job.isWaitingForDisk) return;
     const { writer, pages } = job;
-    if (encodeSlice(writer, pages, hasTime)) return this.#run(job, this.#queue, writer.flush());
+    if (encodeSlice(writer, pages, this.#state.hasTime)) return this.#run(job, this.#queue, writer.flush());
     this.#run(job, this.#queue, writer.sync(), () => {
-      this.#run(job, this.#options.disk.exclusive, this.#publish(job, writer), (info) => {
+      this.#run(job, this.#state.disk.exclusive, this.#publish(job, writer), (info) => {
         this.#job = undefined;
-        this.resetBaseline();
-        this.#callbacks.onTaken(info);
+        this.#resetBaseline();
+        this.#state.raft.step({ kind: "snapshotTaken", index: info.index });
+        this.#state.emit({ kind: "snapshotTaken", index: info.index, totalBytes: info.totalBytes });
+        this.respondToAll(this.#toResponse(info));
       });
     });
   }
@@ -199,8 +282,8 @@ export class SnapshotBuilder {
   }
 
   /** Call after compacting the log. */
-  resetBaseline(): void {
-    this.#baselineLogBytes = this.#storage.logBytes;
+  #resetBaseline(): void {
+    this.#baselineLogBytes = this.#state.storage.logBytes;
     this.#attemptedReplayBytes = 0;
   }
 
@@ -212,10 +295,12 @@ export class SnapshotBuilder {
       job.isWaitingForDisk = false;
       if ("result" in outcome) return onDone?.(outcome.result);
       this.abort();
-      this.#notBeforeMs = this.#options.now() + RETRY_MS;
+      this.#notBeforeMs = this.#state.now() + RETRY_MS;
       // A quicker restart is not worth filling a nearly full disk again and again.
       if (this.#attemptedReplayBytes > 0) this.#reclaimIndex = 0;
-      this.#callbacks.onFailed(outcome.message);
+      this.#failure = outcome.message;
+      this.#state.emit({ kind: "snapshotFailed", reason: outcome.message });
+      this.respondToAll(snapshotFailed(outcome.message));
     });
   }
 
@@ -232,13 +317,14 @@ export class SnapshotBuilder {
   }
 
   *#open(job: Job, position: LogPosition): DiskTask {
-    job.writer = yield* this.#storage.beginSnapshot(position);
+    job.writer = yield* this.#state.storage.beginSnapshot(position);
   }
 
   *#publish(job: Job, writer: SnapshotWriter): DiskTask<SnapshotInfo> {
     job.writer = undefined; // `#discard` runs in another queue, and must not remove the file meanwhile
     try {
-      return yield* writer.finish(this.#options.retainAfter());
+      // On a full disk, retain no log for followers: this snapshot may be the only way to free space.
+      return yield* writer.finish(this.#state.isBlocked ? Infinity : this.#state.raft.retainAfter);
     } finally {
       yield* writer.abort();
     }

@@ -6,11 +6,10 @@
  */
 import { type InstallSnapshotRequest, PackraftError } from "../../../packraft/mod.ts";
 import { decodeLastApplied } from "../../state_machine/mod.ts";
-import type { ChunkToSend, ChunkToStore, LogPosition, NodeId, RaftServer, RaftView } from "../../raft/mod.ts";
+import type { ChunkToSend, ChunkToStore, LogPosition, NodeId, RaftView } from "../../raft/mod.ts";
 import {
   BadSnapshotError,
   type DiskTask,
-  type DurableStorage,
   PAGE_HEADER_BYTES,
   SnapshotDamage,
   type SnapshotInfo,
@@ -18,9 +17,9 @@ import {
   type SnapshotReceiver,
   StorageBlockedError,
 } from "../../storage/mod.ts";
-import type { SnapshotScheduler } from "./snapshot_scheduler.ts";
-import type { DiskQueue, DiskTasks } from "../disk_tasks.ts";
-import type { ReplicaEvent } from "../events.ts";
+import type { SnapshotBuilder } from "./snapshot_builder.ts";
+import type { DiskQueue } from "../disk_tasks.ts";
+import type { ReplicaState } from "../state.ts";
 
 /** A prefix of this length contains the snapshot's last included index. */
 const PREFIX_BYTES = PAGE_HEADER_BYTES + 16;
@@ -28,42 +27,34 @@ const PREFIX_BYTES = PAGE_HEADER_BYTES + 16;
 /** Further chunks are dropped while this many wait for the disk. Only retransmissions can pile up. */
 const MAX_QUEUED_CHUNKS = 4;
 
-interface TransferOptions {
-  readonly raft: RaftServer;
-  readonly storage: DurableStorage;
-  readonly disk: DiskTasks;
-  readonly local: Pick<SnapshotScheduler<never>, "isDamaged" | "replace" | "restore" | "onInstalled">;
-}
-
-export interface SnapshotSenderOptions extends TransferOptions {
-  readonly chunkBytes: number;
-  readonly send: (to: NodeId, message: InstallSnapshotRequest) => void;
-}
+export type LocalSnapshots = Pick<SnapshotBuilder, "isDamaged" | "replace" | "restore" | "onInstalled">;
 
 /** Keeps each snapshot file open for as long as a follower is receiving it. */
 export class SnapshotSender {
-  readonly #options: SnapshotSenderOptions;
+  readonly #state: ReplicaState;
+  readonly #local: LocalSnapshots;
   readonly #queue: DiskQueue;
   readonly #readers = new Map<number, SnapshotReader>();
   /** The snapshots that are open, or that a queued read will open. */
   readonly #inUse = new Set<number>();
 
-  constructor(options: SnapshotSenderOptions) {
-    this.#options = options;
-    this.#queue = options.disk.createQueue();
+  constructor(state: ReplicaState, local: LocalSnapshots) {
+    this.#state = state;
+    this.#local = local;
+    this.#queue = state.disk.createQueue();
   }
 
   /** Reads and sends the chunks. Reports unreadable ones to the Raft core, which retries. */
   send(chunks: readonly ChunkToSend[]): void {
-    const { raft, local, send } = this.#options;
+    const { raft, output } = this.#state;
     for (const chunk of chunks) {
       this.#inUse.add(chunk.index);
       this.#queue(this.#tryRead(chunk), (read) => {
         if (read !== undefined && "type" in read) {
-          if (raft.isLeader && raft.view().currentTerm === read.term) send(chunk.to, read);
+          if (raft.isLeader && raft.view().currentTerm === read.term) output.send(chunk.to, read);
           return;
         }
-        if (read !== undefined) local.replace(read.damaged, read.reason);
+        if (read !== undefined) this.#local.replace(read.damaged, read.reason);
         raft.step({ kind: "chunkUnreadable", to: chunk.to });
       });
     }
@@ -78,7 +69,7 @@ export class SnapshotSender {
       return yield* this.#read(chunk);
     } catch (error) {
       if (error instanceof StorageBlockedError) return undefined;
-      const damaged = this.#readers.get(chunk.index)?.info ?? this.#options.storage.snapshot;
+      const damaged = this.#readers.get(chunk.index)?.info ?? this.#state.storage.snapshot;
       if (!(error instanceof SnapshotDamage) || damaged === undefined) throw error;
       yield* this.#close(chunk.index);
       return { damaged, reason: error.message };
@@ -99,7 +90,7 @@ export class SnapshotSender {
       totalBytes: info.totalBytes,
       checksum: info.checksum,
       offset: from,
-      data: yield* reader.read(from, this.#options.chunkBytes),
+      data: yield* reader.read(from, this.#state.options.snapshotChunkBytes),
     };
   }
 
@@ -114,8 +105,8 @@ export class SnapshotSender {
   }
 
   *#open(index: number): DiskTask<SnapshotReader | undefined> {
-    const { storage, local } = this.#options;
-    if (storage.snapshot?.index !== index || local.isDamaged) return undefined;
+    const { storage } = this.#state;
+    if (storage.snapshot?.index !== index || this.#local.isDamaged) return undefined;
     const reader = yield* storage.openSnapshot();
     if (reader?.info.index === index) this.#readers.set(index, reader);
     else if (reader !== undefined) yield* reader.close(); // replaced meanwhile
@@ -129,18 +120,17 @@ export class SnapshotSender {
   }
 }
 
-export interface SnapshotInstallerOptions extends TransferOptions {
-  readonly emit: (event: ReplicaEvent) => void;
-  /** Called after the state was restored. `keepsLog` is whether the log contains the snapshot's last entry. */
-  readonly onInstalled: (from: NodeId, position: LogPosition, keepsLog: boolean) => void;
-}
+/** Called after the state was restored. `keepsLog` is whether the log contains the snapshot's last entry. */
+type OnInstalled = (from: NodeId, position: LogPosition, keepsLog: boolean) => void;
 
 /** The snapshot is invalid or could not be stored, so the transfer must restart. */
 type Rejection = BadSnapshotError | StorageBlockedError;
 
 /** Receives one snapshot at a time. Raft continues meanwhile, so each step checks that it is still needed. */
 export class SnapshotInstaller {
-  readonly #options: SnapshotInstallerOptions;
+  readonly #state: ReplicaState;
+  readonly #local: LocalSnapshots;
+  readonly #onInstalled: OnInstalled;
   readonly #queue: DiskQueue;
   #queuedCount = 0;
   /** Set from the last chunk until the log is compacted. */
@@ -154,9 +144,11 @@ export class SnapshotInstaller {
   /** The last rejection, reported until the state reaches that index. */
   #rejected: { readonly index: number; readonly reason: string } | undefined;
 
-  constructor(options: SnapshotInstallerOptions) {
-    this.#options = options;
-    this.#queue = options.disk.createQueue();
+  constructor(state: ReplicaState, local: LocalSnapshots, onInstalled: OnInstalled) {
+    this.#onInstalled = onInstalled;
+    this.#state = state;
+    this.#local = local;
+    this.#queue = state.disk.createQueue();
   }
 
   /** For status reports, since the leader only sees a transfer that never finishes. */
@@ -170,7 +162,7 @@ export class SnapshotInstaller {
   /** Stores a chunk and reports the next offset to the Raft core. After the last chunk, installs the snapshot. */
   handle(chunk: ChunkToStore): void {
     const { from, request } = chunk;
-    const { raft, emit } = this.#options;
+    const { raft, emit } = this.#state;
     const ignore = () =>
       emit({ kind: "ignored", from, type: request.type, reason: "an earlier chunk is still being written" });
     if (this.#queuedCount >= MAX_QUEUED_CHUNKS) return ignore();
@@ -196,7 +188,7 @@ export class SnapshotInstaller {
   /** Returns the offset that the leader should send next, or undefined during an installation. */
   *#store(request: InstallSnapshotRequest): DiskTask<number | Rejection | undefined> {
     if (this.#isInstalling) return undefined;
-    if (request.lastIncludedIndex <= this.#options.raft.view().lastApplied) return request.totalBytes;
+    if (request.lastIncludedIndex <= this.#state.raft.view().lastApplied) return request.totalBytes;
     const conflict = this.#findConflict(toSnapshotInfo(request));
     if (conflict !== undefined) return conflict;
     try {
@@ -214,7 +206,7 @@ export class SnapshotInstaller {
   }
 
   #install(chunk: ChunkToStore, receiver: SnapshotReceiver): void {
-    const { raft, disk, local, onInstalled } = this.#options;
+    const { raft, disk } = this.#state;
     const { index, term, totalBytes } = receiver.info;
     this.#receiver = undefined;
     this.#isInstalling = true;
@@ -232,16 +224,16 @@ export class SnapshotInstaller {
       }
       if (rejection !== undefined) return this.#reject(chunk, rejection);
       this.#rejected = undefined;
-      receiver.restore(local);
+      receiver.restore(this.#local);
       keepsLog = raft.view().log.termAt(index) === term;
-      onInstalled(chunk.from, { index, term }, keepsLog);
+      this.#onInstalled(chunk.from, { index, term }, keepsLog);
     });
     function* compactLog(): DiskTask {
       if (keepsLog !== undefined) yield* receiver.compactLog(keepsLog);
     }
     disk.exclusive(compactLog(), () => {
       this.#isInstalling = false;
-      local.onInstalled();
+      this.#local.onInstalled();
     });
   }
 
@@ -258,7 +250,7 @@ export class SnapshotInstaller {
   }
 
   #findConflict({ index, term }: LogPosition): Rejection | undefined {
-    const { commitIndex, log } = this.#options.raft.view();
+    const { commitIndex, log } = this.#state.raft.view();
     if (index > commitIndex || log.termAt(index) === term) return undefined;
     return new BadSnapshotError(`it conflicts with committed entry ${index}`);
   }
@@ -266,7 +258,7 @@ export class SnapshotInstaller {
   /** Sends no response, so that the leader retries after a timeout rather than in a tight loop. */
   #reject({ from, request }: ChunkToStore, { message: reason }: Rejection): void {
     this.#rejected = { index: request.lastIncludedIndex, reason };
-    this.#options.emit({ kind: "snapshotRejected", from, reason });
+    this.#state.emit({ kind: "snapshotRejected", from, reason });
   }
 
   /** Aborts the transfer if applied entries have made it obsolete. */
@@ -316,7 +308,7 @@ export class SnapshotInstaller {
     this.#prefix = new Uint8Array();
     this.#isStalled = false;
     this.#term = request.term;
-    this.#receiver = yield* this.#options.storage.beginReceiving(info);
+    this.#receiver = yield* this.#state.storage.beginReceiving(info);
     return this.#receiver;
   }
 }

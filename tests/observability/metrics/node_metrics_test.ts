@@ -21,7 +21,8 @@ class Fixture {
   /** Records an iteration that takes 1 ms. */
   iterate(startMs: number, role: string, lastLogIndex: number, commitIndex: number): void {
     this.nowMs = startMs + 1;
-    this.metrics.recordIteration(startMs, this.nowMs, { role, lastLogIndex, commitIndex });
+    this.metrics.onAdvance(startMs);
+    this.metrics.onFlushed({ role, lastLogIndex, commitIndex });
   }
 }
 
@@ -42,10 +43,11 @@ Deno.test("commit latency is measured from each entry's batch to the iteration t
 
 Deno.test("a leaderless gap runs from the last leader contact to the next leader; startup is not a gap", () => {
   const fixture = new Fixture();
-  fixture.metrics.recordEvent({ kind: "leader", term: 1, leader: 2 });
-  fixture.metrics.recordLeaderContact(500);
+  fixture.metrics.onEvent({ kind: "leader", term: 1, leader: 2 });
+  fixture.metrics.onAdvance(500);
+  fixture.metrics.onMessage({ type: "AppendEntriesRequest" });
   fixture.nowMs = 1_700;
-  fixture.metrics.recordEvent({ kind: "leader", term: 2, leader: 3 });
+  fixture.metrics.onEvent({ kind: "leader", term: 2, leader: 3 });
   assertEquals(fixture.metrics.recent.gaps, [{ endMs: 1_001_700, durationMs: 1_200, leader: 3, term: 2 }]);
   assertEquals(fixture.metrics.leaderChanges, 2);
 });
@@ -56,7 +58,7 @@ Deno.test("an election is counted once, with a reason label that has no node id"
     from: "follower" | "preCandidate",
     to: "preCandidate" | "candidate",
     reason: RoleReason,
-  ) => metrics.recordEvent({ kind: "role", from, to, term: 3, reason });
+  ) => metrics.onEvent({ kind: "role", from, to, term: 3, reason });
   changeRole("follower", "preCandidate", createRoleReason("electionTimeout"));
   changeRole("preCandidate", "candidate", createRoleReason("preVoteWon", 2, 3));
   changeRole("follower", "candidate", createRoleReason("transfer", 12));

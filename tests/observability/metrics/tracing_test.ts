@@ -2,20 +2,18 @@
 import { assertEquals } from "@std/assert";
 import { decodeTraceParent, type PeerMessage } from "../../../packraft/mod.ts";
 import { Store } from "../../../src/kv/mod.ts";
-import { NodeMetrics, type Outgoing, TracedReplica } from "../../../src/observability/metrics/mod.ts";
+import { WriteTracer } from "../../../src/observability/metrics/mod.ts";
 import { createStubStorage } from "../../support/replica/stub_storage.ts";
 import { acknowledgement, advanceTime, createRaftOptions, votesFor } from "../../support/replica/options.ts";
 import { INSTANT_DISK } from "../../support/storage/blocking.ts";
+import { Replica } from "../../../src/replica/mod.ts";
 
 Deno.test("a lagging follower receives the trace context along with the write", () => {
-  const outgoing: Outgoing = { headers: undefined };
   const traced: [to: number, traceId: string][] = [];
   const traceId = "ab".repeat(16);
   const span = { traceId, spanId: "cd".repeat(8), traceFlags: 1, end: () => {} };
-  const replica = new TracedReplica(
-    { tracer: { startSpan: () => span }, outgoing },
-    new NodeMetrics({ now: () => 0, wallNow: () => 0, requestCounts: () => [] }),
-    () => 0,
+  const tracer = new WriteTracer({ startSpan: () => span }, 1);
+  const replica = new Replica<object>(
     {
       raft: createRaftOptions([1, 2, 3]),
       storage: createStubStorage({}),
@@ -28,8 +26,10 @@ Deno.test("a lagging follower receives the trace context along with the write", 
     },
     {
       ...INSTANT_DISK,
-      send: (to) => {
-        const parent = outgoing.headers && decodeTraceParent(outgoing.headers);
+      observers: [tracer],
+      send: (to, message) => {
+        const headers = "entries" in message ? tracer.encodeHeaders(message.entries) : undefined;
+        const parent = headers && decodeTraceParent(headers);
         if (parent !== undefined) traced.push([to, parent.traceId]);
       },
       respond: () => {},
@@ -48,7 +48,7 @@ Deno.test("a lagging follower receives the trace context along with the write", 
 
   const session = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
   const key = Uint8Array.of(1);
-  replica.request({ timed: undefined }, { type: "PutRequest", ...session, key, value: key });
+  replica.request({}, { type: "PutRequest", ...session, key, value: key });
   replica.flush();
   assertEquals(traced, [[2, traceId]], "node 3 is still being probed");
 

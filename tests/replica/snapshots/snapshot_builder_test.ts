@@ -1,8 +1,8 @@
-import { assertEquals, fail } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import type { ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { SnapshotBuilder } from "../../../src/replica/snapshots/snapshot_builder.ts";
 import { createStubStorage, task } from "../../support/replica/stub_storage.ts";
-import { snapshotOptions } from "./fixture.ts";
+import { createReplicaState } from "../../support/replica/state.ts";
 
 Deno.test("a long iteration ends a snapshot slice after one page, and no page is lost", () => {
   const position = { index: 7, term: 1 };
@@ -17,25 +17,29 @@ Deno.test("a long iteration ends a snapshot slice after one page, and no page is
     finish: () => task(() => ({ ...position, totalBytes: 3, checksum: 1 })),
   };
   const store = {
+    slicer: { isPaused: false },
+    lastApplied: position.index,
     approximateBytes: 3,
     *snapshotPages() {
       for (const byte of [1, 2, 3]) yield Uint8Array.of(byte);
     },
   } as ReplicatedState;
-  const options = {
-    ...snapshotOptions(),
+  let [isTaken, hasTime] = [false, true];
+  const state = createReplicaState({
     store,
     storage: { ...createStubStorage(), beginSnapshot: () => task(() => writer) },
-  };
-  let isTaken = false;
-  const builder = new SnapshotBuilder(options, { onTaken: () => isTaken = true, onFailed: fail });
+    emit: ({ kind }) => isTaken = kind === "snapshotTaken",
+    hasTime: () => hasTime,
+  });
+  const builder = new SnapshotBuilder(state);
   const slice = (isIterationLong: boolean) => {
-    builder.slice(() => !isIterationLong);
-    options.disk.deliverResults();
+    hasTime = !isIterationLong;
+    builder.slice();
+    state.disk.deliverResults();
     return [isTaken, written];
   };
-  builder.start(position);
-  options.disk.deliverResults();
+  builder.request("client");
+  state.disk.deliverResults();
   assertEquals(slice(true), [false, [1]]);
   assertEquals(slice(false), [true, [1, 2, 3]]);
 });

@@ -1,18 +1,18 @@
 /**
- * A base class for storage decorators that measure, trace or check selected calls.
+ * A base class for storage decorators that check selected calls.
  *
  * @module
  */
-import type { LogPosition, Persist, Recovered } from "../raft/mod.ts";
+import type { LogPosition, Persist, Recovered } from "../../src/raft/mod.ts";
 import type {
+  DiskTask,
   DurableStorage,
   EntriesRead,
   SnapshotInfo,
   SnapshotReader,
   SnapshotReceiver,
   SnapshotWriter,
-} from "./durable_storage.ts";
-import type { DiskTask } from "./disk_task.ts";
+} from "../../src/storage/mod.ts";
 
 /**
  * A class because V8 puts object literals with getters in slow dictionary mode, and these getters are hot.

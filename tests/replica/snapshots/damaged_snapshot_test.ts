@@ -2,22 +2,20 @@
 import { assertEquals } from "@std/assert";
 import type { ClientResponse } from "../../../packraft/mod.ts";
 import type { ReplicatedState } from "../../../src/state_machine/mod.ts";
-import { SnapshotScheduler } from "../../../src/replica/snapshots/snapshot_scheduler.ts";
+import { SnapshotBuilder } from "../../../src/replica/snapshots/snapshot_builder.ts";
 import { StorageBlockedError } from "../../../src/storage/errors.ts";
 import { FileSystemError } from "../../../src/storage/file_system.ts";
 import { createStubStorage } from "../../support/replica/stub_storage.ts";
 import { goldenFile } from "../../support/golden.ts";
-import { snapshotOptions } from "./fixture.ts";
-import expected from "./testdata/snapshot_scheduler.golden" with { type: "text" };
+import { createReplicaState } from "../../support/replica/state.ts";
+import expected from "./testdata/damaged_snapshot.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
 Deno.test("a snapshot request fails with a warning instead of returning a corrupt snapshot", () => {
   const snapshot = { index: 7, term: 1, totalBytes: 10, checksum: 1 };
   const responses: ClientResponse["type"][] = [];
-  const options = snapshotOptions();
-  const scheduler = new SnapshotScheduler<string>({
-    node: 1,
+  const state = createReplicaState({
     storage: {
       ...createStubStorage(),
       snapshot,
@@ -32,17 +30,15 @@ Deno.test("a snapshot request fails with a warning instead of returning a corrup
       lastApplied: snapshot.index,
       *snapshotPages() {},
     } as unknown as ReplicatedState,
-    ...options,
-    termAt: () => 1,
-    emit() {},
-    respond: (_requester, [{ type }]) => responses.push(type),
+    respond: (_requester, [response]) => responses.push(response!.type),
   });
-  scheduler.request("before");
-  options.disk.deliverResults();
-  scheduler.replace(snapshot, "a bit has flipped");
-  assertEquals(scheduler.warnings, [], "nothing has failed yet");
-  scheduler.request("after");
-  options.disk.deliverResults();
+  const builder = new SnapshotBuilder(state);
+  builder.request("before");
+  state.disk.deliverResults();
+  builder.replace(snapshot, "a bit has flipped");
+  assertEquals(builder.warnings, [], "nothing has failed yet");
+  builder.request("after");
+  state.disk.deliverResults();
   assertEquals(responses, ["SnapshotResponse", "ErrorResponse"]);
-  golden("replacement-failed", scheduler.warnings.join());
+  golden("replacement-failed", builder.warnings.join());
 });

@@ -1,0 +1,104 @@
+/**
+ * What a replica shares with its parts. They reach the outside only through it, so observers see all that they do.
+ *
+ * @module
+ */
+import { type ClientResponse, concatHeaders, encodeTimestamp, type WriteBlock } from "../../packraft/mod.ts";
+import { type Configuration, RaftServer, withAddresses } from "../raft/mod.ts";
+import type { ReplicatedState } from "../state_machine/mod.ts";
+import type { DurableStorage } from "../storage/mod.ts";
+import { ApplyThrottle } from "./apply_throttle.ts";
+import { ServingCheck } from "./disk_health.ts";
+import { DiskTasks } from "./disk_tasks.ts";
+import { MembersError } from "./errors.ts";
+import type { ReplicaEvent } from "./events.ts";
+import type { ReplicaObserver, ReplicaOptions, ReplicaOutput } from "./options.ts";
+import { QuotaRecorder } from "./quota_recorder.ts";
+
+/** A part that responds to no request leaves `Requester` out. */
+export class ReplicaState<Requester = never> {
+  readonly raft: RaftServer;
+  readonly store: ReplicatedState;
+  readonly storage: DurableStorage;
+  readonly disk: DiskTasks;
+  readonly throttle: ApplyThrottle;
+  readonly quotas: QuotaRecorder;
+  readonly serving = new ServingCheck();
+  readonly observers: readonly ReplicaObserver<Requester>[];
+  /** Never decreases, unlike `clockMs`, the last value passed to `Replica.advance`. */
+  nowMs: number;
+  clockMs: number;
+  /** Why the last disk write was blocked, or "none". */
+  writeBlock: WriteBlock = "none";
+  isStopping = false;
+  #lastToken = 0;
+
+  constructor(
+    readonly options: ReplicaOptions,
+    readonly output: ReplicaOutput<Requester>,
+    nowMs: number,
+    monotonicMs: number,
+  ) {
+    this.store = options.store;
+    this.storage = options.storage;
+    this.observers = output.observers ?? [];
+    this.nowMs = this.clockMs = nowMs;
+    this.disk = new DiskTasks(output, () => this.nowMs);
+    this.throttle = new ApplyThrottle(options.applyStepMs, options.maxBatchCommands);
+    this.quotas = new QuotaRecorder(this.store, options.raft.id, options.quotaBytes);
+    const raftOptions: ReplicaOptions["raft"] = {
+      ...options.raft,
+      configuration: startupConfiguration(options.raft.configuration, this.store),
+      encodeTimestamp: (stamp) => {
+        const time = encodeTimestamp(stamp);
+        return concatHeaders(time, this.quotas.encodeChanges()) ?? time;
+      },
+      levels: this.store.levels,
+    };
+    this.raft = new RaftServer(raftOptions, this.storage.takeRecovered(), nowMs, monotonicMs);
+  }
+
+  get isBlocked(): boolean {
+    return this.writeBlock !== "none";
+  }
+
+  /** Like `nowMs`, but keeps advancing within an iteration. */
+  readonly now = (): number => this.nowMs + Math.max(0, (this.output.now?.() ?? -Infinity) - this.clockMs);
+
+  readonly hasTime = (): boolean => this.output.hasTime?.() !== false;
+
+  /** Allocates an id that correlates a request with the Raft core's output. */
+  readonly nextToken = (): number => ++this.#lastToken;
+
+  readonly emit = (event: ReplicaEvent): void => {
+    for (const observer of this.observers) observer.onEvent?.(event);
+    this.output.emit(event);
+  };
+
+  readonly respond = (requester: Requester, responses: Iterable<ClientResponse>): void => {
+    for (const observer of this.observers) observer.onResponse(requester, responses);
+    this.output.respond(requester, responses);
+  };
+}
+
+/**
+ * Returns the snapshot's configuration unless `given` is newer. A cluster whose membership has never changed
+ * uses its configuration file.
+ */
+function startupConfiguration(given: Configuration, store: ReplicatedState): Configuration {
+  const stored = store.configuration;
+  if (stored === undefined || stored.members.length === 0) {
+    store.bootstrap(given);
+    return given;
+  }
+  if (given.index > stored.index) return given;
+  checkInitialMembers(stored, given);
+  return stored.index > 0 ? withAddresses(stored, given) : given;
+}
+
+/** Nodes that bootstrap with different members could form disjoint quorums. */
+export function checkInitialMembers(stored: Configuration, given: Configuration): void {
+  if (stored.index > 0 || given.index > 0) return;
+  const ids = ({ members }: Configuration) => members.map(({ id }) => id);
+  if (ids(stored).join() !== ids(given).join()) throw new MembersError(ids(stored), ids(given));
+}
