@@ -133,6 +133,12 @@ export type Consume = {
   readonly acceptsSuspect: boolean;
   /** The lifetime of new and extended claims. */
   readonly ttlMs: number;
+  /** A random id, which names the key that wakes this consumer; 0 if it never waits. */
+  readonly consumer: number;
+  /** If fewer than `limit` messages are ready, how long to list the consumer as idle. */
+  readonly idleMs: number;
+  /** The version of the command that last listed it, or 0. That listing is removed. */
+  readonly idleVersion: number;
 };
 /** Schema for {@linkcode Consume}. */
 export const CONSUME: Schema<Consume> = record({
@@ -142,6 +148,9 @@ export const CONSUME: Schema<Consume> = record({
   limit: varintUpTo(MAX_CLAIMS),
   acceptsSuspect: bool,
   ttlMs: varint,
+  consumer: varint,
+  idleMs: varint,
+  idleVersion: varint,
 });
 
 /** Deletes messages, or makes failed ones ready again. */

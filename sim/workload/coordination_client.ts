@@ -189,6 +189,9 @@ export class CoordinationClient {
     const ttlMs = this.#randomTtlMs();
     const work = async (lock: Lock) => {
       this.#log(`acquires the lock with fencing token ${lock.fencingToken}`);
+      if (!lock.isHeld) {
+        throw new Violation("lease-safety", `client ${this.#id} acquired the lock with an overdue lease`);
+      }
       if (this.#isStopping) this.#goals.delete("acquire the lock");
       await this.#hold(lock, this.#isStopping ? 0 : this.#random.next() * ttlMs);
     };

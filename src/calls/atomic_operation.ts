@@ -102,10 +102,25 @@ export class AtomicOperation {
     return this.#set("setVersionstamped", key, value, expiry);
   }
 
-  /** Adds a message to a queue of this database, only if the transaction commits. See `Queue.enqueue`. */
-  enqueue(queue: string, message: unknown, options?: EnqueueOptions): this {
+  /**
+   * Adds a message to a queue of this database, only if the transaction commits. `queue` is a name, or a `Queue`, whose
+   * type the message must have. See `Queue.enqueue`.
+   */
+  enqueue<T>(
+    queue: string | { readonly name: string; readonly databaseName: string; enqueue(message: T): unknown },
+    message: NoInfer<T>,
+    options?: EnqueueOptions,
+  ): this {
     validateOptions("enqueue()", options, ENQUEUE_OPTIONS);
-    return this.#add(createEnqueue(this.#database, queue, encodePayload(message), options));
+    const { name, databaseName = this.#database } = typeof queue === "object" && queue
+      ? queue
+      : { name: queue };
+    if (databaseName !== this.#database) {
+      throw new RequestError(
+        `enqueue(): queue "${name}" is in database "${databaseName}", not "${this.#database}"; call queue() and atomic() on the same handle`,
+      );
+    }
+    return this.#add(createEnqueue(databaseName, name, encodePayload(message), options));
   }
 
   /** Removes a key if it exists. */

@@ -34,6 +34,7 @@ import {
   type Range,
   type StoreCommands,
   type StoredEntry,
+  type Watch,
 } from "../../packraft/mod.ts";
 import {
   encodeQueueName,
@@ -79,6 +80,15 @@ type CommandResult = QueueResult & { readonly version: number };
 export const MIN_CLAIM_TTL_MS = 100;
 /** A page of the largest messages takes about 2 MB. */
 const PAGE_MESSAGES = 25;
+const CONSUME_DEFAULTS = {
+  updates: [],
+  limit: 0,
+  acceptsSuspect: false,
+  ttlMs: 0,
+  consumer: 0,
+  idleMs: 0,
+  idleVersion: 0,
+};
 const POSITION_DIGITS = 4;
 /** How much of an error is stored. The first limit also ends a cycle of causes. */
 const MAX_CAUSES = 8;
@@ -101,17 +111,23 @@ export class QueueCalls<Calls extends StoreCalls = StoreCalls> {
     return formatMessageId({ version, position: 0 });
   }
 
-  consume(fields: Omit<Consume, "database" | "queue">, options?: WriteOptions): Promise<CommandResult> {
+  consume(
+    fields: Partial<Omit<Consume, "database" | "queue">>,
+    options?: WriteOptions,
+  ): Promise<CommandResult> {
     const { database, queue } = this.keys;
-    return this.#submit("consume", { database, queue, ...fields }, options);
+    return this.#submit("consume", { database, queue, ...CONSUME_DEFAULTS, ...fields }, options);
+  }
+
+  /** The watch whose "set" events tell an idle consumer to claim. */
+  createWatch(consumer: number, afterVersion: number): Watch {
+    const keys = [this.keys.marker, this.keys.wake(consumer)];
+    return { database: QUEUE_DATABASE, keys, ranges: [], afterVersion };
   }
 
   /** Resolves to false if the claim is lost. */
   async update(update: ClaimUpdate, ttlMs = 0, options?: WriteOptions): Promise<boolean> {
-    const { lost } = await this.consume(
-      { updates: [update], limit: 0, acceptsSuspect: false, ttlMs },
-      options,
-    );
+    const { lost } = await this.consume({ updates: [update], ttlMs }, options);
     return lost.length === 0;
   }
 

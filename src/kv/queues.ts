@@ -57,14 +57,6 @@ const UNDELIVERED: Deliveries = {
   lateClaim: 0,
   lastError: "",
 };
-const NO_CHANGE: QueueResult = {
-  count: 0,
-  hasReady: false,
-  hasSuspects: false,
-  lost: [],
-  suspects: [],
-  remaining: 0,
-};
 const LAPSE_ERROR =
   `its claim lapsed ${MAX_LAPSES} times: the consumer crashed, or did not extend the claim in time`;
 
@@ -128,17 +120,18 @@ export function enqueue(state: State, database: string, enqueues: readonly Mutat
 
 /** Handles an expired key of the queue database. */
 export function expireQueueKey(state: State, entries: EntryStore, expiry: KeyExpiry): void {
-  const { key } = splitEntry(entries.entryAt(expiry.record).bytes);
+  const { key, value } = splitEntry(entries.entryAt(expiry.record).bytes);
   const keys = QueueKeys.parse(key.slice());
   const location = keys.parseLocation(key);
-  if (location === undefined) entries.deleteExpired(expiry, state.now);
-  else new QueueTransitions(state, entries, keys).expire(location);
+  if (location !== undefined) return new QueueTransitions(state, entries, keys).expire(location);
+  const wakeAttempts = keys.isIn("wake", key) ? value[0] : undefined;
+  entries.deleteExpired(expiry, state.now);
+  if (wakeAttempts !== undefined) new StoredQueue(entries, keys, state.now).wakeConsumer(wakeAttempts);
 }
 
 /** A full store does not reject this, since consuming is what frees the space. */
 export function consume(state: State, command: Consume): QueueResult {
-  return withQueue(state, command, (queue) => queue.consume(command)) ??
-    { ...NO_CHANGE, lost: [...command.updates.keys()] };
+  return withQueue(state, command, (queue) => queue.consume(command));
 }
 
 export function isValidChange({ action, state }: ChangeMessages): boolean {
@@ -146,16 +139,15 @@ export function isValidChange({ action, state }: ChangeMessages): boolean {
 }
 
 export function changeMessages(state: State, command: ChangeMessages): QueueResult {
-  return withQueue(state, command, (queue) => queue.change(command)) ?? NO_CHANGE;
+  return withQueue(state, command, (queue) => queue.change(command));
 }
 
 function withQueue(
   state: State,
   { database, queue }: Consume | ChangeMessages,
   run: (queue: QueueTransitions) => QueueResult,
-): QueueResult | undefined {
-  const queues = state.databases.get(QUEUE_DATABASE);
-  if (queues === undefined) return undefined;
+): QueueResult {
+  const queues = state.databases.open(QUEUE_DATABASE) as Database;
   const result = run(new QueueTransitions(state, queues.entries, new QueueKeys(database, queue)));
   state.databases.updateTotals(queues);
   return result;
@@ -225,13 +217,21 @@ class QueueTransitions {
     else this.#keepAsFailed(location, amend(lapsed, { lastError: LAPSE_ERROR }));
   }
 
-  consume({ updates, limit, acceptsSuspect, ttlMs }: Consume): QueueResult {
+  consume(command: Consume): QueueResult {
+    const { updates, limit, acceptsSuspect, ttlMs, idleMs } = command;
     const queue = this.#queue;
+    const wasWoken = queue.removeIdleConsumer(command);
     const lost: number[] = [];
     for (const [position, update] of updates.entries()) if (!this.#update(update, ttlMs)) lost.push(position);
     const suspects = acceptsSuspect && limit > 0 ? queue.first("suspect", 1) : [];
     const claimed = suspects.length > 0 ? suspects : queue.first("ordinary", limit);
     for (const location of claimed) this.#claim(location, queue.read(location), this.#state.now.index, ttlMs);
+    if (limit === 0 || suspects.length > 0) {
+      if (wasWoken) queue.wakeConsumer(); // the message that woke this one still needs a consumer
+    } else if (claimed.length < limit && idleMs > 0) {
+      const bytes = computeEntryBytes(queue.keys.marker.length + METADATA_BYTES, true);
+      if (this.#fits(bytes + DATABASE_OVERHEAD_BYTES)) queue.addIdleConsumer(command);
+    }
     return {
       ...queue.reportReady(),
       count: claimed.length,
@@ -254,7 +254,7 @@ class QueueTransitions {
     }
     const purgesFailed = action === "delete" && id === undefined && (state === "any" || state === "failed");
     if (purgesFailed) queue.addToTotals(0, -queue.totals.droppedCount);
-    return { ...NO_CHANGE, ...queue.reportReady(), count, remaining: queue.count(part) };
+    return { ...queue.reportReady(), count, lost: [], suspects: [], remaining: queue.count(part) };
   }
 
   #claim(from: MessageLocation, message: StoredMessage, claim: number, ttlMs: number): void {

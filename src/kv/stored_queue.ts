@@ -1,12 +1,16 @@
 /**
  * The storage of one queue (see `queue_keys.ts`). It keeps the index, the marker and the totals in step with the messages.
  *
+ * Unless the marker is set, there is a "wake" key for each ready message. No message therefore depends on the list of
+ * idle consumers, which may be incomplete or name dead ones.
+ *
  * @module
  */
 import {
   ByteArena,
   ByteReader,
   ByteWriter,
+  type Consume,
   DELIVERIES,
   type Deliveries,
   FAILURE_TOTALS,
@@ -29,6 +33,11 @@ import { encodeRecord } from "./results.ts";
 
 /** How long a failed message is kept: 14 days. */
 export const FAILED_RETENTION_MS = 14 * 86_400_000;
+/** How long a woken consumer has to respond, and how many are tried before all are woken. Together under a second. */
+const WAKE_TIMEOUT_MS = 300;
+const WAKE_ATTEMPTS = 2;
+/** Bounds the work of clearing the list. */
+const MAX_IDLE_CONSUMERS = 1_000;
 const EMPTY: Uint8Array = new Uint8Array();
 
 export interface StoredMessage {
@@ -49,7 +58,7 @@ export class StoredQueue {
     this.#now = now;
   }
 
-  count(part: QueueState | "index"): number {
+  count(part: QueueState | "index" | "idle"): number {
     return this.#entries.countIn(this.keys.range(part));
   }
 
@@ -97,8 +106,50 @@ export class StoredQueue {
     valueWriter.varint(to.order);
     putEntry(entries, keys.index(to.id), valueWriter.view(), now);
     if (to.section === "failed") this.addToTotals(this.measure(to), 0);
-    const isReady = to.section === "ordinary" || to.section === "suspect";
-    if (isReady && entries.versionOf(keys.marker, now) === 0) putEntry(entries, keys.marker, EMPTY, now);
+    if (to.section === "ordinary") this.wakeConsumer();
+    // Only the consumers know which of them can run a suspect on its own.
+    if (to.section === "suspect") this.wakeConsumer(0);
+  }
+
+  /** If a message is ready, wakes the consumer that has been idle longest, or failing that, all of them. */
+  wakeConsumer(attemptsLeft = WAKE_ATTEMPTS): void {
+    const [entries, { keys }, now] = [this.#entries, this, this.#now];
+    if (entries.versionOf(keys.marker, now) > 0 || !this.#hasAny("ready")) return;
+    // Without attempts this clears the list, since many on it may be dead. The others will list themselves again.
+    for (let idle; (idle = entries.firstIn(keys.range("idle"), 1, Infinity)?.[0]);) {
+      const { key } = splitEntry(idle.bytes);
+      const wake = keys.wake(QueueKeys.parseConsumer(key));
+      if (entries.delete(key, now) && attemptsLeft > 0 && entries.peek(wake) === undefined) {
+        return putEntry(
+          entries,
+          wake,
+          Uint8Array.of(attemptsLeft - 1),
+          now,
+          this.expireAfter(WAKE_TIMEOUT_MS),
+        );
+      }
+    }
+    putEntry(entries, keys.marker, EMPTY, now);
+  }
+
+  addIdleConsumer({ consumer, idleMs }: Consume): void {
+    if (this.count("idle") >= MAX_IDLE_CONSUMERS) return;
+    putEntry(
+      this.#entries,
+      this.keys.idle(this.#now.index, consumer),
+      EMPTY,
+      this.#now,
+      this.expireAfter(idleMs),
+    );
+  }
+
+  /** Returns whether it had been woken. */
+  removeIdleConsumer({ consumer, idleVersion }: Consume): boolean {
+    const wake = this.keys.wake(consumer);
+    const wasWoken = this.#entries.peek(wake) !== undefined;
+    this.#entries.delete(wake, this.#now);
+    this.#entries.delete(this.keys.idle(idleVersion, consumer), this.#now);
+    return wasWoken;
   }
 
   /** Changes a message's deliveries without rescheduling it. */
@@ -123,7 +174,7 @@ export class StoredQueue {
     return { hasReady, hasSuspects: this.#hasAny("suspect") };
   }
 
-  #hasAny(section: QueueSection): boolean {
+  #hasAny(section: QueueSection | "ready"): boolean {
     return this.#entries.firstIn(this.keys.range(section), 1, Infinity)?.length === 1;
   }
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { QUEUE_DATABASE } from "../../packraft/mod.ts";
+import type { Watch } from "../../packraft/mod.ts";
 import type { QueueCalls } from "../calls/mod.ts";
 import type { StoreService } from "./store_service.ts";
 
@@ -14,13 +14,21 @@ export async function claimMessage(
   { ttlMs, waitMs }: { readonly ttlMs: number; readonly waitMs: number },
   ended: AbortSignal,
 ): Promise<number | undefined> {
+  const { platform } = store.replica;
+  const consumer = Math.ceil(platform.random() * Number.MAX_SAFE_INTEGER);
+  // Leave the idle list early, so that the store does not wake a poll that is just ending.
+  const idleUntilMs = platform.now() + 0.9 * waitMs;
+  let idleVersion = 0;
   const timeout = new AbortController();
-  const cancelTimer = store.replica.platform.after(waitMs, () => timeout.abort());
+  const cancelTimer = platform.after(waitMs, () => timeout.abort());
   const signal = AbortSignal.any([ended, timeout.signal]);
   try {
     do {
-      const { count, version } = await queue.consume({ updates: [], limit: 1, acceptsSuspect: true, ttlMs });
-      if (count === 0) await waitForMessage(store, queue, version, signal);
+      const idleMs = Math.max(0, Math.floor(idleUntilMs - platform.now()));
+      const command = { limit: 1, acceptsSuspect: true, ttlMs, consumer, idleMs, idleVersion };
+      const { count, version } = await queue.consume(command);
+      idleVersion = version;
+      if (count === 0) await waitForMessage(store, queue.createWatch(consumer, version), signal);
       else if (!ended.aborted) return version;
       else {
         // The worker has gone, and a lapse would count against the message.
@@ -34,14 +42,9 @@ export async function claimMessage(
   }
 }
 
-async function waitForMessage(
-  store: StoreService,
-  { keys }: QueueCalls,
-  afterVersion: number,
-  signal: AbortSignal,
-): Promise<void> {
+async function waitForMessage(store: StoreService, watch: Watch, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return;
-  const cursor = store.watch({ database: QUEUE_DATABASE, keys: [keys.marker], ranges: [], afterVersion });
+  const cursor = store.watch(watch);
   const close = () => cursor.close();
   signal.addEventListener("abort", close);
   try {

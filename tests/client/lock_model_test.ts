@@ -207,3 +207,30 @@ Deno.test("a release at any point of another contender's arrival wakes that cont
     assertEquals(waiter.state, "holding");
   }
 });
+
+Deno.test("the releasing entry hands the lock over without another read or write", async () => {
+  const store = new VirtualStore();
+  const contenders = Array.from({ length: 3 }, () => new Contender(store));
+  const check = createSafetyCheck(contenders);
+  await store.run(100, check);
+  const requests: string[] = [];
+  store.onRequest = ({ type }) => type !== "UnsubscribeRequest" && requests.push(type);
+  contenders[0]?.leave();
+  await store.run(100, check);
+  assertEquals(contenders.map(({ state }) => state), ["released", "holding", "waiting"]);
+  assertEquals(requests, ["SubmitRequest"]);
+});
+
+Deno.test("a waiter that is paused during the hand-over renews, or queues again if it is too late", async () => {
+  for (const [pauseMs, state] of [[0.78 * TTL_MS, "holding"], [2 * TTL_MS, "waiting"]] as const) {
+    const store = new VirtualStore();
+    const [holder, paused, last] = [new Contender(store), new Contender(store), new Contender(store)];
+    const check = createSafetyCheck([holder, paused, last]);
+    await store.run(100, check);
+    paused.host.pause(pauseMs);
+    paused.host.responseDelayMs = 50;
+    holder.leave();
+    await store.run(3 * TTL_MS, check);
+    assertEquals(paused.state, state);
+  }
+});

@@ -104,13 +104,13 @@ export class Lease implements AsyncDisposable {
   }
 
   /**
-   * Renews the lease and starts enforcing its local deadline. Rejects with a `RejectedError` if it no longer
-   * exists.
+   * Starts enforcing the local deadline. Renews first if asked to, or if less time is left than a renewal may take.
+   * Rejects with a `RejectedError` if that finds the lease gone.
    */
-  async enforceDeadline(signal: AbortSignal): Promise<void> {
-    // At least once: an admin may have revoked the lease, and that command may still be in flight. A read
-    // can overtake it, a write cannot.
-    do await this.#renewOnce({ signal }); while (!this.isAlive);
+  async enforceDeadline(signal: AbortSignal, mustRenew = true): Promise<void> {
+    if (mustRenew || this.#validUntilMs - this.#calls.platform.now() < this.ttlMs / 2) {
+      do await this.#renewOnce({ signal }); while (!this.isAlive);
+    }
     this.#isStrict = true;
     this.#resetExpiryTimer();
   }

@@ -2,9 +2,9 @@
  * Distributed locks and leader election. Contenders form a queue of versionstamped keys, each attached to a
  * lease. The first key holds the lock, and its version is the fencing token.
  *
- * Each contender watches only its predecessor, which avoids a thundering herd. The queues have their own
- * database, which keeps them out of key listings. A key there is `[database, name, versionstamp]`. The name is encoded
- * as a key of the lock's own database, so that a token's scopes apply to it.
+ * Each waiter watches its own key, for which the store emits a "set" event when it becomes the first. The queues have
+ * their own database, which keeps them out of key listings. A key there is `[database, name, versionstamp]`. The name is
+ * encoded as a key of the lock's own database, so that a token's scopes apply to it.
  *
  * @module
  */
@@ -34,6 +34,7 @@ import {
   QuotaExceededError,
   RejectedError,
   RequestError,
+  type WatchChange,
 } from "../../calls/mod.ts";
 import { interruptible } from "../interruptible.ts";
 import { checkedTimeout } from "../options.ts";
@@ -69,7 +70,7 @@ export interface LockHolder {
   /** Greater than the token of every earlier holder. */
   readonly fencingToken: string;
   /** The holder's `value` option. */
-  readonly value: string;
+  readonly text: string;
 }
 
 /**
@@ -157,23 +158,25 @@ export class Locks {
     name: string,
     lead: (lock: Lock) => Result | Promise<Result>,
     options: LockOptions = {},
-  ): Promise<Result> {
-    for (;;) {
+  ): Promise<Result | undefined> {
+    while (!options.signal?.aborted) {
       // A service campaigns for as long as it runs, so a full store is just another outage.
-      const { fencingToken, lease } = await this.#acquire(name, options, isTransientOrFull);
-      const { signal, detach } = combineSignals([lease.signal, options.signal]);
-      const lock = new Lock(name, fencingToken, lease, signal);
+      const grant = await this.#acquire(name, options, isTransientOrFull)
+        .catch((error) => ignoreAbort(error, options.signal));
+      if (grant === undefined) return;
+      const { signal, detach } = combineSignals([grant.lease.signal, options.signal]);
+      const lock = new Lock(name, grant.fencingToken, grant.lease, signal);
       try {
+        signal.throwIfAborted(); // `lead` would wait for an abort event that has already fired
         const result = await lead(lock);
-        lease.checkDeadline();
-        if (!lock.signal.aborted) return result;
+        grant.lease.checkDeadline();
+        if (!signal.aborted) return result;
       } catch (error) {
-        if (!isAbortReason(lock.signal, error)) throw error;
+        ignoreAbort(error, signal, options.signal);
       } finally {
         detach();
         await lock.release();
       }
-      options.signal?.throwIfAborted();
     }
   }
 
@@ -207,7 +210,7 @@ export class Locks {
         await this.#waitForChange(first?.key ?? tuplePrefixRange(prefix), version, signal);
       }
     } catch (error) {
-      if (!isAbortReason(signal, error)) throw error;
+      ignoreAbort(error, signal);
     } finally {
       detach();
     }
@@ -308,8 +311,10 @@ export class Locks {
         signal: options.signal,
       });
       const signal = AbortSignal.any([options.signal, lease.signal]);
-      if (!await this.#waitUntilFirst(request, fencingToken, signal)) return undefined;
-      await this.#retry(signal, () => lease.enforceDeadline(signal));
+      const outcome = await this.#waitUntilFirst(request, fencingToken, signal);
+      if (outcome === "removed") return undefined;
+      // A read can overtake a revocation that is in flight, whereas a hand-over or a renewal is ordered with it.
+      await this.#retry(signal, () => lease.enforceDeadline(signal, outcome === "readFirst"));
       isHeld = true;
       return { fencingToken, lease };
     } catch (error) {
@@ -330,34 +335,40 @@ export class Locks {
     await pause(this.#calls.platform, LEAVE_TIMEOUT_MS, revoked.signal);
   }
 
-  /** Returns false if the caller's queue entry no longer exists. */
-  async #waitUntilFirst(request: LockRequest, fencingToken: string, signal: AbortSignal): Promise<boolean> {
+  /** Rereads the queue after a gap in the watch, which may have hidden the hand-over. */
+  async #waitUntilFirst(
+    request: LockRequest,
+    fencingToken: string,
+    signal: AbortSignal,
+  ): Promise<"handedOver" | "readFirst" | "removed"> {
     const { prefix } = request;
     const own = queueKey(prefix, fencingToken);
     for (;;) {
       const { version, entries: [last, predecessor] } = await this.#retry(signal, () => {
         return this.#readQueue(prefix, { before: nextKey(own), reverse: true, limit: 2 }, { signal });
       });
-      if (last === undefined || compareBytes(last.key, own) !== 0) return false;
-      if (predecessor === undefined) return true;
+      if (last === undefined || compareBytes(last.key, own) !== 0) return "removed";
+      if (predecessor === undefined) return "readFirst";
       request.onContended();
-      await this.#waitForChange(predecessor.key, version, signal);
+      const change = await this.#waitForChange(own, version, signal);
       signal.throwIfAborted();
+      if (change !== undefined) return change.kind === "set" ? "handedOver" : "removed";
     }
   }
 
+  /** Resolves to an entry's last change, since one entry can grant a lock and revoke it; to undefined after a gap. */
   async #waitForChange(
     target: Uint8Array | Watch["ranges"][number],
     afterVersion: number,
     signal: AbortSignal,
-  ): Promise<void> {
+  ): Promise<WatchChange | undefined> {
     const selector = "before" in target ? { keys: [], ranges: [target] } : { keys: [target], ranges: [] };
     const watch = { database: LOCK_DATABASE, ...selector, afterVersion };
     try {
       for await (
         const { changes } of new ResumableWatch(this.#calls, watch, signal).iterate(MAX_WATCH_ATTEMPTS)
       ) {
-        if (changes.length > 0) return;
+        if (changes.length > 0) return changes.at(-1);
       }
     } catch (error) {
       // After compaction, the caller re-reads the queue to see what changed.
@@ -403,7 +414,7 @@ export class Locks {
 }
 
 function toHolder({ version, value }: StoredEntry): LockHolder {
-  return { fencingToken: formatVersionstamp(version), value: decodeContender(value).value };
+  return { fencingToken: formatVersionstamp(version), text: decodeContender(value).value };
 }
 
 /**
@@ -421,9 +432,10 @@ function combineSignals(
   return { signal: all.signal, detach: () => removers.forEach((removeListener) => removeListener()) };
 }
 
-/** Node's APIs wrap the abort reason in an `AbortError`. */
-function isAbortReason({ aborted, reason }: AbortSignal, error: unknown): boolean {
-  return aborted && (error === reason || (error instanceof Error && error.cause === reason));
+/** Rethrows an error unless one of the signals caused it. Node's APIs wrap the abort reason in an `AbortError`. */
+function ignoreAbort(error: unknown, ...signals: (AbortSignal | undefined)[]): undefined {
+  const causes = error instanceof Error ? [error, error.cause] : [error];
+  if (!signals.some((signal) => signal?.aborted && causes.includes(signal.reason))) throw error;
 }
 
 function isLeaseMissing(error: unknown): boolean {

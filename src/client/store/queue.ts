@@ -72,11 +72,14 @@ const LISTEN_OPTIONS: OptionSchema<ListenOptions> = {
 export class Queue<T = unknown> {
   /** The name of the queue within its database. */
   readonly name: string;
+  /** The name of that database. */
+  readonly databaseName: string;
   readonly #queue: QueueCalls<RpcCalls>;
 
   /** Use `client.queue()`. */
   constructor(calls: RpcCalls, database: string, name: string) {
     this.name = name;
+    this.databaseName = database;
     this.#queue = createQueueCalls(calls, database, name);
   }
 

@@ -1,16 +1,10 @@
 /**
  * The consumer behind `Queue.listen` and `Kv.listenQueue`. It has one command in flight at a time, which settles
- * finished messages, extends the other claims and claims more. When the queue is empty it only watches the marker key.
+ * finished messages, extends the other claims and claims more. When the queue is empty it waits for the store to wake it.
  *
  * @module
  */
-import {
-  type ClaimUpdate,
-  MAX_LAPSES,
-  type MessageId,
-  QUEUE_DATABASE,
-  type QueueMessage,
-} from "../../../packraft/mod.ts";
+import { type ClaimUpdate, MAX_LAPSES, type MessageId, type QueueMessage } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import {
   ClaimLostError,
@@ -78,6 +72,8 @@ const BATCH_RESET_MS = 1_000;
 const ISOLATION_MS = 30_000;
 /** The same for a suspect that would fail if another message crashed the process. */
 const LAST_ISOLATION_MS = 600_000;
+/** How long the store lists an idle consumer, and so a crashed one. After that it is woken only with all others. */
+const IDLE_MS = 86_400_000;
 const RETRY_PAUSE_MS = 100;
 /** Check the queue after this many failed watch attempts, in case the nodes are at their watch limit. */
 const MAX_WATCH_ATTEMPTS = 6;
@@ -129,6 +125,9 @@ export class QueueConsumer<T> {
   readonly #handler: (message: T, job: Job<T>) => unknown;
   readonly #options: ListenOptions<T>;
   readonly #ttlMs: number;
+  readonly #id: number;
+  /** The version of the last command if it may have listed this consumer as idle, otherwise 0. */
+  #idleVersion = 0;
   /** The claims whose handler is running or about to start. */
   readonly #held = new Set<Claim<T>>();
   /** The outcomes that the cluster has yet to confirm. */
@@ -166,6 +165,7 @@ export class QueueConsumer<T> {
     this.#handler = handler;
     this.#options = options;
     this.#ttlMs = options.claimTtlMs ?? DEFAULT_CLAIM_TTL_MS;
+    this.#id = Math.ceil(this.#calls.platform.random() * Number.MAX_SAFE_INTEGER);
   }
 
   /** Retries through outages, until the consumer is stopped or the client is closed. */
@@ -234,7 +234,9 @@ export class QueueConsumer<T> {
     const wanted = this.#planClaim();
     this.#setSuspectOwnership(wanted.acceptsSuspect || this.#unsettled.some(({ isSuspect }) => isSuspect));
     const renewInMs = this.#held.size === 0 ? Infinity : this.#renewAtMs - platform.now();
-    if (wanted.limit + this.#outcomes.length > 0 || renewInMs <= 0) {
+    const hasWork = wanted.acceptsSuspect || (wanted.limit > 0 && this.#readyVersion >= this.#emptyVersion);
+    const isNoLongerIdle = this.#stopping.signal.aborted && this.#idleVersion > 0;
+    if (hasWork || isNoLongerIdle || this.#outcomes.length > 0 || renewInMs <= 0) {
       await this.#consume(wanted);
       // If commands are slow, a renewal is always due. This is as recent as one gets.
       if (renewInMs <= 0 && platform.now() >= this.#renewAtMs) await this.#startHandlers();
@@ -281,10 +283,9 @@ export class QueueConsumer<T> {
     const suspect = held.find(({ isSuspect }) => isSuspect);
     const isSuspectNext = this.#hasSuspects && suspect === undefined &&
       (suspectOwners.get(this.#calls.platform) ?? this) === this;
-    const hasReady = this.#readyVersion >= this.#emptyVersion;
-    const hasWork = isSuspectNext ? !held.some(isRecent) : hasReady && !(suspect && isRecent(suspect));
+    const isIsolating = isSuspectNext ? held.some(isRecent) : suspect && isRecent(suspect);
     const canStart = !this.#stopping.signal.aborted && this.#unstarted.length === 0;
-    const limit = hasWork && canStart ? Math.min(concurrency - held.length, this.#batchSize) : 0;
+    const limit = canStart && !isIsolating ? Math.min(concurrency - held.length, this.#batchSize) : 0;
     return { limit, acceptsSuspect: isSuspectNext && limit > 0 };
   }
 
@@ -296,7 +297,9 @@ export class QueueConsumer<T> {
     if (renews) { for (const claim of this.#held) updates.push(createUpdate(claim, "extend")); }
     // Urgent, or claims could lapse while the command waits behind this client's bulk writes.
     const options = { urgent: true, timeoutMs: COMMAND_TIMEOUT_MS, signal: this.#finished.signal };
-    const result = await this.#queue.consume({ ...wanted, updates, ttlMs: this.#ttlMs }, options);
+    const idle = { consumer: this.#id, idleMs: IDLE_MS, idleVersion: this.#idleVersion };
+    const result = await this.#queue.consume({ ...wanted, ...idle, updates, ttlMs: this.#ttlMs }, options);
+    this.#idleVersion = result.count < wanted.limit ? result.version : 0;
     this.#outcomes.splice(0, outcomeCount);
     if (renews) this.#renewAtMs = sentMs + this.#ttlMs / RENEWALS_PER_TTL;
     if (result.hasReady) this.#readyVersion = Math.max(this.#readyVersion, result.version);
@@ -450,7 +453,7 @@ export class QueueConsumer<T> {
       try {
         const afterVersion = await this.#calls.version({ signal });
         onReady(afterVersion); // messages may have arrived while there was no watch
-        const watch = { database: QUEUE_DATABASE, keys: [this.#queue.keys.marker], ranges: [], afterVersion };
+        const watch = this.#queue.createWatch(this.#id, afterVersion);
         const events = new ResumableWatch(this.#calls, watch, signal).iterate(MAX_WATCH_ATTEMPTS);
         for await (const { version, changes } of events) {
           if (changes.some(({ kind }) => kind === "set")) onReady(version);

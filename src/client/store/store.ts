@@ -8,6 +8,8 @@ import {
   DEFAULT_QUEUE,
   formatVersionstamp,
   LOCK_DATABASE,
+  NO_REVISIONS,
+  parseVersionstamp,
   QUEUE_DATABASE,
   type Range,
 } from "../../../packraft/mod.ts";
@@ -377,20 +379,21 @@ export class Client implements AsyncDisposable {
   /**
    * Replaces a JSON value with the result of `change`, using compare-and-swap. After a conflict it backs off and calls
    * `change` again, so that function should have no side effects. Like `put()`, it replaces the key's expiry.
+   * Resolves to the new value and version, in the form that `get()` uses.
    *
    * @throws {TimeoutError} with reason "conflict" if you pass `timeoutMs` and conflicts last that long
    *
    * @example
    * ```ts ignore
-   * const { value } = await client.update<string[]>("tags", (tags = []) => [...tags, "new"]);
-   * console.log(value.length); // 1
+   * const updated = await client.update<string[]>("tags", (tags = []) => [...tags, "new"]);
+   * console.log(updated.json().length); // 1
    * ```
    */
   async update<T>(
     key: Key,
     change: (value: T | undefined) => T | Promise<T>,
     options: ExpiryOptions & CallOptions = {},
-  ): Promise<{ readonly value: T; readonly version: string }> {
+  ): Promise<Pick<Entry<T>, "value" | "text" | "json" | "version">> {
     validateOptions("update()", options, WRITE_OPTIONS);
     if (typeof change !== "function") {
       throw new RequestError(`update(): expected a function, got ${describeKind(change)}`);
@@ -399,10 +402,13 @@ export class Client implements AsyncDisposable {
     const startMs = platform.now();
     for (let conflicts = 0;; conflicts++) {
       const entry = await this.get<T>(key, pickCallOptions(options));
-      const value = await change(entry?.json());
+      const value = encodeJson(this.databaseName, await change(entry?.json()));
       const ifVersion = entry?.version ?? null;
-      const result = await this.put(key, encodeJson(this.databaseName, value), { ...options, ifVersion });
-      if (result.ok) return { value, version: result.version };
+      const result = await this.put(key, value, { ...options, ifVersion });
+      if (result.ok) {
+        const fields = { ...NO_REVISIONS, ...value, key: keyBytes(this.databaseName, key) };
+        return new Entry<T>(fields, this.databaseName, parseVersionstamp(result.version));
+      }
       if (platform.now() - startMs >= (options.timeoutMs ?? Infinity)) {
         throw new TimeoutError(
           `update() conflicted with other writes for ${options.timeoutMs} ms; raise timeoutMs, or use increment() for a counter`,
@@ -678,7 +684,8 @@ export class Client implements AsyncDisposable {
   /**
    * Leader election: acquires the lock `name` and calls `lead`. If the lock is lost, `lock.signal` is
    * aborted, and `lead` runs again after reacquiring it. Resolves to the result of the first run that
-   * finishes with the lock held. Other errors from `lead` are rethrown.
+   * finishes with the lock held. Other errors from `lead` are rethrown. Aborting `signal` aborts `lock.signal`,
+   * waits for `lead`, releases the lock and resolves to undefined.
    *
    * @throws {LockBusyError} if a wait for the lock exceeds `timeoutMs`
    *
@@ -695,7 +702,7 @@ export class Client implements AsyncDisposable {
     name: string,
     lead: (lock: Lock) => Result | Promise<Result>,
     options?: LockOptions,
-  ): Promise<Result> {
+  ): Promise<Result | undefined> {
     validateOptions("elect()", options, LOCK_OPTIONS);
     return await this.#locks.elect(name, lead, options);
   }
@@ -706,7 +713,7 @@ export class Client implements AsyncDisposable {
    * @example
    * ```ts ignore
    * await using lock = await client.lock("scheduler", { value: "web-1" });
-   * console.log((await client.lockHolder(lock.name))?.value); // web-1
+   * console.log((await client.lockHolder(lock.name))?.text); // web-1
    * ```
    */
   async lockHolder(name: string, options?: CallOptions): Promise<LockHolder | undefined> {
@@ -722,7 +729,7 @@ export class Client implements AsyncDisposable {
    * ```ts ignore
    * await using lock = await client.lock("scheduler", { value: "web-1" });
    * for await (const leader of client.observe(lock.name)) {
-   *   console.log(leader?.value); // web-1
+   *   console.log(leader?.text); // web-1
    *   break;
    * }
    * ```

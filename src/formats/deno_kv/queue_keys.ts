@@ -2,7 +2,9 @@
  * The keys of the internal queue database. `queue` is the queue's name, encoded as a key of its database.
  *
  * ```
- * [database, queue]                                        set when a message becomes ready
+ * [database, queue]                                        the marker: set to wake all consumers
+ * [database, queue, "idle", version, consumer]             a consumer with spare capacity
+ * [database, queue, "wake", consumer]                      set to wake it; expires unless it responds
  * [database, queue, "ready", true,  ready time, ...id]
  * [database, queue, "ready", false, ready time, ...id]     suspected of crashing its consumers
  * [database, queue, "delayed", due time,        ...id]     expires when it is due
@@ -42,6 +44,8 @@ const PARTS = {
   claimed: encodeTupleKey(["claimed"]),
   failed: encodeTupleKey(["failed"]),
   index: encodeTupleKey(["id"]),
+  idle: encodeTupleKey(["idle"]),
+  wake: encodeTupleKey(["wake"]),
   totals: encodeTupleKey(["totals"]),
 };
 
@@ -84,10 +88,18 @@ export class QueueKeys {
     return readNumber(key, 3);
   }
 
+  /** @param key an "idle" key */
+  static parseConsumer(key: Uint8Array): number {
+    return readNumber(key, 1);
+  }
+
+  isIn(part: keyof typeof PARTS, key: Uint8Array): boolean {
+    return PARTS[part].every((byte, at) => key[this.marker.length + at] === byte);
+  }
+
   /** Returns undefined if the key is not a message's. */
   parseLocation(key: Uint8Array): MessageLocation | undefined {
-    const { length } = this.marker;
-    const section = QUEUE_SECTIONS.find((name) => PARTS[name].every((byte, at) => key[length + at] === byte));
+    const section = QUEUE_SECTIONS.find((name) => this.isIn(name, key));
     return section && { section, order: QueueKeys.parseOrder(key), id: QueueKeys.parseId(key) };
   }
 
@@ -109,7 +121,7 @@ export class QueueKeys {
   }
 
   range(
-    part: QueueState | QueueSection | "index",
+    part: keyof typeof PARTS,
     ...order: number[]
   ): { readonly from: Uint8Array; readonly before: Uint8Array } {
     return { from: this.#build(part, order, 0x00), before: this.#build(part, order, 0xff) };
@@ -121,6 +133,14 @@ export class QueueKeys {
 
   index({ version, position }: MessageId): Uint8Array {
     return this.#build("index", [version, position]);
+  }
+
+  idle(version: number, consumer: number): Uint8Array {
+    return this.#build("idle", [version, consumer]);
+  }
+
+  wake(consumer: number): Uint8Array {
+    return this.#build("wake", [consumer]);
   }
 
   #build(part: keyof typeof PARTS, numbers: readonly number[], lastByte?: number): Uint8Array {

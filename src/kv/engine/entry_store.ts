@@ -7,15 +7,15 @@
  *
  * @module
  */
-import { type Encoding, nextKey } from "../../../packraft/mod.ts";
-import type { Sliced } from "../../formats/deno_kv/mod.ts";
+import { type Encoding, LOCK_DATABASE, nextKey } from "../../../packraft/mod.ts";
+import { type Sliced, tuplePrefixRange } from "../../formats/deno_kv/mod.ts";
 import { type ReadView, type ReadViewMemory, ReadViews } from "./read_views.ts";
 import { DELETED, EXPIRED, SET } from "../watch/change_log.ts";
 import { KeyIndex } from "./key_index.ts";
 import { KeyOrder, LEAF_RECORDS, sliceRuns } from "./key_order.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import { RetainedData } from "./retained_data.ts";
-import { ExpiryIndex, type ExpirySpec, KeyExpiry } from "../expiry/key_expiry.ts";
+import { ExpiryIndex, type ExpirySpec, KeyExpiry, VERSIONSTAMP_BYTES } from "../expiry/key_expiry.ts";
 import {
   entryDigest,
   type EntryMetadata,
@@ -309,6 +309,7 @@ export class EntryStore {
       entry.subarray(0, keyStart + keyLength),
       this.observer?.writtenRevisions,
     );
+    if (this.#changes?.name === LOCK_DATABASE) this.#handOverLock(record, now);
     this.#untrack(record, keyLength);
     this.#index.remove(hash, record);
     this.#order.remove(record, entry, keyStart, keyLength);
@@ -318,6 +319,20 @@ export class EntryStore {
     if (retainer === undefined) this.#records.remove(record);
     else this.#views.retain(retainer, record, "removed");
     return !isExpired;
+  }
+
+  /**
+   * If the key being removed is first in its lock's queue, emits a "set" event for the next one. That key is not
+   * rewritten, because its version is the fencing token. If it has expired, its own removal passes the lock on.
+   */
+  #handOverLock(removed: number, now: StoreTime): void {
+    const queue = tuplePrefixRange(this.#records.keyOf(removed).subarray(0, -VERSIONSTAMP_BYTES));
+    const [first, next] = this.recordsIn(queue, 2);
+    if (first !== removed || next === undefined) return;
+    const { bytes, encoding, expiry } = this.entryAt(next);
+    if (expiry?.isExpired(now)) return;
+    const key = this.#records.keyOf(next);
+    this.#changes?.add(SET, encoding, now.index, this.#index.hashOf(key, 0, key.length), bytes);
   }
 
   /**

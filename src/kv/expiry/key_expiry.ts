@@ -22,7 +22,7 @@ import { type ExpiryCutoff, type Lease, NO_OWNER, type StoreTime } from "./lease
 export const WALL_CLOCK = 1, ELAPSED = 2, LEASE = 3;
 
 /** A key in a lock's queue is the lock's name followed by a versionstamp of this size. */
-const VERSIONSTAMP_BYTES = MAX_KEY_BYTES - MAX_USER_KEY_BYTES;
+export const VERSIONSTAMP_BYTES = MAX_KEY_BYTES - MAX_USER_KEY_BYTES;
 
 const MAX_UNORDERED_KEYS = 64;
 const UNBOUNDED: Uint8Array = new Uint8Array();

@@ -200,7 +200,7 @@ virtualTest("observe() reports leaders and vacancies", async (client) => {
   const leaders = client.observe("l");
   assertEquals(await leaders.next(), { done: false, value: undefined });
   const [elected, lock] = await Promise.all([leaders.next(), client.lock("l", { value: "a" })]);
-  assertEquals(elected.value, { fencingToken: lock.fencingToken, value: "a" });
+  assertEquals(elected.value, { fencingToken: lock.fencingToken, text: "a" });
   await lock.release();
   assertEquals(await leaders.next(), { done: false, value: undefined });
   const [last] = await Promise.all([leaders.next(), leaders.return()]);

@@ -20,6 +20,7 @@ import { errorResponse } from "../../support/client/fake_server.ts";
 import { SocketTime, TickingTime } from "../../support/client/fake_time.ts";
 import { StoreCluster } from "../../support/client/store_cluster.ts";
 import { goldenFile } from "../../support/golden.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import expected from "./testdata/lock.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -113,7 +114,7 @@ lockTest(
         held.push(lock.fencingToken);
         assertEquals(await client.lockHolder("deploy"), {
           fencingToken: lock.fencingToken,
-          value: `${i}.${round}`,
+          text: `${i}.${round}`,
         });
         holders--;
       })
@@ -341,7 +342,7 @@ lockTest(
         fencingToken,
       ]);
     }, { signal: controller.signal });
-    assertEquals(await elected.catch((error) => error), reason);
+    assertEquals(await elected, undefined);
     assertEquals(await client.lockHolder("leader"), undefined);
   },
 );
@@ -388,7 +389,7 @@ lockTest("a signal that outlives elect() does not retain its locks", async (_clu
   const lock = await client.elect("leader", (lock) => lock, { signal: stopping.signal });
   stopping.abort();
   assertEquals(
-    lock.signal.aborted,
+    lock?.signal.aborted,
     false,
     "the signal still references the lock and its listeners",
   );
@@ -425,3 +426,45 @@ lockTest("close() fails calls immediately and resolves when all locks are releas
   await client.close();
   assertEquals(await other.database("drafty.locks").count(), 0);
 });
+
+lockTest(
+  "expiry and deletion hand a lock over, but never to an expired waiter",
+  async (cluster, newClient) => {
+    const client = await newClient();
+    const locks = client.database("drafty.locks");
+    for (const [position, ttlMs] of [600_000, 600_001, 900_000, 900_000].entries()) {
+      await locks.atomic().setVersionstamped(["a"], `${position}`, { lease: await client.lease({ ttlMs }) })
+        .commit();
+    }
+    using watcher = locks.watch();
+    await watcher.ready;
+    const batches = watcher.batches();
+    const nextGrants = async () => (await batches.next()).value!.events.filter(({ kind }) => kind === "set");
+    cluster.pass(600_001);
+    const grants = await nextGrants();
+    assertEquals(grants.map(({ text }) => text), ["2"]);
+    await locks.delete(grants[0]!.key);
+    assertEquals((await nextGrants()).map(({ text }) => text), ["3"]);
+  },
+);
+
+lockTest(
+  "one signal ends watch, listen, observe and a waiting elect without an error",
+  async (cluster, newClient) => {
+    const client = await newClient();
+    await client.lock("leader");
+    const stop = new AbortController();
+    const run = ({ signal } = stop) =>
+      Promise.all([
+        Array.fromAsync(client.watch({}, { signal })),
+        Array.fromAsync(client.observe("leader", { signal })),
+        client.queue().listen(() => {}, { signal }),
+        client.elect("leader", () => "led", { signal }),
+      ]);
+    const running = run();
+    await eventually("four watches", WAIT_TIMEOUT_MS, () => cluster.subscriptionCount >= 4);
+    stop.abort();
+    assertEquals((await running)[3], undefined);
+    assertEquals(await run(), [[], [], undefined, undefined]);
+  },
+);

@@ -1,7 +1,14 @@
 /**
  * Queues, with the real client and state machine on virtual time.
  */
-import { assert, assertEquals, assertLessOrEqual, assertMatch, assertRejects } from "@std/assert";
+import {
+  assert,
+  assertEquals,
+  assertLessOrEqual,
+  assertMatch,
+  assertRejects,
+  assertThrows,
+} from "@std/assert";
 import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { coversKey, coversRange, type Identity } from "../../../src/auth/identity.ts";
 import {
@@ -628,3 +635,73 @@ queueTest(
     assertEquals(await client.queue().stats(), EMPTY);
   },
 );
+
+/** Starts workers that have been idle longest first. */
+async function startWorkers(
+  { store, wait }: Context,
+  count: number,
+  handle: (worker: number) => unknown,
+  concurrency = 1,
+) {
+  const workers = [];
+  for (let number = 0; number < count; number++) {
+    const [host, stop] = [new VirtualHost(store), new AbortController()];
+    host.random = () => (number + 1) / (count + 1);
+    void host.client.queue().listen(() => handle(number), { concurrency, signal: stop.signal });
+    workers.push({ host, stop });
+    await wait(10);
+  }
+  return workers;
+}
+
+for (const concurrency of [1, 5]) {
+  queueTest(
+    `idle workers with concurrency ${concurrency} take turns, at three writes per job`,
+    async (context) => {
+      const seen: number[] = [];
+      await startWorkers(context, 4, (worker) => seen.push(worker), concurrency);
+      let writes = 0;
+      context.store.onRequest = ({ type }) => writes += Number(type === "SubmitRequest");
+      for (let job = 0; job < 6; job++) {
+        await context.client.queue().enqueue(job).then(() => context.wait(20));
+      }
+      await context.wait(1_000);
+      assertEquals([seen, writes], [[0, 1, 2, 3, 0, 1], 18]);
+    },
+  );
+}
+
+for (const deadCount of [1, 8]) {
+  queueTest(`${deadCount} dead idle workers delay one job, by less than a second`, async (context) => {
+    let handled = 0;
+    const workers = await startWorkers(context, 10, () => handled++);
+    for (const { host } of workers.slice(0, deadCount)) host.partitioned = true;
+    for (const [job, limitMs] of [900, 20].entries()) {
+      await context.client.queue().enqueue(job).then(() => context.wait(limitMs));
+      assertEquals(handled, job + 1);
+    }
+  });
+}
+
+queueTest(
+  "a worker that stops, even as it is woken, delays no job and leaves nothing behind",
+  async (context) => {
+    const seen: number[] = [];
+    const workers = await startWorkers(context, 3, (worker) => seen.push(worker));
+    workers[1]!.host.requestDelayMs = 20;
+    for (const { stop } of workers.slice(0, 2)) stop.abort();
+    await context.client.queue().enqueue("job").then(() => context.wait(50));
+    workers[2]!.stop.abort();
+    await context.wait(20);
+    assertEquals([seen, context.store.machine.usedBytes], [[2], 0]);
+  },
+);
+
+queueTest("a transaction takes a typed queue of its own database", async ({ client }) => {
+  const mail = client.queue<{ to: string }>("mail");
+  await client.atomic().enqueue(mail, { to: "ada" }).commit();
+  assertEquals(await Array.fromAsync(mail.list("ready"), ({ message }) => message), [{ to: "ada" }]);
+  // @ts-expect-error: the message lacks a field
+  client.atomic().enqueue(mail, {});
+  assertThrows(() => client.database("shop").atomic().enqueue(mail, { to: "ada" }), RequestError, "shop");
+});

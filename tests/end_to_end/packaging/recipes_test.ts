@@ -48,7 +48,7 @@ testOnProcesses("the cron job outlives the Raft leader and its own, and repeats 
   await using cluster = await startTestCluster({ nodes: 3 });
   const runs: { stop: AbortController; period: number }[] = [];
   const stops = [new AbortController(), new AbortController()];
-  const finished = Promise.allSettled(
+  const finished = Promise.all(
     stops.map(async (stop) =>
       runCron(await cluster.connect(PATIENT), 20, (period) => runs.push({ stop, period }), stop.signal)
     ),
@@ -59,10 +59,7 @@ testOnProcesses("the cron job outlives the Raft leader and its own, and repeats 
   const { stop } = await waitForRun(runs.length + 2);
   stop.abort();
   (await waitForRun(runs.length + 2)).stop.abort();
-  assertEquals(
-    await finished,
-    stops.map(({ signal: { reason } }) => ({ status: "rejected" as const, reason })),
-  );
+  assertEquals(await finished, [undefined, undefined]);
   assertEquals(new Set(runs.map(({ period }) => period)).size, runs.length);
 });
 

@@ -9,8 +9,8 @@ export default [
   {
     name: "a waiter takes the lock when its predecessor leaves",
     ...LOCK,
-    find: "await this.#waitForChange(predecessor.key, version, signal);",
-    replace: "await this.#waitForChange(predecessor.key, version, signal); if (!signal.aborted) return true;",
+    find: "await this.#waitForChange(own, version, signal);",
+    replace: 'await this.#waitForChange(predecessor.key, version, signal) && { kind: "set" };',
   },
   {
     name: "a waiter that gives up stays in the queue",
@@ -27,8 +27,8 @@ export default [
   {
     name: "a waiter misses a release between its read and its watch",
     ...LOCK,
-    find: "(predecessor.key, version, signal)",
-    replace: "(predecessor.key, 0, signal)",
+    find: "(own, version, signal)",
+    replace: "(own, 0, signal)",
   },
   {
     name: "a waiter whose lease expired fails instead of queueing again",
@@ -39,7 +39,7 @@ export default [
   {
     name: "a new holder does not confirm its lease",
     ...LOCK,
-    find: "lease.enforceDeadline(signal)",
+    find: 'lease.enforceDeadline(signal, outcome === "readFirst")',
     replace: "Promise.resolve()",
   },
   {

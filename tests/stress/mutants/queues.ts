@@ -140,4 +140,25 @@ export default [
     find: "this.#fits(bytes) ?",
     replace: "true ?",
   },
+  {
+    name: "a dead consumer keeps its wake-up",
+    file: STORE,
+    test: UNIT,
+    find: "wakeAttempts !== undefined",
+    replace: "false",
+  },
+  {
+    name: "dead consumers are tried one by one",
+    file: STORE,
+    test: UNIT,
+    find: ".wakeConsumer(wakeAttempts)",
+    replace: ".wakeConsumer()",
+  },
+  {
+    name: "a stopping consumer keeps its wake-up",
+    file: STORE,
+    test: UNIT,
+    find: "if (wasWoken)",
+    replace: "if (false)",
+  },
 ] satisfies SourceMutant[];

@@ -63,8 +63,8 @@ export async function observe(context: ActionContext, [name = ""]: readonly stri
   const store = createStore(context, selectedDatabase(context.args));
   await store.lockHolder(name); // observe() would retry a wrong address indefinitely
   for await (const leader of store.observe(name)) {
-    const json = { fencing_token: leader?.fencingToken ?? null, value: leader?.value ?? null };
-    const text = leader === undefined ? "no leader" : `${leader.fencingToken} ${printable(leader.value)}`;
+    const json = { fencing_token: leader?.fencingToken ?? null, value: leader?.text ?? null };
+    const text = leader === undefined ? "no leader" : `${leader.fencingToken} ${printable(leader.text)}`;
     await context.io.print(context.isJson ? jsonLine(json) : `${text}\n`);
     if (--remaining === 0) break;
   }

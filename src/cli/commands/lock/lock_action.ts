@@ -41,7 +41,7 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
     });
     if (holder !== undefined && timeoutMs !== 0) {
       io.err(
-        `waiting for ${name}: held by ${printable(holder.value)} (fencing token ${holder.fencingToken})\n`,
+        `waiting for ${name}: held by ${printable(holder.text)} (fencing token ${holder.fencingToken})\n`,
       );
     }
     const held = await store.lock(name, {
@@ -59,8 +59,8 @@ export async function lock(context: ActionContext, words: readonly string[]): Pr
       if (holder !== undefined) {
         throw new LockBusyError(
           timeoutMs === 0
-            ? `${name} is held by ${holder.value}`
-            : `timed out after ${timeoutMs} ms waiting for ${name}: held by ${holder.value}`,
+            ? `${name} is held by ${holder.text}`
+            : `timed out after ${timeoutMs} ms waiting for ${name}: held by ${holder.text}`,
         );
       }
     }
