@@ -234,3 +234,19 @@ Deno.test("a waiter that is paused during the hand-over renews, or queues again 
     assertEquals(paused.state, state);
   }
 });
+
+Deno.test("a waiter whose hand-over event is lost with the watch buffer rereads the queue", async () => {
+  const store = new VirtualStore();
+  const holder = new Contender(store);
+  await store.run(100, () => {});
+  const waiter = new Contender(store);
+  const check = createSafetyCheck([holder, waiter]);
+  waiter.host.responseDelayMs = 20;
+  store.onRequest = ({ type }) => {
+    if (type === "QueryRequest") holder.leave();
+    // Installing a snapshot empties the buffer.
+    if (type === "SubscribeRequest") store.machine.restore([...store.machine.snapshot()], store.lastIndex);
+  };
+  await store.run(STEP_MS, check);
+  assertEquals(waiter.state, "holding");
+});

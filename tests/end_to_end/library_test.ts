@@ -152,6 +152,38 @@ for (const [runtime, [program = "", ...args], skipReason] of RUNTIMES) {
   }, skipReason);
 }
 
+testOnProcesses("the shutdown recipe finishes its job and resigns on SIGTERM, in Node and Deno", async () => {
+  const { folder } = await exampleProject();
+  await Deno.copyFile(new URL("examples/recipes/graceful_shutdown.ts", ROOT), `${folder}/service.ts`);
+  const transpiled = await run(folder, Deno.execPath(), "transpile", "service.ts", "-o", "service.js");
+  assertEquals(transpiled.code, 0, transpiled.err);
+  await Deno.writeTextFile(
+    `${folder}/shutdown.js`,
+    `import process from "node:process";
+     import { connect } from "@drafty/drafty/client";
+     import { serve } from "./service.js";
+     const client = await connect(process.argv[2], { timeoutMs: 60000 });
+     await client.queue("welcome").enqueue("ada");
+     await serve([process.argv[2]], async () => {
+       for await (const leader of client.observe("mailer")) if (leader) break;
+       process.kill(process.pid, "SIGTERM");
+       for await (const leader of client.observe("mailer")) if (!leader) break;
+     });
+     const { ready, delayed, claimed } = await client.queue("welcome").stats();
+     console.log("jobs left:", ready + delayed + claimed);
+     await client.close();`,
+  );
+  await withCluster({ nodeCount: 1 }, async (cluster) => {
+    for (
+      const [program = "", ...args] of [["node"], [Deno.execPath(), "run", "--allow-net", "--allow-run"]]
+    ) {
+      const { code, out, err } = await run(folder, program, ...args, "shutdown.js", firstAddress(cluster));
+      assertEquals([code, err], [0, ""]);
+      assertStringIncludes(out, "jobs left: 0\n");
+    }
+  });
+}, npmSkipReason);
+
 /** Connects to each port, and prints whether the client would send its token there. */
 const TLS_PROBE = `
   import { argv, exit } from "node:process";

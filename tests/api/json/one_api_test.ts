@@ -276,6 +276,6 @@ testOnLoopback(
       shop.elect(name, () => shop.lockHolder(name), { value: "app" }),
       held.release(),
     ]);
-    assertEquals(leader?.value, "app");
+    assertEquals(leader?.text, "app");
   },
 );

@@ -418,10 +418,15 @@ queueTest(
       );
     }
     const signals: AbortSignal[] = [];
-    void queue.listen((state, { signal }) => (signals.push(signal), state === "failed" ? fail() : hang()), {
-      ...QUIET,
-      concurrency: 1,
-    });
+    const stop = new AbortController();
+    const listening = queue.listen(
+      (state, { signal }) => (signals.push(signal), state === "failed" ? fail() : hang()),
+      {
+        ...QUIET,
+        concurrency: 1,
+        signal: stop.signal,
+      },
+    );
     await wait(100);
     for (const [at, state] of (["failed", "claimed", "ready", "delayed"] as const).entries()) {
       assertEquals(await Array.fromAsync(queue.list(state), ({ id, message }) => [id, message]), [[
@@ -439,6 +444,8 @@ queueTest(
     }
     await wait(4_000);
     assert(signals[1]?.reason instanceof ClaimLostError);
+    stop.abort();
+    await listening;
     assertEquals(await client.database(QUEUE_DATABASE).count(), 0);
   },
 );
@@ -450,11 +457,14 @@ queueTest(
     const batch = client.atomic().enqueue("default", "later", { delayMs: 60_000 });
     for (let n = 0; n < 600; n++) batch.enqueue("default", n, { backoffScheduleMs: [] });
     await batch.commit();
-    void queue.listen(fail, { ...QUIET, concurrency: 100 });
+    const stop = new AbortController();
+    const listening = queue.listen(fail, { ...QUIET, concurrency: 100, signal: stop.signal });
     await wait(500);
     assertEquals(await queue.retryAll(), 600);
     await wait(500);
     assertEquals(await Array.fromAsync(queue.list("failed"), ({ attempts }) => attempts), Array(600).fill(1));
+    stop.abort();
+    await listening;
     assertEquals([await queue.purge({ state: "failed" }), await queue.purge()], [600, 1]);
     assertEquals(await client.database(QUEUE_DATABASE).count(), 0);
   },

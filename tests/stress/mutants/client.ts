@@ -96,4 +96,11 @@ export default [
     find: "error instanceof RejectedError",
     replace: "false",
   },
+  {
+    name: "a waiter does not reread the queue after a gap",
+    ...LOCK,
+    find: "const change = await this.#waitForChange(own, version, signal);",
+    replace:
+      "let change = await this.#waitForChange(own, version, signal); while (!change && !signal.aborted) change = await this.#waitForChange(own, 0, signal);",
+  },
 ] satisfies SourceMutant[];

@@ -73,14 +73,6 @@ export default [
     test: "tests/sim/coordination_test.ts",
   },
   {
-    name: "lock-waiter-does-not-reread-after-gap",
-    file: "src/client/store/lock.ts",
-    find: "const change = await this.#waitForChange(own, version, signal);",
-    replace:
-      "let change = await this.#waitForChange(own, version, signal); while (!change && !signal.aborted) change = await this.#waitForChange(own, 0, signal);",
-    test: "tests/sim/coordination_test.ts",
-  },
-  {
     name: "lock-taken-after-gap",
     file: "src/client/store/lock.ts",
     find: "if (change !== undefined) return change.kind",

@@ -22,6 +22,10 @@ export class VirtualStore {
   /** Called when a request reaches the store. */
   onRequest?: (request: ClientRequest) => void;
 
+  get lastIndex(): number {
+    return this.#cluster.index;
+  }
+
   /** Advances virtual time, and calls `check` after every event and at least every 50 ms. */
   async run(durationMs: number, check: () => void): Promise<void> {
     const endMs = this.events.nowMs + durationMs;
