@@ -152,7 +152,12 @@ class QueueRun {
 
   /** A graceful restart is not a fault, so it excuses nothing. */
   disturbWorker(): void {
-    const worker = this.#random.pick([...this.#workers]);
+    // An idle worker has no claim to lose.
+    const busy = this.messages.flatMap(({ deliveries }) => deliveries)
+      .filter(({ worker, endMs }) => endMs === undefined && this.#workers.has(worker)).map(({ worker }) =>
+        worker
+      );
+    const worker = this.#random.pick(busy.length > 0 ? busy : [...this.#workers]);
     const kind = this.faults === "none" ? "stop" : this.#random.pick(["stop", "kill", "pause"]);
     worker.isDisturbed ||= kind !== "stop";
     if (kind === "pause") return worker.freeze(this.#random.between(0.5, 3) * TTL_MS);
