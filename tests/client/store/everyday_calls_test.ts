@@ -104,6 +104,8 @@ virtualTest("get() is unaffected by later changes to the key's buffer", async (c
 virtualTest("concurrent updates are all applied", async (client) => {
   await Promise.all([1, 2, 3, 4].map((by) => client.update<number>("n", (n = 0) => n + by)));
   assertEquals(await client.increment("n", 0), 10);
+  const [updated, read] = [await client.update("n", () => [1]), await client.get("n")];
+  assertEquals([updated.value, updated.version, updated.json()], [read?.value, read?.version, [1]]);
 });
 
 virtualTest("increments admit exactly the limit and do not extend the TTL", async (client, host) => {
@@ -200,7 +202,7 @@ virtualTest("observe() reports leaders and vacancies", async (client) => {
   const leaders = client.observe("l");
   assertEquals(await leaders.next(), { done: false, value: undefined });
   const [elected, lock] = await Promise.all([leaders.next(), client.lock("l", { value: "a" })]);
-  assertEquals(elected.value, { fencingToken: lock.fencingToken, value: "a" });
+  assertEquals(elected.value, { fencingToken: lock.fencingToken, text: "a" });
   await lock.release();
   assertEquals(await leaders.next(), { done: false, value: undefined });
   const [last] = await Promise.all([leaders.next(), leaders.return()]);
