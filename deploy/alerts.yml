@@ -49,7 +49,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "The leader has lost contact with node {{ $labels.follower }}."
-          action: "Run drafty explain --node {{ $labels.follower }} to see its address and the connection error."
+          action: "Run drafty explain {{ $labels.follower }} to see its address and the connection error."
 
       - alert: DraftyDiskFull
         expr: drafty_disk_full == 1

@@ -111,7 +111,9 @@ async function smokeTest(program: string): Promise<string | undefined> {
 export async function createBundle(entry = PROGRAM, ...flags: string[]): Promise<string> {
   const folder = await Deno.makeTempDir({ prefix: "drafty-bundle-" });
   try {
-    const output = entry === PROGRAM ? ["--code-splitting", "--outdir", folder] : ["--output", `${folder}/all.js`];
+    const output = entry === PROGRAM
+      ? ["--code-splitting", "--outdir", folder]
+      : ["--output", `${folder}/all.js`];
     const { ok, stderr } = await run(["bundle", "--quiet", "--platform=deno", ...flags, ...output, entry]);
     if (!ok) throw new Error(`deno bundle failed: ${stderr}`);
     const names = Array.from(Deno.readDirSync(folder), ({ name }) => name).sort();
@@ -139,7 +141,10 @@ export async function writeScript(path: string, bundle: string, deno: string): P
     V8_FLAGS,
     "--ext=js",
   ];
-  await Deno.writeTextFile(path, `#!/bin/sh\n//bin/true; ${launcher(deno, flags)}\n${bundle.slice(RESERVED_LINES.length)}`);
+  await Deno.writeTextFile(
+    path,
+    `#!/bin/sh\n//bin/true; ${launcher(deno, flags)}\n${bundle.slice(RESERVED_LINES.length)}`,
+  );
   await Deno.chmod(path, 0o755);
 }
 

@@ -56,8 +56,14 @@ export function linkChunks(chunks: ReadonlyMap<string, string>, entry: string): 
  */
 function toFunction(source: string): string {
   const body = source
-    .replaceAll(IMPORT, (_, names = "{}", file) => `const ${names.replaceAll(" as ", ": ")} = await __load("${file}");`)
-    .replace(/^export (\{\n[^}]*\});(?=\n(?:\/\*!|(?![^])))/m, (_, names) => `return ${names.replaceAll(/(\S+) as (\w+)/g, "$2: $1")};`)
+    .replaceAll(
+      IMPORT,
+      (_, names = "{}", file) => `const ${names.replaceAll(" as ", ": ")} = await __load("${file}");`,
+    )
+    .replace(
+      /^export (\{\n[^}]*\});(?=\n(?:\/\*!|(?![^])))/m,
+      (_, names) => `return ${names.replaceAll(/(\S+) as (\w+)/g, "$2: $1")};`,
+    )
     .replaceAll(/\bimport\("(?:\.\/([\w-]+-[A-Z\d]{8}\.js)|(node:[\w/]+))"\)/g, '__load("$1$2")')
     .replaceAll(/(?<=^if \(|URL\("(?:\.\.\/){2}[^"]*", )import\.meta\b/gm, "__meta");
   const code = `(async function (__load, __meta) { "use strict";\n${body}return {};\n})`;

@@ -97,7 +97,9 @@ function checkArgumentCount(command: CommandText, words: readonly string[]): voi
   const min = parameters.filter((parameter) => !parameter.startsWith("[")).length;
   const max = /\.\.\.\]?$/.test(parameters.at(-1) ?? "") ? Infinity : parameters.length;
   if (words.length >= min && words.length <= max) return;
-  const takes = max === 0 ? "no arguments" : max === 1 ? "1 argument" : `${parameters.length} arguments`;
+  const problem = words.length < min
+    ? `missing ${parameters[words.length]}`
+    : `unexpected argument "${words[max]}"`;
   const last = words.at(-1) ?? "";
   const hints = [
     ...(name === "put" && words.length > max ? ["quote a value with spaces, or use set"] : []),
@@ -109,7 +111,7 @@ function checkArgumentCount(command: CommandText, words: readonly string[]): voi
       : []),
   ];
   const usage = `drafty ${customUsage ?? [name, ...parameters].join(" ")}`;
-  throw new UsageError([`${name} takes ${takes}, got ${words.length}; usage: ${usage}`, ...hints].join("; "));
+  throw new UsageError([`${problem}; usage: ${usage}`, ...hints].join("; "));
 }
 
 /** Equivalents of etcdctl's options. */
@@ -161,6 +163,7 @@ const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
   ["keys", "drafty list --keys-only"],
   ["lease grant", "drafty put K V --ttl 10s, or the client library's leases"],
   ["lease keep-alive", "drafty touch K --ttl 10s, or the client library's leases"],
+  ["leader", "drafty status, or drafty member transfer"],
   ["mget", "drafty get K..."],
   ["move-leader", "drafty member transfer"],
   ["range", "drafty list --start K --end K"],

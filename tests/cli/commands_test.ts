@@ -36,7 +36,7 @@ Deno.test("a flag takes the same kind of value in every command", () => {
 Deno.test("every command accepts its examples, and rejects every flag that it does not define", async () => {
   for (const command of ALL) {
     const lines = command.examples.flatMap((line) => /\bdrafty(?:\.js)? ([^|<>)]*)/.exec(line)?.[1] ?? []);
-    for (const line of lines) await parseCommandLine(COMMANDS, splitWords(line));
+    for (const line of lines) await parseCommandLine(COMMANDS, splitWords(line.replace(/^--/, "serve --")));
     const name = command.name.split(" ");
     const table = { [name[0]!]: () => Promise.resolve({ default: [command] }) };
     for (
@@ -51,7 +51,7 @@ Deno.test("every command accepts its examples, and rejects every flag that it do
 const NOT_RUN = /^(serve|dev|demo|bench|playground|console|client|adopt|recover|restore|log|check)$/;
 /** DIR is a temporary directory. */
 const LINES =
-  `history enable; history status; put k v; set k v; putrnd; get k; list; increment n; touch k --ttl 1h
+  `history enable; history status; put k v; set k v; putrnd; get k; list k; increment n; touch k --ttl 1h
 watch k --initial --limit 1; history show k; revert n --to 2 --yes; atomic; export DIR/keys; import DIR/keys
 backup DIR/backup; delete k; delete --all; history compact 2; history disable; put k v --db d; db list; db drop d
 lock l true; locks; lease list; lease revoke 1; machine submit x; machine query x; status; explain; ping; snapshot

@@ -239,7 +239,12 @@ for (const command of CLIENT_COMMANDS) {
         ["help", ...words],
         ["client", ...words, "--help"],
         ["client", "help", ...words],
-        ["client", "2", ...words.map((word) => word.toUpperCase()), "-h"],
+        [
+          "client",
+          "node" in command.options ? "2" : "--json",
+          ...words.map((word) => word.toUpperCase()),
+          "-h",
+        ],
         ...(command.aliases ?? []).map((alias) => ["help", "client", alias]),
       ]
     ) {

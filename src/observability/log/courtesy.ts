@@ -156,4 +156,3 @@ export function politeResponse(response: ClientResponse): string {
       return `Here you are: ${formatClientResponse(response)}.`;
   }
 }
-

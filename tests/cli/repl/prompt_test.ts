@@ -151,7 +151,7 @@ promptTest("--json prints one JSON line per command on stdout, including errors"
   assertEquals([exitCode, err], [2, ""]);
   const results = out.trimEnd().split("\n").map((line) => JSON.parse(line));
   assertEquals(results.length, 6);
-  assertEquals([results[0].index, results[1].key, results[1].found], [12, "none", false]);
+  assertEquals([results[0].index, results[1]], [12, null]);
   assertEquals([results[2].exit_code, results[5].exit_code], [2, 2]);
   assertEquals(results[3].length, 4);
   assertMatch(results[4].help, /^get: \w/);

@@ -1,7 +1,14 @@
 /**
  * Queues, with the real client and state machine on virtual time.
  */
-import { assert, assertEquals, assertLessOrEqual, assertMatch, assertRejects } from "@std/assert";
+import {
+  assert,
+  assertEquals,
+  assertLessOrEqual,
+  assertMatch,
+  assertRejects,
+  assertThrows,
+} from "@std/assert";
 import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { coversKey, coversRange, type Identity } from "../../../src/auth/identity.ts";
 import {
@@ -411,10 +418,15 @@ queueTest(
       );
     }
     const signals: AbortSignal[] = [];
-    void queue.listen((state, { signal }) => (signals.push(signal), state === "failed" ? fail() : hang()), {
-      ...QUIET,
-      concurrency: 1,
-    });
+    const stop = new AbortController();
+    const listening = queue.listen(
+      (state, { signal }) => (signals.push(signal), state === "failed" ? fail() : hang()),
+      {
+        ...QUIET,
+        concurrency: 1,
+        signal: stop.signal,
+      },
+    );
     await wait(100);
     for (const [at, state] of (["failed", "claimed", "ready", "delayed"] as const).entries()) {
       assertEquals(await Array.fromAsync(queue.list(state), ({ id, message }) => [id, message]), [[
@@ -432,6 +444,8 @@ queueTest(
     }
     await wait(4_000);
     assert(signals[1]?.reason instanceof ClaimLostError);
+    stop.abort();
+    await listening;
     assertEquals(await client.database(QUEUE_DATABASE).count(), 0);
   },
 );
@@ -443,11 +457,14 @@ queueTest(
     const batch = client.atomic().enqueue("default", "later", { delayMs: 60_000 });
     for (let n = 0; n < 600; n++) batch.enqueue("default", n, { backoffScheduleMs: [] });
     await batch.commit();
-    void queue.listen(fail, { ...QUIET, concurrency: 100 });
+    const stop = new AbortController();
+    const listening = queue.listen(fail, { ...QUIET, concurrency: 100, signal: stop.signal });
     await wait(500);
     assertEquals(await queue.retryAll(), 600);
     await wait(500);
     assertEquals(await Array.fromAsync(queue.list("failed"), ({ attempts }) => attempts), Array(600).fill(1));
+    stop.abort();
+    await listening;
     assertEquals([await queue.purge({ state: "failed" }), await queue.purge()], [600, 1]);
     assertEquals(await client.database(QUEUE_DATABASE).count(), 0);
   },
@@ -628,3 +645,73 @@ queueTest(
     assertEquals(await client.queue().stats(), EMPTY);
   },
 );
+
+/** Starts workers that have been idle longest first. */
+async function startWorkers(
+  { store, wait }: Context,
+  count: number,
+  handle: (worker: number) => unknown,
+  concurrency = 1,
+) {
+  const workers = [];
+  for (let number = 0; number < count; number++) {
+    const [host, stop] = [new VirtualHost(store), new AbortController()];
+    host.random = () => (number + 1) / (count + 1);
+    void host.client.queue().listen(() => handle(number), { concurrency, signal: stop.signal });
+    workers.push({ host, stop });
+    await wait(10);
+  }
+  return workers;
+}
+
+for (const concurrency of [1, 5]) {
+  queueTest(
+    `idle workers with concurrency ${concurrency} take turns, at three writes per job`,
+    async (context) => {
+      const seen: number[] = [];
+      await startWorkers(context, 4, (worker) => seen.push(worker), concurrency);
+      let writes = 0;
+      context.store.onRequest = ({ type }) => writes += Number(type === "SubmitRequest");
+      for (let job = 0; job < 6; job++) {
+        await context.client.queue().enqueue(job).then(() => context.wait(20));
+      }
+      await context.wait(1_000);
+      assertEquals([seen, writes], [[0, 1, 2, 3, 0, 1], 18]);
+    },
+  );
+}
+
+for (const deadCount of [1, 8]) {
+  queueTest(`${deadCount} dead idle workers delay one job, by less than a second`, async (context) => {
+    let handled = 0;
+    const workers = await startWorkers(context, 10, () => handled++);
+    for (const { host } of workers.slice(0, deadCount)) host.partitioned = true;
+    for (const [job, limitMs] of [900, 20].entries()) {
+      await context.client.queue().enqueue(job).then(() => context.wait(limitMs));
+      assertEquals(handled, job + 1);
+    }
+  });
+}
+
+queueTest(
+  "a worker that stops, even as it is woken, delays no job and leaves nothing behind",
+  async (context) => {
+    const seen: number[] = [];
+    const workers = await startWorkers(context, 3, (worker) => seen.push(worker));
+    workers[1]!.host.requestDelayMs = 20;
+    for (const { stop } of workers.slice(0, 2)) stop.abort();
+    await context.client.queue().enqueue("job").then(() => context.wait(50));
+    workers[2]!.stop.abort();
+    await context.wait(20);
+    assertEquals([seen, context.store.machine.usedBytes], [[2], 0]);
+  },
+);
+
+queueTest("a transaction takes a typed queue of its own database", async ({ client }) => {
+  const mail = client.queue<{ to: string }>("mail");
+  await client.atomic().enqueue(mail, { to: "ada" }).commit();
+  assertEquals(await Array.fromAsync(mail.list("ready"), ({ message }) => message), [{ to: "ada" }]);
+  // @ts-expect-error: the message lacks a field
+  client.atomic().enqueue(mail, {});
+  assertThrows(() => client.database("shop").atomic().enqueue(mail, { to: "ada" }), RequestError, "shop");
+});

@@ -118,7 +118,7 @@ testOnProcesses(
         );
         // Send the request to the leader: peers cannot reach the moved node yet.
         const currentLeader = await cluster.waitForLeader();
-        const { code, output } = await drafty(cluster, currentLeader, "move", `${id}`, here);
+        const { code, output } = await drafty(cluster, currentLeader, "member", "update", `${id}`, here);
         assertEquals(code, 0, output);
         assertMatch(output, new RegExp(`${address.peerPort}.*${address.clientPort}`));
         await cluster.waitUntilFollows(id);

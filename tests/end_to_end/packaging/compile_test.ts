@@ -29,6 +29,10 @@ testOnProcesses(
       assertEquals(bundle.match(TEST_CODE), null);
       // A library that calls require() adds such an import, which doubles the startup time of every command.
       assertEquals(bundle.match(/^import .* from "node:.*/gm), null);
+      // Every command compiles what is not commented out.
+      const everyday = bundle.replaceAll(/\/\*[^]*?\*\//g, "");
+      assertEquals(everyday.match(/^\/\/ src\/(api|kv|net|node|raft|replica|service)\/.*/gm), null);
+      assertStringIncludes(everyday, "// src/cli/commands/client/read_commands.ts");
       assertEquals(metadata.entrypoint_key, "drafty.js");
       assertEquals(metadata.code_cache_key, null);
       const granted = Object.entries(metadata.permissions).filter(([name, value]) =>

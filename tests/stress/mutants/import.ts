@@ -52,9 +52,9 @@ export default [
   },
   {
     name: "drafty log --json prints C1 control characters",
-    file: "src/cli/commands/data_dir/log_command.ts",
-    find: "yield jsonText(",
-    replace: "yield JSON.stringify(",
+    file: "src/cli/output.ts",
+    find: "jsonLine(json(item))",
+    replace: 'JSON.stringify(json(item)) + "\\n"',
     test: "tests/cli/terminal_escapes_test.ts",
   },
 ] satisfies SourceMutant[];

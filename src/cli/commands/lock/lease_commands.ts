@@ -65,9 +65,9 @@ const list = defineClientCommand({
   options: { owner: option("NAME", "list only the leases of this token") },
   details: `Needs the admin role.`,
   examples: ["drafty lease list", "drafty lease list --owner shop"],
-  async run({ client, io, args }) {
+  async run({ client, io, args: { owner: wanted } }) {
     const all = await client.admin.leases();
-    const leases = all.filter(({ owner }) => owner === (args.owner ?? owner)).map(leaseToJson);
+    const leases = all.filter(({ owner }) => owner === (wanted ?? owner)).map(leaseToJson);
     const hasAliases = leases.some(({ etcd_id }) => etcd_id !== null);
     const rows = leases.map(({ id, etcd_id, etcd_id_decimal, owner, ttl_ms, remaining_ms, keys }) => {
       const etcdIds = hasAliases ? [etcd_id, etcd_id_decimal] : [];

@@ -78,7 +78,7 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
     });
     if (holder !== undefined && timeoutMs !== 0) {
       io.err(
-        `waiting for ${name}: held by ${printable(holder.value)} (fencing token ${holder.fencingToken})\n`,
+        `waiting for ${name}: held by ${printable(holder.text)} (fencing token ${holder.fencingToken})\n`,
       );
     }
     const held = await store.lock(name, {
@@ -96,8 +96,8 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
       if (holder !== undefined) {
         throw new LockBusyError(
           timeoutMs === 0
-            ? `${name} is held by ${holder.value}`
-            : `timed out after ${timeoutMs} ms waiting for ${name}: held by ${holder.value}`,
+            ? `${name} is held by ${holder.text}`
+            : `timed out after ${timeoutMs} ms waiting for ${name}: held by ${holder.text}`,
         );
       }
     }

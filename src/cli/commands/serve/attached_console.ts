@@ -10,8 +10,8 @@ import type { MemberAddress } from "../../../client/mod.ts";
 import { isWildcardAddress } from "../../../config/addresses/mod.ts";
 import type { Log } from "../../../observability/console/mod.ts";
 import { EXIT_CODES } from "../../errors.ts";
-import { pauseSync } from "../../terminal/pause.ts";
 import { selfCommand } from "../../self.ts";
+import { pauseSync } from "../../terminal/pause.ts";
 
 /**
  * Time for the console to restore the terminal after the node stops, which takes it over a second to detect

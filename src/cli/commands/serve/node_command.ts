@@ -31,7 +31,7 @@ import { AttachedConsole, ConsoleAwareLog } from "./attached_console.ts";
 import { NodeOutput } from "./node_output.ts";
 import { revokePermissions } from "./node_permissions.ts";
 import { findRuntimeWarnings } from "./runtime_warnings.ts";
-import type { ServeArguments } from "./serve_command.ts";
+import type { ServeArguments } from "./serve_options.ts";
 import type { StopSignal, StopSignals } from "./stop_signals.ts";
 
 /** Time allowed for writing a crash report. */

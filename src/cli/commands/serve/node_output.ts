@@ -13,7 +13,7 @@ import { displayCommand } from "../../self.ts";
 import { isNodeDirectory } from "../data_dir/data_directory_argument.ts";
 import { formatBanner } from "./banner.ts";
 import { LogSummary, POLL_MS } from "./log_summary.ts";
-import type { ServeArguments } from "./serve_command.ts";
+import type { ServeArguments } from "./serve_options.ts";
 
 export class NodeOutput implements Disposable {
   readonly #options: StartNodeOptions;

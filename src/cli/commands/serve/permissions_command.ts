@@ -11,7 +11,7 @@ import { CONFIG } from "../../options.ts";
 import type { Result } from "../../output.ts";
 import { loadConfig } from "../../settings.ts";
 import { permissionFlags } from "./node_permissions.ts";
-import { NODE_SETTINGS } from "./serve_command.ts";
+import { NODE_SETTINGS } from "./serve_options.ts";
 
 /** Imported dynamically to keep other commands' startup fast. */
 const { resolve } = await import("node:path");

@@ -10,7 +10,7 @@ import { defineCommand } from "../../command.ts";
 import { CLIENT_OPTIONS, JSON_OUTPUT } from "../../options.ts";
 import { resolveSettings } from "../../settings.ts";
 import { table } from "../../terminal/table.ts";
-import { NODE_SETTINGS } from "../serve/serve_command.ts";
+import { NODE_SETTINGS } from "../serve/serve_options.ts";
 
 /** The options that have a variable but no key in the file. */
 const OPTIONS = ["config", "node", "join", "listen", "log", "logLevel", "server"];

@@ -1,5 +1,5 @@
 /**
- * Builds overviews of a cluster on demand, for the dashboard and `status --watch`. It is idle between calls.
+ * Builds overviews of a cluster on demand, for the dashboard. It is idle between calls.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Cluster overviews for the dashboard and `status --watch`.
+ * Cluster overviews for the dashboard.
  *
  * @module
  */

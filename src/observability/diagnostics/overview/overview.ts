@@ -1,5 +1,5 @@
 /**
- * The view model of the dashboard and `status --watch`: the cluster at one point in time.
+ * The view model of the dashboard: the cluster at one point in time.
  *
  * @module
  */

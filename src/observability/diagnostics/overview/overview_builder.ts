@@ -326,8 +326,9 @@ function assessHealth(
   if (rejoining !== undefined) return { status: "degraded", text: `Node ${rejoining.node} is rejoining` };
   // A node that has the entries but cannot apply them has not caught up either.
   const committed = view.leader === undefined ? 0 : view.expectedIndex(view.leader, "commitIndex");
+  const lacksEntries = members.some(({ report }) => report?.lagEntries);
   const findLag = ({ report }: NodeOverview) =>
-    report ? Math.max(report.lagEntries, committed - report.log.applied) : 0;
+    report ? (lacksEntries ? report.lagEntries : committed - report.log.applied) : 0;
   const lagging = members.filter((member) => findLag(member) > 0);
   const maxLag = Math.max(0, ...lagging.map(findLag));
   const slow = assessDisks(members, "disk", "slow");

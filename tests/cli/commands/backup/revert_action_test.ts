@@ -110,12 +110,13 @@ testOnLoopback("a revert spares keys that change after the preview, and skips ex
   // More than one result can list.
   const changed = [...keys.slice(0, 40), "new"];
   let out = "";
-  const exitCode = await main(cluster.toArguments(`revert --all --to ${version} --yes`), {
+  const exitCode = await main(cluster.toArguments(`revert --all --to ${version}`), {
     ...SILENT_IO,
     out: (text) => out += text,
-    async print(preview) {
-      out += preview;
+    canPrompt: true,
+    async prompt() {
       await Promise.all(changed.map((key) => client.put(key, "newer")));
+      return "y";
     },
   });
   assertEquals([exitCode, out.match(/(?<=conflict ).*/g)?.sort()], [1, changed]);

@@ -116,13 +116,13 @@ netTest(
 );
 
 netTest(
-  "explain --node describes one node, even if it is not in the configuration",
+  "explain ID describes one node, even if it is not in the configuration",
   () =>
     withNodes(createReport, async ({ config }) => {
-      const { exitCode, out } = await run("explain", "--config", config, "--timeout", "1s", "--node", "2");
+      const { exitCode, out } = await run("explain", "--config", config, "--timeout", "1s", "2");
       assertEquals(exitCode, 0);
       golden("follower", out);
-      const unknown = await run("explain", "--config", config, "--timeout", "1s", "--node", "9");
+      const unknown = await run("explain", "--config", config, "--timeout", "1s", "9");
       golden("unknown-node", failureText(unknown, 2));
     }),
 );
@@ -202,7 +202,7 @@ netTest(
     withNodes(createReport, async ({ config }) => {
       const nodes = Deno.readTextFileSync(config);
       const [uid, other] = ["0123456789abcdef0123456789abcdef", "f".repeat(32)];
-      for (const command of [["explain"], ["explain", "--node", "9"], ["client", "explain"]]) {
+      for (const command of [["explain"], ["explain", "9"], ["client", "explain"]]) {
         Deno.writeTextFileSync(config, `[cluster]\nid = "shop"\n${nodes}`);
         golden("wrong-cluster-id", failureText(await run(...command, "--config", config), 7));
         Deno.writeTextFileSync(config, `[cluster]\nexpected_uid = "${other}"\n${nodes}`);
@@ -242,7 +242,7 @@ netTest("diagnoseUnreachable() identifies the cause", async () => {
 
 netTest("explain rejects invalid arguments", async () => {
   golden("positional-node", failureText(await run("explain", "2", "3"), 2));
-  golden("invalid-node", failureText(await run("explain", "--node", "0"), 2));
+  golden("invalid-node", failureText(await run("explain", "0"), 2));
 });
 
 Deno.test({
