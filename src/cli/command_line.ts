@@ -143,6 +143,7 @@ async function findOptionHint(table: CommandTable, option: string, command: Comm
     return `put -- before a program that has options: drafty ${usage}`;
   }
   if (command.name === "get" && option === "prefix") return "use drafty list PREFIX";
+  if (command.name === "explain" && option === "node") return "use drafty explain ID";
   const similar = SIMILAR_OPTIONS.find((names) => names.includes(option))?.find((name) => has(command, name));
   if (similar !== undefined) return `use --${similar}`;
   const owners = (await loadCommands(table)).filter((other) => has(other, option)).map(({ name }) => name);

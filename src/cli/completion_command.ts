@@ -1,67 +1,63 @@
 /**
- * `drafty completion SHELL` generates a shell completion script from the command table.
+ * `drafty completion SHELL` prints a script that calls the same command for the candidates, so it never goes stale.
  *
  * @module
  */
-import { listOptions } from "./arguments.ts";
-import {
-  type Command,
-  type CommandTable,
-  defineCommand,
-  findCommand,
-  loadCommands,
-  nextWords,
-} from "./command.ts";
-import { bashScript, type CompletionContext, fishScript, zshScript } from "./completion_scripts.ts";
+import { type Command, type CommandTable, defineCommand } from "./command.ts";
+import { findCandidates } from "./completion.ts";
+import { EXIT_CODES } from "./errors.ts";
 import { oneOf } from "./values.ts";
 
-const SCRIPTS = { bash: bashScript, zsh: zshScript, fish: fishScript };
+/** A candidate is a line with a word, a tab and a summary. Exit code 1 asks the shell to complete a path. */
+const SCRIPTS = {
+  bash: `_drafty() {
+  local found
+  found=$("\${COMP_WORDS[0]/#\\~/$HOME}" completion bash -- "\${COMP_WORDS[@]:1:COMP_CWORD}") || compopt -o default
+  COMPREPLY=($(cut -f1 <<<"$found"))
+}
+complete -F _drafty drafty
+`,
+  zsh: `#compdef drafty
+_drafty() {
+  local -a found
+  found=(\${(f)"$(\${~words[1]} completion zsh -- "\${(@)words[2,CURRENT]}")"}) || { _files; return }
+  found=("\${(@)\${(@)found//\\\\/\\\\\\\\}/$'\\t'/:}")
+  _describe drafty found
+}
+compdef _drafty drafty
+`,
+  fish: `function __drafty_complete
+  set -l words (commandline -opc)
+  set -l current (commandline -ct)
+  $words[1] completion fish -- $words[2..] "$current"; or __fish_complete_path "$current"
+end
+complete -c drafty -f -a '(__drafty_complete)'
+`,
+};
+const PATHS = ["FILE", "DIR", "COMMAND"];
 
 export function defineCompletion(table: CommandTable): Command {
   return defineCommand({
     name: "completion",
     summary: "print a shell completion script",
-    parameters: ["bash|zsh|fish"],
+    parameters: ["bash|zsh|fish", "[WORD...]"],
     options: {},
     details:
-      `Source the script from your shell's startup file. For fish, save it in the completions directory.`,
+      `Source the script from your shell's startup file. For fish, save it in the completions directory. With
+words, prints the completions of the last one, which is what the script asks for.`,
     examples: [
       "source <(drafty completion bash)",
       "source <(drafty completion zsh)",
       "drafty completion fish > ~/.config/fish/completions/drafty.fish",
     ],
-    async run({ words: [shell = ""] }) {
+    async run({ words: [shell = "", ...before] }) {
       const script = SCRIPTS[oneOf(["bash", "zsh", "fish"])(shell, "shell")];
-      return { text: script(completionContexts(await loadCommands(table))) };
+      const prefix = before.pop();
+      if (prefix === undefined) return { text: script };
+      const { choices, placeholder = "" } = await findCandidates(table, before, prefix);
+      if (PATHS.includes(placeholder)) return EXIT_CODES.failure;
+      const matches = choices.filter(({ name }) => name.startsWith(prefix));
+      return { text: matches.map(({ name, summary }) => `${name}\t${summary}\n`).join("") };
     },
   });
-}
-
-/** Every position at which the shell can complete a word. */
-export function completionContexts(commands: readonly Command[]): CompletionContext[] {
-  const words = nextWords(commands);
-  const options = listOptions(findCommand(commands, ["serve"])?.command.options ?? {});
-  return [
-    { after: "", words: [...words, { name: "help", summary: "show help for a command" }], options },
-    ...commandContexts(commands, ""),
-    { after: "help", words, options: listOptions({}) },
-  ];
-}
-
-function commandContexts(commands: readonly Command[], prefix: string): CompletionContext[] {
-  const parents: CompletionContext[] = nextWords(commands)
-    .map(({ name }) => ({ after: prefix + name, words: nextWords(commands, name), options: listOptions({}) }))
-    .filter(({ words }) => words.length > 0);
-  return parents.concat(commands.flatMap((command) => {
-    const { name, aliases = [], summary, options, parameters: [first = ""] = [] } = command;
-    const nested = commands.filter(({ isClient }) => isClient && name === "client");
-    // A parameter such as "bash|zsh" enumerates its values.
-    const words = first.includes("|")
-      ? first.split("|").map((name) => ({ name, summary }))
-      : nextWords(nested);
-    return [
-      ...[name, ...aliases].map((name) => ({ after: prefix + name, words, options: listOptions(options) })),
-      ...commandContexts(nested, `${prefix}${name} `),
-    ];
-  }));
 }

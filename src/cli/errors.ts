@@ -7,14 +7,14 @@ import { DraftyError, type Fault } from "../../packraft/drafty_error.ts";
 import type { ClientError, ClientErrorCode } from "../client/mod.ts";
 import type { ConfigErrorCode } from "../config/mod.ts";
 import { redactTokens } from "../config/secrets.ts";
-import type { StateMachineErrorCode } from "../state_machine/mod.ts";
 import type { NodeErrorCode } from "../node/mod.ts";
-import type { CredentialsErrorCode, DenoVersionError, ListenErrorCode } from "../runtime/deno/mod.ts";
 import type { ReplicaErrorCode } from "../replica/mod.ts";
+import type { CredentialsErrorCode, DenoVersionError, ListenErrorCode } from "../runtime/deno/mod.ts";
+import type { StateMachineErrorCode } from "../state_machine/mod.ts";
 import type { StorageErrorCode } from "../storage/mod.ts";
-import { errorHint } from "./hints.ts";
 import { jsonLine } from "./formats/json.ts";
 import { printable } from "./formats/render.ts";
+import { errorHint } from "./hints.ts";
 
 export { UsageError } from "../formats/input.ts";
 
@@ -220,19 +220,12 @@ function isClientError(error: DraftyError): error is ClientError {
   return "mayHaveTakenEffect" in error;
 }
 
-export function formatErrorReport(
-  { exitCode, message: unredacted, code, outcome }: ErrorReport,
-  isJson: boolean,
-): string {
+/** @param result for JSON, what the command printed before it failed */
+export function formatErrorReport(report: ErrorReport, isJson: boolean, result?: unknown): string {
+  const { exitCode, code, outcome } = report;
   // Errors echo user input, which may contain a misplaced token.
-  const message = redactTokens(unredacted);
-  if (!isJson) return `drafty: ${message}\n`;
-  return jsonLine({
-    error: message,
-    code,
-    exit_code: exitCode,
-    ...(outcome === undefined ? {} : { outcome }),
-  });
+  const error = redactTokens(report.message);
+  return isJson ? jsonLine({ error, code, exit_code: exitCode, outcome, result }) : `drafty: ${error}\n`;
 }
 
 type Candidate = string | { readonly name: string; readonly destructive?: boolean };

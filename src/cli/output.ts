@@ -70,7 +70,7 @@ export function createOutput(io: CliIo, args: Readonly<Record<string, unknown>>)
         chunk = "";
       }
       if (args.json && !lines) chunk += count === 0 ? "[]\n" : "\n]\n";
-      await io.print(chunk);
+      if (chunk !== "") await io.print(chunk);
       return count;
     },
     async confirm({ describe, name, withoutTerminal }) {

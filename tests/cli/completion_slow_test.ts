@@ -2,7 +2,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { loadCommands } from "../../src/cli/command.ts";
 import { COMMANDS as TABLE } from "../../src/cli/commands.ts";
-import { completionContexts } from "../../src/cli/completion_command.ts";
+import { findCandidates } from "../../src/cli/completion.ts";
 import { shellQuoted } from "../../src/cli/formats/shell_quoting.ts";
 import { permitted, run } from "../support/cli/capture.ts";
 import { goldenFile } from "../support/golden.ts";
@@ -24,7 +24,7 @@ const COMPLETIONS: readonly (readonly [typed: readonly string[], completions: re
   [["client", "--node", "1", "li"], ["list"]],
   [["client", "put", "K", "--if"], ["--if-absent", "--if-version"]],
   [["completion", "f"], ["fish"]],
-  [["db", "d"], ["drop"]],
+  [["db", ""], ["drop", "list"]],
   [["client", "get", "--prin"], ["--print-version"]],
 ];
 
@@ -54,8 +54,8 @@ for (const [shell, script] of Object.entries(DRIVERS)) {
   test("completes commands and options", async () => {
     const path = Deno.makeTempFileSync({ prefix: "drafty-completion-" });
     try {
-      Deno.writeTextFileSync(path, (await run("completion", shell)).out);
       for (const [typed, completions] of COMPLETIONS) {
+        await writeScript(path, shell, typed);
         const lines = (await runShell(shell, script, [path, ...typed])).trim().split("\n").sort();
         assertEquals(lines, completions, typed.join(" "));
       }
@@ -64,22 +64,39 @@ for (const [shell, script] of Object.entries(DRIVERS)) {
     }
   });
 
+  if (shell === "zsh") {
+    test("gets doubled backslashes in descriptions, because it unescapes them", async () => {
+      using cleanup = new DisposableStack();
+      const path = cleanup.adopt(Deno.makeTempFileSync(), Deno.removeSync);
+      await writeScript(path, shell, ["get", "--esc"]);
+      const driver = script.replace(/_describe\(\).*/, () => '_describe() { print -r -- "${(P)2}" }');
+      assertStringIncludes(await runShell(shell, driver, [path, "get", "--esc"]), String.raw` \\xNN `);
+    });
+  }
+
   test("parses shellQuoted() text back to the original", async () => {
     const text = String.raw`o'neil "$HOME" \xNN, \\ and \' (*)`;
     assertEquals(await runShell(shell, `printf %s ${shellQuoted(text)}`), text);
   });
 }
 
-Deno.test("backslashes in zsh descriptions are doubled, because zsh unescapes them", async () => {
-  assertStringIncludes((await run("completion", "zsh")).out, shellQuoted(String.raw` \\xNN `).slice(1, -1));
+Deno.test("every command in the help has a completion", async () => {
+  for (
+    const name of [
+      ...COMMANDS.map(({ name }) => name),
+      ...CLIENT_COMMANDS.map(({ name }) => `client ${name}`),
+    ]
+  ) {
+    const words = name.split(" ");
+    const { choices } = await findCandidates(TABLE, words.slice(0, -1), "");
+    assertEquals(choices.some((choice) => choice.name === words.at(-1)), true, name);
+  }
 });
 
-Deno.test("every command in the help has a completion", () => {
-  const completed = completionContexts(COMMANDS).flatMap(({ after, words }) =>
-    words.map(({ name }) => `${after} ${name}`.trim())
-  );
-  const names = [...COMMANDS.map(({ name }) => name), ...CLIENT_COMMANDS.map(({ name }) => `client ${name}`)];
-  assertEquals(names.filter((name) => !completed.includes(name)), []);
+Deno.test("paths are left to the shell", async () => {
+  for (const [word, exitCode] of [["--from", 1], ["--ttl", 0]] as const) {
+    assertEquals(await run("completion", "bash", "--", "put", word, ""), { exitCode, out: "", err: "" });
+  }
 });
 
 Deno.test("an unknown shell is rejected with a list of supported ones", async () => {
@@ -100,4 +117,14 @@ async function hasShell(shell: string): Promise<boolean> {
   } catch {
     return false;
   }
+}
+
+/** Instead of starting a process, `drafty` replays the real output, if the script passes the right arguments. */
+async function writeScript(path: string, shell: string, typed: readonly string[]): Promise<void> {
+  const args = ["completion", shell, "--", ...typed];
+  const reply = `= ${shellQuoted(args.join(" "))} && printf %s ${shellQuoted((await run(...args)).out)}`;
+  const program = shell === "fish"
+    ? `function drafty; test "$argv" ${reply}; end`
+    : `drafty() { test "$*" ${reply}; }`;
+  Deno.writeTextFileSync(path, `${program}\n${(await run("completion", shell)).out}`);
 }

@@ -150,10 +150,10 @@ testOnProcesses(
 
     const { leader } = await client.members(); // unlike a ping, this waits out an election
     const commands = [
-      { args: ["submit", "4"], output: "7\n" },
-      { args: ["query", "", "--json"], output: '[\n"7"\n]\n' },
-      { args: ["submit", "-4"], output: "3\n" },
-      { args: ["query", "", "--stale"], output: "3\n" },
+      { args: ["machine", "submit", "4"], output: "7\n" },
+      { args: ["machine", "query", "", "--json"], output: '[\n"7"\n]\n' },
+      { args: ["machine", "submit", "-4"], output: "3\n" },
+      { args: ["machine", "query", "", "--stale"], output: "3\n" },
     ];
     const server = `127.0.0.1:${example.clientPorts[leader - 1]}`;
     for (const { args, output } of commands) {

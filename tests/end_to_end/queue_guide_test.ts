@@ -61,7 +61,7 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
   assertEquals(successText(await queue(enqueue)).trim(), id);
   await queue("enqueue mail [1]");
   for (const line of [`cancel mail ${id}`, "purge mail"]) {
-    assertMatch(failureText(await queue(line, "no"), 1), /nothing was deleted/);
+    assertMatch(failureText(await queue(line, "no"), 1), /nothing was changed/);
   }
   for (
     const line of [

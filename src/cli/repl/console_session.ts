@@ -5,8 +5,9 @@
  */
 import type { ClientResponseOf } from "../../../packraft/mod.ts";
 import { ClientError, RequestError, type RpcClient } from "../../client/mod.ts";
-import { wrapForOutput } from "../terminal/word_wrap.ts";
+import { printable } from "../formats/render.ts";
 import type { CliIo } from "../terminal/io.ts";
+import { wrapForOutput } from "../terminal/word_wrap.ts";
 
 export type ConsoleResponse = ClientResponseOf<"ConsoleResponse">;
 
@@ -53,11 +54,4 @@ export class ConsoleSession {
     if (line.trim() === name) this.#switches.delete(name);
     else this.#switches.set(name, line);
   }
-}
-
-function printable(line: string): string {
-  return line.replace(
-    /[\p{Cc}\p{Zl}\p{Zp}]|(?![\u200c\u200d])\p{Cf}/gu,
-    (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`,
-  );
 }

@@ -6,10 +6,8 @@
  */
 import { Client } from "../../client/mod.ts";
 import { tryDecodeUtf8 } from "../../observability/diagnostics/explain/json.ts";
-import { listOptions } from "../arguments.ts";
 import { CLIENT_COMMANDS } from "../client_commands.ts";
-import { findCommand, loadCommands, nextWords } from "../command.ts";
-import { isNodeId } from "../values.ts";
+import { findCandidates } from "../completion.ts";
 import type { Completion } from "./line_editor.ts";
 import { quoted, tokenize } from "./tokenizer.ts";
 
@@ -37,47 +35,11 @@ export async function completeLine(input: string, source: CompletionSource): Pro
   return { choices: choices.length === 1 ? [`${choices[0]} `] : choices, replaced };
 }
 
-async function choicesAfter(
-  before: readonly string[],
-  prefix: string,
-  source: CompletionSource,
-): Promise<readonly string[]> {
-  const words = before.filter((word, i) => i > 0 || !isNodeId(word));
-  const [name] = words;
-  const commands = await loadCommands(CLIENT_COMMANDS);
-  const namesAfter = (parent?: string) => nextWords(commands, parent).map(({ name }) => name);
-  if (name === undefined) return [...namesAfter(), "help", "exit"];
-  if (name.toLowerCase() === "help") return words.length <= 2 ? namesAfter(words[1]) : [];
-  const found = findCommand(commands, words);
-  if (found === undefined) return words.length === 1 ? namesAfter(name) : [];
-  const { command, rest } = found;
-
-  const options = listOptions(command.options);
-  const optionBefore = options.find((option) => `--${option.name}` === words.at(-1));
-  if (optionBefore?.value !== undefined) return optionBefore.name === "node" ? await nodes(source) : [];
-  if (prefix.startsWith("-")) return options.map((option) => `--${option.name}`);
-
-  const valued = new Set(
-    options.filter(({ value }) => value !== undefined).map((option) => `--${option.name}`),
-  );
-  const positionals = rest.filter((word, i) => !word.startsWith("--") && !valued.has(rest[i - 1] ?? ""));
-  const { parameters = [] } = command;
-  const last = parameters.at(-1);
-  const parameter = parameters[positionals.length] ?? (last?.includes("...") === true ? last : undefined);
-  switch (parameter?.replaceAll(/[[\].]/g, "")) {
-    case "K":
-    case "PREFIX":
-      return await findKeys(prefix, source);
-    case "N":
-    case "ID":
-      return await nodes(source);
-    default:
-      return [];
-  }
-}
-
-async function nodes(source: CompletionSource): Promise<string[]> {
-  return (await source.members(TIMEOUT_MS)).map(({ id }) => `${id}`);
+async function choicesAfter(before: string[], prefix: string, source: CompletionSource): Promise<string[]> {
+  const { choices, placeholder } = await findCandidates(CLIENT_COMMANDS, before, prefix);
+  if (placeholder === "K" || placeholder === "PREFIX") return await findKeys(prefix, source);
+  if (placeholder === "ID") return (await source.members(TIMEOUT_MS)).map(({ id }) => `${id}`);
+  return [...choices.map(({ name }) => name), ...before.length === 0 ? ["exit"] : []];
 }
 
 /** Reads only the keys that it offers, without their values. */

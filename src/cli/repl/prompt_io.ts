@@ -6,8 +6,7 @@
  *
  * @module
  */
-import { type ErrorReport, UsageError } from "../errors.ts";
-import { jsonLine } from "../formats/json.ts";
+import { type ErrorReport, formatErrorReport, UsageError } from "../errors.ts";
 import type { CliIo } from "../terminal/io.ts";
 import type { Terminal } from "../terminal/terminal.ts";
 import { wrapForOutput } from "../terminal/word_wrap.ts";
@@ -89,7 +88,7 @@ export class PromptIo implements CliIo {
       }
       return;
     }
-    if (error !== undefined) return this.#io.out(jsonLine(errorToJson(error, this.#chunks.join(""))));
+    if (error !== undefined) return this.#io.out(formatErrorReport(error, true, parseOutput(this.#chunks)));
     const last = this.#chunks.pop() ?? "";
     for (const chunk of this.#chunks) await this.#io.print(chunk);
     this.#io.out(`${last}\n`);
@@ -101,16 +100,11 @@ function withoutBreaks(json: string): string {
   return json.replaceAll("\n", "");
 }
 
-/** Includes the command's output if it is complete JSON, such as the status of a leaderless cluster. */
-function errorToJson(
-  { message, code, exitCode, outcome }: ErrorReport,
-  text: string,
-): Record<string, unknown> {
-  let result: unknown;
+/** An error includes the command's output if that is complete JSON, such as the status of a leaderless cluster. */
+function parseOutput(chunks: readonly string[]): unknown {
   try {
-    result = JSON.parse(text);
+    return JSON.parse(chunks.join(""));
   } catch {
-    result = undefined;
+    return undefined;
   }
-  return { error: message, code, exit_code: exitCode, outcome, result };
 }

@@ -14,6 +14,7 @@ import {
 import { nodeList } from "../../observability/diagnostics/explain/phrases.ts";
 import { isFromVariable } from "../arguments.ts";
 import { type Command, type Invocation, runCommand } from "../command.ts";
+import { validateInvocation } from "../command_line.ts";
 import {
   clientAddress,
   type Connection,
@@ -79,6 +80,7 @@ export class PromptSession implements Disposable {
     const { config: _config, server: _server, node: _node, ...common } = this.#args;
     const sources = { ...this.#args.sources, ...line.sources };
     const args: ClientArguments = { ...isOtherCluster ? common : this.#args, ...line, sources };
+    validateInvocation(command, args, words); // the line may conflict with the REPL's --json
     const reason = command.unavailableInRepl ??
       (command.name === "status" && given.watch && "--watch takes over the screen" ||
         args.json && (command.name === "watch" || given.watch) &&

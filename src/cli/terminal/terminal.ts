@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 export interface Terminal {
   /** Keyboard input, until EOF or a hangup. */
   readonly input: AsyncIterable<Uint8Array>;
@@ -12,8 +13,6 @@ export interface Terminal {
   setRaw(isRaw: boolean): void;
   /** The width; 0 if unknown. */
   readonly columns: number;
-  /** The height, if known. */
-  readonly rows?: number;
   /** Registers a resize listener. Returns a function that removes it. */
   onResize?(run: () => void): () => void;
 }
@@ -32,9 +31,6 @@ export function processTerminal(write: (text: string) => void): Terminal {
     setRaw: (isRaw) => Deno.stdin.setRaw(isRaw),
     get columns() {
       return consoleColumns();
-    },
-    get rows() {
-      return consoleSize()?.rows ?? 24;
     },
     onResize(run) {
       Deno.addSignalListener("SIGWINCH", run);
@@ -61,14 +57,10 @@ export async function isInForeground(): Promise<boolean> {
 
 /** The width of the terminal; 0 if it is unknown or the terminal has hung up. */
 export function consoleColumns(): number {
-  return consoleSize()?.columns ?? 0;
-}
-
-function consoleSize(): { readonly columns: number; readonly rows: number } | undefined {
   try {
-    return Deno.consoleSize();
+    return Deno.consoleSize().columns;
   } catch {
-    return undefined;
+    return 0;
   }
 }
 

@@ -137,6 +137,7 @@ export class Admin {
    * ```ts ignore
    * await client.queue("mail").enqueue("hello");
    * console.log((await client.admin.queues()).map(({ name }) => name).join()); // mail
+   * await client.queue("mail").purge();
    * ```
    */
   async queues(options?: CallOptions): Promise<{ readonly database: string; readonly name: string }[]> {

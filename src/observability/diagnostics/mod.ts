@@ -12,12 +12,7 @@ export {
   type NodeReport,
   type Target,
 } from "./explain/cluster_reports.ts";
-export {
-  fetchClusterStatuses,
-  fetchNodeStatus,
-  type NodeStatus,
-  toNodeStatuses,
-} from "./explain/node_status.ts";
+export { fetchNodeStatus, type NodeStatus, toNodeStatuses } from "./explain/node_status.ts";
 export { explainCluster, explainNode, explainWarnings } from "./explain/explanation.ts";
 export {
   adviseUnreachable,

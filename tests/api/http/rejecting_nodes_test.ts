@@ -14,10 +14,7 @@ import {
   fetchClusterReports,
 } from "../../../src/observability/diagnostics/explain/cluster_reports.ts";
 import { explainCluster } from "../../../src/observability/diagnostics/explain/explanation.ts";
-import {
-  fetchClusterStatuses,
-  toNodeStatuses,
-} from "../../../src/observability/diagnostics/explain/node_status.ts";
+import { toNodeStatuses } from "../../../src/observability/diagnostics/explain/node_status.ts";
 import { buildOverview } from "../../../src/observability/diagnostics/overview/overview_builder.ts";
 import { IdleAdvancingTime, SocketTime } from "../../support/client/fake_time.ts";
 import { testOnLoopback } from "../../support/loopback.ts";
@@ -46,7 +43,7 @@ testOnLoopback("a node at its connection limit reports that and executes nothing
     assertEquals([error.reason, error.mayHaveTakenEffect], ["tooManyConnections", false]);
   }
   const [status] = await platform.during(
-    fetchClusterStatuses(servers.map((address) => ({ node: 1, address })), options),
+    fetchClusterReports(servers.map((address) => ({ node: 1, address })), options).then(toNodeStatuses),
   );
   assertEquals([status?.reachable, status?.rejection], [true, "tooManyConnections"]);
   assert(!await store.get("key"));

@@ -72,7 +72,7 @@ function createCli(server: string, db: string | undefined): Api {
     );
     const { exitCode, out, err } = await run(...words, "--json", ...flags);
     if (`${out}${err}`.includes('"error"')) throw new Error(out + err);
-    return exitCode === 0 ? JSON.parse(out) : undefined;
+    return exitCode === 0 ? JSON.parse(out.replaceAll('"json":', '"value":')) : undefined;
   };
   return {
     put: (key, value) => call(["put", key, value]),
@@ -237,6 +237,7 @@ testOnLoopback("the CLI marks the end of a watch's contents, even if there are n
   await main(["watch", "--all", "--initial", "--json", "--limit", "1", "--server", formatServers(cluster)], {
     ...SILENT_IO,
     print,
+    out: (line) => void print(`${line}`),
   });
   assertEquals(kinds, ["loaded", "set"]);
 });

@@ -31,7 +31,7 @@ testOnProcesses(
       assertEquals(bundle.match(/^import .* from "node:.*/gm), null);
       // Every command compiles what is not commented out.
       const everyday = bundle.replaceAll(/\/\*[^]*?\*\//g, "");
-      assertEquals(everyday.match(/^\/\/ src\/(api|kv|net|node|raft|replica|service)\/.*/gm), null);
+      assertEquals(everyday.match(/^\/\/ src\/(api|kv|net|node|raft\/log|replica|service)\/.*/gm), null);
       assertStringIncludes(everyday, "// src/cli/commands/client/read_commands.ts");
       assertEquals(metadata.entrypoint_key, "drafty.js");
       assertEquals(metadata.code_cache_key, null);

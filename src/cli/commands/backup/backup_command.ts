@@ -59,17 +59,16 @@ async function backUp(context: ClientContext<{ stale: typeof STALE }>): Promise<
       note: "waiting for the cluster: no leader; if the quorum is lost, --stale saves one node's state",
     });
   }
-  await using output = await openOutput(path, io);
+  using output = await openOutput(path, io);
   using progress = new Progress(io, { log: true });
   let [bytes, chunkCount, writtenMs] = [0, 0, 0];
   const { version, ageMs } = await client.admin.backup((chunk) => {
     if (chunkCount++ === HEADER_PAGE_CHUNK) writtenMs = decodeHeaderPage(chunk).time.timeMs;
-    // Blocking provides backpressure: the client would buffer the whole backup for a slow destination.
-    output.writeSync(chunk);
+    output.write(chunk);
     bytes += chunk.length;
     progress.update(Math.floor(bytes / 1e6), "MB backed up");
   }, { stale });
-  await output.finish();
+  output.finish();
   // A stale backup may be arbitrarily old, so it must not silence the alert.
   const warning = stale ? describeStaleness(ageMs, writtenMs) : await recordBackup(context);
   print({ note: `backed up ${formatSize(bytes)}, as of version ${version}` });

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { formatVersionstamp, QUEUE_DATABASE, type Range } from "../../../../packraft/mod.ts";
+import { formatVersionstamp, QUEUE_DATABASE } from "../../../../packraft/mod.ts";
 import { Entry } from "../../../client/mod.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../../formats/deno_kv/mod.ts";
 import { entryToJson } from "../../../formats/mod.ts";
@@ -20,10 +20,8 @@ import { DATABASE } from "../../options.ts";
 import type { Result } from "../../output.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { ignoreForbidden, requireCluster } from "../client/connection.ts";
-import { openOutput, type TextOutput } from "./text_files.ts";
+import { type FileOutput, openOutput } from "./text_files.ts";
 
-/** Approximate size of each write, in characters. */
-const CHUNK_LENGTH = 256 * 1024;
 const UNBOUNDED = new Uint8Array();
 
 /** Precedes the entries of each database. */
@@ -69,13 +67,13 @@ async function exportEntries(context: ClientContext<typeof OPTIONS>): Promise<Re
     await hasQueuedMessages(context, args.all ? undefined : selectedDatabase(args)).catch(ignoreForbidden)
       ? "queued messages were not exported; use drafty backup to include them"
       : undefined;
-  await using output = await openOutput(path, io);
+  using output = await openOutput(path, io);
   const progress = new Progress(io, { log: true });
   const headers: ExportHeader["export"][] = [];
   for (const [i, database] of databases.entries()) {
     headers.push(await exportDatabase(context, database, databases.length - i - 1, output, progress));
   }
-  await output.finish();
+  output.finish();
   const total = headers.reduce((sum, { keys }) => sum + keys, 0);
   const versions = formatVersions(headers.map(({ version }) => version));
   print({ note: `exported ${formatCount(total, "key")}, ${versions}` });
@@ -127,36 +125,24 @@ async function exportDatabase(
   context: ClientContext,
   database: string,
   databasesRemaining: number,
-  output: TextOutput,
+  output: FileOutput,
   progress: Progress,
 ): Promise<ExportHeader["export"]> {
-  const all = (select: Range["select"]) => ({
-    from: UNBOUNDED,
-    before: UNBOUNDED,
-    limit: 0,
-    reverse: false,
-    select,
-  });
+  const all = { from: UNBOUNDED, before: UNBOUNDED, limit: 0, reverse: false };
   let header: ExportHeader["export"] | undefined;
-  let chunk = "";
   // Both ranges are read at the same version.
-  const read = { database, ranges: [all("count"), all("entries")] };
+  const read = { database, ranges: [{ ...all, select: "count" }, { ...all, select: "entries" }] } as const;
   for await (const { range, entries, count, version } of context.calls.readStream(read)) {
     if (range === 0) {
       header = { db: database === "" ? null : database, version: formatVersionstamp(version), keys: count };
-      chunk = jsonLine({ export: header, databases_remaining: databasesRemaining });
+      output.write(jsonLine({ export: header, databases_remaining: databasesRemaining }));
       progress.total += count;
       continue;
     }
-    for (const entry of entries) {
-      chunk += jsonLine(entryToJson(database, new Entry(entry), entry.lease !== 0));
-      if (chunk.length < CHUNK_LENGTH) continue;
-      await output.write(chunk);
-      chunk = "";
-    }
+    const lines = entries.map((entry) => entryToJson(database, new Entry(entry), entry.lease !== 0));
+    output.write(lines.map(jsonLine).join(""));
     progress.update(progress.done + entries.length, "keys exported");
   }
-  await output.write(chunk);
   if (header === undefined) throw new TypeError("the response is missing a range");
   return header;
 }

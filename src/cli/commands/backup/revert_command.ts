@@ -301,11 +301,11 @@ async function prepareResume(
     }
     if (usedBytes + bytes <= quotaBytes) return { advice };
     const savedPath = `drafty-revert-${Date.now()}.backup`;
-    await using output = await openOutput(savedPath, io);
-    await client.admin.backup((chunk) => output.writeSync(chunk));
+    using output = await openOutput(savedPath, io);
+    await client.admin.backup((chunk) => output.write(chunk));
     // The backup has the earlier state only if the cluster still does.
     await readFromHistory(context, { ...scope, ...keyBounds(steps[0]!.key) }, livePoint);
-    await output.finish();
+    output.finish();
     const from = `--from ${shellWord(savedPath)}`;
     warn(
       `this revert may compact its own source; until it completes, ${from} ${option} selects a saved copy`,

@@ -19,119 +19,60 @@ async function* fileChunks(path: string): AsyncGenerator<Uint8Array, void> {
   }
 }
 
-export interface TextOutput extends AsyncDisposable {
-  write(text: string): Promise<void>;
-  writeSync(bytes: Uint8Array): void;
+export interface FileOutput extends Disposable {
+  /** Blocks, which provides backpressure: the client would buffer everything for a slow destination. */
+  write(data: string | Uint8Array): void;
   /** Fsyncs the file and renames it into place, so that a partial file never replaces an existing one. */
-  finish(): Promise<void>;
+  finish(): void;
 }
 
-export async function openOutput(path: string, io: CliIo): Promise<TextOutput> {
-  return path === "-" ? new StandardOutput(io) : await FileOutput.open(path);
-}
-
-class StandardOutput implements TextOutput {
-  readonly #io: CliIo;
-
-  constructor(io: CliIo) {
-    this.#io = io;
-  }
-
-  write(text: string): Promise<void> {
-    return this.#io.print(text);
-  }
-
-  writeSync(bytes: Uint8Array): void {
-    this.#io.out(bytes);
-  }
-
-  finish(): Promise<void> {
-    return Promise.resolve();
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return Promise.resolve();
-  }
-}
-
-class FileOutput implements TextOutput {
-  readonly #path: string;
-  readonly #file: Deno.FsFile;
-  readonly #encoder = new TextEncoder();
-  #tempPath: string | undefined;
-  readonly #onSignals: Disposable;
-
-  /** Follows symlinks and writes directly to pipes and devices, because a rename would replace them. */
-  static async open(requestedPath: string): Promise<FileOutput> {
-    const path = await Deno.realPath(requestedPath).catch(() => requestedPath);
-    const isFile = await Deno.lstat(path).then((found) => found.isFile, () => true);
-    // The pid keeps concurrent exports to the same path apart.
-    const tempPath = isFile ? `${path}.${Deno.pid}.unfinished` : undefined;
-    const options = { write: true, create: true, truncate: true, mode: 0o600 };
-    return new FileOutput(
-      path,
-      tempPath,
-      await wrapIoErrors(requestedPath, () => Deno.open(tempPath ?? path, options)),
-    );
-  }
-
-  private constructor(path: string, tempPath: string | undefined, file: Deno.FsFile) {
-    this.#path = path;
-    this.#tempPath = tempPath;
-    this.#file = file;
-    this.#onSignals = onExitSignal(() => this.#removeTempFile());
-  }
-
-  write(text: string): Promise<void> {
-    const bytes = this.#encoder.encode(text);
-    return wrapIoErrors(this.#path, async () => {
-      for (let i = 0; i < bytes.length;) i += await this.#file.write(bytes.subarray(i));
-    });
-  }
-
-  writeSync(bytes: Uint8Array): void {
+/** Follows symlinks and writes directly to pipes and devices, because a rename would replace them. */
+export async function openOutput(requestedPath: string, io: CliIo): Promise<FileOutput> {
+  if (requestedPath === "-") return { write: (data) => io.out(data), finish() {}, [Symbol.dispose]() {} };
+  const path = await Deno.realPath(requestedPath).catch(() => requestedPath);
+  const isFile = await Deno.lstat(path).then((found) => found.isFile, () => true);
+  // The pid keeps concurrent exports to the same path apart.
+  const tempPath = `${path}.${Deno.pid}.unfinished`;
+  const options = { write: true, create: true, truncate: true, mode: 0o600 };
+  const file = wrapIoErrors(requestedPath, () => Deno.openSync(isFile ? tempPath : path, options));
+  const removeTempFile = () => {
     try {
-      writeAllSync(this.#file, bytes);
-    } catch (error) {
-      throw toWriteError(this.#path, error);
-    }
-  }
-
-  async finish(): Promise<void> {
-    const tempPath = this.#tempPath;
-    if (tempPath === undefined) return;
-    await wrapIoErrors(this.#path, async () => {
-      await this.#file.sync();
-      await Deno.rename(tempPath, this.#path);
-    });
-    this.#tempPath = undefined;
-    try {
-      using directory = await Deno.open(this.#path.replace(/[^/]*$/, "."));
-      await directory.sync();
+      Deno.removeSync(tempPath);
     } catch {
-      // Write-only directories and some network file systems cannot be fsynced.
+      // It was renamed, or else this must not mask the original error.
     }
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    this.#onSignals[Symbol.dispose]();
-    this.#file.close();
-    this.#removeTempFile();
-    return Promise.resolve();
-  }
-
-  #removeTempFile(): void {
-    try {
-      if (this.#tempPath !== undefined) Deno.removeSync(this.#tempPath);
-    } catch {
-      // Don't mask the original error.
-    }
-  }
+  };
+  // A listener could not run while a write to a pipe blocks.
+  const onSignals = isFile ? onExitSignal(removeTempFile) : undefined;
+  return {
+    write(data) {
+      const bytes = typeof data === "string" ? new TextEncoder().encode(data) : data;
+      wrapIoErrors(path, () => writeAllSync(file, bytes));
+    },
+    finish() {
+      if (!isFile) return;
+      wrapIoErrors(path, () => {
+        file.syncSync();
+        Deno.renameSync(tempPath, path);
+      });
+      try {
+        using directory = Deno.openSync(path.replace(/[^/]*$/, "."));
+        directory.syncSync();
+      } catch {
+        // Write-only directories and some network file systems cannot be fsynced.
+      }
+    },
+    [Symbol.dispose]() {
+      onSignals?.[Symbol.dispose]();
+      file.close();
+      removeTempFile();
+    },
+  };
 }
 
-async function wrapIoErrors<Result>(path: string, run: () => Promise<Result>): Promise<Result> {
+function wrapIoErrors<Value>(path: string, run: () => Value): Value {
   try {
-    return await run();
+    return run();
   } catch (error) {
     throw toWriteError(path, error);
   }

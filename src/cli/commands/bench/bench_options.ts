@@ -4,14 +4,13 @@
  * @module
  */
 import { MAX_VALUE_BYTES } from "../../../../packraft/mod.ts";
-import type { ServerAddress } from "../../../client/mod.ts";
 import { durationToMs } from "../../../formats/input.ts";
 import { type Arguments, flag, option, toFlag } from "../../arguments.ts";
 import { UsageError } from "../../errors.ts";
 import { CLIENT_OPTIONS, CREDENTIAL_OPTIONS } from "../../options.ts";
 import { integer, listOf, rejectValue } from "../../values.ts";
 import { addressPlatform } from "../client/client_tls.ts";
-import { type Credentials, loadCredentials } from "../client/credentials.ts";
+import { loadCredentials } from "../client/credentials.ts";
 import {
   defaultConnections,
   LOAD_OPERATIONS,
@@ -37,17 +36,7 @@ export interface Workload {
   readonly connections: number;
 }
 
-export interface BenchOptions {
-  readonly workloads: readonly Workload[];
-  readonly valueBytes: number;
-  readonly keys: number;
-  readonly seconds: number;
-  readonly oneShot: boolean;
-  /** The cluster to benchmark; undefined to start a temporary one. */
-  readonly servers: readonly ServerAddress[] | undefined;
-  readonly credentials: Credentials;
-  readonly isJson: boolean;
-}
+export type BenchOptions = ReturnType<typeof parseBenchOptions>;
 
 export const BENCH_OPTIONS = {
   put: flag("benchmark writes (default: writes, then reads)"),
@@ -72,7 +61,7 @@ export const BENCH_OPTIONS = {
   json: flag("print a JSON array with one object per workload"),
 };
 
-export function parseBenchOptions(args: Arguments<typeof BENCH_OPTIONS>): BenchOptions {
+export function parseBenchOptions(args: Arguments<typeof BENCH_OPTIONS>) {
   const unused = Object.keys(CREDENTIAL_OPTIONS).find((name) => name in args && args.server === undefined);
   if (unused !== undefined) throw new UsageError(`${toFlag(unused)} requires --server`);
   const requested = LOAD_OPERATIONS.filter((operation) => args[operation]);
@@ -91,6 +80,7 @@ export function parseBenchOptions(args: Arguments<typeof BENCH_OPTIONS>): BenchO
     keys: args.keys ?? DEFAULT_KEYS,
     seconds: args.seconds ?? DEFAULT_SECONDS,
     oneShot: args.oneShot === true,
+    /** Undefined to start a temporary cluster. */
     servers: args.server,
     credentials: { ...loadCredentials(args), platform: addressPlatform(args), insecure: args.insecure },
     isJson: args.json === true,

@@ -10,13 +10,11 @@ import type { ClientContext } from "../../command.ts";
 
 export type ExpectedCluster = ClientContext["cluster"];
 
-type NodeIdentity = Pick<NodeStatus, "node" | "cluster" | "clusterUid">;
-
 /**
  * Nodes report their status to clients of any cluster, so another cluster's health could be mistaken for
  * ours.
  */
-export function requireExpectedCluster(statuses: readonly NodeIdentity[], expected: ExpectedCluster): void {
+export function requireExpectedCluster(statuses: readonly NodeStatus[], expected: ExpectedCluster): void {
   const identified = statuses.filter(({ cluster }) => cluster !== null);
   const [foreign] = identified;
   if (foreign === undefined || !identified.every((item) => isForeignNode(item, expected))) return;
@@ -28,7 +26,7 @@ export function requireExpectedCluster(statuses: readonly NodeIdentity[], expect
   );
 }
 
-export function isForeignNode({ cluster, clusterUid }: NodeIdentity, { id, uid }: ExpectedCluster): boolean {
+export function isForeignNode({ cluster, clusterUid }: NodeStatus, { id, uid }: ExpectedCluster): boolean {
   if (id === undefined || cluster === null) return false;
   return !isSameCluster(toCluster(cluster, clusterUid), toCluster(id, uid));
 }

@@ -79,9 +79,9 @@ Exit codes: 0 success, 7 token rejected or wrong cluster, 8 no leader or --wait 
 })];
 
 async function watchStatus(context: StatusContext): Promise<never> {
-  const { io, print } = context;
+  const { io, print, targets, credentials } = context;
   // One poller remembers the members, and so outlives the node that it started from.
-  using poller = new ClusterPoller(context.targets, { ...context.credentials, timeoutMs: MAX_WAIT_MS });
+  using poller = new ClusterPoller(targets, { ...credentials, timeoutMs: MAX_WAIT_MS, live: true });
   for (;;) {
     const poll = toPoll(await poller.pollSettled());
     requireExpectedCluster(poll.statuses, context.cluster);

@@ -6,23 +6,23 @@
  *
  * @module
  */
-import { RpcClient } from "../../../client/mod.ts";
-import { fetchNodeStatus, type NodeStatus } from "../../../observability/diagnostics/mod.ts";
+import { Client, createClient, pause, runtimePlatform } from "../../../client/mod.ts";
+import {
+  ClusterPoller,
+  type ClusterReports,
+  MAX_WAIT_MS,
+  type NodeReport,
+  toNodeStatuses,
+} from "../../../observability/diagnostics/mod.ts";
+import { assessCluster } from "../../../observability/diagnostics/overview/mod.ts";
 import { flag } from "../../arguments.ts";
 import { defineCommand } from "../../command.ts";
 import { CommandError } from "../../errors.ts";
 import { displayCommand } from "../../self.ts";
 import type { CliIo } from "../../terminal/io.ts";
+import { colourize } from "../../terminal/table.ts";
 import { statusTable } from "../cluster/status_command.ts";
 import { type LocalCluster, withLocalCluster } from "./local_cluster.ts";
-
-export class DemoFailure extends CommandError {
-  override readonly name = "DemoFailure";
-
-  constructor(message: string) {
-    super("demoFailed", message);
-  }
-}
 
 const NODE_COUNT = 3;
 /** Steps normally take a fraction of a second. */
@@ -65,19 +65,23 @@ class Demo {
   }
 
   async run(): Promise<number> {
-    using client = new RpcClient({ servers: this.#cluster.servers, timeoutMs: STEP_TIMEOUT_MS });
+    await using client = createClient({ servers: this.#cluster.servers, timeoutMs: STEP_TIMEOUT_MS });
     try {
       await this.#election();
       await this.#writesAndReads(client);
       // A node that missed the bootstrap cannot vote until the leader has admitted it.
-      await this.#waitUntil("all nodes to catch up", () => this.#allCaughtUp());
+      await this.#waitUntilHealthy();
       const leader = await this.#waitForLeader();
       await this.#killLeader(client, leader);
       await this.#restartNode(client, leader.node);
       await this.#openKv();
       await this.#stop();
       const seconds = ((performance.now() - this.#startMs) / 1_000).toFixed(1);
-      this.#print(`\n${this.#bold("All checks passed")} in ${seconds} s. Removing the temporary directory.`);
+      this.#print(
+        `\n${
+          colourize("All checks passed", "head", this.#io)
+        } in ${seconds} s. Removing the temporary directory.`,
+      );
       this.#printNextSteps();
       return 0;
     } catch (error) {
@@ -106,25 +110,24 @@ class Demo {
     this.#print(`node ${leader.node} was elected leader for term ${leader.term} after ${formatMs(ms)}`);
   }
 
-  async #writesAndReads(client: RpcClient): Promise<void> {
+  async #writesAndReads(client: Client): Promise<void> {
     this.#printHeading("Writes go through the leader and commit once a majority has them on disk");
     await this.#put(client, "colour", "green");
-    const value = await client.get("colour");
-    const text = value === undefined ? "nothing" : new TextDecoder().decode(value);
-    if (text !== "green") throw new DemoFailure(`get colour: expected green, got ${text}`);
+    const text = (await client.get("colour"))?.text ?? "nothing";
+    if (text !== "green") throw failure(`get colour: expected green, got ${text}`);
     this.#print("put colour green → OK");
     this.#print(`get colour → ${text}`);
     const times = await this.#putMany(client, "before", INITIAL_WRITES);
     this.#print(`${INITIAL_WRITES} more sequential writes: median latency ${formatMs(median(times))}`);
   }
 
-  async #killLeader(client: RpcClient, leader: Leader): Promise<void> {
+  async #killLeader(client: Client, leader: NodeReport): Promise<void> {
     this.#printHeading(`Killing the leader, node ${leader.node}, with kill -9`);
     await this.#cluster.kill(leader.node, "SIGKILL");
     const { ms } = await timed(() => this.#put(client, "after", "the leader was killed"));
     const next = await this.#waitForLeader();
     if (next.node === leader.node || next.term <= leader.term) {
-      throw new DemoFailure(
+      throw failure(
         `no failover after killing node ${leader.node}: node ${next.node} is leader for term ${next.term}`,
       );
     }
@@ -136,12 +139,12 @@ class Demo {
     this.#print(`${WRITES_WHILE_DOWN} more writes while node ${leader.node} is down`);
   }
 
-  async #restartNode(client: RpcClient, node: number): Promise<void> {
+  async #restartNode(client: Client, node: number): Promise<void> {
     this.#printHeading(`Restarting node ${node} from its data directory`);
     this.#cluster.start(node);
-    const { ms } = await timed(() => this.#waitUntil(`node ${node} to catch up`, () => this.#allCaughtUp()));
+    const { result, ms } = await timed(() => this.#waitUntilHealthy());
     this.#print(`caught up after ${formatMs(ms)}, including process startup`);
-    this.#io.out(indented(statusTable(await this.#statuses(), this.#screen)));
+    this.#io.out(indented(statusTable(toNodeStatuses(result), this.#screen)));
     await this.#checkAll(client);
   }
 
@@ -158,7 +161,7 @@ class Demo {
     for (const line of program) this.#print(line);
     const printed = await this.#runScript(program.join("\n"));
     if (printed !== '{ name: "green" }') {
-      throw new DemoFailure(`unexpected output from the Deno KV program: ${printed}`);
+      throw failure(`unexpected output from the Deno KV program: ${printed}`);
     }
     this.#print(`→ ${printed}`);
   }
@@ -184,18 +187,18 @@ class Demo {
     this.#printHeading("Shutting down all three nodes with SIGTERM");
     for (const { address: { id } } of this.#cluster.nodes) {
       const code = await this.#cluster.kill(id, "SIGTERM");
-      if (code !== 0) throw new DemoFailure(`node ${id} exited with code ${code}, expected 0`);
+      if (code !== 0) throw failure(`node ${id} exited with code ${code}, expected 0`);
     }
     this.#print("exit codes 0, 0, 0");
   }
 
-  async #put(client: RpcClient, key: string, value: string): Promise<void> {
+  async #put(client: Client, key: string, value: string): Promise<void> {
     await client.put(key, value);
     this.#acknowledged.set(key, value);
   }
 
   /** Resolves to the latency of each write, in milliseconds. */
-  async #putMany(client: RpcClient, prefix: string, count: number): Promise<number[]> {
+  async #putMany(client: Client, prefix: string, count: number): Promise<number[]> {
     const times: number[] = [];
     for (let i = 1; i <= count; i++) {
       const { ms } = await timed(() => this.#put(client, `${prefix}-${`${i}`.padStart(3, "0")}`, `${i}`));
@@ -204,63 +207,43 @@ class Demo {
     return times;
   }
 
-  async #checkAll(client: RpcClient): Promise<void> {
-    const decoder = new TextDecoder();
-    const found = new Map(
-      (await client.call({ type: "DataRequest", mode: "leader" }, "DataResponse")).flatMap(({ entries }) =>
-        entries
-      ).map(({ key, value }) => [decoder.decode(key), decoder.decode(value)]),
-    );
+  async #checkAll(client: Client): Promise<void> {
+    const found = new Map((await client.list().toArray()).map(({ keyText, text }) => [keyText, text]));
     for (const [key, value] of this.#acknowledged) {
       if (found.get(key) !== value) {
-        throw new DemoFailure(`${key} was acknowledged as "${value}" but is ${found.get(key) ?? "missing"}`);
+        throw failure(`${key} was acknowledged as "${value}" but is ${found.get(key) ?? "missing"}`);
       }
     }
     if (found.size !== this.#acknowledged.size) {
-      throw new DemoFailure(`found ${found.size} keys, expected ${this.#acknowledged.size}`);
+      throw failure(`found ${found.size} keys, expected ${this.#acknowledged.size}`);
     }
     this.#print(`verified all ${found.size} acknowledged writes`);
   }
 
-  async #waitForLeader(): Promise<Leader> {
-    let leader: Leader | undefined;
-    await this.#waitUntil("a leader", async () => {
-      const statuses = await this.#statuses();
-      const leading = statuses.filter(({ role }) => role === "leader").toSorted(byTerm).at(-1);
-      if (leading?.node != null && leading.term !== null) leader = { node: leading.node, term: leading.term };
-      return leader !== undefined;
-    });
-    if (leader === undefined) throw new DemoFailure("no leader was elected");
-    return leader;
-  }
-
-  /** Whether every node has joined and applied all committed entries. */
-  async #allCaughtUp(): Promise<boolean> {
-    const statuses = await this.#statuses();
-    const committed = Math.max(...statuses.map(({ commitIndex }) => commitIndex ?? 0));
-    return statuses.every(({ role, lastApplied }) => role !== "rejoining" && lastApplied === committed);
-  }
-
-  #statuses(): Promise<NodeStatus[]> {
-    return Promise.all(
-      this.#cluster.nodes.map(({ address, server }) =>
-        fetchNodeStatus({ node: address.id, address: server })
-      ),
+  #waitForLeader(): Promise<NodeReport> {
+    return this.#waitFor(
+      "a leader",
+      ({ reports }) => reports.toSorted((a, b) => b.term - a.term).find(({ role }) => role === "leader"),
     );
   }
 
-  async #waitUntil(what: string, condition: () => Promise<boolean>): Promise<void> {
-    const deadlineMs = performance.now() + STEP_TIMEOUT_MS;
-    while (!await condition()) {
-      if (performance.now() > deadlineMs) {
-        throw new DemoFailure(`timed out after ${formatMs(STEP_TIMEOUT_MS)} waiting for ${what}`);
-      }
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  #waitUntilHealthy(): Promise<ClusterReports> {
+    return this.#waitFor("all nodes to catch up", (all) => assessCluster(all).status === "healthy" && all);
+  }
+
+  async #waitFor<T>(what: string, find: (reports: ClusterReports) => T | false | undefined): Promise<T> {
+    const targets = this.#cluster.nodes.map(({ address, server }) => ({ node: address.id, address: server }));
+    using poller = new ClusterPoller(targets, { timeoutMs: MAX_WAIT_MS });
+    for (const deadlineMs = performance.now() + STEP_TIMEOUT_MS; performance.now() < deadlineMs;) {
+      const found = find(await poller.poll());
+      if (found) return found;
+      await pause(runtimePlatform(), POLL_MS);
     }
+    throw failure(`timed out after ${formatMs(STEP_TIMEOUT_MS)} waiting for ${what}`);
   }
 
   #printHeading(title: string): void {
-    this.#io.out(`\n${this.#bold(title)}\n`);
+    this.#io.out(`\n${colourize(title, "head", this.#io)}\n`);
   }
 
   #print(line: string): void {
@@ -273,24 +256,11 @@ class Demo {
     return { columns: columns === undefined ? undefined : columns - 2, useColour };
   }
 
-  #bold(text: string): string {
-    return this.#io.useColour ? `\x1b[1m${text}\x1b[0m` : text;
-  }
-
   #showLogs(): void {
     for (const { address, log } of this.#cluster.nodes) {
       this.#io.err(`\nlast log lines of node ${address.id}:\n${log.map((line) => `  ${line}\n`).join("")}`);
     }
   }
-}
-
-interface Leader {
-  readonly node: number;
-  readonly term: number;
-}
-
-function byTerm(a: NodeStatus, b: NodeStatus): number {
-  return (a.term ?? 0) - (b.term ?? 0);
 }
 
 async function timed<T>(run: () => Promise<T>): Promise<{ result: T; ms: number }> {
@@ -308,4 +278,8 @@ function formatMs(ms: number): string {
 
 function indented(text: string): string {
   return text.split("\n").map((line) => line === "" ? line : `  ${line}`).join("\n");
+}
+
+function failure(message: string): CommandError {
+  return new CommandError("demoFailed", message);
 }

@@ -7,7 +7,6 @@ import type { ClientResponseOf, Configuration, WriteBlock } from "../../../../pa
 import { UnauthenticatedError } from "../../../client/mod.ts";
 import {
   type ClusterReports,
-  fetchClusterReports,
   fetchReport,
   MAX_WAIT_MS,
   newestConfiguration,
@@ -71,14 +70,6 @@ export async function fetchNodeStatus(
   return report === undefined
     ? statusWithoutReport(target.node, error && findRejection(error))
     : toNodeStatus(report, report.configuration);
-}
-
-/** Fetches the status of all members, and of any other targets that respond. */
-export async function fetchClusterStatuses(
-  targets: readonly Target[],
-  options: StatusOptions,
-): Promise<NodeStatus[]> {
-  return toNodeStatuses(await fetchClusterReports(targets, options));
 }
 
 /** One row per node, sorted by id. */

@@ -65,15 +65,6 @@ export class ClusterWatcher {
     });
   }
 
-  /** The cluster identity of each responding node. An overview shows only one. */
-  get clusters(): { readonly node: number; readonly cluster: string; readonly clusterUid: string }[] {
-    return (this.#cluster?.reports ?? []).map(({ node, clusterId, clusterUid }) => ({
-      node,
-      cluster: clusterId,
-      clusterUid,
-    }));
-  }
-
   /** The status table as of the latest overview. */
   get statuses(): NodeStatus[] {
     return this.#cluster === undefined ? [] : toNodeStatuses(this.#cluster);

@@ -41,7 +41,7 @@ const USAGE_ERRORS = [
   "--keys 0",
   "--seconds 0",
   "--seconds 5s",
-  "--server 127.0.0.1:9001,nowhere",
+  "--server 127.0.0.1:9001,nowhere:0",
   "--put --put",
 ];
 

@@ -98,7 +98,6 @@ netTest(
         formatServerAddress(address),
         "--timeout",
         "1s",
-        "--node",
         "2",
       );
       golden("follower", one.out);
@@ -176,7 +175,7 @@ netTest(
       }
       for (const command of [["explain"], ["client", "explain"]]) {
         const { out } = await run(...command, "--config", config, "--timeout", "10ms");
-        golden("leader", out.split("\n")[0] ?? "");
+        golden("leader", out.split("\n")[1] ?? "");
       }
     }),
 );
@@ -221,6 +220,7 @@ netTest("explain exits with 8 when no node responds", async () => {
   const { exitCode, out } = await run("explain", "--server", address, "--timeout", "1s", "--json");
   assertEquals(exitCode, 8);
   assertEquals(JSON.parse(out), {
+    health: { status: "down", text: "No node is reachable" },
     explanation: [line],
     nodes: [{ node: null, reachable: false, address, cause: "refused" }],
   });

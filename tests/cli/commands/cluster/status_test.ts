@@ -3,7 +3,7 @@ import { main } from "../../../../src/cli/main.ts";
 import { ClosedPipe } from "../../../../src/cli/terminal/io.ts";
 import { formatServerAddress } from "../../../../src/client/mod.ts";
 import type { NodeReport } from "../../../../src/observability/diagnostics/explain/cluster_reports.ts";
-import { fetchClusterStatuses } from "../../../../src/observability/diagnostics/explain/node_status.ts";
+import { fetchClusterReports, toNodeStatuses } from "../../../../src/observability/diagnostics/mod.ts";
 import { freePorts } from "../../../../src/runtime/deno/net/free_ports.ts";
 import { errorResponse, FakeServer, refusingAddress } from "../../../support/client/fake_server.ts";
 import { SocketTime } from "../../../support/client/fake_time.ts";
@@ -421,7 +421,7 @@ Deno.test({
     );
     try {
       const targets = servers.map(({ address }, index) => ({ node: index + 1, address }));
-      const statuses = await fetchClusterStatuses(targets, { timeoutMs: 20_000 });
+      const statuses = toNodeStatuses(await fetchClusterReports(targets, { timeoutMs: 20_000 }));
       assertEquals(statuses.map(({ node, member }) => [node, member]), [[1, "voter"], [2, "voter"]]);
     } finally {
       await Promise.all(servers.map((server) => server.stop()));
