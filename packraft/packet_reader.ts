@@ -91,9 +91,9 @@ export class PacketReader {
     return this.#totalBytes === 0 ? undefined : this.#partial[TYPE_OFFSET];
   }
 
-  /** Whether there is input that {@linkcode PacketReader.next} has not examined. */
-  get hasUnread(): boolean {
-    return this.#unreadBytes > 0;
+  /** The part of `pendingBytes` that {@linkcode PacketReader.next} has not examined. */
+  get unreadBytes(): number {
+    return this.#unreadBytes;
   }
 
   /** Appends input without copying. Don't modify `bytes` while it is unread or a packet references it. */

@@ -27,6 +27,7 @@ export class WatchStream {
   #creating: WatchRequest | undefined;
   /** A streamed message that has been taken, but not read yet. */
   #unread: WatchMessage<RevisionEvent> | undefined;
+  #isClosed = false;
   #cancelRead: (() => void) | undefined;
 
   constructor(
@@ -41,15 +42,13 @@ export class WatchStream {
     this.#checker = checker;
     this.shortageRatio = random.pick([0, 0.1]);
     const maxDelayMs = random.pick([1, 100, 1_500]);
-    const wake = () => this.#cancelRead ??= service.platform.after(random.next() ** 3 * maxDelayMs, read);
+    const { node } = service.replica;
+    const schedule = () => node.scheduler.runReader(node.store.slicer, "bulk", read);
+    const wake = () => this.#cancelRead ??= service.platform.after(random.next() ** 3 * maxDelayMs, schedule);
     const read = () => {
+      if (this.#isClosed || node.isStopped) return;
       this.#cancelRead = undefined;
-      if (service.replica.node.isStopped) return;
-      const { slicer } = service.replica.node.store;
-      if (this.#unread !== undefined) {
-        if (slicer.isPaused) return slicer.whenFinished(wake);
-        this.#checkStreamed(this.#unread);
-      }
+      if (this.#unread !== undefined) this.#checkStreamed(this.#unread);
       for (let message = this.#session.take(); message !== undefined; message = this.#session.take()) {
         this.#unread = message !== "paused" && message.streamed ? message : undefined;
         if (this.#unread !== undefined) return void wake();
@@ -84,6 +83,7 @@ export class WatchStream {
   close(): void {
     this.#cancelRead?.();
     this.#cancelRead = () => {};
+    this.#isClosed = true;
     this.#session.close();
     for (const read of this.#unread?.streamed ?? []) read[Symbol.dispose]();
   }

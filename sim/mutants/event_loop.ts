@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { STREAMING_PAUSE_MS } from "../../src/api/packraft/client_listener.ts";
 import type { ByteStream, Platform, StreamHandler } from "../../src/runtime/platform.ts";
 import type { Stream } from "../platform/stream.ts";
 import type { Mutant } from "../mutant.ts";
@@ -76,7 +75,7 @@ export const EVENT_LOOP_MUTANTS: readonly Mutant[] = [
     hooks: () => ({
       platform: (platform) =>
         withOverrides(platform, {
-          after: (delayMs, run) => delayMs === STREAMING_PAUSE_MS ? () => {} : platform.after(delayMs, run),
+          after: (delayMs, run) => delayMs === 0 ? () => {} : platform.after(delayMs, run),
         }),
     }),
     scenario: "large-response",

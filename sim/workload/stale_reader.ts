@@ -5,35 +5,12 @@
  * @module
  */
 import type { ClientRequest, ClientResponse } from "../../packraft/mod.ts";
-import { type ByteStream, LoopBudget, Pool } from "../../src/runtime/mod.ts";
-import { ClientConnection, ClientRequester } from "../../src/api/packraft/mod.ts";
-import { ResponseBuffers } from "../../src/net/mod.ts";
+import type { Requester } from "../../src/service/requests/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import type { HostWorld } from "../host_world.ts";
 
-const NO_TIMERS = { now: () => 0, after: () => () => {}, soon: () => {} };
-const NO_STREAM: ByteStream = {
-  remoteHost: "",
-  localHost: "",
-  start: () => {},
-  read: () => {},
-  write: () => {},
-  close: () => {},
-};
-
 /** A placeholder requester that distinguishes the probe from real clients. */
-export const STALE_READER = new ClientRequester(
-  new ClientConnection("", NO_STREAM, NO_TIMERS, {
-    budget: new LoopBudget(0, NO_TIMERS),
-    unsent: new Pool("", 0),
-    buffers: new ResponseBuffers(),
-    queuedReads: new Pool("", 0),
-    stallDetector: { measure: (_who, _what, step) => step() },
-  }),
-  "",
-  0,
-  0,
-);
+export const STALE_READER: Requester = { luid: "", principal: undefined, timed: undefined, respond() {} };
 
 /** The first of the clients' keys. */
 const KEY = new TextEncoder().encode("k0");

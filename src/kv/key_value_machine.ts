@@ -76,7 +76,8 @@ import { readRange } from "./history/range_read.ts";
 import { HistoryReaders } from "./history/retention.ts";
 import { isValidTransaction } from "./history/transaction.ts";
 import { importState, type PortableState, RevisionView } from "./history/transfer.ts";
-import { type HistoryWatch, type HistoryWatcher, HistoryWatches } from "./history/watches.ts";
+import { type HistoryCursor, type HistoryWatch, HistoryWatches } from "./history/watches.ts";
+import { WatchSubscription } from "./watch/subscription.ts";
 import {
   computeEntryBytes,
   DATABASE_OVERHEAD_BYTES,
@@ -666,13 +667,12 @@ export class KeyValueMachine implements StateMachine {
       if (this.slicer.isPaused && fields.afterVersion === 0 && !fields.minRevision) {
         fields = { ...fields, afterVersion: version };
       }
-      return this.#historyWatches.trySubscribe(fields, this.#watches, version, changed) ??
-        this.#watches.subscribe(fields, changed);
+      return new WatchSubscription(this.#historyWatches.open(fields, this.#watches, version, changed));
     }
     throw new RangeError("invalid subscription: expected a watch query");
   }
 
-  watchHistory(watch: HistoryWatch, changed: () => void): HistoryWatcher {
+  watchHistory(watch: HistoryWatch, changed: () => void): HistoryCursor {
     return this.#historyWatches.subscribe(watch, changed);
   }
 

@@ -17,7 +17,9 @@ export {
   SortedMap,
 } from "./history/transfer.ts";
 export { type Change, isDeletion } from "./history/undo_log.ts";
-export type { HistoryWatch, HistoryWatcher } from "./history/watches.ts";
+export type { HistoryCursor, HistoryWatch } from "./history/watches.ts";
+export type { LoggedChange, WatchCursor, WatchEvent } from "./watch/cursor.ts";
+export type { WatchSubscription } from "./watch/subscription.ts";
 export { KeyValueMachine } from "./key_value_machine.ts";
 export type { QueueReport } from "./queues.ts";
 export { Store } from "./store.ts";

@@ -18,31 +18,30 @@ import {
   type Timers,
   toRateLimitKey,
 } from "../runtime/mod.ts";
-import type { TrackedConnection } from "./tracked_connection.ts";
+import type { Connection } from "./connection.ts";
 
-export interface ConnectionTableOptions<Connection = TrackedConnection> {
-  /** For messages. On the ports for clients, it is also the setting for `maxConnections`. */
-  readonly name: "client_connections" | "peer_connections" | "http_connections";
+export interface ConnectionLimits {
   readonly maxConnections: number;
   readonly maxNew: number;
-  /** The memory and descriptors that admitted connections share with those of the other port. */
-  readonly sharedPool?: Pool;
-  /** Limit on buffered incomplete frames, across all connections. */
-  readonly maxIncompleteBytes: number;
-  /** Timeout for a frame to complete and, by default, for the first one to start. */
-  readonly frameTimeoutMs: number;
-  readonly firstFrameTimeoutMs?: number;
-  /** How long an established connection may be idle between frames or leave its responses unread. */
+  /** How long an established connection may be idle between frames. */
   readonly idleTimeoutMs: number;
   /**
-   * Whether others are waiting for memory held by unfinished writes. If so, the frame timeout also applies to
-   * writes.
+   * Set on a port that also serves unauthenticated clients, such as health checks. Their connections stay new, but don't
+   * count towards `maxConnections`, and have this long to start their first frame.
    */
-  readonly hasMemoryPressure?: (connection: Connection) => boolean;
+  readonly firstFrameTimeoutMs?: number;
+}
+
+interface ConnectionTableOptions extends ConnectionLimits {
+  /** For messages. On the ports for clients, it is also the setting for `maxConnections`. */
+  readonly name: "client_connections" | "peer_connections" | "http_connections";
+  /** The memory and descriptors that admitted connections share with those of the other port. */
+  readonly sharedPool: Pool;
+  /** Timeout for a frame to complete and, by default, for the first one to start. */
+  readonly frameTimeoutMs: number;
   readonly timers: Pick<Timers, "now" | "after">;
-  /** Closes a connection that exceeds a connection limit, after sending it `detail`. By default nothing is sent. */
-  readonly reject?: (connection: Connection, detail: string) => void;
-  readonly onClosed: (kind: CloseKind, luid: string, detail: string) => void;
+  /** Closes a connection that exceeds a connection limit. */
+  readonly reject: (connection: Connection, detail: string) => void;
 }
 
 /** Why a connection was closed. `docs/operating/security.md` lists the corresponding limits. */
@@ -81,11 +80,12 @@ const MIN_BYTES_PER_SECOND = 64 * 1024;
 const MAX_EXAMINED = 512;
 const SWEPT_PER_MS = 20;
 
-export class ConnectionTable<Connection extends TrackedConnection> {
-  readonly #options: ConnectionTableOptions<Connection>;
+export class ConnectionTable {
+  readonly #options: ConnectionTableOptions;
   readonly #connections = new Set<Connection>();
-  /** Connections that are not yet established, oldest first. */
+  /** Connections that have not yet had a frame accepted, oldest first. */
   readonly #new = new Set<Connection>();
+  readonly #newByAddress = new Map<string, Set<Connection>>();
   readonly #byAddress = new Map<string, Set<Connection>>();
   readonly #byToken = new Map<string, Set<Connection>>();
   readonly #admissions = new Map<Connection, { readonly holder: Holder; readonly socketCount: number }>();
@@ -93,14 +93,13 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   #acceptedCount = 0;
   readonly #closedCounts: Record<CloseKind, number> = { capacity: 0, idle: 0, incomplete: 0, stalled: 0 };
   #cancelSweep: (() => void) | undefined;
-  #isClosed = false;
   #incompleteBytes = 0;
   /** The temporarily reduced limit after file descriptors ran out. */
   #shortage: { readonly maxConnections: number; readonly sinceMs: number } | undefined;
 
-  constructor(options: ConnectionTableOptions<Connection>) {
+  constructor(options: ConnectionTableOptions) {
     this.#options = options;
-    this.#pool = new Pool(options.name, options.maxConnections, options.sharedPool?.tokenPercent);
+    this.#pool = new Pool(options.name, options.maxConnections, options.sharedPool.tokenPercent);
   }
 
   get size(): number {
@@ -120,26 +119,28 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   /** Adds a connection, and evicts one (possibly the same) if a limit is exceeded. */
   add(connection: Connection): void {
     this.#acceptedCount++;
-    // The listener may have closed just after it accepted this connection.
-    if (this.#isClosed) return connection.close();
     this.#connections.add(connection);
-    if (!connection.isEstablished) this.#new.add(connection);
-    addToGroup(this.#byAddress, toRateLimitKey(connection.stream.remoteHost), connection);
-    connection.onIncompleteBytes = (bytes) => this.#trackIncompleteBytes(bytes);
-    connection.onEstablished = () => void this.#new.delete(connection);
+    this.#new.add(connection);
+    const address = toRateLimitKey(connection.stream.remoteHost);
+    addToGroup(this.#byAddress, address, connection);
+    addToGroup(this.#newByAddress, address, connection);
     if (this.#connections.size === 1) this.sweep();
     this.#enforceLimits(connection);
   }
 
   #enforceLimits(connection: Connection): void {
-    const { maxNew } = this.#options;
+    const { maxNew, maxConnections, firstFrameTimeoutMs } = this.#options;
+    const evictFrom = (all: Set<Connection>, byAddress: Map<string, Set<Connection>>, detail: string) => {
+      const busiest = byAddress.values().reduce((a, b) => b.size > a.size ? b : a);
+      this.evict(findIdlest(busiest) ?? findIdlest(all) ?? connection, detail);
+    };
     if (this.#new.size > maxNew) {
-      const oldest = this.#new.values().find((other) => !other.hasPendingResponses()) ?? connection;
-      return this.evict(oldest, `more than ${maxNew} connections without a complete request`);
+      evictFrom(this.#new, this.#newByAddress, `more than ${maxNew} connections without a complete request`);
+    } else if (this.size > (this.#reducedLimit ?? maxConnections + (firstFrameTimeoutMs ? maxNew : 0))) {
+      if (firstFrameTimeoutMs && this.#new.size > 1) {
+        evictFrom(this.#new, this.#newByAddress, this.#describeLimit());
+      } else evictFrom(this.#connections, this.#byAddress, this.#describeLimit());
     }
-    if (this.#connections.size <= this.#maxConnections) return;
-    const busiest = this.#byAddress.values().reduce((a, b) => b.size > a.size ? b : a);
-    this.evict(findIdlest(busiest) ?? findIdlest(this.#connections) ?? connection, this.#describeLimit());
   }
 
   /**
@@ -151,22 +152,6 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     return this.#connections.has(connection) ? this.#charge(connection, holder, socketCount) : undefined;
   }
 
-  /**
-   * Moves a connection that has completed a request here from `source`, and admits it. If a limit is reached and no
-   * connection can be evicted, leaves it there and returns the reason.
-   */
-  tryTransfer(
-    connection: Connection,
-    holder: Holder,
-    source: ConnectionTable<Connection>,
-  ): string | undefined {
-    connection.recordRead(true, 0);
-    const detail = this.#charge(connection, holder, 1);
-    if (detail !== undefined) return detail;
-    source.delete(connection);
-    this.add(connection);
-  }
-
   /** The connections whose slots a token at its limit may take: its own and, for an admin, those of the greediest. */
   findReplaceable({ name, role }: Holder): Set<Connection>[] {
     const own = this.#byToken.get(name) ?? new Set<Connection>();
@@ -176,7 +161,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
 
   /** Closes a connection that exceeds a connection limit. */
   evict(connection: Connection, detail: string): void {
-    this.#close(connection, "capacity", detail, this.#options.reject);
+    this.close(connection, "capacity", detail, this.#options.reject);
   }
 
   #describeLimit(): string {
@@ -187,9 +172,9 @@ export class ConnectionTable<Connection extends TrackedConnection> {
   }
 
   #charge(connection: Connection, holder: Holder, socketCount: number): string | undefined {
-    const [own, shared] = [this.#pool.share(holder), this.#options.sharedPool?.share(holder)];
-    const check = (share: Share | undefined, count: number, setting: string) =>
-      share && count > Math.max(0, share.available) ? share.describeLimit("connections", setting) : undefined;
+    const [own, shared] = [this.#pool.share(holder), this.#options.sharedPool.share(holder)];
+    const check = (share: Share, count: number, setting: string) =>
+      count > Math.max(0, share.available) ? share.describeLimit("connections", setting) : undefined;
     const detail = check(own, 1, `limits.${this.#options.name} (capped by ulimit -n)`) ??
       check(shared, socketCount, "limits.memory_bytes and ulimit -n") ??
       (this.#admissions.size >= this.#maxConnections ? this.#describeLimit() : undefined);
@@ -199,7 +184,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
       this.evict(idlest, detail);
     }
     own.adjust(1);
-    shared?.adjust(socketCount);
+    shared.adjust(socketCount);
     this.#admissions.set(connection, { holder, socketCount });
     addToGroup(this.#byToken, holder.name, connection);
   }
@@ -210,7 +195,7 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     const { holder, socketCount } = admission;
     this.#admissions.delete(connection);
     this.#pool.share(holder).adjust(-1);
-    this.#options.sharedPool?.share(holder).adjust(-socketCount);
+    this.#options.sharedPool.share(holder).adjust(-socketCount);
     removeFromGroup(this.#byToken, holder.name, connection);
   }
 
@@ -227,68 +212,78 @@ export class ConnectionTable<Connection extends TrackedConnection> {
       return;
     }
     this.#shortage = { maxConnections: size - RESERVED_DESCRIPTORS, sinceMs: nowMs };
-    const idle = [...this.#connections].filter((connection) => !connection.hasPendingResponses());
+    const idle = [...this.#connections].filter((connection) => !connection.session.hasPendingResponses);
     // Evict authenticated clients last: a watcher is always idler than the flood that used up the
     // descriptors.
-    const priority = (connection: Connection) => Number(connection.isEstablished);
+    const priority = (connection: Connection) => Number(!this.#new.has(connection));
     idle.sort((a, b) => priority(a) - priority(b) || a.lastContactMs - b.lastContactMs);
     for (const connection of idle.slice(0, RESERVED_DESCRIPTORS)) {
-      this.#close(connection, "capacity", "out of file descriptors (ulimit -n)");
+      this.close(connection, "capacity", "out of file descriptors (ulimit -n)");
     }
   }
 
+  get #reducedLimit(): number | undefined {
+    const shortage = this.#shortage;
+    return shortage && this.#options.timers.now() <= shortage.sinceMs + SHORTAGE_MS
+      ? shortage.maxConnections
+      : undefined;
+  }
+
   get #maxConnections(): number {
-    const { maxConnections, timers } = this.#options;
-    if (this.#shortage === undefined || timers.now() > this.#shortage.sinceMs + SHORTAGE_MS) {
-      return maxConnections;
+    return this.#reducedLimit ?? this.#options.maxConnections;
+  }
+
+  /** @param deltaBytes the change in the size of its incomplete frame */
+  recordInput(connection: Connection, deltaBytes: number): void {
+    if (this.#new.size > 0 && connection.hasCompletedFrame && connection.session.isAccepted) {
+      this.#establish(connection);
     }
-    return this.#shortage.maxConnections;
+    if (deltaBytes === 0 || !this.#connections.has(connection)) return;
+    this.#incompleteBytes += deltaBytes;
+    const { pool } = connection.account.share;
+    while (this.#incompleteBytes > pool.capacity && this.#evictIncomplete(pool));
   }
 
   /**
    * Bounds the memory held by clients that start large frames and never finish them. The oldest incomplete
    * frame of the token that holds the most is evicted first, since a real client finishes quickly.
    */
-  #trackIncompleteBytes(bytes: number): void {
-    this.#incompleteBytes += bytes;
-    const { maxIncompleteBytes } = this.#options;
-    while (this.#incompleteBytes > maxIncompleteBytes) {
-      const sinceMs = ({ incomplete }: Connection) => incomplete?.sinceMs ?? Infinity;
-      const getToken = (connection: Connection) => this.#admissions.get(connection)?.holder.name;
-      const holders = this.#connections.values().filter(({ incomplete }) => incomplete !== undefined);
-      const oldest = selectGreediest(holders, getToken, ({ incomplete }) => incomplete?.bytes ?? 0)
-        .reduce((a, b) => sinceMs(b) < sinceMs(a) ? b : a);
-      const most = `${getToken(oldest) ?? "unauthenticated clients"} sent the most`;
-      this.#close(
-        oldest,
-        "capacity",
-        `incomplete frames exceed ${maxIncompleteBytes} B (limits.memory_bytes); ${most}`,
-      );
-    }
+  #evictIncomplete(pool: Pool): boolean {
+    const holders = [...this.#connections].filter(({ incomplete, account }) =>
+      incomplete && account.share.pool === pool
+    );
+    if (holders.reduce((sum, { incomplete }) => sum + incomplete!.bytes, 0) <= pool.capacity) return false;
+    const oldest = selectGreediest(
+      holders,
+      ({ account }) => account.share,
+      ({ incomplete }) => incomplete!.bytes,
+    )
+      .reduce((a, b) => b.incomplete!.sinceMs < a.incomplete!.sinceMs ? b : a);
+    const most = `${this.#admissions.get(oldest)?.holder.name ?? "unauthenticated clients"} sent the most`;
+    this.close(
+      oldest,
+      "capacity",
+      `incomplete frames exceed ${pool.capacity} B (limits.memory_bytes); ${most}`,
+    );
+    return true;
+  }
+
+  #establish(connection: Connection): void {
+    if (!this.#new.delete(connection)) return;
+    removeFromGroup(this.#newByAddress, toRateLimitKey(connection.stream.remoteHost), connection);
   }
 
   delete(connection: Connection): void {
     if (!this.#connections.delete(connection)) return;
     this.#release(connection);
-    this.#new.delete(connection);
+    this.#establish(connection);
     removeFromGroup(this.#byAddress, toRateLimitKey(connection.stream.remoteHost), connection);
-    connection.onIncompleteBytes = connection.onEstablished = () => {};
     this.#incompleteBytes -= connection.incomplete?.bytes ?? 0;
-    if (this.#connections.size > 0) return;
-    this.#cancelSweep?.();
+    if (this.#connections.size === 0) this.#cancelSweep?.();
   }
 
   [Symbol.iterator](): Iterator<Connection> {
     return this.#connections.values();
-  }
-
-  /** Closes all connections, including any added later. */
-  closeAll(): void {
-    this.#isClosed = true;
-    for (const connection of [...this.#connections]) {
-      this.delete(connection);
-      connection.close();
-    }
   }
 
   /** Closes timed-out connections and schedules the next sweep. */
@@ -297,11 +292,10 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     const nowMs = this.#options.timers.now();
     // A connection that goes idle after this sweep cannot expire before the shortest timeout.
     let waitMs = this.#options.frameTimeoutMs;
-    // Decide first: a close wakes the waiters, which would spare the remaining slow readers.
-    const timeouts = [...this.#connections].map((each) => [each, this.#nextTimeout(each, nowMs)] as const);
-    for (const [connection, timeout] of timeouts) {
+    for (const connection of [...this.#connections]) {
+      const timeout = this.#nextTimeout(connection, nowMs);
       if (timeout === undefined) continue;
-      if (timeout.remainingMs < 0) this.#close(connection, timeout.kind, timeout.detail);
+      if (timeout.remainingMs < 0) this.close(connection, timeout.kind, timeout.detail);
       else waitMs = Math.min(waitMs, timeout.remainingMs);
     }
     if (this.#connections.size > 0) {
@@ -329,24 +323,9 @@ export class ConnectionTable<Connection extends TrackedConnection> {
     connection: Connection,
     nowMs: number,
   ): { readonly kind: CloseKind; readonly remainingMs: number; readonly detail: string } | undefined {
-    const { frameTimeoutMs, firstFrameTimeoutMs = frameTimeoutMs, idleTimeoutMs, hasMemoryPressure } =
-      this.#options;
-    const { incomplete, lastContactMs, isEstablished, writeProgressMs, writeStartMs } = connection;
-    if (writeStartMs !== undefined && hasMemoryPressure?.(connection)) {
-      const remainingMs = writeStartMs + frameTimeoutMs - nowMs;
-      const detail = `response not read within ${frameTimeoutMs / 1000} s under memory pressure`;
-      return { kind: "stalled", remainingMs, detail };
-    }
-    if (writeProgressMs !== undefined) {
-      // Otherwise a client that never reads would hold its connection slot and buffers forever.
-      const remainingMs = writeProgressMs + idleTimeoutMs - nowMs;
-      return {
-        kind: "stalled",
-        remainingMs,
-        detail: `responses not read for ${idleTimeoutMs / 1000} s`,
-      };
-    }
-    if (connection.hasPendingResponses()) return undefined;
+    const { frameTimeoutMs, firstFrameTimeoutMs, idleTimeoutMs } = this.#options;
+    const { incomplete, lastContactMs, hasCompletedFrame } = connection;
+    if (connection.session.hasPendingResponses) return undefined;
     if (incomplete !== undefined) {
       const { sinceMs, progressMs, bytes } = incomplete;
       const creditMs = Math.min(Math.floor(bytes / MIN_BYTES_PER_SECOND) * 1_000, progressMs - sinceMs);
@@ -354,36 +333,35 @@ export class ConnectionTable<Connection extends TrackedConnection> {
       const detail = `incomplete frame: ${bytes} B after ${frameTimeoutMs / 1000} s`;
       return { kind: "incomplete", remainingMs, detail };
     }
-    const remainingMs = lastContactMs + (isEstablished ? idleTimeoutMs : firstFrameTimeoutMs) - nowMs;
+    const isServed = firstFrameTimeoutMs ? hasCompletedFrame : !this.#new.has(connection);
+    const remainingMs = lastContactMs + (isServed ? idleTimeoutMs : firstFrameTimeoutMs ?? frameTimeoutMs) -
+      nowMs;
     return { kind: "idle", remainingMs, detail: `idle for ${Math.round((nowMs - lastContactMs) / 1000)} s` };
   }
 
-  /** Closes and counts a connection for a violation that the caller detected. */
-  closeAs(kind: CloseKind, connection: Connection, detail: string): void {
-    if (this.#connections.has(connection)) this.#close(connection, kind, detail);
-  }
-
-  #close(
+  /** Closes, counts and logs a connection that violates a limit. */
+  close(
     connection: Connection,
     kind: CloseKind,
     detail: string,
-    reject?: ConnectionTableOptions<Connection>["reject"],
+    reject?: ConnectionTableOptions["reject"],
   ): void {
+    if (connection.isClosed) return;
     this.#closedCounts[kind]++;
     this.delete(connection);
     if (reject === undefined) connection.close();
     else reject(connection, detail);
-    this.#options.onClosed(kind, connection.luid, detail);
+    connection.warn(kind, `closed, ${detail}`);
   }
 }
 
 /** The idlest connection without pending responses. Of a large group, each call examines the next part. */
-function findIdlest<Connection extends TrackedConnection>(group: Set<Connection>): Connection | undefined {
+function findIdlest(group: Set<Connection>): Connection | undefined {
   let idlest: Connection | undefined;
   for (const connection of group.values().take(MAX_EXAMINED).toArray()) {
     if (group.size > MAX_EXAMINED && group.delete(connection)) group.add(connection);
     if (idlest !== undefined && connection.lastContactMs >= idlest.lastContactMs) continue;
-    if (!connection.hasPendingResponses()) idlest = connection;
+    if (!connection.session.hasPendingResponses) idlest = connection;
   }
   return idlest;
 }

@@ -16,17 +16,11 @@ export {
   type TrustConfig,
 } from "./certificate_policy.ts";
 export { type CloseKind, type ConnectionCounts, ConnectionTable } from "./connection_table.ts";
-export {
-  EXEMPT_BYTES_PER_ITERATION,
-  type PacketHandler,
-  PacketReceiver,
-  READ_BYTES_PER_ITERATION,
-  ReadResources,
-} from "./packet_receiver.ts";
+export { ReadBuffers } from "./buffers.ts";
+export { Connection, MEMORY_PER_BYTE, type Session } from "./connection.ts";
+export { Listener, type ListenerContext } from "./listener.ts";
+export { PacketSession } from "./packet_session.ts";
 export { formatMessageLoss, PeerLinks } from "./peers/peer_links.ts";
-export { PeerListener } from "./peers/peer_listener.ts";
+export { createPeerListener } from "./peers/peer_listener.ts";
 export { TokenComparison } from "./peers/token_comparison.ts";
 export { ReceiveBuffer } from "./receive_buffer.ts";
-export { free, ResponseBuffers } from "./response_buffers.ts";
-export { TrackedConnection } from "./tracked_connection.ts";
-export { formatProtocolError, WrongPortResponder } from "./wrong_port.ts";

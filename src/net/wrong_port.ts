@@ -5,9 +5,9 @@
  * @module
  */
 import { encodePacket, type PackraftError } from "../../packraft/mod.ts";
-import type { ByteStream, Timers } from "../runtime/mod.ts";
+import type { Connection } from "./connection.ts";
 
-/** Lets an HTTP/2 client open its first stream, and any client read the response before the close resets it. */
+/** Lets an HTTP/2 client open its first stream. */
 const PAUSE_MS = 250;
 
 const USE_HTTP_PORT = "wrong port: this one serves drafty's binary protocol; use http_port (default 9101)";
@@ -63,36 +63,13 @@ export function formatProtocolError({ detected, message }: PackraftError): strin
   return `${message}; the client should use ${detected === "request" ? "client_port" : "http_port"}`;
 }
 
-interface Connection {
-  readonly stream: ByteStream;
-  close(): void;
-}
-
-/** Takes over the writes of a connection that has sent nothing yet, and closes it after the response. */
-export class WrongPortResponder {
-  readonly #connection: Connection;
-  readonly #timers: Pick<Timers, "after">;
-  readonly #writes: Uint8Array[];
-  #cancelPause: (() => void) | undefined;
-
-  constructor({ detected }: PackraftError, connection: Connection, timers: Pick<Timers, "after">) {
-    this.#connection = connection;
-    this.#timers = timers;
-    this.#writes = [...(detected && RESPONSES[detected]) ?? []];
-  }
-
-  /** Closes the connection if there is nothing left to write, as for an unrecognized protocol. */
-  writeNext(): void {
-    const bytes = this.#writes.shift();
-    if (bytes === undefined) this.#connection.close();
-    else this.#connection.stream.write(bytes);
-  }
-
-  onWritten(bytesLeft: number): void {
-    if (bytesLeft === 0) this.#cancelPause = this.#timers.after(PAUSE_MS, () => this.writeNext());
-  }
-
-  cancel(): void {
-    this.#cancelPause?.();
-  }
+/** Closes a connection that has been sent nothing yet, after a response if its protocol is recognized. */
+export function respondToWrongPort(connection: Connection, { detected }: PackraftError): void {
+  const [first, second] = (detected && RESPONSES[detected]) ?? [];
+  if (first === undefined) return connection.close();
+  if (second === undefined) return connection.finish(first);
+  const close = connection.host.timers.after(PAUSE_MS, () => connection.finish(second));
+  connection.session = { receive: (_bytes, _start, end) => end, close };
+  connection.output.raw(first);
+  connection.wake();
 }

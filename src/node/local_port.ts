@@ -9,6 +9,7 @@ import type {
   ByteStream,
   CertificateVerification,
   Port,
+  Schedule,
   StreamHandler,
   Timers,
 } from "../runtime/mod.ts";
@@ -40,9 +41,13 @@ export class LocalPort implements Port {
     this.#timers = timers;
   }
 
-  start(serve: (stream: ByteStream) => void, onError: (failure: AcceptFailure) => void): void {
+  start(
+    serve: (stream: ByteStream) => void,
+    onError: (failure: AcceptFailure) => void,
+    schedule?: Schedule,
+  ): void {
     this.#serve = serve;
-    this.#port.start(serve, onError);
+    this.#port.start(serve, onError, schedule);
   }
 
   close(onClosed: () => void): void {

@@ -57,9 +57,10 @@ import { type DataDirectory, describeDamage, type DurableStorage } from "../stor
 import {
   AuditLog,
   checkPeerIdentity,
+  createPeerListener,
   formatMessageLoss,
+  type Listener,
   PeerLinks,
-  PeerListener,
   TokenComparison,
 } from "../net/mod.ts";
 import { ClientAudit, ClientListener, type ClientRequester } from "../api/packraft/mod.ts";
@@ -88,7 +89,7 @@ import {
 import { Shutdown } from "./lifecycle/shutdown.ts";
 import {
   APPLY_STEP_MS,
-  type Capacity,
+  Capacity,
   computeMemoryPools,
   EventLoop,
   isSameHost,
@@ -165,7 +166,7 @@ export class Node {
   readonly #startupMemory: StartupMemory;
   readonly #directory: DataDirectory;
   readonly #replica: Replica<Requester>;
-  readonly #peerListener: PeerListener;
+  readonly #peerListener: Listener;
   readonly #clientListener: ClientListener;
   readonly #links: PeerLinks;
   readonly #addresses: NodeAddresses;
@@ -322,7 +323,7 @@ export class Node {
   /** Starts the listeners and the event loop. */
   listen({ peer, client }: Ports): void {
     this.#peerListener.listen(peer);
-    this.#clientListener.listen(client);
+    this.#clientListener.listener.listen(client);
     this.#isStarted = true;
     this.#loop.start(this.#replica);
   }
@@ -360,10 +361,11 @@ export class Node {
     const onClosed = () => {
       if (--remaining > 0) return;
       this.#audit.flush();
+      this.capacity.responses.close();
       disconnected();
     };
-    this.#peerListener.close(onClosed);
-    this.#clientListener.close(graceMs, onClosed);
+    this.#peerListener.close(0, onClosed);
+    this.#clientListener.listener.close(graceMs, onClosed);
   }
 
   // Inbound
@@ -558,24 +560,27 @@ export class Node {
     return this.#clientListener.capacity;
   }
 
-  #createListeners(store: ReplicatedState): [PeerListener, ClientListener, LocalRequests] {
+  #createListeners(store: ReplicatedState): [Listener, ClientListener, LocalRequests] {
     const { config, node, access = new AccessPolicy() } = this.#options;
     const pools = computeMemoryPools(config.limits.memoryBytes, this.#deps.hostMemoryBytes ?? 0);
     const shared = {
       luids: this.#luids,
       warnings: this.#warnings,
       timers: this.#clock,
-      budgetTimers: this.#platform,
-      onShortage: () => this.#clientListener.shedConnections(),
-      pools,
-      limits: resolveLimits(config.limits, pools, {
-        descriptors: this.#deps.openFileLimit,
-        hasTls: config.tls !== undefined,
-      }),
+      scheduler: this.#scheduler,
+      onShortage: () => this.#clientListener.listener.table.shedConnections(),
+      capacity: new Capacity(
+        this.#platform,
+        pools,
+        resolveLimits(config.limits, pools, {
+          descriptors: this.#deps.openFileLimit,
+          hasTls: config.tls !== undefined,
+        }),
+      ),
       cluster: () => this.#cluster,
       trust: config,
     };
-    const peerListener = new PeerListener({
+    const peerListener = createPeerListener({
       ...shared,
       cluster: () => this.#expectedCluster,
       node,
@@ -584,12 +589,11 @@ export class Node {
       receive: (envelope, message) => this.#loop.handle(message.type, this.#receive, envelope, message),
       receiveForeign: (envelope, message) => this.#receiveForeign(envelope, message),
     });
-    const { nativeRequests, machine } = store;
+    const { nativeRequests } = store;
     const audit = this.#deps.log && new ClientAudit(this.#audit, access, nativeRequests !== undefined);
     const clientListener = new ClientListener({
       ...shared,
       stallDetector: this.#stallDetector,
-      machine,
       gate: store.slicer,
       access,
       audit,
@@ -692,8 +696,8 @@ interface NodeComponents {
   readonly directory: Pick<DurableStorage, "logBytes">;
   readonly links: Pick<PeerLinks, "reports" | "lostMessageCount">;
   readonly stallDetector: Pick<StallDetector, "stallCount">;
-  readonly peerListener: Pick<PeerListener, "counts" | "memory">;
-  readonly clientListener: Pick<ClientListener, "counts" | "memory" | "rejections" | "subscriptionCount">;
+  readonly peerListener: Listener;
+  readonly clientListener: ClientListener;
 }
 
 function createInternals(
@@ -713,12 +717,15 @@ function createInternals(
     links: () => links.reports(),
     lostMessageCount: () => links.lostMessageCount,
     listenerRejections: clientListener.rejections,
-    connectionCounts: () => ({ clients: clientListener.counts.open, peers: peerListener.counts.open }),
-    listeners: () => ({ client: clientListener.counts, peer: peerListener.counts }),
+    connectionCounts: () => ({
+      clients: clientListener.listener.table.counts.open,
+      peers: peerListener.table.counts.open,
+    }),
+    listeners: () => ({ client: clientListener.listener.table.counts, peer: peerListener.table.counts }),
     logBytes: () => directory.logBytes,
     stallCount: () => stallDetector.stallCount,
     watchCount: () => clientListener.subscriptionCount + local.watchCount,
-    memory: () => [...clientListener.memory, ...peerListener.memory],
+    memory: () => clientListener.capacity.memory,
   };
 }
 

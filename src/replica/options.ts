@@ -45,8 +45,8 @@ export interface ReplicaOutput<Requester> extends DiskOutput {
    * Delivers the result of a request: an array with one response, or a lazy iterable of pages. Encode or copy each
    * response immediately, because the next write may overwrite its bytes.
    *
-   * In a node, `ClientListener.completeRequest` releases the request's memory budget, `ClientConnection.enqueue` encodes
-   * the response, and `ClientListener.flush` writes it to the socket.
+   * In a node, `ClientListener.completeRequest` releases the request's memory budget, `ClientSession.respond` encodes
+   * the response, and `Connection.flush` writes it to the socket.
    */
   readonly respond: (requester: Requester, responses: Iterable<ClientResponse>) => void;
   /**

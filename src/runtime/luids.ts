@@ -14,6 +14,7 @@ export type LuidKind =
   | "peer-message"
   | "client-request"
   | "client-connection"
+  | "http-connection"
   | "peer-connection";
 
 export class LuidSource {
@@ -22,6 +23,7 @@ export class LuidSource {
     "peer-message": 0,
     "client-request": 0,
     "client-connection": 0,
+    "http-connection": 0,
     "peer-connection": 0,
   };
 

@@ -5,13 +5,13 @@
  */
 export { isLoopback, isSameHost, toRateLimitKey } from "./addresses.ts";
 export { EventLoop } from "./loop/event_loop.ts";
-export { GatedBudget, LoopBudget } from "./loop/loop_budget.ts";
 export { LoopClock } from "./loop/loop_clock.ts";
 export { APPLY_STEP_MS, type Priority, Scheduler } from "./loop/scheduler.ts";
 export { StallDetector } from "./loop/stall_detector.ts";
+export { Watch, WatchSet } from "./loop/watch_set.ts";
 export { formatLuid, LuidSource } from "./luids.ts";
 export {
-  type Capacity,
+  Capacity,
   computeMemoryPools,
   countQueuedHttpConnections,
   FALLBACK_LIMITS,
@@ -19,7 +19,8 @@ export {
   type NodeLimits,
   resolveLimits,
 } from "./memory/memory_pools.ts";
-export { type Holder, Pool, selectGreediest, Share } from "./memory/pool.ts";
+export { Account, type Holder, Pool, selectGreediest, Share, UNAUTHENTICATED } from "./memory/pool.ts";
+export { ResponsePool } from "./memory/response_pool.ts";
 export { Semaphore } from "./memory/semaphore.ts";
 export { resolveQuota } from "./memory/storage_quota.ts";
 export type {
@@ -31,6 +32,7 @@ export type {
   Platform,
   Port,
   Ports,
+  Schedule,
   SocketError,
   StreamHandler,
   Timers,

@@ -70,10 +70,17 @@ export interface ByteStream {
   close(): void;
 }
 
+/** Runs `step` now or later. */
+export type Schedule = (step: () => void) => void;
+
 /** A listening port. */
 export interface Port {
-  /** Starts accepting connections. */
-  start(serve: (stream: ByteStream) => void, onError: (failure: AcceptFailure) => void): void;
+  /** Starts accepting connections. A port that can be flooded sets up each one inside `schedule`. */
+  start(
+    serve: (stream: ByteStream) => void,
+    onError: (failure: AcceptFailure) => void,
+    schedule?: Schedule,
+  ): void;
   /** Stops accepting. Calls `onClosed` once another process can bind the port. */
   close(onClosed: () => void): void;
 }

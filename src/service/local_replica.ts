@@ -18,11 +18,6 @@ import type { LocalNode } from "./requests/mod.ts";
 export const REQUEST_TIMEOUT_MS = 20_000;
 /** How often deadlines and signals are checked, and a rejected barrier is retried. */
 const SWEEP_MS = 20;
-/** A woken cursor runs a chain of promises that the scheduler cannot time, and one write can wake 100,000. */
-const WAKE_COST_BYTES = 2 * 1024;
-/** Idle streams together send about this many keepalives, but each within the timeout of a typical proxy. */
-const KEEP_ALIVES_PER_SECOND = 2_000;
-const MAX_KEEP_ALIVE_MS = 25_000;
 /** A node that lags by more than this, because of its disk for example, acknowledges writes before it applies them. */
 const MAX_APPLY_WAIT_MS = { etcd: 500, other: 40 };
 /**
@@ -112,23 +107,6 @@ export class LocalReplica {
   /** Runs about a millisecond of work when the scheduler has time for it. */
   runSlice<Result>(priority: Priority, work: () => Result): Promise<Result> {
     return new Promise((resolve, reject) => this.#run(priority, work, resolve, reject));
-  }
-
-  /** Calls `wake`, which may only schedule, now or in a later turn. */
-  paceWake(wake: () => void): void {
-    const { scheduler } = this.node;
-    scheduler.run("bulk", () => {
-      scheduler.spend(WAKE_COST_BYTES);
-      wake();
-    });
-  }
-
-  /** How long an idle stream may stay silent. */
-  scaleKeepAliveMs(minMs: number): number {
-    return Math.max(
-      minMs,
-      Math.min(MAX_KEEP_ALIVE_MS, 1_000 * this.node.watchCount / KEEP_ALIVES_PER_SECOND),
-    );
   }
 
   /**

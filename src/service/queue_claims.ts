@@ -4,7 +4,7 @@
  * @module
  */
 import { QUEUE_DATABASE } from "../../packraft/mod.ts";
-import type { QueueCalls } from "../calls/mod.ts";
+import { CompactedError, type QueueCalls } from "../calls/mod.ts";
 import type { StoreService } from "./store_service.ts";
 
 /** Resolves to the claim's version, or to undefined if no message becomes ready within `waitMs` or before `ended`. */
@@ -41,11 +41,15 @@ async function waitForMessage(
   signal: AbortSignal,
 ): Promise<void> {
   if (signal.aborted) return;
-  const cursor = store.watch({ database: QUEUE_DATABASE, keys: [keys.marker], ranges: [], afterVersion });
+  const cursor = store.watch({ database: QUEUE_DATABASE, keys: [keys.marker], ranges: [], afterVersion }, {
+    finish: (changeCount) => changeCount > 0 || undefined,
+  });
   const close = () => cursor.close();
   signal.addEventListener("abort", close);
   try {
-    while ((await cursor.next())?.events.length === 0);
+    await cursor.next();
+  } catch (error) {
+    if (!(error instanceof CompactedError)) throw error;
   } finally {
     signal.removeEventListener("abort", close);
     close();

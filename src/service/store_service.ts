@@ -31,32 +31,22 @@ import {
   type WriteSession,
   WriteWindow,
 } from "../calls/mod.ts";
-import { Semaphore } from "../runtime/mod.ts";
 import { PAUSE } from "../state_machine/mod.ts";
 import { type Keyspace, type LocalReplica, REQUEST_TIMEOUT_MS } from "./local_replica.ts";
-import { WatchCursor } from "./watch_cursor.ts";
+import { StoreWatch, type WatchEncoder } from "./store_watch.ts";
 import type { WriteOutcome } from "./requests/mod.ts";
 
-/** Work that is queued for longer is shed. It would probably time out, and under overload all work would be wasted. */
-const MAX_QUEUE_MS = 15_000;
 const PAGE_BYTES = 64 * 1024;
 const PAGE_RESULTS = 1_024;
+
+/** Allows a request to hold a large result in memory. The API that passes it also releases it. */
+export interface ResponsePermit {
+  acquire(): Promise<void>;
+}
 
 export class StoreService extends StoreCalls {
   readonly identity: Identity;
   readonly replica: LocalReplica;
-  /** These bound the results that have been read but not yet charged to a response pool. */
-  readonly pools = {
-    scans: new Semaphore(2),
-    /** Not `scans`: its holders wait for the response pool, part of which the reads that wait there have reserved. */
-    etcdScans: new Semaphore(2),
-    /** Of up to 1.5 MiB each. */
-    values: new Semaphore(32),
-    /** Deno KV's, of up to 67 KB each. A single list may request 1,000. */
-    listEntries: new Semaphore(1_000),
-    queries: new Semaphore(4),
-  };
-
   readonly #closing = new AbortController();
   readonly #timeoutMs: number;
   /** The session. It bounds the writes in flight, so that the cluster has the result of any that is retried. */
@@ -128,11 +118,7 @@ export class StoreService extends StoreCalls {
   ): Promise<QueryResult> {
     const started = await this.#start(this.authorize(name, fields), options);
     if ("results" in started) return started;
-    // The result of a transaction is only its outcomes, so it need not wait behind large reads.
-    const pages = await this.pools.queries.run(
-      name === "transaction" ? 0 : 1,
-      () => Array.fromAsync(started),
-    );
+    const pages = await Array.fromAsync(started);
     return { ...pages[0]!, results: pages.flatMap(({ results }) => results) };
   }
 
@@ -155,34 +141,13 @@ export class StoreService extends StoreCalls {
   }
 
   /** Starts at the local state, so a caller that must see earlier writes reads first. @throws ClientError */
-  watch(watch: Watch): WatchCursor {
+  watch<Message extends object | boolean>(
+    watch: Watch,
+    encoder: WatchEncoder<Message>,
+    keepAliveMs?: number,
+  ): StoreWatch<Message> {
     this.closed.throwIfAborted();
-    return new WatchCursor(this.replica, this.identity, watch);
-  }
-
-  /** Holds part of a pool while `task` runs. The task gets what is left of the request's timeout. */
-  limit<Result>(
-    pool: Semaphore,
-    weight: number,
-    task: (options: { timeoutMs: number }) => Promise<Result>,
-    urgent = false,
-  ): Promise<Result> {
-    const startMs = this.replica.platform.now();
-    return pool.run(weight, () => {
-      const queuedMs = this.replica.platform.now() - startMs;
-      if (queuedMs <= MAX_QUEUE_MS) return task({ timeoutMs: REQUEST_TIMEOUT_MS - queuedMs });
-      throw new TimeoutError(`read timed out after ${MAX_QUEUE_MS / 1_000} s in the queue`);
-    }, urgent);
-  }
-
-  /** Queues a task that streams or makes many reads. Its signal is aborted when the request times out. */
-  runScan<Result>(scan: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
-    return this.limit(this.pools.scans, 1, ({ timeoutMs }) => {
-      const controller = new AbortController();
-      const abort = () =>
-        controller.abort(new TimeoutError(`read timed out after ${REQUEST_TIMEOUT_MS / 1_000} s`));
-      return scan(controller.signal).finally(this.replica.platform.after(timeoutMs, abort));
-    });
+    return new StoreWatch(this.replica, this.identity, watch, encoder, keepAliveMs);
   }
 
   #createWindow(clientId = this.replica.platform.randomBytes(CLIENT_ID_BYTES) as Uint8Array): WriteWindow {
@@ -246,7 +211,11 @@ export class StoreService extends StoreCalls {
     }, findKeyspace(request.fields));
   }
 
-  async *#paginate(source: Iterator<Uint8Array>, { signal }: CallOptions): AsyncGenerator<QueryResult, void> {
+  /** A large result is read only once its response has a permit, if the options have one. */
+  async *#paginate(
+    source: Iterator<Uint8Array>,
+    { signal, permit }: CallOptions & { readonly permit?: ResponsePermit },
+  ): AsyncGenerator<QueryResult, void> {
     let appliedIndex: number | undefined;
     let isDone = false;
     const readPage = () => {
@@ -262,7 +231,8 @@ export class StoreService extends StoreCalls {
       return { results, appliedIndex: appliedIndex ??= this.replica.version, ageMs: undefined };
     };
     try {
-      while (!isDone) yield this.replica.runSlice(appliedIndex === undefined ? "request" : "bulk", readPage);
+      await permit?.acquire();
+      while (!isDone) yield this.replica.runSlice("bulk", readPage);
     } finally {
       source.return?.(); // closes its read view
     }
@@ -283,27 +253,5 @@ class QueryRequest<Name extends keyof StoreQueries> {
 
   get query(): Uint8Array {
     return this.#query ??= encodeQuery(this.name, this.fields);
-  }
-}
-
-/** Allows a request to hold a long list in memory: sorted keys, leases, or the keys of a lease. */
-export class ScanPermit {
-  /** Undefined until the slot is taken. */
-  release: (() => void) | undefined;
-
-  constructor(
-    readonly store: StoreService,
-    readonly request: { readonly isClosed: boolean },
-  ) {}
-
-  acquire(): Promise<void> {
-    if (this.release !== undefined) return Promise.resolve();
-    return new Promise((resolve, reject) =>
-      this.store.limit(this.store.pools.etcdScans, 1, () => {
-        if (this.request.isClosed) throw new TimeoutError("the request was cancelled");
-        resolve();
-        return new Promise<void>((release) => this.release = release);
-      }).catch(reject)
-    );
   }
 }

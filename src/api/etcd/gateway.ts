@@ -5,7 +5,7 @@
  */
 import type { DescMessage } from "@bufbuild/protobuf";
 import { NoLeaderError } from "../../calls/mod.ts";
-import { Elections, EtcdService, EventCache, REQUEST_TIMEOUT_MS, ScanPermit } from "../../service/mod.ts";
+import { Elections, EtcdService, EventCache, REQUEST_TIMEOUT_MS } from "../../service/mod.ts";
 import type { DatabaseMetrics } from "../http/admin/metrics.ts";
 import type { HttpAudit } from "../http/audit.ts";
 import {
@@ -15,7 +15,7 @@ import {
   mayBeForged,
 } from "../http/authenticator.ts";
 import type { Principal } from "../http/gateway/principals.ts";
-import { type GatewayResources, SMALL_RESPONSE_BYTES } from "../http/gateway/resources.ts";
+import type { GatewayResources } from "../http/gateway/resources.ts";
 import {
   type ByteParts,
   HttpError,
@@ -46,7 +46,7 @@ import { LEASE_METHODS } from "./lease.ts";
 import { LocalMember, type MemberOptions } from "./local_member.ts";
 import { type Call, type Method, type StreamMethod, toGrpcPath, type UnaryMethod } from "./method.ts";
 import { decodeRequest, type Encoded, type Protocol } from "./protocol.ts";
-import { runInBudget } from "../http/limits/slicing.ts";
+import { runStep } from "../http/limits/slicing.ts";
 import { MessageStream } from "./stream.ts";
 import { StreamedResponse } from "./streaming.ts";
 import { WATCH } from "./watch.ts";
@@ -184,7 +184,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     const { connection, authority } = request;
     const body = await readBody(request, MAX_AUTHENTICATE_BYTES);
     if (access.isOpen) throw etcdError("authenticationOff");
-    return await runInBudget(connection, () => {
+    return await runStep(connection, "request", () => {
       const { name, password: token } = decodeRequest(protocol, pb.AuthenticateRequestSchema, body);
       if (access.identify({ token })?.name !== name) {
         audit.onResponse(
@@ -230,22 +230,22 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     const wantedMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
     const maxMs = requiresLeader(request) ? REQUIRE_LEADER_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
     const timeoutMs = Math.min(Math.max(wantedMs, MIN_TIMEOUT_MS), maxMs);
-    const { store } = principal;
     const call = this.#getCall(principal, protocol);
-    const permit = new ScanPermit(store, request);
+    const permit = resources.outputs.open(request);
     const options = { timeoutMs, permit, streamer: new KeyValueStreamer(protocol, request) };
     // A write's error must not suggest that it had no effect.
     const report = (error: unknown) => method.readOnly ? toGrpcError(error) : etcdError("timeout");
-    const handle = async (bytes: Uint8Array, chargeBytes: (byteCount: number) => void) => {
+    let isHandled = false;
+    const build = async (bytes: Uint8Array, chargeBytes: (byteCount: number) => void) => {
       const message = decodeRequest(protocol, method.input, bytes);
       chargeBytes(bytes.length + (method.estimateBytes?.(message) ?? 0)); // the command is a copy
       const encoded = protocol.encode(method.output, await method.handle(message, call, options), false);
-      const body = encoded.isComplete ? encoded : new StreamedResponse(protocol, encoded, report);
-      if (body.length <= SMALL_RESPONSE_BYTES) return body;
-      // It need not be built again: a response that waits for the pool holds little, or has a permit.
-      return await resources.limitRead(request, () => Promise.resolve(body))
-        .catch((error) => Promise.reject(method.readOnly ? error : report(error)));
+      isHandled = true;
+      return encoded.isComplete ? encoded : new StreamedResponse(protocol, encoded, report);
     };
+    // A response that waits for the pool holds little, unless it already has its permit.
+    const handle: typeof build = (bytes, chargeBytes) =>
+      permit.build(() => build(bytes, chargeBytes), ({ length }) => length);
     try {
       const body = await resources.bodies.withBody(request, handle, {
         readOnly: method.readOnly,
@@ -253,8 +253,8 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
         maxWaitMs: protocol === GRPC ? Math.min(wantedMs, MAX_WAIT_MS) : undefined,
       });
       return body instanceof StreamedResponse ? body : toResponse(protocol, body);
-    } finally {
-      permit.release?.();
+    } catch (error) {
+      throw isHandled && !method.readOnly ? report(error) : error;
     }
   }
 
@@ -267,7 +267,8 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     const { node } = this.#options.replica;
     if (method.isWatch && node.cannotServe) throw etcdError("cannotServe");
     const report = (error: unknown) => this.#report(request, error);
-    const account = principal.streams.open(request, () => stream.end(etcdError("clientClosed")));
+    const unsent = this.#options.resources.outputs.open(request);
+    const account = principal.streams.open(request, unsent, () => stream.end(etcdError("clientClosed")));
     const stream: MessageStream<DescMessage> = new MessageStream({
       input: method.input,
       output: method.output,
@@ -275,7 +276,12 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
       request,
       protocol,
       account,
-      responses: this.#options.resources.responses,
+      unsent,
+      // A lease renewal must not wait behind events or a long command.
+      schedule: (take) =>
+        method === WATCH
+          ? this.#options.replica.runSlice("bulk", take)
+          : runStep(request.connection, "request", take),
       report,
     });
     this.#monitor(request, () => {

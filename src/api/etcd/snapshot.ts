@@ -19,19 +19,18 @@ export const SNAPSHOT = defineMethod({
   paths: ["maintenance/snapshot"],
   input: pb.EmptyRequestSchema,
   output: pb.SnapshotResponseSchema,
-  async serve(stream, { etcd, principal, member }) {
-    const { platform } = principal.store.replica;
+  async serve(stream, { etcd, member }) {
     const chunks: SnapshotChunk[] = [];
     const ended = new AbortController();
     stream.onEnd = () => ended.abort();
     // Not charged to a pool, because a node writes one snapshot at a time.
     stream.take = () => chunks[0] && { responses: [{ ...chunks.shift() }], chargedBytes: 0 };
-    const onStall = () => stream.request.abort(`snapshot unread for ${MAX_STALL_MS / 1_000} s`);
     await stream.readRequests().next();
     const write = async (chunk: SnapshotChunk | undefined) => {
       if (chunk === undefined || (chunks.push(chunk) < BUFFERED_CHUNKS && chunk.remainingBytes > 0)) return;
+      stream.output.limitStall(MAX_STALL_MS);
       stream.wake();
-      await stream.until(() => chunks.length === 0).finally(platform.after(MAX_STALL_MS, onStall));
+      await stream.until(() => chunks.length === 0);
     };
     const onLocal = (revision: number) =>
       member.warn(

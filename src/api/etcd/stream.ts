@@ -6,13 +6,14 @@
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { concat } from "@std/bytes";
 import { Fifo } from "../../../packraft/mod.ts";
-import type { StreamAccount } from "../http/gateway/streams.ts";
-import { PendingResponse, type PendingResponses } from "../http/limits/pending_responses.ts";
+import type { Account } from "../../runtime/mod.ts";
+import { reserveWatch } from "../http/gateway/streams.ts";
+import type { Output } from "../http/limits/output.ts";
 import { type HttpRequest, type HttpResponse, WRITE_BYTES } from "../../net/http/mod.ts";
 import { etcdError, type GrpcError } from "./errors.ts";
 import { GRPC } from "./grpc.ts";
 import { decodeRequest, Deferred, type Init, type Piece, type Protocol } from "./protocol.ts";
-import { runInBudget } from "../http/limits/slicing.ts";
+import { runStep } from "../http/limits/slicing.ts";
 
 /** A request has at most two keys. */
 const MAX_REQUEST_BYTES = 16 * 1024;
@@ -27,9 +28,10 @@ export interface StreamOptions<Input> {
   readonly input: Input;
   readonly output: DescMessage;
   readonly isUnary?: boolean;
-  readonly account: StreamAccount;
-  /** Charged for the buffer of a streamed message. */
-  readonly responses: Pick<PendingResponses, "build">;
+  /** Charged for its watches and its unread input. */
+  readonly account: Account;
+  readonly unsent: Output;
+  readonly schedule: (take: () => void) => Promise<void>;
   /** Logs an error if necessary, and converts it. */
   readonly report: (error: unknown) => GrpcError;
 }
@@ -50,7 +52,7 @@ export class MessageStream<Input extends DescMessage> {
   readonly #options: StreamOptions<Input>;
   readonly #unsent = new Fifo<Piece>();
   /** Set while the first unsent piece is being streamed. */
-  #reserved: { release(): void } | undefined;
+  #isReserved = false;
   readonly #waiters: (() => void)[] = [];
   readonly #trailers: Record<string, string>;
   #failure: GrpcError | undefined;
@@ -70,6 +72,10 @@ export class MessageStream<Input extends DescMessage> {
 
   get request(): HttpRequest {
     return this.#options.request;
+  }
+
+  get output(): Output {
+    return this.#options.unsent;
   }
 
   get isEnded(): boolean {
@@ -100,19 +106,19 @@ export class MessageStream<Input extends DescMessage> {
       return decodeRequest(protocol, input, bytes);
     };
     for (let chunk = await request.read(); chunk !== undefined; chunk = await request.read()) {
-      account.retain(chunk.length);
+      account.charge(chunk.length);
       unread = concat([unread, chunk]);
       chunk = undefined; // an idle stream would retain its arena block
       const receivedBytes = unread.length;
       while (unread.length > 0) {
-        const message = await runInBudget(request.connection, decodeNext);
+        const message = await runStep(request.connection, "request", decodeNext);
         if (this.#isEnded) return;
         if (message === undefined) break;
         yield message;
       }
       if (unread.length >= MAX_REQUEST_BYTES) throw etcdError("requestTooLarge");
       unread = unread.slice();
-      account.retain(unread.length - receivedBytes);
+      account.charge(unread.length - receivedBytes);
     }
     // Only JSON's trailing white space is valid here.
     if (unread.length > 0) decodeRequest(protocol, input, unread);
@@ -125,10 +131,10 @@ export class MessageStream<Input extends DescMessage> {
 
   /** See `WatchSink.tryCharge`. */
   readonly tryCharge = (eventBytes: number, watchBytes = 0): boolean => {
-    const { account } = this.#options;
+    const { account, unsent } = this.#options;
     try {
-      if (watchBytes !== 0) account.reserve(watchBytes);
-      return account.tryCharge(eventBytes);
+      if (watchBytes !== 0) reserveWatch(account, watchBytes);
+      return unsent.tryCharge(eventBytes);
     } catch (error) {
       this.report(error);
       return false;
@@ -154,7 +160,7 @@ export class MessageStream<Input extends DescMessage> {
       this.tryCharge(-this.#sendingBytes);
       this.#sendingBytes = 0;
       if (!this.#isAwake) await new Promise<void>((wake) => this.#waiters.push(wake));
-      await runInBudget(this.#options.request.connection, this.#takeSome).catch((error) => this.end(error));
+      await this.#options.schedule(this.#takeSome).catch((error) => this.end(error));
     }
   }
 
@@ -202,16 +208,10 @@ export class MessageStream<Input extends DescMessage> {
 
   /** A failure truncates the message, so that no client takes it for a whole revision. They resume on a new stream. */
   async #readDeferred(items: Deferred): Promise<Uint8Array | undefined> {
-    const { request, responses } = this.#options;
     try {
-      if (this.#reserved === undefined) {
-        const buffer = await responses.build(
-          request,
-          FREE_BYTES,
-          () => Promise.resolve({ length: items.bufferBytes }),
-        )
-          .catch(() => Promise.reject(etcdError("timeout")));
-        if (buffer instanceof PendingResponse) this.#reserved = buffer;
+      if (!this.#isReserved && items.bufferBytes > FREE_BYTES) {
+        await this.output.reserve(items.bufferBytes).catch(() => Promise.reject(etcdError("timeout")));
+        this.#isReserved = true;
       }
       const bytes = await items.next();
       if (bytes !== undefined) return bytes;
@@ -223,8 +223,8 @@ export class MessageStream<Input extends DescMessage> {
   }
 
   #discardUnsent(count = this.#unsent.length): void {
-    this.#reserved?.release();
-    this.#reserved = undefined;
+    this.output.release();
+    this.#isReserved = false;
     for (; count > 0; count--) {
       const piece = this.#unsent.shift();
       if (piece instanceof Deferred) piece.close();

@@ -16,28 +16,28 @@ export async function* streamHistory<Name extends "readHistory" | "keyHistory">(
   request: ApiRequest,
   name: Name,
   query: StoreQueries[Name],
-  signal: AbortSignal,
+  signal?: AbortSignal,
 ) {
   const at = request.at ?? { revision: request.integer("revision") };
   for await (
-    const page of request.principal.store.queryStream(name, query, { signal, stale: request.flag("stale") })
+    const page of request.principal.store.queryStream(name, query, { signal, ...request.readOptions })
   ) {
     if (page.results.length > 0) yield decodePastPages(page, at);
   }
 }
 
 /** Streams a range as of the request's `at`, or else as it is now. */
-export function streamRange(request: ApiRequest, range: Range, signal: AbortSignal) {
+export function streamRange(request: ApiRequest, range: Range, signal?: AbortSignal) {
   const { database, at, principal: { store } } = request;
   return at === undefined
-    ? store.readStream({ database, ranges: [range] }, { signal, stale: request.flag("stale") })
+    ? store.readStream({ database, ranges: [range] }, { signal, ...request.readOptions })
     : streamHistory(request, "readHistory", toPastRead(database, range, at), signal);
 }
 
 /** Like `streamRange`, for a range that is known to be small. */
-export async function readRange(request: ApiRequest, range: Range, call: CallOptions) {
+export async function readRange(request: ApiRequest, range: Range, call?: CallOptions) {
   const { database, at, principal: { store } } = request;
-  const options = { ...call, stale: request.flag("stale") };
+  const options = { ...call, ...request.readOptions };
   if (at !== undefined) return await readPast(store, database, range, at, options);
   const { version, ranges: [found] } = await store.read({ database, ranges: [range] }, options);
   return { version, entries: found?.entries ?? [], hasMore: found?.hasMore ?? false };

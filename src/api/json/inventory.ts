@@ -22,7 +22,7 @@ export const INVENTORY_OPERATIONS: readonly Operation[] = [{
   summary: "List the databases that the caller can read",
   role: "read",
   response: jsonContent(object({ databases: array(ref("Database")) })),
-  handle: listDatabases,
+  handle: (request) => request.scan(() => listDatabases(request)),
 }, {
   id: "listLeases",
   method: "GET",
@@ -30,7 +30,7 @@ export const INVENTORY_OPERATIONS: readonly Operation[] = [{
   summary: "List the leases",
   role: "admin",
   response: jsonContent(object({ leases: array(ref("Lease")) })),
-  handle: (request) => request.principal.store.runScan((signal) => listLeases(request, signal)),
+  handle: (request) => request.scan((signal) => listLeases(request, signal)),
 }, {
   id: "revokeLease",
   method: "DELETE",
@@ -48,7 +48,7 @@ export const INVENTORY_OPERATIONS: readonly Operation[] = [{
   summary: "List the locks with their holders and waiters",
   role: "read",
   response: jsonContent(object({ locks: array(ref("Lock")), truncated: BOOLEAN })),
-  handle: (request) => request.principal.store.runScan((signal) => listLocks(request, signal)),
+  handle: (request) => request.scan((signal) => listLocks(request, signal)),
 }];
 
 async function listDatabases({ principal: { identity: { scopes }, store } }: ApiRequest): Promise<Reply> {

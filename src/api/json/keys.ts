@@ -89,7 +89,7 @@ export const KEY_OPERATIONS: readonly Operation[] = [{
   parameters: ["key", "db", "key_encoding", "revision", "limit", "preview"],
   response: jsonContent(object({ entries: array(ref("Entry")), more: BOOLEAN })),
   statuses: HISTORY_STATUSES,
-  handle: (request) => request.principal.store.runScan((signal) => getKeyHistory(request, signal)),
+  handle: (request) => request.scan((signal) => getKeyHistory(request, signal)),
 }, {
   id: "putKey",
   method: "PUT",
@@ -164,16 +164,12 @@ export const KEY_OPERATIONS: readonly Operation[] = [{
   handle: commitTransaction,
 }];
 
-function getKey(request: ApiRequest): Promise<Reply> {
-  const { store } = request.principal;
+async function getKey(request: ApiRequest): Promise<Reply> {
   const format = request.choice("format");
   const range = { ...keyBounds(parseKey(request)), limit: 1, reverse: false, select: "entries" } as const;
-  return store.limit(store.pools.values, 1, async (options) => {
-    if (request.isCancelled()) throw new HttpError("notDone", "the request was cancelled");
-    const { entries: [entry] } = await readRange(request, range, options);
-    if (entry === undefined) throw new HttpError("notFound", "key not found");
-    return request.converter.run(entry.value.length, formatKeyReply(request, entry, format));
-  });
+  const { entries: [entry] } = await readRange(request, range);
+  if (entry === undefined) throw new HttpError("notFound", "key not found");
+  return request.converter.run(entry.value.length, formatKeyReply(request, entry, format));
 }
 
 function* formatKeyReply(

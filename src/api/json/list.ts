@@ -60,10 +60,7 @@ export const LIST_OPERATION: Operation = {
       folders: array(ref("Key")),
     }),
   ),
-  handle(request) {
-    const page = new Page(request);
-    return request.principal.store.runScan((signal) => page.read(signal));
-  },
+  handle: (request) => new Page(request).read(),
 };
 
 export function parseBounds(request: ApiRequest): Bounds {
@@ -113,14 +110,16 @@ class Page {
     if (cursor !== undefined) this.#skip({ from: cursor, before: cursor });
   }
 
-  async read(signal: AbortSignal): Promise<Reply> {
-    await (this.#delimiter ?? this.#search ? this.#scanKeys(signal) : this.#streamEntries(signal));
+  async read(): Promise<Reply> {
+    await (this.#delimiter ?? this.#search
+      ? this.#request.scan((signal) => this.#scanKeys(signal))
+      : this.#streamEntries());
     const fields = JSON.stringify({
       folders: this.#folders,
       cursor: (this.#reverse ? this.#rest?.before : this.#rest?.from)?.toHex() ?? null,
       version: formatVersionstamp(
         this.#version ||
-          await this.#request.principal.store.version({ signal, stale: this.#request.flag("stale") }),
+          await this.#request.principal.store.version({ stale: this.#request.flag("stale") }),
       ),
     });
     return jsonTextReply(`{"entries":[${this.#entries.join()}],${fields.slice(1)}`);
@@ -131,11 +130,11 @@ class Page {
   }
 
   /** Reads at a single point in time. It streams, because `limit` values can amount to a gigabyte. */
-  async #streamEntries(signal: AbortSignal): Promise<void> {
+  async #streamEntries(): Promise<void> {
     if (this.#rest === undefined) return;
     const select = this.#previewLength === 0 ? "keys" : "entries";
     const range = { ...this.#rest, limit: this.#limit, reverse: this.#reverse, select } as const;
-    for await (const { entries, version, hasMore } of streamRange(this.#request, range, signal)) {
+    for await (const { entries, version, hasMore } of streamRange(this.#request, range)) {
       this.#version ||= version;
       for (const entry of entries) {
         if (this.#isFull) return;

@@ -10,14 +10,11 @@ import type { PARAMETERS, RESPONSE_HEADERS, Schema } from "./schemas.ts";
 export type Operation =
   & Declaration
   & (
-    /** A GET handler runs again if there was no memory for its reply. */
+    /** A GET handler acquires `request.output` before it holds much data. */
     | { handle(request: ApiRequest): Reply | Promise<Reply> }
     | { open(request: ApiRequest): Promise<EventStream> }
-    /**
-     * A long poll, which counts as a watch and must stop waiting when `ended` is aborted. It resolves to a function that
-     * reads the reply, like a GET handler.
-     */
-    | { poll(request: ApiRequest, ended: AbortSignal): Promise<() => Promise<Reply>> }
+    /** A long poll, which counts as a watch and must stop waiting when `ended` is aborted. */
+    | { poll(request: ApiRequest, ended: AbortSignal): Promise<Reply> }
   );
 
 interface Declaration {
@@ -46,8 +43,8 @@ export interface Reply {
 
 /** A stream of server-sent events, which holds little memory however slowly it is read. */
 export interface EventStream {
-  /** Returns the next events, or no bytes at the end. With `isRetry`, starts again at the previous result. */
-  read(isRetry: boolean): Promise<Uint8Array<ArrayBuffer>>;
+  /** Returns the next events, or undefined at the end. */
+  read(): Promise<Uint8Array | undefined>;
   close(): void;
 }
 

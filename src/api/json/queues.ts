@@ -142,7 +142,7 @@ export function createQueueOperations(wallMs: () => number): readonly Operation[
     role: "read",
     parameters: ["cursor"],
     response: jsonContent(object({ queues: array(ref("Queue")), cursor: nullable(STRING) })),
-    handle: (request) => request.principal.store.runScan(() => listQueues(request, wallMs)),
+    handle: (request) => request.scan(() => listQueues(request, wallMs)),
   }, {
     id: "getQueueStats",
     method: "GET",
@@ -160,7 +160,7 @@ export function createQueueOperations(wallMs: () => number): readonly Operation[
     role: "read",
     parameters: ["queue", "db", "state", "limit", "cursor", "preview"],
     response: jsonContent(object({ messages: array(ref("QueuedMessage")), cursor: nullable(STRING) })),
-    handle: (request) => request.principal.store.runScan((signal) => listMessages(request, signal)),
+    handle: (request) => request.scan((signal) => listMessages(request, signal)),
   }, ...WRITE_OPERATIONS];
 }
 
@@ -253,7 +253,7 @@ function parseMs(json: JsonObject, name: string, schema: typeof TTL_MS): number 
   return requireInteger(name, json[name] ?? schema.default, schema.maximum, schema.minimum);
 }
 
-async function claim(request: ApiRequest, ended: AbortSignal): Promise<() => Promise<Reply>> {
+async function claim(request: ApiRequest, ended: AbortSignal): Promise<Reply> {
   const queue = openQueue(request);
   const options = await parseBody(
     request,
@@ -261,23 +261,23 @@ async function claim(request: ApiRequest, ended: AbortSignal): Promise<() => Pro
     (json) => ({ waitMs: parseMs(json, "wait_ms", WAIT_MS), ttlMs: parseMs(json, "ttl_ms", TTL_MS) }),
   );
   const version = await claimMessage(request.principal.store, queue, options, ended);
-  return async () => {
-    const [record] = version === undefined ? [] : await queue.readClaimed(version);
-    if (record === undefined) return jsonReply({ message: null });
-    const { attempts, lapsedClaims } = record.deliveries;
-    const id = formatMessageId(record.id);
-    const fields = {
-      id,
-      receipt: `${id}-${version}`,
-      attempt: attempts + 1,
-      suspect: lapsedClaims.length >= SUSPECT_LAPSES,
-    };
-    const json = await request.converter.run(
-      record.message.value.length,
-      formatWithValue(fields, record.message),
-    );
-    return jsonTextReply(`{"message":${json}}`);
+  const [record] = version === undefined
+    ? []
+    : await queue.readClaimed(version, { ...request.readOptions, timeoutMs: undefined });
+  if (record === undefined) return jsonReply({ message: null });
+  const { attempts, lapsedClaims } = record.deliveries;
+  const id = formatMessageId(record.id);
+  const fields = {
+    id,
+    receipt: `${id}-${version}`,
+    attempt: attempts + 1,
+    suspect: lapsedClaims.length >= SUSPECT_LAPSES,
   };
+  const json = await request.converter.run(
+    record.message.value.length,
+    formatWithValue(fields, record.message),
+  );
+  return jsonTextReply(`{"message":${json}}`);
 }
 
 function createClaimUpdate(

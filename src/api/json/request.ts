@@ -14,6 +14,9 @@ import {
   parsePointText,
   UsageError,
 } from "../../formats/mod.ts";
+import { TimeoutError } from "../../calls/mod.ts";
+import { REQUEST_TIMEOUT_MS } from "../../service/mod.ts";
+import type { Output } from "../http/limits/output.ts";
 import type { Principal } from "../http/gateway/principals.ts";
 import type { Converter } from "../http/limits/slicing.ts";
 import { PARAMETERS } from "./schemas.ts";
@@ -32,7 +35,7 @@ export interface RequestParts {
   readonly body: Uint8Array;
   /** Accounts for memory that the request holds in addition to its body. Throws if there is none left. */
   readonly chargeBytes: (byteCount: number) => void;
-  readonly isCancelled: () => boolean;
+  readonly output: Output;
 }
 
 /** Every method throws a `UsageError` for invalid input. */
@@ -42,12 +45,12 @@ export class ApiRequest {
   readonly header: RequestParts["header"];
   readonly body: Uint8Array;
   readonly chargeBytes: RequestParts["chargeBytes"];
-  readonly isCancelled: RequestParts["isCancelled"];
+  readonly output: Output;
   readonly #values = new Map<Name, string>();
 
   /** Rejects other parameters than `accepted`: ignoring a misspelled `ttl` or `db` would write the wrong thing. */
   constructor(
-    { principal, converter, pathParameter, query, header, body, chargeBytes, isCancelled }: RequestParts,
+    { principal, converter, pathParameter, query, header, body, chargeBytes, output }: RequestParts,
     accepted: readonly Name[],
   ) {
     this.principal = principal;
@@ -55,7 +58,7 @@ export class ApiRequest {
     this.header = header;
     this.body = body;
     this.chargeBytes = chargeBytes;
-    this.isCancelled = isCancelled;
+    this.output = output;
     const inPath = accepted.find((name) => PARAMETERS[name].in === "path");
     if (inPath !== undefined) this.#values.set(inPath, pathParameter);
     const inQuery = accepted.filter((name) => PARAMETERS[name].in === "query");
@@ -70,6 +73,22 @@ export class ApiRequest {
       if (this.#values.has(name)) throw new UsageError(`parameter ${name} is repeated; specify it once`);
       this.#values.set(name, field.slice(name.length + 1).replaceAll("+", " "));
     }
+  }
+
+  /** Runs a task that collects the results of many reads. Its signal is aborted when the request times out. */
+  async scan<Result>(task: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    const { store } = this.principal;
+    const timeout = new AbortController();
+    const abort = () =>
+      timeout.abort(new TimeoutError(`read timed out after ${REQUEST_TIMEOUT_MS / 1_000} s`));
+    await store.version({ stale: this.flag("stale") }); // it must not hold its turn while it waits for a leader
+    await this.output.acquire();
+    return await task(timeout.signal).finally(store.replica.platform.after(REQUEST_TIMEOUT_MS, abort));
+  }
+
+  /** The options of a single read. */
+  get readOptions() {
+    return { stale: this.flag("stale"), permit: this.output };
   }
 
   /** "" for plain keys. */

@@ -109,7 +109,7 @@ export class JsonApi implements Gateway {
           header,
           body,
           chargeBytes,
-          isCancelled: () => request.isClosed,
+          output: resources.outputs.open(request),
         };
         return this.#run(operation, new ApiRequest(parts, operation.parameters ?? []), request, body.length);
       }, { readOnly: method === "GET" });
@@ -138,35 +138,26 @@ export class JsonApi implements Gateway {
     http: HttpRequest,
     bodyBytes: number,
   ): Promise<HttpResponse | { polling: Promise<HttpResponse> }> {
-    const { resources } = this.#options;
-    const { streams } = request.principal;
+    const { output, principal: { streams } } = request;
+    const read = (build: () => Reply | Promise<Reply>) =>
+      output.build(build, ({ body }) => body.length).then(toResponse);
     // The keys are also in the parsed parameters, the cursor and the index.
     const retainedBytes = STREAM_STATE_BYTES + bodyBytes + 4 * (http.path.length + http.query.length);
     if ("open" in operation) {
       const events = await operation.open(request);
       http.onClose(() => events.close());
-      const account = streams.open(http, () => events.close(), retainedBytes);
-      const body = resources.responses.stream(account, (isRetry) => events.read(isRetry));
+      streams.open(http, output, () => events.close(), retainedBytes);
+      const body = output.stream(() => events.read());
       return toResponse({ status: 200, headers: EVENT_HEADERS, body });
     }
     if ("poll" in operation) {
       const ended = new AbortController();
       http.onHangUp(() => ended.abort());
-      streams.open(http, () => ended.abort(), retainedBytes);
-      return { polling: operation.poll(request, ended.signal).then((read) => this.#read(http, read)) };
+      streams.open(http, output, () => ended.abort(), retainedBytes);
+      return { polling: read(() => operation.poll(request, ended.signal)) };
     }
     if (operation.method !== "GET") return toResponse(await operation.handle(request));
-    return await this.#read(http, () => operation.handle(request));
-  }
-
-  async #read(http: HttpRequest, read: () => Reply | Promise<Reply>): Promise<HttpResponse> {
-    let head = { status: 200, headers: {} };
-    const body = await this.#options.resources.limitRead(http, async () => {
-      const { body, ...rest } = await read();
-      head = rest;
-      return body;
-    });
-    return toResponse({ ...head, body });
+    return await read(() => operation.handle(request));
   }
 }
 

@@ -6,15 +6,9 @@
  *
  * @module
  */
-import {
-  compareBytes,
-  crc32,
-  formatVersionstamp,
-  parseVersionstamp,
-  type Watch,
-} from "../../../packraft/mod.ts";
-import { aheadError, CompactedError, Entry, findWatchStart, type WatchChange } from "../../calls/mod.ts";
-import type { Sliced } from "../../formats/deno_kv/mod.ts";
+import { formatVersionstamp, parseVersionstamp, type Watch } from "../../../packraft/mod.ts";
+import { aheadError, Entry, findWatchStart, type WatchChange } from "../../calls/mod.ts";
+import { runToEnd, type Sliced } from "../../formats/deno_kv/mod.ts";
 import {
   formatEntry,
   formatWithValue,
@@ -23,8 +17,9 @@ import {
   UsageError,
   versionsToJson,
 } from "../../formats/mod.ts";
-import type { StoreService, WatchCursor } from "../../service/mod.ts";
+import type { LoggedChange, StoreService, StoreWatch, WatchCursor, WatchEncoder } from "../../service/mod.ts";
 import { type Converter, SMALL_INPUT_BYTES } from "../http/limits/slicing.ts";
+import type { Output } from "../http/limits/output.ts";
 import { errorReply } from "./errors.ts";
 import { parseKey } from "./keys.ts";
 import { parseBounds } from "./list.ts";
@@ -75,7 +70,8 @@ interface Position {
 /** A change, or else a progress event. */
 interface StreamEvent {
   readonly position: Position;
-  readonly change?: WatchChange;
+  /** Its data, or what is needed to format and cache that. */
+  readonly data?: string | { readonly id: string; readonly change: WatchChange };
 }
 
 async function openWatch(
@@ -100,7 +96,7 @@ async function openWatch(
   if (after !== undefined && after.version > version) throw aheadError(after.version, version);
   const stream = new ChangeStream(
     store,
-    request.converter,
+    request,
     watch,
     after ?? { version, count: Infinity },
     request.integer("preview"),
@@ -123,62 +119,59 @@ function formatEventId({ version, count }: Position): string {
   return formatVersionstamp(version) + (count === Infinity ? "" : `-${count}`);
 }
 
-export class ChangeStream implements EventStream {
-  readonly #store: Pick<StoreService, "watch">;
+/** The formatted events, or those that are too large to format in one step. None means that they must wait for memory. */
+type Batch = Uint8Array | StreamEvent[];
+
+export class ChangeStream implements EventStream, WatchEncoder<Batch> {
   readonly #converter: Converter;
-  readonly #watch: Omit<Watch, "afterVersion">;
+  readonly #output: Output;
+  readonly #database: string;
   readonly #previewLength: number | undefined;
-  /** Undefined once the stream is closed. */
-  #cursor: WatchCursor | undefined;
-  /** The positions before and after the last result of `read`. */
-  #lastStart: Position | undefined;
+  readonly #watch: StoreWatch<Batch>;
+  /** What the client has been sent, and how far the cursor has come. They differ after it resumes within a version. */
   #position: Position;
-  /** How many changes of its current version the cursor has returned. */
-  #changeCount = 0;
-  /** What the cursor's next change replaced. */
-  #previous: WatchChange["previous"];
+  #cursorPosition: Position = { version: 0, count: 0 };
+  #isStreaming = false;
+  /** The unfinished batch, the size of its input, and whether a change did not fit. */
+  #events: StreamEvent[] = [];
+  #sizeBytes = 0;
+  #isFull = false;
 
   constructor(
     store: Pick<StoreService, "watch">,
-    converter: Converter,
+    { converter, output }: Pick<ApiRequest, "converter" | "output">,
     watch: Omit<Watch, "afterVersion">,
     position: Position,
     previewLength?: number,
   ) {
-    this.#store = store;
     this.#converter = converter;
-    this.#watch = watch;
+    this.#output = output;
+    this.#database = watch.database;
     this.#previewLength = previewLength;
-    this.#position = position;
-    this.#cursor = this.#open();
+    const { version, count } = this.#position = position;
+    // 0 would mean "from now on". The first log entry changes no key.
+    const afterVersion = Math.max(1, count === Infinity ? version : version - 1);
+    this.#watch = store.watch({ ...watch, afterVersion }, this, PROGRESS_MS);
   }
 
   /** Tries the cursor, so that a rejection can still be an HTTP status. */
   async start(): Promise<void> {
-    const start = this.#position;
-    await this.#take();
-    this.#rewind(start);
+    await this.#watch.next().catch((error) => (this.close(), Promise.reject(error)));
+    this.#watch.markReady();
   }
 
-  async read(isRetry: boolean): Promise<Uint8Array<ArrayBuffer>> {
-    // The first event gives the client an id to resume from even if nothing changes.
-    if (this.#lastStart === undefined) return this.#convert([{ position: this.#lastStart = this.#position }]);
+  async read(): Promise<Uint8Array | undefined> {
+    if (!this.#isStreaming) {
+      this.#isStreaming = true;
+      // The first event gives the client an id to resume from even if nothing changes.
+      return runToEnd(this.#format([{ position: this.#position }]));
+    }
     try {
-      if (isRetry) this.#rewind(this.#lastStart);
-      const previous = this.#position;
-      // Within a version, moving back would skip all its earlier changes again.
-      if (this.#changeCount > 0) {
-        this.#lastStart = previous;
-        return await this.#readInTurn();
+      for (;; await this.#output.acquire()) {
+        const batch = await this.#watch.next();
+        if (!Array.isArray(batch)) return batch;
+        if (batch.length > 0) return await this.#converter.run(Infinity, this.#format(batch));
       }
-      return await this.#take().then((events) => {
-        // While this watch was idle, changes to other keys may have pushed its previous position out of the watch buffer.
-        const version = (events[0]?.position.version ?? 0) - 1;
-        const start = this.#lastStart = version > previous.version ? { version, count: Infinity } : previous;
-        if (countBytes(events) <= SMALL_INPUT_BYTES) return this.#convert(events);
-        const release = this.#converter.watchBacklog.tryAcquire(1);
-        return release ? this.#convert(events).finally(release) : this.#readLater(start);
-      });
     } catch (error) {
       this.close();
       return encoder.encode(`event: error\ndata: ${new TextDecoder().decode(errorReply(error).body)}\n`);
@@ -186,103 +179,66 @@ export class ChangeStream implements EventStream {
   }
 
   close(): void {
-    this.#cursor?.close();
-    this.#cursor = undefined;
+    this.#watch.close();
   }
 
-  /** Thousands of watches must not each hold a large value while they wait. */
-  #readLater(start: Position): Promise<Uint8Array<ArrayBuffer>> {
-    this.#rewind(start);
-    return this.#readInTurn();
-  }
-
-  #readInTurn(): Promise<Uint8Array<ArrayBuffer>> {
-    return this.#converter.watchBacklog.run(1, async () => this.#convert(await this.#take()));
-  }
-
-  #open(): WatchCursor {
-    const { version, count } = this.#position;
-    // 0 would mean "from now on". The first log entry changes no key.
-    return this.#store.watch({
-      ...this.#watch,
-      afterVersion: Math.max(1, count === Infinity ? version : version - 1),
-    });
-  }
-
-  #rewind(position: Position): void {
-    this.#position = position;
-    this.#changeCount = 0;
-    this.#previous = undefined;
-    this.#cursor?.close();
-    this.#cursor &&= this.#open();
-  }
-
-  /** Resolves to no events only if the stream is closed. */
-  async #take(): Promise<StreamEvent[]> {
-    const taken: StreamEvent[] = [];
-    while (taken.length === 0) {
-      const response = await this.#cursor?.next(PROGRESS_MS);
-      if (response === undefined) break;
-      for (const { version, changes, more, compactedVersion, previous } of response.events) {
-        if (compactedVersion > 0) {
-          if (taken.length === 0) throw new CompactedError(formatVersionstamp(compactedVersion));
-          this.#rewind(this.#position); // the next read fails
-          return taken;
-        }
-        for (const change of changes) {
-          if (++this.#changeCount <= this.#position.count && version === this.#position.version) continue;
-          this.#position = {
-            version,
-            count: !more && change === changes.at(-1) ? Infinity : this.#changeCount,
-          };
-          taken.push({
-            position: this.#position,
-            change: this.#previous ? { ...change, previous: this.#previous } : change,
-          });
-        }
-        this.#previous = previous?.[0];
-        if (!more) this.#changeCount = 0;
-      }
-      if (response.progressVersion < this.#position.version) continue;
-      this.#position = { version: response.progressVersion, count: Infinity };
-      if (taken.length === 0) taken.push({ position: this.#position });
+  add(change: LoggedChange, cursor: WatchCursor): boolean {
+    const { version } = change;
+    const count = version === this.#cursorPosition.version ? this.#cursorPosition.count + 1 : 1;
+    if (version === this.#position.version && count <= this.#position.count) cursor.advance(change);
+    else {
+      const { kind, kv, prevKv } = cursor.source.readEvent(change);
+      const sizeBytes = this.#sizeBytes + EVENT_BYTES + kv.key.length + kv.value.length +
+        (prevKv?.value.length ?? 0);
+      const maxBytes = Math.min(
+        this.#output.allowedBytes,
+        this.#events.length > 0 ? SMALL_INPUT_BYTES : Infinity,
+      );
+      if ((this.#isFull = !this.#isStreaming || sizeBytes > maxBytes)) return false;
+      const id = [
+        version,
+        cursor.source.logName,
+        change.position,
+        !prevKv,
+        this.#previewLength,
+        this.#database,
+      ].join();
+      const data = this.#converter.events.get(id) ??
+        { id, change: { ...copyBytes(kv), kind, previous: prevKv && copyBytes(prevKv) } };
+      this.#position = { version, count: cursor.advance(change) ? count : Infinity };
+      this.#events.push({ position: this.#position, data });
+      this.#sizeBytes = sizeBytes;
     }
-    return taken;
+    this.#cursorPosition = { version, count };
+    return true;
   }
 
-  #convert(events: readonly StreamEvent[]): Promise<Uint8Array<ArrayBuffer>> {
-    return this.#converter.run(countBytes(events), this.#format(events));
+  finish(_changeCount: number, progressVersion: number): Batch | undefined {
+    const [events, sizeBytes, isFull] = [this.#events, this.#sizeBytes, this.#isFull];
+    [this.#events, this.#sizeBytes, this.#isFull] = [[], 0, false];
+    if (!this.#isStreaming) return isFull || progressVersion > 0 ? [] : undefined;
+    if (progressVersion >= Math.max(1, this.#position.version)) {
+      this.#position = { version: progressVersion, count: Infinity };
+      if (events.length === 0) events.push({ position: this.#position });
+    }
+    if (events.length === 0) return isFull ? [] : undefined;
+    return sizeBytes > SMALL_INPUT_BYTES ? events : runToEnd(this.#format(events));
   }
 
-  *#format(events: readonly StreamEvent[]): Sliced<Uint8Array<ArrayBuffer>> {
+  *#format(events: readonly StreamEvent[]): Sliced<Uint8Array> {
     let text = "";
-    for (const { position, change } of events) {
-      const data = change === undefined ? "{}" : yield* this.#formatChange(position.version, change);
-      text += `${change ? "" : "event: progress\n"}id: ${formatEventId(position)}\ndata: ${data}\n\n`;
+    for (const { position, data } of events) {
+      const json = typeof data === "object"
+        ? this.#converter.events.add(data.id, yield* this.#formatChange(position.version, data.change))
+        : data ?? "{}";
+      text += `${data ? "" : "event: progress\n"}id: ${formatEventId(position)}\ndata: ${json}\n\n`;
       yield;
     }
     return encoder.encode(text);
   }
 
   *#formatChange(version: number, change: WatchChange): Sliced<string> {
-    const { kind, key, value, encoding, modRevision, writeCount, previous } = change;
-    const [{ database }, { events }] = [this.#watch, this.#converter];
-    const previewLength = this.#previewLength;
-    // One version can set a key twice, even to values with the same checksum.
-    const id = [
-      version,
-      kind,
-      key.toHex(),
-      encoding,
-      crc32(value),
-      modRevision,
-      writeCount,
-      !previous,
-      previewLength,
-      database,
-    ].join();
-    const cached = events.get(id);
-    if (cached !== undefined && compareBytes(cached.value, value) === 0) return cached.text;
+    const [{ kind, key, previous }, database, previewLength] = [change, this.#database, this.#previewLength];
     const fields = {
       kind,
       key: keyToLosslessJson(database, key),
@@ -290,18 +246,11 @@ export class ChangeStream implements EventStream {
     };
     const own = yield* formatWithValue(fields, change, kind === "set" ? previewLength : 0);
     const replaced = previous ? yield* formatEntry(database, previous, previewLength) : "null";
-    const text = `${own.slice(0, -1)},"previous":${replaced}}`;
-    return events.add(id, { text, value: value.slice(), length: text.length + value.length }).text;
+    return `${own.slice(0, -1)},"previous":${replaced}}`;
   }
 }
 
-function countBytes(events: readonly StreamEvent[]): number {
-  return events.reduce(
-    (sum, { change }) =>
-      sum +
-      (change
-        ? EVENT_BYTES + change.key.length + change.value.length + (change.previous?.value.length ?? 0)
-        : 0),
-    0,
-  );
+/** A large change is formatted in slices, between which a write may overwrite it. */
+function copyBytes<Pair extends { key: Uint8Array; value: Uint8Array }>(pair: Pair): Pair {
+  return { ...pair, key: pair.key.slice(), value: pair.value.slice() };
 }

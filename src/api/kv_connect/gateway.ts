@@ -8,10 +8,9 @@
  */
 import { DEFAULT_DATABASE, MAX_TOKEN_BYTES } from "../../../packraft/mod.ts";
 import { parseBearerToken } from "../../auth/mod.ts";
-import type { PoolReport } from "../../observability/metrics/mod.ts";
 import type { HttpAudit } from "../http/audit.ts";
-import type { Principal } from "../http/gateway/principals.ts";
-import { GatewayResources, type ResourceOptions } from "../http/gateway/resources.ts";
+import type { Principal, PrincipalsOptions } from "../http/gateway/principals.ts";
+import { GatewayResources } from "../http/gateway/resources.ts";
 import type { ChargeBytes } from "../http/limits/bodies.ts";
 import {
   badRequest,
@@ -38,7 +37,7 @@ const DATA_VERSIONS = ["2", "3"];
 const MESSAGE_HEADERS = Object.freeze({ "content-type": "application/x-protobuf" });
 const WATCH_HEADERS = { "content-type": "application/octet-stream" };
 
-export interface KvConnectOptions extends ResourceOptions {
+export interface KvConnectOptions extends PrincipalsOptions {
   /** A UUID that is the same on every node and never changes. */
   readonly databaseId: string;
   readonly failover?: Failover;
@@ -53,7 +52,7 @@ export interface KvConnectOptions extends ResourceOptions {
 export class KvConnectGateway implements Gateway {
   readonly #options: KvConnectOptions;
   readonly #resources: GatewayResources;
-  readonly #watches = new WeakMap<Principal, Watches>();
+  readonly #watches = new Watches(() => this.#options.clock.nowMs());
   /** One-entry cache: consecutive requests usually have the same path. */
   #lastPath = "";
   #lastRoute: Route | undefined;
@@ -64,10 +63,6 @@ export class KvConnectGateway implements Gateway {
   ) {
     this.#options = options;
     this.#resources = resources;
-  }
-
-  get memory(): readonly PoolReport[] {
-    return this.#resources.memory;
   }
 
   hasPath(path: string): boolean {
@@ -146,6 +141,7 @@ export class KvConnectGateway implements Gateway {
     chargeBytes: ChargeBytes,
   ): Promise<HttpResponse> {
     const { identity, store } = principal;
+    const output = this.#resources.outputs.open(request);
     switch (call) {
       case "metadata": {
         const { databaseId, clock, failover } = this.#options;
@@ -156,12 +152,11 @@ export class KvConnectGateway implements Gateway {
         );
       }
       case "snapshot_read": {
-        const read = (isRetry: boolean) =>
-          handleRead(store, identity, database, body, isRetry, request.connection);
+        const read = () => handleRead(store, identity, database, body, output, request.connection);
         return {
           status: 200,
           headers: MESSAGE_HEADERS,
-          body: await this.#resources.limitRead(request, read),
+          body: await output.build(read, ({ length }) => length),
         };
       }
       case "atomic_write":
@@ -170,12 +165,12 @@ export class KvConnectGateway implements Gateway {
           headers: MESSAGE_HEADERS,
           body: await handleWrite(store, database, body, chargeBytes),
         };
-      case "watch": {
-        const watches = this.#watches.get(principal) ??
-          new Watches(principal, this.#resources.responses, this.#options.clock);
-        this.#watches.set(principal, watches);
-        return { status: 200, headers: WATCH_HEADERS, body: await watches.open(database, body, request) };
-      }
+      case "watch":
+        return {
+          status: 200,
+          headers: WATCH_HEADERS,
+          body: await this.#watches.open(principal, database, body, request, output),
+        };
     }
   }
 

@@ -44,7 +44,7 @@ import {
 import { MAX_WATCHED_KEYS, type ReadMessage, type WatchMessage, type WriteMessage } from "./limits.ts";
 import { WIRE_ENCODINGS } from "./values.ts";
 import { countFields } from "../http/limits/protobuf.ts";
-import { runInBudget } from "../http/limits/slicing.ts";
+import { runStep } from "../http/limits/slicing.ts";
 
 /** Size of a watch frame's little-endian length prefix. */
 export const FRAME_LENGTH_BYTES = 4;
@@ -108,7 +108,7 @@ export function encodeReadOutput(
 export const ENTRIES_PER_SLICE = 16;
 
 /**
- * Like {@linkcode encodeReadOutput}, within the event loop budget, since a response can be 67 MB. It relies on the
+ * Like {@linkcode encodeReadOutput}, in slices, since a response can be 67 MB. It relies on the
  * concatenation of protobuf messages being their merge.
  */
 export async function encodeReadOutputInSlices(
@@ -121,7 +121,7 @@ export async function encodeReadOutputInSlices(
     for (let start = 0; start < entries.length; start += ENTRIES_PER_SLICE) {
       const values = entries.slice(start, start + ENTRIES_PER_SLICE).map(toWireEntry);
       const encodeSlice = () => encode(ReadRangeOutputSchema, { values });
-      slices.push(await runInBudget(connection, encodeSlice));
+      slices.push(await runStep(connection, "bulk", encodeSlice));
     }
     const header = new BinaryWriter().tag(
       SnapshotReadOutputSchema.field.ranges.number,

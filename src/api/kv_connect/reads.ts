@@ -6,7 +6,7 @@
 import type { Range } from "../../../packraft/mod.ts";
 import { findScopeEnd, type Identity } from "../../auth/mod.ts";
 import { tryDecodeTupleKey } from "../../formats/deno_kv/mod.ts";
-import type { StoreService } from "../../service/mod.ts";
+import type { ResponsePermit, StoreService } from "../../service/mod.ts";
 import type { ReadRange } from "./datapath_pb.ts";
 import { checkRead } from "./limits.ts";
 import { decodeRead, encodeReadOutput, encodeReadOutputInSlices, ENTRIES_PER_SLICE } from "./messages.ts";
@@ -22,7 +22,7 @@ export async function handleRead(
   identity: Identity,
   database: string,
   body: Uint8Array,
-  isRetry: boolean,
+  permit: ResponsePermit,
   connection: ConnectionHandle,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const { ranges } = checkRead(decodeRead(body));
@@ -31,18 +31,12 @@ export async function handleRead(
     database,
     ranges: ranges.map((range) => toStoreRange(clampToScope(range, identity, database))),
   };
-  const respond = async (options?: { timeoutMs: number }) => {
-    const { ranges: results } = await store.read(read, options);
-    const entryCount = results.reduce((sum, { entries }) => sum + entries.length, 0);
-    return entryCount <= ENTRIES_PER_SLICE
-      ? encodeReadOutput(results)
-      : encodeReadOutputInSlices(results, connection);
-  };
-  const maxCount = ranges.reduce((sum, { limit }) => sum + limit, 0);
-  // A retry has memory reserved, so it goes ahead of lists whose responses would be discarded for lack of that memory.
-  return await (maxCount <= ENTRIES_PER_SLICE
-    ? respond()
-    : store.limit(store.pools.listEntries, maxCount, respond, isRetry));
+  const options = { stale: false, permit };
+  const { ranges: results } = await store.read(read, options);
+  const entryCount = results.reduce((sum, { entries }) => sum + entries.length, 0);
+  return entryCount <= ENTRIES_PER_SLICE
+    ? encodeReadOutput(results)
+    : encodeReadOutputInSlices(results, connection);
 }
 
 /**

@@ -6,17 +6,16 @@
  *
  * @module
  */
-import type { LocalReplica } from "../../service/mod.ts";
-import type { Clock } from "../http/gateway/clock.ts";
+import { CompactedError } from "../../calls/mod.ts";
+import { EventCache, type StoreService, type StoreWatch, type WatchEncoder } from "../../service/mod.ts";
 import type { Principal } from "../http/gateway/principals.ts";
-import type { PendingResponses } from "../http/limits/pending_responses.ts";
+import type { Output } from "../http/limits/output.ts";
 import { badRequest, type ConnectionHandle, type HttpRequest, MAX_STREAMS } from "../../net/http/mod.ts";
 import { isFromProxy } from "../http/authenticator.ts";
 import { checkWatch } from "./limits.ts";
-import { decodeWatch } from "./messages.ts";
-import { PING, SharedWatch } from "./shared_watch.ts";
+import { decodeWatch, encodeWatchFrame, FRAME_LENGTH_BYTES } from "./messages.ts";
 
-/** Per watched key, excluding its bytes: one copy here, one in the cursor, and two in the shared watch's name. */
+/** Per watched key, excluding its bytes: one copy here, one in the cursor, and two in the watch's name. */
 const KEY_BYTES = 512;
 
 /** Keepalive interval. */
@@ -26,27 +25,25 @@ const PING_MS = 5_000;
  * watches, every other call would hang silently. Proxies are exempt because they open more connections.
  */
 const MAX_WATCHES_PER_CONNECTION = MAX_STREAMS - 48;
-const NO_FRAME = new Uint8Array();
+/** An empty frame, used as a keepalive. */
+const PING = new Uint8Array(FRAME_LENGTH_BYTES);
 
-/** All watches of one token on this node. */
+/** All of Deno KV's watches on this node. */
 export class Watches {
-  readonly #principal: Principal;
-  readonly #responses: PendingResponses;
-  readonly #clock: Clock;
-  readonly #shared = new Map<string, SharedWatch>();
+  readonly #frames: EventCache<Uint8Array>;
   readonly #countsByConnection = new WeakMap<ConnectionHandle, number>();
 
-  constructor(principal: Principal, responses: PendingResponses, clock: Clock) {
-    this.#principal = principal;
-    this.#responses = responses;
-    this.#clock = clock;
+  constructor(nowMs: () => number) {
+    this.#frames = new EventCache(nowMs);
   }
 
   /** Starts a watch and returns its response body, whose first frame is the current state. */
   async open(
+    { store, streams }: Principal,
     database: string,
     message: Uint8Array,
     request: HttpRequest,
+    output: Output,
   ): Promise<AsyncIterable<Uint8Array>> {
     const { connection, headers } = request;
     // Copy the keys: a view would retain the request, which may be padded to 2 MB, for the watch's lifetime.
@@ -60,98 +57,89 @@ export class Watches {
     }
     let body: WatchBody | undefined = undefined;
     const keyBytes = keys.reduce((sum, { length }) => sum + KEY_BYTES + 4 * length, 0);
-    const account = this.#principal.streams.open(request, () => body?.end(), keyBytes);
+    streams.open(request, output, () => body?.end(), keyBytes);
     this.#count(connection, 1);
     request.onClose(() => this.#count(connection, -1));
-    body = new WatchBody(this.#getSharedWatch(database, keys), {
-      clock: this.#clock,
-      replica: this.#principal.store.replica,
-    });
+    body = new WatchBody(store, database, keys, output, this.#frames);
     request.onClose(() => body.end());
     // Without a quorum this fails with a status, after which clients back off.
-    await this.#principal.store.version();
-    return this.#responses.stream(account, (isRetry) => body.nextFrame(isRetry));
+    await store.version();
+    return output.stream(() => body.nextFrame());
   }
 
   #count(connection: ConnectionHandle, delta: number): void {
     this.#countsByConnection.set(connection, (this.#countsByConnection.get(connection) ?? 0) + delta);
   }
-
-  #getSharedWatch(database: string, keys: readonly Uint8Array[]): SharedWatch {
-    const name = [database, ...keys.map((key) => key.toHex())].join(" ");
-    const existing = this.#shared.get(name);
-    if (existing !== undefined) return existing;
-    const shared = new SharedWatch(this.#principal.store, database, keys, () => this.#shared.delete(name));
-    this.#shared.set(name, shared);
-    return shared;
-  }
 }
 
-interface WatchBodyOptions {
-  readonly clock: Clock;
-  readonly replica: LocalReplica;
-}
-
-/** The response body of one client. */
-class WatchBody {
-  readonly #shared: SharedWatch;
-  readonly #options: WatchBodyOptions;
-  readonly #unsubscribe: () => void;
-  /** The versions in the last frame. */
+/**
+ * The response body of one client. Its cursor is only a signal to read the keys again. That fails on a partitioned node,
+ * so that the client can reconnect to another.
+ */
+class WatchBody implements WatchEncoder<Uint8Array | false> {
+  readonly #name: string;
+  #watch: StoreWatch<Uint8Array | false>;
+  /** The versions in the last frame. Two states with equal versions are equal. */
   #versions: string | undefined;
-  /** The shared watch's change count as of the last frame. */
-  #changeCount = -1;
-  #isEnded = false;
-  #wake: (() => void) | undefined;
 
-  constructor(shared: SharedWatch, options: WatchBodyOptions) {
-    this.#shared = shared;
-    this.#options = options;
-    this.#unsubscribe = shared.subscribe(() => this.#wake && options.replica.paceWake(this.#wake));
+  constructor(
+    readonly store: StoreService,
+    readonly database: string,
+    readonly keys: readonly Uint8Array[],
+    readonly output: Output,
+    readonly frames: EventCache<Uint8Array>,
+  ) {
+    this.#name = [database, ...keys.map((key) => key.toHex())].join();
+    this.#watch = this.#open();
   }
 
   /** Ends the body cleanly so that clients reopen the watch. Some treat an aborted body as an error. */
   end(): void {
-    if (this.#isEnded) return;
-    this.#isEnded = true;
-    this.#unsubscribe();
-    this.#wake?.();
+    this.#watch.close();
   }
 
-  /**
-   * Resolves to no bytes at the end. If it rejects, the client reopens the watch and receives the error then.
-   *
-   * @param isRetry whether the previous frame was discarded for lack of memory
-   */
-  async nextFrame(isRetry: boolean): Promise<Uint8Array<ArrayBuffer>> {
-    if (isRetry) [this.#versions, this.#changeCount] = [undefined, -1];
-    while (!this.#isEnded && !this.#shared.isClosed) {
-      if (this.#changeCount !== this.#shared.changeCount) {
-        const frame = await this.#buildFrame();
-        if (frame !== undefined) return frame;
-      } else if (!await this.#isWokenWithin(this.#options.replica.scaleKeepAliveMs(PING_MS))) return PING;
+  /** Resolves to undefined at the end. If it rejects, the client reopens the watch and receives the error then. */
+  async nextFrame(): Promise<Uint8Array | undefined> {
+    for (;;) {
+      try {
+        const frame = await this.#watch.next();
+        if (frame !== false) return frame;
+        await this.output.acquire();
+        this.#watch.markReady();
+      } catch (error) {
+        // A slow client needs only the current state.
+        if (!(error instanceof CompactedError) || this.#watch.isRemoved) throw error;
+        this.#watch.close();
+        this.#watch = this.#open();
+      }
     }
-    return NO_FRAME;
   }
 
-  /** Resolves to undefined if the client already has this state. */
-  async #buildFrame(): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    const before = this.#versions;
-    this.#changeCount = this.#shared.changeCount;
-    const { versions, frame } = await this.#shared.state();
+  /** Returns false if the frame must wait for memory. */
+  finish(
+    _changeCount: number,
+    _progressVersion: number,
+    isProgressDue: boolean,
+  ): Uint8Array | false | undefined {
+    const { store: { machine }, output: { allowedBytes }, frames } = this;
+    const entries = this.keys.map((key) => machine.view(this.database, key));
+    const versions = entries.map((entry) => entry?.version ?? 0).join();
+    // Having waited for its turn, it must send something to end that.
+    if (versions === this.#versions) return isProgressDue || allowedBytes === Infinity ? PING : undefined;
+    if (
+      entries.reduce((sum, entry) => sum + (entry ? entry.key.length + entry.value.length : 0), 0) >
+        allowedBytes
+    ) return false;
     this.#versions = versions;
-    return versions === before ? undefined : frame;
+    const id = `${versions} ${this.#name}`;
+    return frames.get(id) ?? frames.add(id, encodeWatchFrame(entries));
   }
 
-  async #isWokenWithin(limitMs: number): Promise<boolean> {
-    const { promise, resolve } = Promise.withResolvers<boolean>();
-    this.#wake = () => resolve(true);
-    const cancel = this.#options.clock.after(limitMs, () => resolve(false));
-    try {
-      return await promise;
-    } finally {
-      this.#wake = undefined;
-      cancel();
-    }
+  #open(): StoreWatch<Uint8Array | false> {
+    return this.store.watch(
+      { database: this.database, keys: this.keys, ranges: [], afterVersion: 0 },
+      this,
+      PING_MS,
+    );
   }
 }

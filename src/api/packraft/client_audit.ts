@@ -18,13 +18,13 @@ import {
 import { type AccessPolicy, getRequiredRole } from "../../auth/mod.ts";
 import { findConsoleCommand } from "../../observability/console/mod.ts";
 import { type AuditLog, type AuditRecord, describePeerCertificate } from "../../net/mod.ts";
-import type { ClientConnection } from "./client_connection.ts";
+import type { ClientSession } from "./client_session.ts";
 
 /** Receives the response to an audited request. */
 export type AuditResponse = (response: ClientResponse | undefined) => void;
 
 /** A connection, or a caller in this process. */
-type Client = ClientConnection | Pick<ClientConnection, "identity" | "principal">;
+type Client = ClientSession | Pick<ClientSession, "identity" | "principal">;
 
 export class ClientAudit {
   readonly #log: AuditLog;

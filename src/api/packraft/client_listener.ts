@@ -13,43 +13,22 @@ import {
   MAX_SUBSCRIPTIONS,
 } from "../../../packraft/mod.ts";
 import { type AccessPolicy, IN_PROCESS } from "../../auth/mod.ts";
-import {
-  type ApplyGate,
-  MAX_SMALL_RESPONSE_BYTES,
-  type Principal,
-  readEstimate,
-} from "../../state_machine/mod.ts";
-import { LabeledCounter, type PoolReport, type RequestTiming } from "../../observability/metrics/mod.ts";
+import { type ApplyGate, MAX_SMALL_RESPONSE_BYTES, type Principal } from "../../state_machine/mod.ts";
+import { LabeledCounter, type RequestTiming } from "../../observability/metrics/mod.ts";
 import type { Cluster, WatchStream } from "../../replica/mod.ts";
 import {
-  type ConnectionCounts,
-  ConnectionTable,
-  EXEMPT_BYTES_PER_ITERATION,
-  formatProtocolError,
+  type Connection,
   getClientCertificateName,
   isAuthenticatedPeer,
-  READ_BYTES_PER_ITERATION,
-  ReadResources,
-  ResponseBuffers,
+  Listener,
+  type ListenerContext,
+  MEMORY_PER_BYTE,
+  ReadBuffers,
   type TrustConfig,
 } from "../../net/mod.ts";
-import {
-  type ByteStream,
-  type Capacity,
-  formatLuid,
-  GatedBudget,
-  type Holder,
-  LoopBudget,
-  type LuidSource,
-  type MemoryPools,
-  type NodeLimits,
-  Pool,
-  type Port,
-  type Share,
-  type Timers,
-} from "../../runtime/mod.ts";
+import { type Capacity, formatLuid, type Holder, type Share } from "../../runtime/mod.ts";
 import type { AuditResponse, ClientAudit } from "./client_audit.ts";
-import { ClientConnection, MEMORY_PER_BYTE, type WriteResources } from "./client_connection.ts";
+import { type ClientHost, ClientSession, SMALL_REQUEST_BYTES } from "./client_session.ts";
 import {
   accessDenied,
   busy,
@@ -58,19 +37,9 @@ import {
   createRejection,
   rejectIfPlaintext,
   rejectUntilUidKnown,
-  tooManyConnections,
 } from "./client_rejections.ts";
-import { Relay, type RelayOptions } from "./relay.ts";
-import { RequestReader } from "./request_reader.ts";
-import type { ThrottledLog } from "../../observability/mod.ts";
+import { type RelayOptions, startRelay } from "./relay.ts";
 import { KeepAlives } from "./keep_alives.ts";
-import { SlowReaders, type SlowReadersOptions } from "./slow_readers.ts";
-
-/** The pause after each budget leaves a leader time to replicate. */
-const STREAMING_BYTES_PER_ITERATION = 1024 * 1024;
-export const STREAMING_PAUSE_MS = 2;
-/** Thousands of reads can wait on one read round. Copying and writing all their values takes tens of ms. */
-const RESPONSE_BYTES_PER_ITERATION = 512 * 1024;
 
 /** Estimated memory per request, excluding its key and value. */
 const REQUEST_OVERHEAD_BYTES = 256;
@@ -85,32 +54,9 @@ const READ_RESERVATION_BYTES = MEMORY_PER_BYTE * MAX_SMALL_RESPONSE_BYTES;
 const SUBSCRIPTION_OVERHEAD_BYTES = 1024;
 /** Estimated memory per queued streaming response, excluding its request. */
 const STREAMING_OVERHEAD_BYTES = 1536;
-/**
- * The request pool can be overdrawn: each connection finishes the request it is reading, and each new
- * connection reads one. If it is far overdrawn, large requests are rejected. Small ones are
- * bounded by the connection limit.
- */
-const SMALL_REQUEST_BYTES = 4 * 1024;
 
-/**
- * A rejected connection stays open until the client closes it, or for this long. Closing a socket with unread input
- * resets it, and the client could lose the error. The count is small because they use reserved file descriptors.
- */
-const REJECTED_GRACE_MS = 250;
-const MAX_REJECTED_CONNECTIONS = 16;
-
-export interface ClientListenerOptions {
-  readonly luids: LuidSource;
-  readonly warnings: ThrottledLog;
-  readonly stallDetector: WriteResources["stallDetector"];
-  /** Called when accept fails for lack of file descriptors or memory. */
-  readonly onShortage: () => void;
-  readonly timers: Timers;
-  /** An uncached clock, so that budgets can measure time within an iteration. Defaults to `timers`. */
-  readonly budgetTimers?: Timers;
-  readonly pools: MemoryPools;
-  readonly limits: NodeLimits;
-  readonly machine: SlowReadersOptions<unknown>["machine"];
+export interface ClientListenerOptions extends ListenerContext {
+  readonly stallDetector: ClientHost["stallDetector"];
   readonly gate: ApplyGate;
   /** This node's cluster. The UID is empty until known. */
   readonly cluster: () => Cluster;
@@ -130,7 +76,7 @@ export interface ClientListenerOptions {
 
 /** The context of a pending client request. */
 export class ClientRequester {
-  readonly client: ClientConnection;
+  readonly client: ClientSession;
   /** The identity that the request was authorized for. A later HelloRequest may change that of the connection. */
   readonly principal: Principal | undefined;
   readonly holder: Holder;
@@ -144,7 +90,7 @@ export class ClientRequester {
   auditResponse: AuditResponse | undefined;
   readonly #number: number;
 
-  constructor(client: ClientConnection, transactionId: string, bytes: number, number: number) {
+  constructor(client: ClientSession, transactionId: string, bytes: number, number: number) {
     this.client = client;
     this.principal = client.principal;
     this.holder = client.holder;
@@ -162,120 +108,32 @@ export class ClientRequester {
 export class ClientListener {
   /** Counts requests rejected before they reach the replica. */
   readonly rejections = new LabeledCounter();
-  readonly #options: ClientListenerOptions;
-  readonly #table: ConnectionTable<ClientConnection>;
-  /** Rejected connections that are still open, oldest first, each with the function that cancels its timer. */
-  readonly #rejected = new Map<ClientConnection, () => void>();
-  /** Memory of all pending requests. */
-  readonly requestMemory: Pool;
+  readonly listener: Listener;
   readonly capacity: Capacity;
-  readonly #writeResources: WriteResources;
-  readonly #readResources: ReadResources;
-  readonly #responseBudget: LoopBudget;
-  readonly #keepAlives: KeepAlives;
-  /** Size of the last read response, used to predict the next ones. */
-  #lastReadBytes = 0;
-  /** Connections to flush at the end of this iteration. */
-  #toWrite: ClientConnection[] = [];
-  readonly #stopWatchingAccess: () => void;
-  #port: Port | undefined;
+  readonly #options: ClientListenerOptions;
 
   constructor(options: ClientListenerOptions) {
-    const { timers, budgetTimers = timers, stallDetector, limits, pools } = options;
-    this.#options = options;
-    const createPool = (name: string, capacity: number) => new Pool(name, capacity, limits.tokenPercent);
-    // Provides backpressure when requests arrive faster than they can be persisted.
-    this.requestMemory = createPool("requests", pools.requestBytes);
-    const connections = createPool("connections", limits.connections);
-    this.capacity = { limits, pools, connections, watches: createPool("watches", pools.watchBytes) };
-    const unsent = createPool("responses", pools.responseBytes);
-    const queuedReads = createPool("queued_reads", pools.queuedReadBytes);
-    const budget = new GatedBudget(
-      options.gate,
-      STREAMING_BYTES_PER_ITERATION,
-      budgetTimers,
-      STREAMING_PAUSE_MS,
-    );
-    const readers = new SlowReaders<ClientConnection>({
-      machine: options.machine,
-      limitBytes: pools.readViewBytes,
-      timers,
-      getToken: ({ holder }) => holder.name,
-      close(client, reason) {
-        options.warnings.warn(
-          "client slow",
-          `${client.luid}: closed, ${reason}; ${client.holder.name} has the most`,
-        );
-        client.close();
-      },
-    });
-    this.#writeResources = {
-      budget,
-      unsent,
-      buffers: new ResponseBuffers(),
-      queuedReads,
-      stallDetector,
-      readers,
-    };
-    this.#readResources = new ReadResources(new LoopBudget(READ_BYTES_PER_ITERATION, budgetTimers));
-    this.#readResources.exemptBudget = new LoopBudget(EXEMPT_BYTES_PER_ITERATION, budgetTimers);
-    this.#responseBudget = new LoopBudget(RESPONSE_BYTES_PER_ITERATION, budgetTimers);
-    this.#keepAlives = new KeepAlives(timers);
-    this.#table = new ConnectionTable({
-      name: "client_connections",
+    const { timers, access, capacity, capacity: { limits } } = this.#options = options;
+    this.capacity = capacity;
+    const host = { ...options, keepAlives: new KeepAlives(timers), handle: this.#handle.bind(this) };
+    this.listener = new Listener(options, {
+      name: "client",
+      access,
       maxConnections: limits.clientConnections,
       maxNew: limits.pendingConnections,
-      sharedPool: connections,
-      maxIncompleteBytes: pools.clientFrameBytes,
-      frameTimeoutMs: limits.frameTimeoutMs,
       idleTimeoutMs: limits.idleTimeoutMs,
-      hasMemoryPressure: ({ holder }) =>
-        unsent.share(holder).isBlocking || !queuedReads.share(holder).hasCapacity,
-      timers,
-      reject: (client, detail) => this.#rejectConnection(client, detail),
-      onClosed: (kind, luid, detail) => options.warnings.warn(`client ${kind}`, `${luid}: closed, ${detail}`),
+      // The second size fits a batch of writes. One that is split across two reads would cost two fsyncs on each node.
+      readBuffers: new ReadBuffers({ kib: 16 }, { kib: 64, count: 128 }, { kib: 256, count: 32 }),
+      maxBufferedBytes: 1024 * 1024,
+      serve: (connection) => this.#serve(connection, host),
     });
-    this.#stopWatchingAccess = options.access.onChange(() => this.#closeOnAccessChange());
-  }
-
-  listen(port: Port): void {
-    const { warnings, onShortage } = this.#options;
-    this.#port = port;
-    port.start((stream) => this.#serve(stream), ({ message, isShortage }) => {
-      warnings.warn("client accept", `client port: accept failed: ${message}`);
-      if (isShortage) onShortage();
-    });
-  }
-
-  get counts(): ConnectionCounts {
-    return this.#table.counts;
   }
 
   get subscriptionCount(): number {
-    return [...this.#table].reduce((sum, client) => sum + client.subscriptionCount, 0);
-  }
-
-  /** Usage of the client memory pools. */
-  get memory(): readonly PoolReport[] {
-    const { pools: { clientFrameBytes, readViewBytes }, machine } = this.#options;
-    return [
-      { pool: "client_frames", bytes: this.#table.counts.incompleteBytes, limitBytes: clientFrameBytes },
-      this.requestMemory.report,
-      this.#writeResources.queuedReads.report,
-      this.#writeResources.unsent.report,
-      this.capacity.watches.report,
-      { pool: "read_views", bytes: readEstimate(machine, "retainedBytes"), limitBytes: readViewBytes },
-    ];
-  }
-
-  /** Closes idle connections to free file descriptors. */
-  shedConnections(): void {
-    this.#table.shedConnections();
-  }
-
-  /** Whether this iteration has budget left for read responses. */
-  get hasResponseBudget(): boolean {
-    return this.#responseBudget.hasCapacity;
+    const sessions = [...this.listener.table].map(({ session }) => session).filter((each) =>
+      each instanceof ClientSession
+    );
+    return sessions.reduce((sum, { subscriptionCount }) => sum + subscriptionCount, 0);
   }
 
   /** Sends the response, unless the client has disconnected, and releases the request's memory budget. */
@@ -284,29 +142,25 @@ export class ClientListener {
     if (isCompleted) return;
     requester.isCompleted = true;
     if (Array.isArray(responses)) requester.auditResponse?.(responses[0]);
-    const responseBytes = Array.isArray(responses)
-      ? this.#send(client, transactionId, responses)
-      : this.#sendPages(requester, responses);
-    if (requester.reservedBytes > 0) {
-      this.#lastReadBytes = responseBytes;
-      this.#writeResources.unsent.share(holder).adjust(-requester.reservedBytes);
-    }
-    this.requestMemory.share(holder).adjust(-bytes);
+    if (Array.isArray(responses)) client.respond(transactionId, responses);
+    else this.#sendPages(requester, responses);
+    if (requester.reservedBytes > 0) this.capacity.responses.share(holder).adjust(-requester.reservedBytes);
+    this.capacity.requests.share(holder).adjust(-bytes);
   }
 
   /** A streaming response keeps its request in memory while the client reads the responses ahead of it. */
   #sendPages(
     { client, transactionId, bytes, holder }: ClientRequester,
     responses: Iterable<ClientResponse>,
-  ): number {
-    const memory = this.#writeResources.queuedReads.share(holder);
+  ): void {
+    const memory = this.capacity.reads.share(holder);
     if (memory.isOverdrawn && client.hasStreamingResponses) {
       this.rejections.add("busy");
-      return this.#send(client, transactionId, [busy(this.#logLimit(memory))]);
+      return client.respond(transactionId, [busy(this.#logLimit(memory))]);
     }
     const weight = bytes + STREAMING_OVERHEAD_BYTES;
     memory.adjust(weight);
-    return this.#send(client, transactionId, responses, () => memory.adjust(-weight));
+    client.respond(transactionId, responses, () => memory.adjust(-weight));
   }
 
   /** Turns a request into a subscription, or rejects it if a subscription limit is reached. */
@@ -325,8 +179,8 @@ export class ClientListener {
       return this.completeRequest(requester, [createRejection("failedPrecondition", message)]);
     }
     requester.isCompleted = true;
-    client.subscribe(transactionId, events, () => this.#writeSoon(client), release);
-    this.requestMemory.share(holder).adjust(-bytes);
+    client.subscribe(transactionId, events, release);
+    this.capacity.requests.share(holder).adjust(-bytes);
   }
 
   /** Returns the message for the client. */
@@ -336,122 +190,23 @@ export class ClientListener {
     return message;
   }
 
-  /** Writes the responses queued in this iteration. */
-  flush(): void {
-    const clients = this.#toWrite;
-    if (clients.length === 0) return;
-    this.#toWrite = [];
-    for (const client of clients) client.write();
+  #serve(connection: Connection, host: ClientHost): void {
+    const [{ access, trust }, { stream }] = [this.#options, connection];
+    const client = connection.session = new ClientSession(connection, host);
+    const credentials = { certificateName: getClientCertificateName(stream, trust) };
+    client.rejection = rejectIfPlaintext(stream, trust);
+    client.authenticate(credentials, stream.isAdmin === true ? IN_PROCESS : access.identify(credentials));
   }
 
-  /** Queues responses for the next flush. Returns the number of bytes encoded; pages are encoded later. */
-  #send(
-    client: ClientConnection,
-    transactionId: string,
-    responses: Iterable<ClientResponse>,
-    onDone?: () => void,
-  ): number {
-    const bytesBefore = client.bufferedBytes;
-    if (client.enqueue(transactionId, responses, onDone)) this.#writeSoon(client);
-    const bytes = client.bufferedBytes - bytesBefore;
-    this.#responseBudget.spend(bytes);
-    return bytes;
-  }
-
-  #writeSoon(client: ClientConnection): void {
-    if (this.#toWrite.push(client) === 1) this.#options.timers.soon(() => this.flush());
-  }
-
-  /**
-   * Stops listening and closes the connections once they have drained, or after `graceMs`. Calls back when
-   * the port has also been released.
-   */
-  close(graceMs: number, onClosed: () => void): void {
-    let remaining = 2;
-    const countDown = () => {
-      if (--remaining === 0) onClosed();
-    };
-    this.#stopWatchingAccess();
-    if (this.#port === undefined) countDown();
-    else this.#port.close(countDown);
-    this.#whenDrained(graceMs, () => {
-      this.#table.closeAll();
-      for (const client of this.#rejected.keys()) client.close();
-      countDown();
-    });
-  }
-
-  /** Calls `run` once, when all connections have drained or `graceMs` has elapsed. */
-  #whenDrained(graceMs: number, run: () => void): void {
-    let isDone = false;
-    const finish = () => {
-      if (isDone) return;
-      isDone = true;
-      cancelGrace();
-      run();
-    };
-    const cancelGrace = this.#options.timers.after(graceMs, finish);
-    const clients = graceMs > 0 ? [...this.#table] : [];
-    let remaining = clients.length;
-    if (remaining === 0) return finish();
-    for (const client of clients) {
-      client.whenDrained(() => {
-        if (--remaining === 0) finish();
-      });
-    }
-  }
-
-  #serve(stream: ByteStream): void {
-    const { luids, timers, access, warnings } = this.#options;
-    const client = new ClientConnection(
-      luids.next("client-connection"),
-      stream,
-      timers,
-      this.#writeResources,
-    );
-    client.rejection = rejectIfPlaintext(stream, this.#options.trust);
-    client.credentials = { certificateName: getClientCertificateName(stream, this.#options.trust) };
-    client.identity = stream.isAdmin === true ? IN_PROCESS : access.identify(client.credentials);
-    new RequestReader(client, this.#readResources, {
-      handle: (message, transactionId) => this.#handle(client, message, transactionId),
-      // Deferred to avoid reentering the caller that released the capacity.
-      whenCanRead: (run) => this.#whenCanRead(client, () => timers.soon(run)),
-      reject: (transactionId, rejection) => this.#reject(client, transactionId, rejection),
-      timers: this.#options.timers,
-      onProtocolError: (error) =>
-        warnings.warn(`client ${error.code}`, `${client.luid}: closed, ${formatProtocolError(error)}`),
-      onInput: () => {
-        if (client.keepAliveId !== undefined) this.#keepAlives.add(client);
-      },
-      onClose: () => {
-        this.#keepAlives.delete(client);
-        this.#table.delete(client);
-        this.#rejected.get(client)?.();
-        this.#rejected.delete(client);
-      },
-    }).start();
-    this.#table.add(client);
-  }
-
-  #rejectConnection(client: ClientConnection, detail: string): void {
-    // The error would claim that these requests were not executed.
-    if (client.hasRequestsInFlight) return client.close();
-    if (this.#rejected.size >= MAX_REJECTED_CONNECTIONS) this.#rejected.keys().next().value?.close();
-    this.#rejected.set(client, this.#options.timers.after(REJECTED_GRACE_MS, () => client.close()));
-    this.#reject(client, "", tooManyConnections(detail));
-  }
-
-  /** Returns false if reading must pause. */
-  #handle(client: ClientConnection, message: ClientRequest, transactionId: string): boolean {
-    if (this.#rejected.has(client)) return true;
+  #handle(client: ClientSession, message: ClientRequest, transactionId: string): void {
     const bytes = estimateRequestBytes(message);
     const number = this.#options.luids.nextNumber("client-request");
     const { access, isKeyValueStore } = this.#options;
     if (message.type === "HelloRequest") this.#handleHello(client, message, transactionId);
     if (message.type === "ForwardRequest") this.#identifyForwarded(client, message);
     const isRelayed = message.type === "ForwardRequest" && message.node !== this.#options.forwarding.node;
-    if (!this.#admit(client, isRelayed ? 2 : 1)) return true;
-    const memory = this.requestMemory.share(client.holder);
+    if (!this.#admit(client, isRelayed ? 2 : 1)) return;
+    const memory = this.capacity.requests.share(client.holder);
     client.startRequest();
     const rejection = client.rejection ?? this.#verifyCluster(client, message) ??
       access.authorize(client.identity, message, isKeyValueStore) ?? this.checkOverdraft(memory, bytes);
@@ -461,26 +216,32 @@ export class ClientListener {
         this.rejections.add(response.code);
         this.#options.audit?.onRejected(client, message, response);
       }
-      this.#send(client, transactionId, [response]);
-      return client.canRead;
+      return client.respond(transactionId, [response]);
     }
     if (isRelayed) return this.#forward(client, message.node, transactionId);
     if (message.type === "UnsubscribeRequest") client.unsubscribe(message.subscription);
     const requester = new ClientRequester(client, transactionId, bytes, number);
     requester.auditResponse = this.#options.audit?.onAccepted(client, message);
-    if (message.type === "GetRequest" || message.type === "QueryRequest") this.#reserveForRead(requester);
+    if (message.type === "GetRequest" || message.type === "QueryRequest") {
+      requester.reservedBytes = READ_RESERVATION_BYTES;
+      this.capacity.responses.share(client.holder).adjust(READ_RESERVATION_BYTES);
+    }
     memory.adjust(bytes);
     this.#options.request(requester, message);
-    return memory.hasCapacity && client.canRead;
+    client.isPoolFull = !memory.hasCapacity;
   }
 
   /** Applies the token's connection limits. Returns false if the connection was rejected. */
-  #admit(client: ClientConnection, socketCount: number): boolean {
+  #admit(client: ClientSession, socketCount: number): boolean {
     const { identity } = client;
     if (identity === undefined || identity === client.admittedAs) return true;
     client.admittedAs = identity;
-    const detail = this.#table.admit(client, identity, client.stream.isInProcess ? 0 : socketCount);
-    if (detail !== undefined) this.#table.evict(client, detail);
+    const detail = this.listener.table.admit(
+      client.connection,
+      identity,
+      client.stream.isInProcess ? 0 : socketCount,
+    );
+    if (detail !== undefined) this.listener.table.evict(client.connection, detail);
     return detail === undefined;
   }
 
@@ -488,25 +249,23 @@ export class ClientListener {
    * Only the first frame can assert an identity. On a forwarded connection the later ones come from the client,
    * although they arrive under the forwarding node's certificate.
    */
-  #identifyForwarded(client: ClientConnection, request: ClientRequestOf<"ForwardRequest">): void {
+  #identifyForwarded(client: ClientSession, request: ClientRequestOf<"ForwardRequest">): void {
     if (client.requestCount > 1 || client.stream.isInProcess === true) return;
     const { token, clientHost, certificateName } = request;
+    let { credentials } = client;
     if (clientHost !== undefined) {
       const isPeer = isAuthenticatedPeer(client.stream, this.#options.trust);
       client.forwardedFor = isPeer ? clientHost : client.stream.remoteHost;
-      if (isPeer) client.credentials = { certificateName };
+      if (isPeer) credentials = { certificateName };
     }
-    if (token !== undefined) client.credentials = { token };
-    client.identity = this.#options.access.identify(client.credentials);
+    if (token !== undefined) credentials = { token };
+    client.authenticate(credentials, this.#options.access.identify(credentials));
   }
 
-  /** Hands the connection to a relay. Returns false if reading must pause. */
-  #forward(client: ClientConnection, node: number, transactionId: string): boolean {
+  /** Hands the connection to a relay. */
+  #forward(client: ClientSession, node: number, transactionId: string): void {
     const { trust, access, forwarding: { platform, addressOf } } = this.#options;
-    const reject = (problem: string) => {
-      this.#send(client, transactionId, [cannotForward(node, problem)]);
-      return client.canRead;
-    };
+    const reject = (problem: string) => client.respond(transactionId, [cannotForward(node, problem)]);
     if (client.forwardedFor !== undefined) {
       return reject("the connection was already forwarded to another node; check for swapped addresses");
     }
@@ -518,30 +277,20 @@ export class ClientListener {
     const credentials = access.isOpen ? {} : client.credentials;
     const clientHost = client.stream.remoteHost || "unknown";
     const request = { type: "ForwardRequest", node, clientHost, ...credentials } as const;
-    const { budget } = this.#readResources;
-    client.relay = new Relay(client, { platform, trust, budget, address, request, transactionId });
-    return false;
+    startRelay(client.connection, { platform, trust, address, request, transactionId });
   }
 
+  /**
+   * The request pool can be overdrawn: each connection finishes the request it is reading, and each new connection reads
+   * one. If it is far overdrawn, large requests are rejected.
+   */
   checkOverdraft(memory: Share, bytes: number): ClientResponse | undefined {
     return bytes > SMALL_REQUEST_BYTES && memory.isOverdrawn ? busy(this.#logLimit(memory)) : undefined;
   }
 
-  /**
-   * Reserves memory for a read's response and throttles incoming reads to what one iteration can serve.
-   * Thousands of queued reads would survive young-generation GC and cause 10 ms pauses.
-   */
-  #reserveForRead(requester: ClientRequester): void {
-    requester.reservedBytes = READ_RESERVATION_BYTES;
-    this.#writeResources.unsent.share(requester.holder).adjust(READ_RESERVATION_BYTES);
-    this.#readResources.budget.spend(
-      this.#lastReadBytes * READ_BYTES_PER_ITERATION / RESPONSE_BYTES_PER_ITERATION,
-    );
-  }
-
   /** Checks the cluster that the client expects and authenticates its token. */
   #handleHello(
-    client: ClientConnection,
+    client: ClientSession,
     hello: ClientRequestOf<"HelloRequest">,
     transactionId: string,
   ): void {
@@ -553,50 +302,20 @@ export class ClientListener {
     client.unverifiedCluster = clusterUid !== "" && own.clusterUid === ""
       ? { clusterId, clusterUid }
       : undefined;
-    if (token === undefined) return;
-    client.credentials = { token };
-    client.identity = this.#options.access.identify(client.credentials);
+    if (token !== undefined) client.authenticate({ token }, this.#options.access.identify({ token }));
   }
 
   /**
    * Completes a deferred cluster check. A node with an empty disk can join any cluster while a client is
    * connected.
    */
-  #verifyCluster(client: ClientConnection, message: ClientRequest): ClientResponse | undefined {
+  #verifyCluster(client: ClientSession, message: ClientRequest): ClientResponse | undefined {
     if (client.unverifiedCluster === undefined) return undefined;
     const own = this.#options.cluster();
     if (own.clusterUid === "") return rejectUntilUidKnown(message);
     client.rejection = checkExpectedCluster(client.unverifiedCluster, own);
     client.unverifiedCluster = undefined;
     return client.rejection;
-  }
-
-  /** Closes the connections, and thus the watches, of clients whose permissions were revoked or changed. */
-  #closeOnAccessChange(): void {
-    const { access, warnings } = this.#options;
-    for (const client of [...this.#table]) {
-      // Clients authenticate once per connection, so one whose token was just added must reconnect.
-      const gained = client.identity === undefined ? access.identify(client.credentials) : undefined;
-      const changed = gained ?? [...client.identities].find((identity) => !access.isCurrent(identity));
-      if (changed === undefined) continue;
-      warnings.warn(
-        "client access",
-        `${client.luid}: closed, permissions changed for ${changed.name}`,
-      );
-      client.close();
-    }
-  }
-
-  /** Calls `run` when both the request pool and the connection can take another request. */
-  #whenCanRead(client: ClientConnection, run: () => void): void {
-    const memory = this.requestMemory.share(client.holder);
-    if (memory.hasCapacity) return client.whenCanRead(run);
-    memory.whenAvailable(() => this.#options.timers.soon(() => this.#whenCanRead(client, run)));
-  }
-
-  #reject(client: ClientConnection, transactionId: string, rejection: ClientResponse): void {
-    client.startRequest();
-    this.#send(client, transactionId, [rejection]);
   }
 }
 

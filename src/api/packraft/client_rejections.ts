@@ -3,7 +3,13 @@
  *
  * @module
  */
-import type { ClientRequest, ClientResponse, ErrorResponse, PackraftError } from "../../../packraft/mod.ts";
+import {
+  type ClientRequest,
+  type ClientResponse,
+  encodePacket,
+  type ErrorResponse,
+  type PackraftError,
+} from "../../../packraft/mod.ts";
 import type { AccessRejection } from "../../auth/mod.ts";
 import { type Cluster, formatClusterName, isSameCluster } from "../../replica/mod.ts";
 import type { ByteStream } from "../../runtime/mod.ts";
@@ -82,4 +88,8 @@ export function badRequest(error: PackraftError): ClientResponse {
 
 export function createRejection(code: ErrorResponse["code"], message: string, reason = ""): ErrorResponse {
   return { type: "ErrorResponse", code, outcome: "notDone", retryAfterMs: 0, message, reason };
+}
+
+export function encodeResponse(transactionId: string, message: ClientResponse): Uint8Array {
+  return encodePacket({ family: "response", envelope: { transactionId }, message });
 }

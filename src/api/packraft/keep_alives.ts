@@ -5,12 +5,16 @@
  * @module
  */
 import type { Timers } from "../../runtime/mod.ts";
-import type { ClientConnection } from "./client_connection.ts";
+import type { Connection } from "../../net/mod.ts";
 
 /** A client tolerates a second of silence, which must also cover a 300 ms round trip and a 500 ms pause. */
 const INTERVAL_MS = 150;
 
-type Client = Pick<ClientConnection, "isWaiting" | "writeCount" | "incomplete" | "sendKeepAlive">;
+interface Client {
+  readonly connection: Pick<Connection, "writeCount" | "incomplete">;
+  readonly isWaiting: boolean;
+  sendKeepAlive(): void;
+}
 
 export class KeepAlives {
   readonly #timers: Pick<Timers, "after" | "now">;
@@ -24,7 +28,7 @@ export class KeepAlives {
 
   /** Tracks a client until it is no longer waiting. */
   add(client: Client): void {
-    if (!this.#clients.has(client)) this.#clients.set(client, client.writeCount);
+    if (!this.#clients.has(client)) this.#clients.set(client, client.connection.writeCount);
     this.#cancelTimer ??= this.#timers.after(INTERVAL_MS, this.#sweep);
   }
 
@@ -39,10 +43,10 @@ export class KeepAlives {
     this.#cancelTimer = this.#timers.after(INTERVAL_MS, this.#sweep);
     const recentMs = this.#timers.now() - 2 * INTERVAL_MS;
     for (const [client, writeCount] of this.#clients) {
-      const isUploading = client.incomplete !== undefined && client.incomplete.progressMs >= recentMs;
+      const isUploading = (client.connection.incomplete?.progressMs ?? -Infinity) >= recentMs;
       if (client.isWaiting || isUploading) {
-        if (client.writeCount === writeCount) client.sendKeepAlive();
-        this.#clients.set(client, client.writeCount);
+        if (client.connection.writeCount === writeCount) client.sendKeepAlive();
+        this.#clients.set(client, client.connection.writeCount);
       } else this.delete(client);
     }
   };

@@ -4,7 +4,7 @@
  * @module
  */
 export { ClientAudit } from "./client_audit.ts";
-export { ClientConnection, toPrincipal } from "./client_connection.ts";
+export { ClientSession, toPrincipal } from "./client_session.ts";
 export {
   ClientListener,
   type ClientListenerOptions,

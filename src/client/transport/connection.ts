@@ -325,7 +325,7 @@ export class Connection implements StreamEvents {
 
   /** A decoding error fails the connection. */
   #nextPacket(): Packet | undefined {
-    if (this.#isClosed || !this.#reader.hasUnread) return undefined;
+    if (this.#isClosed || this.#reader.unreadBytes === 0) return undefined;
     try {
       return this.#reader.next();
     } catch (error) {

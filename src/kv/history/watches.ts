@@ -4,29 +4,18 @@
  *
  * @module
  */
-import {
-  ByteReader,
-  isSingleKey,
-  type KeyRange,
-  nextKey,
-  type Watch,
-  WATCH_EVENTS,
-} from "../../../packraft/mod.ts";
-import type { Subscription } from "../../state_machine/mod.ts";
-import { encodeRecord } from "../results.ts";
+import { isSingleKey, type KeyRange, nextKey, type Watch } from "../../../packraft/mod.ts";
 import { KeyFilter, WatchIndex } from "../watch/watch_index.ts";
 import { isInRanges, WatchedKeys } from "../watch/watched_keys.ts";
-import type { Watcher, WatcherSet } from "../watch/watcher_set.ts";
+import { type ChangeSource, EVENT_KINDS, MAX_SKIPPED, type Stop, WatchCursor } from "../watch/cursor.ts";
 import type { Watches } from "../watch/watches.ts";
 import type { History } from "./history.ts";
-import { type Change, CREATED, NO_BYTES, parsePrevious, type UndoLog } from "./undo_log.ts";
+import { type Change, CREATED, parsePrevious } from "./undo_log.ts";
 
-/** The number of changes examined before yielding. */
-const MAX_EXAMINED = 2_000;
 /** Approximate memory per watched key or range, excluding its bounds. */
 const RANGE_BYTES = 1_280;
-/** By kind of change. */
-const EVENT_KINDS = ["set", "deleted", "expired", "set"] as const;
+
+export type HistoryCursor = WatchCursor<Change, HistorySource>;
 
 /** One of etcd's watches. */
 export interface HistoryWatch extends KeyRange {
@@ -36,15 +25,14 @@ export interface HistoryWatch extends KeyRange {
 }
 
 interface WatchSpec extends Omit<Watch, "afterVersion"> {
-  /** What `after` counts in: revisions for etcd's watches, and versions for a watch query. */
+  /** What its cursor counts in: revisions for etcd's watches, and versions for a watch query. */
   readonly clock: "revision" | "version";
-  readonly after: number;
 }
 
 /** What the watchers of one database share. */
 interface WatchedDatabase {
   readonly index: WatchIndex;
-  readonly watchers: Set<HistoryWatcher>;
+  readonly watchers: Set<WatchCursor>;
   readonly selections: Map<string, Selection>;
   readonly findHistory: () => History | undefined;
   readonly onEmpty: () => void;
@@ -78,7 +66,7 @@ class Selection {
     );
   }
 
-  add(watcher: HistoryWatcher): void {
+  add(watcher: WatchCursor): void {
     const { index, watchers, selections } = this.database;
     if (this.#watcherCount++ === 0) selections.set(this.id, this);
     watchers.add(watcher);
@@ -86,7 +74,7 @@ class Selection {
     for (const range of this.#indexedRanges) index.addRange(watcher, range);
   }
 
-  remove(watcher: HistoryWatcher): void {
+  remove(watcher: WatchCursor): void {
     const { index, watchers, selections, onEmpty } = this.database;
     if (!watchers.delete(watcher)) return;
     if (--this.#watcherCount === 0) selections.delete(this.id);
@@ -115,42 +103,57 @@ export class HistoryWatches {
   subscribe(
     { database, from, before, afterRevision: after, includePrevious }: HistoryWatch,
     changed: () => void,
-  ): HistoryWatcher {
+  ): HistoryCursor {
     const range = { from, before };
     const [keys, ranges] = isSingleKey(range) ? [[from], []] : [[], [range]];
-    return this.#add(
-      { database, keys, ranges, clock: "revision", after, previous: includePrevious },
-      changed,
-    );
+    const source = this.#createSource({
+      database,
+      keys,
+      ranges,
+      clock: "revision",
+      previous: includePrevious,
+    });
+    return new WatchCursor(source, after, changed);
   }
 
-  /** Serves a watch query that needs history, or that starts before the watch buffer and within the history. */
-  trySubscribe(
-    watch: Watch,
-    buffer: Watches,
-    appliedVersion: number,
-    changed: () => void,
-  ): Subscription | undefined {
+  /** Serves a watch query from history if it needs that, or starts before the watch buffer and within the history. */
+  open(watch: Watch, buffer: Watches, appliedVersion: number, changed: () => void): WatchCursor {
     const history = this.#findHistory(watch.database);
     let after = watch.afterVersion;
     const isBuffered = after >= buffer.log.compactedVersion;
     const isOnlyInHistory = after > 0 && !isBuffered && after >= (history?.trimmed.version ?? Infinity);
-    if (!watch.minRevision && !watch.previous && !isOnlyInHistory) return undefined;
+    if (!watch.minRevision && !watch.previous && !isOnlyInHistory) return buffer.open(watch, changed);
     // This node may not have enabled the history yet. The client resubscribes, whereas "compacted" would end its watch.
     if (history === undefined && after > appliedVersion) {
-      return {
-        done: true,
-        next: () => undefined,
-        close() {},
-      };
+      const cursor = buffer.open(watch, changed);
+      cursor.close();
+      return cursor;
     }
     if (after === 0 && !watch.minRevision && history !== undefined) {
       const { log, trimmed } = history;
       after = Math.max(trimmed.version, log.oldest ? log.at(log.end - 1).version : 0);
     }
-    const watcher = this.#add({ ...watch, clock: "version", after }, changed);
+    const createSource = () => this.#createSource({ ...watch, clock: "version" });
     const isOnlyInBuffer = watch.afterVersion > 0 && isBuffered && after < (history?.trimmed.version ?? 0);
-    return isOnlyInBuffer ? new BridgedWatcher(watch, buffer.subscribe(watch, changed), watcher) : watcher;
+    if (!isOnlyInBuffer) return new WatchCursor(createSource(), after, changed);
+    // It resumes before the history's start, as even an idle watch does if history holds only seconds. Its first change in
+    // the watch buffer decides which of the two serves it.
+    const cursor = buffer.open(watch, changed);
+    cursor.reconsider = (first) => {
+      const change = typeof first === "object" ? first : undefined;
+      // Revisions only grow, so `minRevision` filters nothing from here on.
+      if (
+        !watch.previous && change &&
+        cursor.source.readEvent(change).kv.modRevision >= (watch.minRevision ?? 0)
+      ) return;
+      const unchangedUpTo = first === "compacted" ? 0 : (change?.version ?? Infinity) - 1;
+      cursor.after = Math.max(
+        after,
+        Math.min(unchangedUpTo, this.#findHistory(watch.database)?.trimmed.version ?? 0),
+      );
+      return createSource();
+    };
+    return cursor;
   }
 
   /** The oldest readable position that a current watcher needs, now or later. */
@@ -175,14 +178,12 @@ export class HistoryWatches {
     }
   }
 
-  #add(spec: WatchSpec, changed: () => void): HistoryWatcher {
+  #createSource(spec: WatchSpec): HistorySource {
     const database = this.#databases.get(spec.database) ?? this.#addDatabase(spec.database);
     const bounds = [...spec.keys, ...spec.ranges.flatMap(({ from, before }) => [from, before])];
     const id = [spec.keys.length, ...bounds.map((bytes) => bytes.toBase64())].join();
     const selection = database.selections.get(id) ?? new Selection(database, id, spec, this.#hashSeed);
-    const watcher = new HistoryWatcher(spec, selection, changed);
-    selection.add(watcher);
-    return watcher;
+    return new HistorySource(spec, selection);
   }
 
   #addDatabase(name: string): WatchedDatabase {
@@ -198,55 +199,9 @@ export class HistoryWatches {
   }
 }
 
-/**
- * A watch that needs history and resumes before its start, as even an idle one does if history holds only seconds. Its
- * first event in the watch buffer decides which of the two serves it.
- */
-class BridgedWatcher implements Subscription {
-  readonly sizeBytes: number;
-  readonly #watch: Watch;
-  #source: Subscription;
-  /** Undefined once the source is decided. */
-  #fallback: HistoryWatcher | undefined;
-
-  constructor(watch: Watch, buffered: Subscription, fallback: HistoryWatcher) {
-    this.sizeBytes = fallback.sizeBytes + (buffered.sizeBytes ?? 0);
-    this.#watch = watch;
-    this.#source = buffered;
-    this.#fallback = fallback;
-  }
-
-  get done(): boolean {
-    return this.#source.done === true;
-  }
-
-  next(): Uint8Array | undefined {
-    const [record, fallback] = [this.#source.next(), this.#fallback];
-    if (fallback === undefined || record?.length === 0) return record;
-    this.#fallback = undefined;
-    const first = record && WATCH_EVENTS.read(new ByteReader(record));
-    const { previous, minRevision = 0 } = this.#watch;
-    // Revisions only grow, so `minRevision` filters nothing from here on.
-    if (!previous && (first?.changes[0]?.modRevision ?? 0) >= minRevision) {
-      fallback.close();
-      return record;
-    }
-    if (!first?.compactedVersion) fallback.skipTrimmed((first?.version ?? Infinity) - 1);
-    this.#source.close();
-    this.#source = fallback;
-    return fallback.next();
-  }
-
-  close(): void {
-    this.#source.close();
-    this.#fallback?.close();
-  }
-}
-
-/** A cursor: `peek` and `advance` step through the changes. `next` does so too, and encodes them for packraft. */
-export class HistoryWatcher implements Watcher, Subscription {
-  done = false;
-  readonly wake: () => void;
+export class HistorySource implements ChangeSource<Change> {
+  readonly logName = "history";
+  compactedVersion = 0;
   readonly #clock: WatchSpec["clock"];
   readonly #minRevision: number;
   readonly #wantsPrevious: boolean;
@@ -254,108 +209,67 @@ export class HistoryWatcher implements Watcher, Subscription {
   readonly #selection: Selection;
   /** As of the start. Later compactions don't affect the watch until changes that it needs are trimmed. */
   readonly #compactedRevision: number;
-  /** Everything up to this revision or version has been delivered. */
-  #after: number;
-  /** The positions of the first and last change that may be pending. `#from` is Infinity if there is none. */
-  #from: number;
-  #upTo: number;
-  /** The sets that have notified it since the last `peek`. Most watches are in only one. */
-  #watcherSet: WatcherSet | undefined;
-  #otherSets: WatcherSet[] | undefined;
-  #examinedCount = 0;
-  #hasSentPrevious = false;
-  /** The version whose last message announced more, or 0. */
-  #openVersion = 0;
 
-  constructor(spec: WatchSpec, selection: Selection, wake: () => void) {
+  constructor(spec: WatchSpec, selection: Selection) {
     this.#clock = spec.clock;
     this.#minRevision = spec.minRevision ?? 0;
     this.#wantsPrevious = spec.previous === true;
     this.#selection = selection;
     this.#findHistory = selection.database.findHistory;
-    this.wake = wake;
-    const history = this.#findHistory();
-    this.#compactedRevision = spec.clock === "revision" ? history?.compactedRevision ?? 0 : 0;
-    this.#after = spec.after;
-    this.#from = 0;
-    this.#upTo = history?.log.end ?? 0;
+    this.#compactedRevision = spec.clock === "revision" ? this.#findHistory()?.compactedRevision ?? 0 : 0;
   }
 
   get sizeBytes(): number {
     return this.#selection.sizeBytes;
   }
 
-  close(): void {
-    this.done = true;
-    this.#selection.remove(this);
+  attach(cursor: WatchCursor): void {
+    [cursor.position, cursor.upTo] = [0, this.#findHistory()?.log.end ?? 0];
+    this.#selection.add(cursor);
+  }
+
+  detach(cursor: WatchCursor): void {
+    this.#selection.remove(cursor);
   }
 
   watches(key: Uint8Array): boolean {
     return isInRanges(this.#selection.ranges, key);
   }
 
-  /** Call before the first `peek`, if no change up to this version matches. */
-  skipTrimmed(upToVersion: number): void {
-    const trimmedVersion = this.#findHistory()?.trimmed.version ?? 0;
-    this.#after = Math.max(this.#after, Math.min(upToVersion, trimmedVersion));
-  }
-
-  /** Where its pending changes start; Infinity if it has none. */
-  get position(): number {
-    return this.#from;
-  }
-
-  onChange(position: number, watcherSet?: WatcherSet): void {
-    if (this.#watcherSet === undefined) this.#watcherSet = watcherSet;
-    else if (watcherSet !== undefined) (this.#otherSets ??= []).push(watcherSet);
-    this.#upTo = Math.max(this.#upTo, position);
-    if (this.#from < Infinity) return;
-    this.#from = position;
-    this.wake();
-  }
-
-  /** The next change. "paused" asks the caller to yield and call again. After "idle", a change calls `wake`. */
-  peek(): Change | "paused" | "idle" | "compacted" {
+  scan(cursor: WatchCursor): Change | Stop {
     const history = this.#findHistory();
-    if (history === undefined || this.#after + 1 < this.#compactedRevision) return "compacted";
-    const { log } = history;
     const clock = this.#clock;
-    const minRevision = this.#minRevision;
-    if (this.#from < log.readableStart) {
-      if (this.#after < history.trimmed[clock] && minRevision <= history.trimmed.revision) return "compacted";
+    const { after } = cursor;
+    this.compactedVersion = Math.max(1, history?.trimmed.version ?? after);
+    if (history === undefined || after + 1 < this.#compactedRevision) return "compacted";
+    const { log, trimmed } = history;
+    if (cursor.position < log.readableStart) {
+      if (after < trimmed[clock] && this.#minRevision <= trimmed.revision) return "compacted";
       // After a failover thousands of watches resume, and this spares most of them a scan of the log.
-      const start = log.positionAfter(clock, this.#after);
-      this.#from = Math.min(...this.#selection.ranges.map((range) => history.seek(range, start)));
+      const start = log.positionAfter(clock, after);
+      cursor.position = Math.min(...this.#selection.ranges.map((range) => history.seek(range, start)));
     }
-    for (; this.#watcherSet !== undefined; this.#watcherSet = this.#otherSets?.pop()) {
-      this.#upTo = Math.max(this.#upTo, this.#watcherSet.catchUp(this));
-    }
-    for (; this.#hasPending(log); this.#from++) {
-      if (++this.#examinedCount > MAX_EXAMINED) {
-        this.#examinedCount = 0;
-        return "paused";
+    for (
+      ;
+      cursor.position <= cursor.upTo && cursor.position < log.end;
+      cursor.position++, cursor.skippedCount++
+    ) {
+      if (cursor.skippedCount >= MAX_SKIPPED) return "paused";
+      const change = log.at(cursor.position);
+      if (change[clock] > after && change.revision >= this.#minRevision && this.watches(change.key)) {
+        return change;
       }
-      const change = log.at(this.#from);
-      const isNew = change[clock] > this.#after && change.revision >= minRevision;
-      if (isNew && this.watches(change.key)) return change;
     }
-    this.#from = Infinity;
-    this.#examinedCount = 0;
-    if (clock === "revision") this.#after = Math.max(this.#after, history.revision);
+    if (clock === "revision") cursor.after = Math.max(after, history.revision);
     return "idle";
   }
 
-  /** Moves past the result of `peek`. Returns whether its revision or version may have another matching change. */
-  advance(current: Change): boolean {
-    const { log } = this.#findHistory()!;
-    const clock = this.#clock;
-    for (this.#from++; this.#hasPending(log); this.#from++, this.#examinedCount++) {
-      const change = log.at(this.#from);
-      if (change[clock] !== current[clock]) break;
-      if (this.#examinedCount > MAX_EXAMINED || this.watches(change.key)) return true;
-    }
-    this.#after = current[clock];
-    return false;
+  getTime(change: Change): number {
+    return change[this.#clock];
+  }
+
+  getNextPosition({ position }: Change): number {
+    return position + 1;
   }
 
   /** As in etcd, an event has the key as of the preceding revision only if that is readable. */
@@ -377,48 +291,6 @@ export class HistoryWatcher implements Watcher, Subscription {
   /** The oldest revision from which a watch can start. */
   get oldestRevision(): number {
     const history = this.#findHistory();
-    return Math.max(history?.compactedRevision ?? 0, (history?.trimmed.revision ?? this.#after) + 1);
-  }
-
-  next(): Uint8Array | undefined {
-    if (this.done) return undefined;
-    const change = this.peek();
-    if (change === "compacted") return this.#closeCompacted();
-    if (change === "paused") return NO_BYTES;
-    const version = this.#openVersion;
-    if (version > 0 && (change === "idle" || change.version > version)) {
-      this.#openVersion = 0;
-      this.#after = version;
-      return encodeRecord(WATCH_EVENTS, { version, changes: [], more: false, compactedVersion: 0 });
-    }
-    return change === "idle" ? undefined : this.#encodeChange(change);
-  }
-
-  #hasPending(log: UndoLog): boolean {
-    return this.#from <= this.#upTo && this.#from < log.end;
-  }
-
-  #encodeChange(change: Change): Uint8Array {
-    const { version } = change;
-    const { kind, kv, prevKv } = this.readEvent(change);
-    this.#hasSentPrevious = prevKv !== undefined && !this.#hasSentPrevious;
-    if (prevKv && this.#hasSentPrevious) {
-      return encodeRecord(WATCH_EVENTS, {
-        version,
-        changes: [],
-        more: true,
-        compactedVersion: 0,
-        previous: [prevKv],
-      });
-    }
-    const more = this.advance(change);
-    this.#openVersion = more ? version : 0;
-    return encodeRecord(WATCH_EVENTS, { version, changes: [{ ...kv, kind }], more, compactedVersion: 0 });
-  }
-
-  #closeCompacted(): Uint8Array {
-    this.done = true;
-    const version = Math.max(1, this.#findHistory()?.trimmed.version ?? this.#after);
-    return encodeRecord(WATCH_EVENTS, { version, changes: [], more: false, compactedVersion: version });
+    return Math.max(history?.compactedRevision ?? 0, (history?.trimmed.revision ?? 0) + 1);
   }
 }

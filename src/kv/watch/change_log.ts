@@ -44,6 +44,7 @@ interface Chunk {
 }
 
 export interface Change {
+  readonly position: number;
   readonly kind: number;
   readonly encoding: number;
   readonly version: number;
@@ -147,6 +148,7 @@ export class ChangeLog {
     const end = first + sizeBytes;
     const entryEnd = end - (lengths >>> NAME_BITS);
     return {
+      position,
       kind: header >>> (SIZE_BITS + ENCODING_BITS),
       encoding: (header >>> SIZE_BITS) & ((1 << ENCODING_BITS) - 1),
       version: versionAt(words, at),

@@ -21,7 +21,7 @@ export class WatchedKeys implements ChangeFilter {
   readonly hashes: readonly number[];
   /** Sorted and disjoint. */
   readonly ranges: readonly KeyRange[];
-  afterVersion: number;
+  readonly afterVersion: number;
   readonly #keys: readonly Uint8Array[];
   readonly #database: Uint8Array;
 

@@ -1,27 +1,24 @@
 /**
- * Watches. Each watcher holds a position in the change log and streams the matching changes after it.
+ * The watch buffer, and the cursors that read it.
  *
  * @module
  */
-import { ByteArena, ByteWriter, type Watch } from "../../../packraft/mod.ts";
-import type { Subscription } from "../../state_machine/mod.ts";
+import { ByteReader, type Watch } from "../../../packraft/mod.ts";
 import type { KeyExpiry } from "../expiry/key_expiry.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import { type Change, ChangeLog, DROPPED, EXPIRED, SET } from "./change_log.ts";
 import { KeyFilter, WatchIndex } from "./watch_index.ts";
 import { WatchedKeys } from "./watched_keys.ts";
-import type { Watcher, WatcherSet } from "./watcher_set.ts";
-import { writeRevisions } from "../results.ts";
+import { ENCODINGS } from "../engine/entry_store.ts";
+import {
+  type ChangeSource,
+  EVENT_KINDS,
+  MAX_SKIPPED,
+  type Stop,
+  WatchCursor,
+  type WatchEvent,
+} from "./cursor.ts";
 
-/** Target size of one event message. */
-const MESSAGE_BYTES = 64 * 1024;
-/** Shared buffers. Most events are small, so allocation would dominate their cost. */
-const changes = new ByteWriter(1_024);
-const message = new ByteWriter(1_024);
-const arena = new ByteArena();
-
-/** The number of non-matching changes skipped before yielding. */
-const MAX_SKIPPED = 2_000;
 /** Approximate memory overhead per watched key, measured with V8. */
 const KEY_BYTES = 192;
 /** Overhead per range. Includes a watcher set, which outlives the other watchers and copies the bounds. */
@@ -84,7 +81,7 @@ export class Watches {
   readonly #hashSeed: number;
   /** By database name. */
   readonly #indexes = new Map<string, WatchIndex>();
-  readonly #watchers = new Set<StoreWatcher>();
+  readonly #watchers = new Map<WatchCursor, BufferSource>();
   readonly #filter = new KeyFilter();
   #log: ChangeLog;
   /** Versions that imports skipped, within the watch buffer. Both bounds are exclusive. */
@@ -138,33 +135,38 @@ export class Watches {
     const everyBytes = this.#maxBytes / (this.#watchers.size > MANY_WATCHERS ? 2 : 4);
     if (this.#log.addedBytes - this.#wokenAtBytes < everyBytes) return;
     this.#wokenAtBytes = this.#log.addedBytes;
-    for (const watcher of this.#watchers) watcher.wake();
+    for (const cursor of this.#watchers.keys()) cursor.wake();
   }
 
   /** Resets the watch buffer after a snapshot restore. */
   restart(compactedVersion: number): void {
     this.#log = new ChangeLog(this.#maxBytes, compactedVersion, this.#firstUnsent);
     this.#wokenAtBytes = 0;
-    for (const watcher of this.#watchers) watcher.restart(compactedVersion);
+    for (const [cursor, source] of this.#watchers) source.restart(cursor, compactedVersion);
   }
 
-  subscribe(watch: Watch, changed: () => void): Subscription {
-    const keys = new WatchedKeys(watch, this.#hashSeed);
-    const watcher = new StoreWatcher(this, watch, keys, changed);
+  open(watch: Watch, changed: () => void): WatchCursor {
+    return new WatchCursor(
+      new BufferSource(this, watch, new WatchedKeys(watch, this.#hashSeed)),
+      watch.afterVersion,
+      changed,
+    );
+  }
+
+  add(watcher: WatchCursor, source: BufferSource): void {
+    const { watch, keys } = source;
     const index = this.#indexes.get(watch.database) ?? this.#addIndex(watch.database);
     for (const hash of keys.hashes) index.addKey(watcher, hash);
     for (const range of keys.ranges) index.addRange(watcher, range);
-    this.#watchers.add(watcher);
-    return watcher;
+    this.#watchers.set(watcher, source);
   }
 
-  unsubscribe(watcher: StoreWatcher): void {
-    const { database } = watcher.watch;
+  remove(watcher: WatchCursor, { watch: { database }, keys }: BufferSource): void {
     const index = this.#indexes.get(database);
     // A watcher of only empty ranges is not indexed, so its database's index may already be gone.
     if (!this.#watchers.delete(watcher) || index === undefined) return;
-    for (const hash of watcher.keys.hashes) index.removeKey(watcher, hash);
-    for (const range of watcher.keys.ranges) index.removeRange(watcher, range);
+    for (const hash of keys.hashes) index.removeKey(watcher, hash);
+    for (const range of keys.ranges) index.removeRange(watcher, range);
     if (!index.isEmpty) return;
     this.#indexes.delete(database);
     this.#generation++;
@@ -173,7 +175,9 @@ export class Watches {
   /** A watcher before `start` has already lost changes, so nothing is retained for it. */
   readonly #firstUnsent = (start: number): number => {
     let first = Infinity;
-    for (const { position } of this.#watchers) if (position >= start && position < first) first = position;
+    for (const { position } of this.#watchers.keys()) {
+      if (position >= start && position < first) first = position;
+    }
     return first;
   };
 
@@ -185,47 +189,13 @@ export class Watches {
   }
 }
 
-class StoreWatcher implements Watcher, Subscription {
-  readonly watch: Watch;
-  readonly keys: WatchedKeys;
-  readonly #watches: Watches;
-  readonly #changed: () => void;
-  /** The positions of the first and last pending change. `#from` is -1 if there is none. */
-  #from = -1;
-  #upTo = -1;
-  /** The sets that have notified this watcher since it last polled. They may have seen later changes. */
-  #watcherSets: WatcherSet[] | undefined;
-  /**
-   * Changes skipped since the last pause. Events don't reset it, because the node pulls many without
-   * yielding.
-   */
-  #skippedCount = 0;
-  /** Whether the last message announced more. If nothing else matches, an empty one ends the version. */
-  #isVersionOpen = false;
+class BufferSource implements ChangeSource<Change> {
+  readonly logName = "buffer";
+  compactedVersion = 0;
+  /** Whether it started before the buffer, or a snapshot skipped changes that it needs. */
   #isCompacted = false;
-  #done = false;
 
-  constructor(watches: Watches, watch: Watch, keys: WatchedKeys, changed: () => void) {
-    const { afterVersion } = watch;
-    this.#watches = watches;
-    this.watch = watch;
-    this.keys = keys;
-    this.#changed = changed;
-    const { log } = watches;
-    if (afterVersion === 0) return;
-    this.#isCompacted = afterVersion < log.compactedVersion;
-    const position = log.positionAfter(afterVersion);
-    if (position < log.end) [this.#from, this.#upTo] = [position, log.end - 1];
-  }
-
-  get done(): boolean {
-    return this.#done;
-  }
-
-  /** Where its pending changes start in the log; -1 if it has none. */
-  get position(): number {
-    return this.#from;
-  }
+  constructor(readonly watches: Watches, readonly watch: Watch, readonly keys: WatchedKeys) {}
 
   get sizeBytes(): number {
     const { keys, ranges } = this.watch;
@@ -233,135 +203,79 @@ class StoreWatcher implements Watcher, Subscription {
     return KEY_BYTES * keys.length + RANGE_BYTES * ranges.length + boundBytes;
   }
 
-  onChange(position: number, watcherSet?: WatcherSet): void {
-    if (watcherSet !== undefined) (this.#watcherSets ??= []).push(watcherSet);
-    this.#upTo = position;
-    if (this.#from >= 0 || this.#done) return;
-    this.#from = position;
-    this.#changed();
+  attach(cursor: WatchCursor): void {
+    const { log } = this.watches;
+    this.watches.add(cursor, this);
+    if (cursor.after === 0) return;
+    this.#isCompacted = cursor.after < log.compactedVersion;
+    const position = log.positionAfter(cursor.after);
+    if (position < log.end) [cursor.position, cursor.upTo] = [position, log.end - 1];
   }
 
-  wake(): void {
-    this.#changed();
+  detach(cursor: WatchCursor): void {
+    this.watches.remove(cursor, this);
   }
 
-  restart(compactedVersion: number): void {
-    this.#catchUp();
-    this.#isVersionOpen = false;
-    this.#from = -1;
-    if (this.#done || this.keys.afterVersion >= compactedVersion) return;
+  restart(cursor: WatchCursor, compactedVersion: number): void {
+    cursor.catchUp();
+    [cursor.position, cursor.upTo] = [Infinity, -1];
+    if (cursor.after >= compactedVersion) return;
     this.#isCompacted = true;
-    this.#changed();
+    cursor.wake();
   }
 
-  next(): Uint8Array | undefined {
-    if (this.#done) return undefined;
-    const { log } = this.#watches;
-    if (this.#isCompacted) return this.#closeCompacted(log.compactedVersion);
+  scan(cursor: WatchCursor): Change | Stop {
+    const { log } = this.watches;
     // A skipped version comes from the exported cluster: the watcher may have seen writes that the backup lacks.
-    const gapEnd = this.#watches.findGapEnd(this.watch.afterVersion);
-    if (gapEnd !== undefined) return this.#closeCompacted(gapEnd);
-    this.#catchUp();
-    while (this.#from >= 0 && this.#from <= this.#upTo) {
-      if (this.#skippedCount >= MAX_SKIPPED) {
-        this.#skippedCount = 0;
-        return NO_BYTES;
-      }
-      if (!this.#isVersionOpen && this.#skip()) continue;
-      const change = log.at(this.#from);
-      if (change === undefined) return this.#closeCompacted(log.compactedVersion);
-      const isDropped = change.kind === DROPPED && !this.#isVersionOpen;
-      return isDropped ? this.#closeCompacted(change.version) : this.#encodeEvents(change);
+    const lostVersion = this.#isCompacted
+      ? log.compactedVersion
+      : this.watches.findGapEnd(this.watch.afterVersion);
+    if (lostVersion !== undefined) return this.#fail(lostVersion);
+    while (cursor.position <= cursor.upTo) {
+      if (cursor.skippedCount >= MAX_SKIPPED) return "paused";
+      const { count, next } = log.skip(
+        cursor.position,
+        cursor.upTo,
+        MAX_SKIPPED - cursor.skippedCount,
+        this.keys,
+      );
+      cursor.position = next;
+      cursor.skippedCount += count;
+      if (count > 0) continue;
+      const change = log.at(next);
+      return change === undefined || change.kind === DROPPED
+        ? this.#fail(change?.version ?? log.compactedVersion)
+        : change;
     }
-    this.#from = -1;
-    this.#skippedCount = 0;
-    return undefined;
+    return "idle";
   }
 
-  close(): void {
-    this.#done = true;
-    this.#watches.unsubscribe(this);
+  getTime({ version }: Change): number {
+    return version;
   }
 
-  #catchUp(): void {
-    for (const watcherSet of this.#watcherSets ?? []) {
-      this.#upTo = Math.max(this.#upTo, watcherSet.catchUp(this));
-    }
-    this.#watcherSets = undefined;
+  getNextPosition({ next }: Change): number {
+    return next;
   }
 
-  /** Encodes the changes of one version, or as many as fit in one message. */
-  #encodeEvents(first: Change): Uint8Array {
-    const events = new EventWriter(first.version);
-    let change: Change | undefined = first;
-    while (change !== undefined && change.version === first.version) {
-      this.#isVersionOpen = this.#skippedCount >= MAX_SKIPPED;
-      if (this.#isVersionOpen) return events.finish(true);
-      if (!this.#skip()) {
-        if (!events.fits(change) || change.kind === DROPPED) return events.finish(true);
-        events.add(change);
-        this.#from = change.next;
-      }
-      change = this.#from <= this.#upTo ? this.#watches.log.at(this.#from) : undefined;
-    }
-    this.keys.afterVersion = first.version;
-    return events.finish(false);
+  readEvent({ kind, encoding, entry, revisions }: Change): WatchEvent {
+    const [pair, numbers] = [new ByteReader(entry), revisions && new ByteReader(revisions)];
+    const kv = {
+      key: pair.raw(pair.varint()),
+      value: kind === SET ? pair.raw(pair.varint()) : NO_BYTES,
+      encoding: ENCODINGS[encoding]!,
+      createRevision: numbers?.varint() ?? 0,
+      modRevision: numbers?.varint() ?? 0,
+      writeCount: numbers?.varint() ?? 0,
+    };
+    return { kind: EVENT_KINDS[kind]!, kv };
   }
 
-  /** Closes the watch and returns its final message, which reports that its position was compacted. */
-  #closeCompacted(compactedVersion: number): Uint8Array {
-    this.close();
-    return new EventWriter(compactedVersion).finish(false, compactedVersion);
-  }
-
-  /** Skips non-matching changes. Returns whether there were any. */
-  #skip(): boolean {
-    const limit = MAX_SKIPPED - this.#skippedCount;
-    const { count, next } = this.#watches.log.skip(this.#from, this.#upTo, limit, this.keys);
-    this.#from = next;
-    this.#skippedCount += count;
-    return count > 0;
+  #fail(compactedVersion: number): Stop {
+    this.compactedVersion = compactedVersion;
+    return "compacted";
   }
 }
 
 const NO_BYTES = new Uint8Array();
 const encoder = new TextEncoder();
-
-/**
- * Encodes a packraft watch event incrementally, copying keys and values in their stored format. Instances
- * share buffers, so finish one before creating the next.
- */
-class EventWriter {
-  readonly #version: number;
-  #count = 0;
-
-  constructor(version: number) {
-    this.#version = version;
-    changes.reset();
-  }
-
-  /** A large change gets its own message, to stay within the protocol's limit. */
-  fits({ entry }: Change): boolean {
-    return this.#count === 0 || changes.length + entry.length <= MESSAGE_BYTES;
-  }
-
-  add({ kind, encoding, entry, revisions }: Change): void {
-    changes.u8(kind);
-    changes.raw(entry);
-    if (kind !== SET) changes.varint(0); // no value
-    changes.u8(encoding);
-    writeRevisions(changes, revisions);
-    this.#count++;
-  }
-
-  finish(isMore: boolean, compactedVersion = 0): Uint8Array {
-    message.reset();
-    message.varint(this.#version);
-    message.varint(this.#count);
-    message.raw(changes.view());
-    message.u8(isMore ? 1 : 0);
-    message.varint(compactedVersion);
-    message.varint(0); // no previous entry
-    return arena.copy(message.view());
-  }
-}

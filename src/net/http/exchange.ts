@@ -4,7 +4,8 @@
  * @module
  */
 import { ByteArena, ByteWriter } from "../../../packraft/mod.ts";
-import type { Holder, Semaphore, Share } from "../../runtime/mod.ts";
+import { Account, type Holder, type Share } from "../../runtime/mod.ts";
+import type { Session } from "../mod.ts";
 import { HttpError } from "./http_error.ts";
 import {
   ByteParts,
@@ -29,25 +30,8 @@ const NO_BYTES = new Uint8Array();
 const arena = new ByteArena(8 * 1024);
 const encoder = new TextEncoder();
 
-/** The protocol state of a connection. It does no I/O. */
-export interface Session {
-  /** Consumes a bounded part of the input and returns the new offset. Returning `start` applies backpressure. */
-  receive(bytes: Uint8Array, start: number, end: number): number;
-  /** Called at the end of the input. */
-  receiveEnd(): void;
-  /** Size of the incomplete frame or header section. */
-  readonly pendingBytes: number;
-  /** Appends response bodies to the output, up to about `WRITE_BYTES`. Called when the socket can take a write. */
-  fill(): void;
-  /** Whether to close the connection once the output has been written. */
-  readonly isFinished: boolean;
-  /** Whether the client may still be sending. */
-  readonly expectsInput: boolean;
-  /** Stops accepting requests, and finishes when the open ones have. */
-  shutdown(): void;
-  /** Closes all open requests. */
-  close(): void;
-
+/** HTTP/1.1 or HTTP/2. Its `fill` appends response bodies to the output, up to about `WRITE_BYTES`. */
+export interface Framing extends Session {
   /** @param length undefined for a stream, and for a status that has no content */
   sendHead(exchange: Exchange, response: HttpResponse, length: number | undefined): void;
   /** The exchange has more of its response body, or has reached its end. */
@@ -65,14 +49,10 @@ export interface SessionHost extends ConnectionHandle {
   readonly date: string;
   /** Whether other connections are waiting for this one's slot. */
   readonly isSlotWanted: boolean;
-  /** What `charge` draws on, and how much it has drawn. */
-  readonly memory: Semaphore;
-  readonly chargedBytes: number;
+  readonly account: Account;
   now(): number;
   /** Schedules `fill`, a write, and `receive` if it had applied backpressure. */
   wake(): void;
-  /** Accounts for memory that was allocated (positive) or freed (negative). */
-  charge(deltaBytes: number): void;
   onRequest(exchange: Exchange): void;
   warn(kind: "protocol" | "stalled" | "internal" | "overloaded", message: string): void;
 }
@@ -98,7 +78,7 @@ export class Exchange implements HttpRequest {
   unsent: Uint8Array = NO_BYTES;
   /** Whether `unsent` is the end of the body. */
   isLastChunk = false;
-  readonly #session: Session;
+  readonly #session: Framing;
   /** One buffer rather than a list, so that tiny frames cost no more than their content. */
   #unread: Uint8Array | ByteWriter = NO_BYTES;
   readonly #closeListeners: (() => void)[] = [];
@@ -108,16 +88,17 @@ export class Exchange implements HttpRequest {
   #wakeReader: (() => void) | undefined;
   /** The reader waits for more than this. */
   #awaitedBytes = 0;
-  /** Set if it is not charged to its connection. */
-  #memory: Share | undefined;
+  /** Its connection's, unless it needs another share. */
+  #account: Account;
   #chargedBytes = 0;
   #hasHungUp = false;
   #hangUpListener: (() => void) | undefined;
 
   /** Every exchange must get a call to `respond`, even if it closes first. */
-  constructor(session: Session, connection: SessionHost, head: RequestHead, headerBytes: number) {
+  constructor(session: Framing, connection: SessionHost, head: RequestHead, headerBytes: number) {
     this.#session = session;
     this.connection = connection;
+    this.#account = connection.account;
     this.method = head.method;
     this.authority = head.authority;
     this.path = head.path;
@@ -127,8 +108,8 @@ export class Exchange implements HttpRequest {
     this.#charge(EXCHANGE_BYTES + headerBytes);
   }
 
-  get memory(): Semaphore {
-    return this.#memory ?? this.connection.memory;
+  get memory(): Share {
+    return this.#account.share;
   }
 
   /** Whether the handler is blocked until more input arrives. */
@@ -141,13 +122,15 @@ export class Exchange implements HttpRequest {
     const { memory } = this;
     if (!memory.isOverdrawn || (this.hasReader && this.response === undefined)) return false;
     if (!this.isLongLived && memory.available >= -MAX_OVERDRAFT_RATIO * memory.capacity) return false;
-    return this.#memory === undefined ? this.connection.chargedBytes > RESERVED_BYTES : !this.isAwaitingBody;
+    return this.#account === this.connection.account
+      ? this.#account.bytes > RESERVED_BYTES
+      : !this.isAwaitingBody;
   }
 
   chargeTo(memory: Share): void {
     const bytes = this.#chargedBytes;
     this.#charge(-bytes);
-    this.#memory = memory;
+    this.#account = new Account(memory);
     this.#charge(bytes);
   }
 
@@ -314,7 +297,6 @@ export class Exchange implements HttpRequest {
 
   #charge(deltaBytes: number): void {
     this.#chargedBytes += deltaBytes;
-    if (this.#memory === undefined) this.connection.charge(deltaBytes);
-    else this.#memory.adjust(deltaBytes);
+    this.#account.charge(deltaBytes);
   }
 }

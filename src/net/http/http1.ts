@@ -4,7 +4,7 @@
  * @module
  */
 import { type Fields, type HttpResponse, type RequestHead, textResponse } from "./message.ts";
-import { Exchange, type Session, type SessionHost, WRITE_BYTES } from "./exchange.ts";
+import { Exchange, type Framing, type SessionHost, WRITE_BYTES } from "./exchange.ts";
 import { writeLatin1 } from "./fields.ts";
 import { ParseFailure, RequestParser } from "./http1_parser.ts";
 
@@ -35,7 +35,7 @@ export const REASON_PHRASES: Readonly<Record<number, string>> = {
   504: "Gateway Timeout",
 };
 
-export class Http1Session implements Session {
+export class Http1Session implements Framing {
   readonly #host: SessionHost;
   readonly #parser = new RequestParser({
     onHead: (...head) => this.#onHead(...head),

@@ -5,9 +5,8 @@
  */
 import { equals } from "@std/bytes";
 import { ByteWriter } from "../../../packraft/mod.ts";
-import { Share } from "../../runtime/mod.ts";
 import type { Fields, HttpResponse, RequestHead } from "./message.ts";
-import { Exchange, type Session, type SessionHost, WRITE_BYTES } from "./exchange.ts";
+import { Exchange, type Framing, type SessionHost, WRITE_BYTES } from "./exchange.ts";
 import { appendField, isValidField, MAX_HEADER_BYTES, parseHead, writeLatin1 } from "./fields.ts";
 import { encodeField, encodeFields, type Field, HpackDecoder, SIZE_UPDATE, STATUS_200 } from "./hpack.ts";
 import {
@@ -95,7 +94,7 @@ interface BlockStart {
   readonly dependsOnItself: boolean;
 }
 
-export class Http2Session implements Session {
+export class Http2Session implements Framing {
   readonly expectsInput = true;
   readonly #host: SessionHost;
   readonly #reader = new FrameReader((frame) => this.#onFrame(frame));
@@ -148,7 +147,7 @@ export class Http2Session implements Session {
   }
 
   receive(bytes: Uint8Array, start: number, end: number): number {
-    this.#isPaused = !this.#host.memory.hasCapacity && this.#canPause();
+    this.#isPaused = !this.#host.account.share.hasCapacity && this.#canPause();
     if (this.#isPaused) return start;
     try {
       return this.#reader.read(bytes, start, end);
@@ -190,7 +189,7 @@ export class Http2Session implements Session {
 
   /** Keeps the bodies of waiting requests at the client. The setting also changes the windows of open streams (6.9.2). */
   #adaptWindows(): void {
-    const { used, available } = this.#host.memory;
+    const { used, available } = this.#host.account.share;
     // From a quarter of the token's share, until it is back at an eighth.
     const isShort = available < used * (this.#isNarrow ? 7 : 3);
     if (isShort === this.#isNarrow) return;
@@ -393,9 +392,7 @@ export class Http2Session implements Session {
       return this.#failStream(streamId, "protocolError");
     }
     if (stream.isOverdrawn) {
-      if (stream.memory instanceof Share) {
-        this.#host.warn("overloaded", `stream reset: ${stream.memory.describeLimit()}`);
-      }
+      this.#host.warn("overloaded", `stream reset: ${stream.memory.describeLimit()}`);
       return this.#sendReset(streamId, "enhanceYourCalm");
     }
     stream.receiveBody(data, endsStream);

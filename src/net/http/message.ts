@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Holder, Share } from "../../runtime/mod.ts";
+import type { Holder, Scheduler, Share } from "../../runtime/mod.ts";
 import type { HttpCertificate } from "../mod.ts";
 
 /** Header or trailer fields, with lowercase names. Frozen ones are validated and encoded only once. */
@@ -17,11 +17,8 @@ export interface ConnectionHandle {
   readonly certificate?: HttpCertificate | undefined;
   /** How many of its requests are waiting for their handlers. */
   readonly handlerCount?: number;
-  /**
-   * Runs `work` as soon as the port's event loop budget allows, and charges its duration. A handler is charged only up
-   * to its first `await`, so later work whose cost the client controls must go through here. `work` must not throw.
-   */
-  runInBudget(work: () => void): void;
+  /** A handler is timed only up to its first `await`, so later work whose cost the client controls must run in it. */
+  readonly scheduler: Pick<Scheduler, "run">;
 }
 
 export interface RequestHead {

@@ -11,6 +11,7 @@ import { AuditLog } from "../../net/mod.ts";
 import type { BareNode } from "../mod.ts";
 import type { Log } from "../../observability/console/mod.ts";
 import { ThrottledLog } from "../../observability/mod.ts";
+import { LuidSource } from "../../runtime/mod.ts";
 import { probeHttp } from "../../runtime/deno/mod.ts";
 import { LocalReplica, REQUEST_TIMEOUT_MS, StoreService } from "../../service/mod.ts";
 import {
@@ -76,7 +77,6 @@ export async function startHttpServer(
   const metrics = new DatabaseMetrics();
   const warnings = new ThrottledLog(node.log, systemClock.nowMs);
   const replica = new LocalReplica(node.local, node.platform);
-  const { limits, pools, connections } = node.capacity;
   const shared = {
     authenticator,
     audit,
@@ -87,7 +87,7 @@ export async function startHttpServer(
       timeoutMs: REQUEST_TIMEOUT_MS,
       insecure: true, // the node's configuration decides whether traffic between members uses TLS
     })),
-    ...node.capacity,
+    capacity: node.capacity,
     clock: systemClock,
     metrics,
     onOverload: (reason: string) => warnings.warn("overloaded", `http port: request rejected: ${reason}`),
@@ -116,7 +116,6 @@ export async function startHttpServer(
     async () => (await fetchReport(own, fetchOptions)).report,
     () => platform.now(),
   ).concat(etcd?.probes ?? []);
-  const memory = () => [...resources.memory, ...listener.memory];
   const router = new HttpRouter({
     databases,
     api,
@@ -126,7 +125,6 @@ export async function startHttpServer(
         node.metrics,
         metrics,
         () => listener.counts,
-        memory,
         (request) => authenticator.authenticate(request)?.scopes === "everywhere",
       ),
       ...probes,
@@ -138,11 +136,12 @@ export async function startHttpServer(
   const listener: HttpListener = new HttpListener(router, {
     port: await node.openHttpPort(httpPort),
     timers: node.platform,
-    limits,
+    wallNow: () => node.platform.wallNow(),
+    scheduler: node.local.scheduler,
+    capacity: node.capacity,
+    luids: new LuidSource(),
+    warnings,
     trust: { clusterId, tls },
-    connections,
-    poolBytes: pools.httpStreamBytes,
-    onWarning: (kind, message) => warnings.warn(kind, message),
     // Health checks take no connection slot, so they never wait for one.
     identify: (request) =>
       probes.some(({ path }) => path === request.path) ? undefined : authenticator.authenticate(request),

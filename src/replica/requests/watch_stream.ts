@@ -50,10 +50,9 @@ export class WatchStream {
   /** The approximate memory that the state machine holds for this subscription, excluding the query. */
   readonly sizeBytes: number;
   readonly #state: ReplicatedState;
-  readonly #subscription: Subscription;
+  readonly subscription: Subscription;
   readonly #isOutOfSync: () => boolean;
-  #isNew = true;
-  #hasEvents = false;
+  #hasEvents = true;
   #isClosed = false;
   #failure: string | undefined;
 
@@ -61,12 +60,12 @@ export class WatchStream {
   constructor(state: ReplicatedState<WatchableMachine>, query: Uint8Array, isOutOfSync = () => false) {
     this.#state = state;
     this.#isOutOfSync = isOutOfSync;
-    this.#subscription = state.machine.subscribe(query, () => this.wake());
-    this.sizeBytes = readEstimate(this.#subscription, "sizeBytes");
+    this.subscription = state.machine.subscribe(query, () => this.wake());
+    this.sizeBytes = readEstimate(this.subscription, "sizeBytes");
   }
 
   get hasEvents(): boolean {
-    return this.#isNew || this.#hasEvents;
+    return this.#hasEvents;
   }
 
   get isClosed(): boolean {
@@ -95,11 +94,10 @@ export class WatchStream {
 
   #takeInto(events: Uint8Array[]): ClientResponse {
     this.#state.slicer.assertReadable();
-    this.#isNew = false;
     let sizeBytes = 0;
     let isDrained = false;
     while (sizeBytes < RESPONSE_BYTES && events.length < MAX_PAGE_ITEMS && !isDrained) {
-      const next = this.#subscription.next();
+      const next = this.subscription.next();
       if (next === undefined) isDrained = true;
       else if (checkedLength(next, "it") === 0) break; // yield during a long scan
       else {
@@ -107,17 +105,26 @@ export class WatchStream {
         sizeBytes += next.length;
       }
     }
+    const progressVersion = this.finishRead(isDrained, events.length);
+    if (typeof progressVersion !== "number") return progressVersion;
+    return { type: "SubscribeResponse", done: this.#isClosed, progressVersion, events };
+  }
+
+  /**
+   * Call after reading from `subscription`. Returns the version up to which everything has been read, 0 if more is
+   * pending, or the error that ends the stream.
+   */
+  finishRead(isDrained: boolean, eventCount: number): number | ClientResponse {
     this.#hasEvents = !isDrained;
-    if (isDrained && this.#subscription.done === true) this.close();
+    if (isDrained && this.subscription.done === true) this.close();
     if (isDrained && !this.#isClosed && this.#isOutOfSync()) {
-      if (events.length === 0) {
+      if (eventCount === 0) {
         this.close();
         return outOfSync();
       }
       this.#hasEvents = true; // the error follows these last events immediately
     }
-    const progressVersion = isDrained ? this.#state.versionAt(this.#state.lastApplied) : 0;
-    return { type: "SubscribeResponse", done: this.#isClosed, progressVersion, events };
+    return isDrained ? this.#state.versionAt(this.#state.lastApplied) : 0;
   }
 
   /** Closes the stream and returns its final response. Idempotent. */
@@ -129,7 +136,7 @@ export class WatchStream {
   #release(): void {
     this.#isClosed = true;
     try {
-      this.#subscription.close();
+      this.subscription.close();
     } catch {
       // Must not interrupt closing a connection or the node. No state or response depends on it.
     }

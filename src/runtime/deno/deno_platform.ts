@@ -8,7 +8,7 @@ import type { Traffic } from "../../observability/metrics/mod.ts";
 import { callDisk, DenoFileSystem } from "./fs/deno_file_system.ts";
 import { connectTo, type Dialer } from "./net/connecting.ts";
 import { HostNames, systemLookup } from "./net/host_names.ts";
-import { after, onBacklog } from "./timers.ts";
+import { after, onBacklog, waitForPoll } from "./timers.ts";
 
 /** `Date.now()` has millisecond resolution, so the offset between the clocks jitters by 1 ms. */
 const TOLERANCE_MS = 2;
@@ -51,6 +51,10 @@ export class DenoPlatform implements Platform {
 
   after(delayMs: number, run: () => void): () => void {
     return after(delayMs, run);
+  }
+
+  afterPoll(run: () => void, isBusy: boolean): void {
+    void waitForPoll(isBusy).then(run);
   }
 
   onBacklog(listener: (durationMs: number) => void): () => void {

@@ -24,7 +24,7 @@ const DEADLINE_MS = 6;
  */
 const PRIORITIES = {
   /** Peer connections and their messages. */
-  raft: { shareMs: 1, isUrgent: true },
+  raft: { shareMs: 2, isUrgent: true },
   /** Small requests and responses. */
   request: { shareMs: 2, isUrgent: true },
   /** Pipelined or large input, large responses, and watch events. */
@@ -99,15 +99,15 @@ export class Scheduler {
     this.run(priority, attempt);
   }
 
-  /** Whether `priority` may start another step, as of the last clock read. */
-  hasTime(priority: Priority): boolean {
-    return this.#hasTime(this.#lanes[priority]);
+  /** Whether `priority`, by default that of the running work, may start another step, as of the last clock read. */
+  hasTime(priority?: Priority): boolean {
+    return this.#hasTime(priority ? this.#lanes[priority] : this.#current ?? this.#lanes.request);
   }
 
   /** Reads the clock, and returns whether the running work may take another step. */
   readonly mayContinue = (): boolean => {
     this.#charge();
-    return this.#hasTime(this.#current ?? this.#lanes.request);
+    return this.hasTime();
   };
 
   /**

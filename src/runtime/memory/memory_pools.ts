@@ -8,7 +8,10 @@
  */
 import { DEFAULT_LIMITS, type Limits, MIN_MEMORY_BYTES } from "../../config/mod.ts";
 import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "./storage_quota.ts";
-import type { Pool } from "./pool.ts";
+import type { PoolReport } from "../../observability/metrics/mod.ts";
+import type { Timers } from "../platform.ts";
+import { Pool } from "./pool.ts";
+import { ResponsePool } from "./response_pool.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -16,17 +19,13 @@ const MIB = 1024 * KIB;
 /** The relative sizes of the pools for data in transit. */
 const TRANSIT_UNITS = {
   peerFrameBytes: 1,
-  clientFrameBytes: 1,
-  requestBytes: 1,
-  queuedReadBytes: 1 / 4,
-  responseBytes: 1,
-  readViewBytes: 1 / 2,
-  httpStreamBytes: 1,
-  httpRequestBytes: 1,
-  httpReadBytes: 1 / 2,
-  httpResponseBytes: 1,
-  httpEventBytes: 1 / 2,
+  transportBytes: 1,
+  requestBytes: 2,
+  readBytes: 1 / 2,
+  responseBytes: 2,
 };
+/** Set aside for overdrafts, and for the old values that slow readers retain. */
+const HEADROOM_UNITS = 2.25;
 /** Four frames of the maximum size. */
 const MIN_UNIT_BYTES = 16 * MIB;
 /** Of what those pools leave. Connections get the rest. */
@@ -47,7 +46,7 @@ const MIN_CONNECTIONS = 1_024;
 const MAX_PENDING_CONNECTIONS = 4_096;
 /** The rest is for files, peers and connections that have not authenticated. */
 const DESCRIPTOR_FRACTION = 7 / 8;
-/** Keeps one port from locking out the other. Followers forward HTTP writes to the leader's client port. */
+/** Keeps one port from locking out the other. */
 const PORT_FRACTION = 15 / 16;
 
 /** Pool sizes in bytes. */
@@ -69,12 +68,38 @@ export interface NodeLimits {
   readonly idleTimeoutMs: number;
 }
 
-/** What the client port shares with the HTTP port. */
-export interface Capacity {
-  readonly limits: NodeLimits;
-  readonly pools: MemoryPools;
+/** A node's limits and its six memory pools, which all ports and APIs share. */
+export class Capacity {
+  /** Incomplete Raft messages. No client can use it. */
+  readonly peerFrames: Pool;
+  /** What connections buffer: incomplete frames, and HTTP's headers, unread bodies and small responses. */
+  readonly transport: Pool;
+  /** Requests that wait for the cluster. */
+  readonly requests: Pool;
+  /** Reads that may wait for their client, and must not starve writes meanwhile. */
+  readonly reads: Pool;
+  readonly responses: ResponsePool;
+  /** What idle watches and streams hold. */
   readonly watches: Pool;
+  /** Counts authenticated sockets. */
   readonly connections: Pool;
+
+  constructor(timers: Pick<Timers, "after">, readonly pools: MemoryPools, readonly limits: NodeLimits) {
+    const createPool = (name: string, capacity: number) => new Pool(name, capacity, limits.tokenPercent);
+    this.peerFrames = new Pool("peer_frames", pools.peerFrameBytes);
+    this.transport = createPool("transport", pools.transportBytes);
+    this.requests = createPool("requests", pools.requestBytes);
+    this.reads = createPool("reads", pools.readBytes);
+    this.responses = new ResponsePool(pools.responseBytes, limits, timers);
+    this.watches = createPool("watches", pools.watchBytes);
+    this.connections = createPool("connections", limits.connections);
+  }
+
+  get memory(): PoolReport[] {
+    return [this.peerFrames, this.transport, this.requests, this.reads, this.responses, this.watches].map((
+      { report },
+    ) => report);
+  }
 }
 
 /**
@@ -91,7 +116,10 @@ export function computeMemoryPools(limitBytes: number | undefined, hostMemoryByt
   const transit = Object.entries(TRANSIT_UNITS).map(([name, units]) =>
     [name, Math.floor(units * unitBytes)] as const
   );
-  const restBytes = transit.reduce((rest, [, bytes]) => rest - bytes, totalBytes);
+  const restBytes = transit.reduce(
+    (rest, [, bytes]) => rest - bytes,
+    totalBytes - Math.floor(HEADROOM_UNITS * unitBytes),
+  );
   const watchBytes = Math.floor(restBytes * WATCH_FRACTION);
   return {
     ...Object.fromEntries(transit),

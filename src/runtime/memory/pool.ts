@@ -16,6 +16,8 @@ const NON_ADMIN_FRACTION = 15 / 16;
 const WARNING_PERCENT = 90;
 
 export type Holder = Pick<Identity, "name" | "role">;
+/** Clients without valid credentials count as one token. */
+export const UNAUTHENTICATED: Holder = { name: "(unauthenticated)", role: "read" };
 
 interface Totals {
   used: number;
@@ -44,14 +46,20 @@ export class Pool {
     return this.#totals.used;
   }
 
+  get shares(): Share[] {
+    return [...this.#shares.values(), ...this.#adminShares.values()];
+  }
+
+  /** Called when an account with an owner starts to hold memory. */
+  onHold(): void {}
+
   get report(): PoolReport {
     return { pool: this.name, bytes: this.used, limitBytes: this.capacity };
   }
 
   /** For the status. It names no token, because every token may read that. */
   get warning(): string | undefined {
-    const isNearLimit = [...this.#shares.values(), ...this.#adminShares.values()]
-      .some(({ used, limit }) => used > limit * WARNING_PERCENT / 100);
+    const isNearLimit = this.shares.some(({ used, limit }) => used > limit * WARNING_PERCENT / 100);
     if (!isNearLimit) return undefined;
     return `clients hold over ${WARNING_PERCENT}% of the ${this.name} that their token or the node allows; ` +
       "if any are rejected, the node's log names the token and the setting to raise";
@@ -68,18 +76,21 @@ export class Pool {
 
 /** One token's view of a pool. `capacity` is the pool's, while `used`, `available` and the queue are its own. */
 export class Share extends Semaphore {
-  readonly #poolName: string;
+  readonly pool: Pool;
+  readonly holder: Holder;
+  /** Those that hold memory and have an owner to evict. */
+  readonly accounts = new Set<Account>();
   readonly #totals: Totals;
-  readonly #holder: Holder;
   readonly #fraction: number;
   readonly #ceiling: number;
   #counted = 0;
 
-  constructor({ name, capacity, tokenPercent }: Pool, totals: Totals, holder: Holder) {
+  constructor(pool: Pool, totals: Totals, holder: Holder) {
+    const { capacity, tokenPercent } = pool;
     super(capacity);
-    this.#poolName = name;
+    this.pool = pool;
     this.#totals = totals;
-    this.#holder = holder;
+    this.holder = holder;
     this.#fraction = holder.role === "admin" ? 1 : tokenPercent / 100;
     this.#ceiling = holder.role === "admin" ? capacity : Math.ceil(capacity * NON_ADMIN_FRACTION);
   }
@@ -98,11 +109,20 @@ export class Share extends Semaphore {
     return this.hasWaiters || (!this.hasCapacity && this.#totals.waiting.size > 0);
   }
 
+  /** Whether large output may be produced. See `ResponsePool`. */
+  get isHalfFree(): boolean {
+    return this.fits(this.limit / 2 + 1);
+  }
+
+  whenHalfFree(wake: () => void): () => void {
+    return this.whenAvailable(wake, this.limit / 2 + 1);
+  }
+
   /** Names the token, the limit and the fix. */
   describeLimit(unit = "B", setting = "limits.memory_bytes"): string {
-    const who = this.#holder === ANONYMOUS ? "this node" : `token ${this.#holder.name}`;
+    const who = this.holder === ANONYMOUS ? "this node" : `token ${this.holder.name}`;
     const fix = this.#fraction < 1 ? `limits.token_percent or ${setting}` : setting;
-    return `${who} has reached its limit of ${this.limit} ${unit} in the pool ${this.#poolName}; ` +
+    return `${who} has reached its limit of ${this.limit} ${unit} in the pool ${this.pool.name}; ` +
       `use another node, or raise ${fix}`;
   }
 
@@ -134,6 +154,52 @@ export class Share extends Semaphore {
   #computeLimit(heldByOthers: number): number {
     const share = Math.ceil(this.#fraction * (this.capacity - heldByOthers));
     return Math.max(0, Math.min(share, this.#ceiling - heldByOthers));
+  }
+}
+
+/** A connection or a response, which can be ended to reclaim its memory. */
+interface AccountOwner {
+  evict(reason: string): void;
+  /** Whether it also holds something else that others are waiting for. */
+  isBlocking?(): boolean;
+}
+
+/** What one connection, request or stream holds of a share. */
+export class Account {
+  bytes = 0;
+  /** How long it has held memory without sending any. Its owner resets this. See `ResponsePool`. */
+  stalledMs = 0;
+  maxStallMs = Infinity;
+  #isClosed = false;
+
+  constructor(public share: Share, readonly owner?: AccountOwner) {}
+
+  /** Accounts for memory that was allocated (positive) or freed (negative). */
+  charge(deltaBytes: number): void {
+    if (deltaBytes === 0 || this.#isClosed) return;
+    const { share } = this;
+    if (this.bytes === 0 && this.owner !== undefined) {
+      this.stalledMs = 0;
+      share.accounts.add(this);
+      share.pool.onHold();
+    }
+    this.bytes += deltaBytes;
+    if (this.bytes === 0 && this.owner !== undefined) share.accounts.delete(this);
+    share.adjust(deltaBytes);
+  }
+
+  moveTo(share: Share): void {
+    if (share === this.share) return;
+    const { bytes } = this;
+    this.charge(-bytes);
+    this.share = share;
+    this.charge(bytes);
+  }
+
+  /** Releases everything, and ignores later charges. */
+  close(): void {
+    this.charge(-this.bytes);
+    this.#isClosed = true;
   }
 }
 

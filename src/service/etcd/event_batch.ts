@@ -6,9 +6,9 @@
  */
 import { ETCD_DATABASE, MAX_VALUE_BYTES } from "../../../packraft/mod.ts";
 import type { RevisionEvent, WatchRequest } from "../../calls/mod.ts";
-import { type Change, type HistoryWatcher, isDeletion } from "../../kv/mod.ts";
+import { type Change, type HistoryCursor, isDeletion } from "../../kv/mod.ts";
 import type { StoreService } from "../store_service.ts";
-import type { EventCache } from "../watch_cursor.ts";
+import type { EventCache } from "../store_watch.ts";
 import { estimateEntryBytes, readEach, ReadSize, RetainedRead } from "./retained_read.ts";
 
 /** A single event may be larger, since all watchers share its bytes. */
@@ -51,7 +51,7 @@ export class EventBatch<Event extends { readonly length: number }> {
   constructor(
     readonly store: StoreService,
     readonly sink: EventSink<Event>,
-    readonly cursor: HistoryWatcher,
+    readonly source: HistoryCursor["source"],
     readonly request: Pick<WatchRequest, "noPut" | "noDelete"> & { readonly fragment?: boolean },
   ) {}
 
@@ -62,7 +62,7 @@ export class EventBatch<Event extends { readonly length: number }> {
     if (this.#isFiltered(change)) return 0;
     const sizeBytes = this.#events
       ? this.#encode(change, this.#events)
-      : this.sink.measure(this.cursor.readEvent(change));
+      : this.sink.measure(this.source.readEvent(change));
     let last = this.#fragments.at(-1);
     if (last === undefined || (this.request.fragment && last.size.totalBytes + sizeBytes > MAX_VALUE_BYTES)) {
       this.#fragments.push(last = { start: position, end: 0, size: new ReadSize() });
@@ -94,9 +94,9 @@ export class EventBatch<Event extends { readonly length: number }> {
   }
 
   #encode(change: Change, events: Event[]): number {
-    const { cursor, sink } = this;
-    const id = cursor.includesPrevious(change) ? -change.position : change.position;
-    const event = sink.cache.get(id) ?? sink.cache.add(id, sink.encode(cursor.readEvent(change)));
+    const { source, sink } = this;
+    const id = source.includesPrevious(change) ? -change.position : change.position;
+    const event = sink.cache.get(id) ?? sink.cache.add(id, sink.encode(source.readEvent(change)));
     const fits = events.length === 0 || this.sizeBytes + event.length <= MAX_INLINE_BYTES;
     if (fits && sink.tryCharge(event.length)) events.push(event);
     else this.#dropEvents();
@@ -115,8 +115,8 @@ export class EventBatch<Event extends { readonly length: number }> {
   #reread({ start, end, size }: Fragment): RetainedRead<RevisionEvent> {
     const readSlice = readEach(start, end, estimateEventBytes, ({ log }, position) => {
       const change = log.at(position);
-      return this.cursor.watches(change.key) && !this.#isFiltered(change)
-        ? this.cursor.readEvent(change)
+      return this.source.watches(change.key) && !this.#isFiltered(change)
+        ? this.source.readEvent(change)
         : undefined;
     });
     return new RetainedRead(this.store, start, readSlice, size);

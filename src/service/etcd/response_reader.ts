@@ -17,7 +17,7 @@ import {
   toUnsigned,
 } from "../../calls/mod.ts";
 import { RangeRead } from "../../kv/mod.ts";
-import type { ScanPermit, StoreService } from "../store_service.ts";
+import type { ResponsePermit, StoreService } from "../store_service.ts";
 import { readKeys, readPage, readRange, ReadSize, RetainedRead, type SliceReader } from "./retained_read.ts";
 import type { PendingRead } from "./transaction.ts";
 
@@ -45,7 +45,7 @@ export interface EntryStreamer<Kv> {
 export interface EtcdOptions<Kv> {
   readonly timeoutMs?: number;
   /** The caller releases it. */
-  readonly permit?: ScanPermit;
+  readonly permit?: ResponsePermit;
   /** Without one, the response is built in memory. */
   readonly streamer?: EntryStreamer<Kv>;
 }

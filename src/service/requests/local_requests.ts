@@ -9,7 +9,7 @@ import type { Identity } from "../../auth/mod.ts";
 import type { MessageLogger } from "../../observability/console/mod.ts";
 import type { RaftView } from "../../raft/mod.ts";
 import type { Replica, WatchStream } from "../../replica/mod.ts";
-import type { Principal, ReplicatedState } from "../../state_machine/mod.ts";
+import { type Principal, readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
 import type { EventLoop, Scheduler } from "../../runtime/mod.ts";
 import {
   type ClientListener,
@@ -105,6 +105,9 @@ export class LocalRequests implements LocalNode {
   endIteration(): void {
     this.#view = undefined;
     this.proposals.followLeader();
+    this.#options.listener.capacity.responses.limitViews(() =>
+      readEstimate(this.store.machine, "retainedBytes")
+    );
     this.onFlush();
   }
 
@@ -158,7 +161,7 @@ export class LocalRequests implements LocalNode {
     const bytes = estimateRequestBytes(write);
     const holder = principal &&
       { name: principal.name, role: principal.isAdmin ? "admin" : "write" } as const;
-    const memory = listener.requestMemory.share(holder);
+    const memory = listener.capacity.requests.share(holder);
     const rejection = listener.checkOverdraft(memory, bytes);
     if (rejection !== undefined) return respond(rejection);
     memory.adjust(bytes);

@@ -18,7 +18,6 @@ import {
   memoryFamilies,
   METRICS_CONTENT_TYPE,
   type MetricsProvider,
-  type PoolReport,
 } from "../../../observability/metrics/mod.ts";
 import { type HttpRequest, jsonResponse } from "../../../net/http/mod.ts";
 import type { Route } from "../route.ts";
@@ -53,13 +52,11 @@ export class DatabaseMetrics {
 
 /**
  * @param http connection counts of the HTTP port
- * @param memory memory pools of the HTTP port and its gateways
  */
 export function metricsRoutes(
   node: MetricsProvider,
   databases: DatabaseMetrics,
   http: () => ListenerCounts | undefined,
-  memory: () => readonly PoolReport[],
   isUnscoped: (request: HttpRequest) => boolean,
 ): readonly Route[] {
   return [
@@ -72,7 +69,7 @@ export function metricsRoutes(
         const families = [
           ...node.families(),
           ...listenerFamilies({ ...node.listeners(), ...(own && { http: own }) }),
-          ...memoryFamilies([...node.memory(), ...memory()]),
+          ...memoryFamilies(node.memory()),
           ...databases.families(),
           ...processFamilies(),
         ];

@@ -4,11 +4,12 @@
  * @module
  */
 import type { Credentials, Identity } from "../../../auth/mod.ts";
+import type { Capacity } from "../../../runtime/mod.ts";
 import type { StoreService } from "../../../service/mod.ts";
 import { type AuthRequest, getCredentials, type HttpAuthenticator } from "../authenticator.ts";
 import { HttpError } from "../../../net/http/mod.ts";
 import type { Clock } from "./clock.ts";
-import { type StreamPools, Streams } from "./streams.ts";
+import { Streams } from "./streams.ts";
 
 export interface Principal {
   readonly identity: Identity;
@@ -20,19 +21,18 @@ export interface Principal {
 
 export interface PrincipalsOptions {
   readonly authenticator: HttpAuthenticator;
+  readonly capacity: Capacity;
   readonly clock: Clock;
   readonly createStore: (identity: Identity) => StoreService;
 }
 
 export class Principals {
   readonly #options: PrincipalsOptions;
-  readonly #pools: StreamPools;
   readonly #byIdentity = new Map<Identity, Principal>();
   readonly #unsubscribe: () => void;
 
-  constructor(options: PrincipalsOptions, pools: StreamPools) {
+  constructor(options: PrincipalsOptions) {
     this.#options = options;
-    this.#pools = pools;
     this.#unsubscribe = options.authenticator.access.onChange(() => this.#closeRevoked());
   }
 
@@ -68,12 +68,12 @@ export class Principals {
   }
 
   #register(identity: Identity, credentials: Credentials): Principal {
-    const { authenticator, clock, createStore } = this.#options;
+    const { authenticator, capacity, createStore } = this.#options;
     const principal = {
       identity,
       credentials: authenticator.access.isOpen ? {} : credentials,
       store: createStore(identity),
-      streams: new Streams(identity, this.#pools, clock),
+      streams: new Streams(identity, capacity),
     };
     this.#byIdentity.set(identity, principal);
     return principal;

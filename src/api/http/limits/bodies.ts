@@ -6,7 +6,7 @@
  * @module
  */
 import { ByteWriter } from "../../../../packraft/mod.ts";
-import type { Pool, Share } from "../../../runtime/mod.ts";
+import { Account, type Pool, type Share } from "../../../runtime/mod.ts";
 import type { Clock } from "../gateway/clock.ts";
 import { HttpError, type HttpRequest, overloaded } from "../../../net/http/mod.ts";
 
@@ -57,21 +57,16 @@ export class BodyReader {
     this.#reads = reads;
   }
 
-  /** Reads the body and calls `handle` within the event loop budget. The request is charged until that settles. */
+  /** Reads the body and calls `handle` when the scheduler has time. The request is charged until that settles. */
   async withBody<Result>(
     request: HttpRequest,
     handle: (body: Uint8Array, chargeBytes: ChargeBytes) => Promise<Result>,
     { readOnly, maxBytes = MAX_BODY_BYTES, maxWaitMs = MAX_WAIT_MS }: BodyOptions = {},
   ): Promise<Result> {
     const memory = (readOnly ? this.#reads : this.#writes).share(request.holder);
-    let chargedBytes = 0;
+    const account = new Account(memory);
     let isReleased = false;
     let pending: PendingBody;
-    const charge = (byteCount: number) => {
-      if (isReleased) return;
-      chargedBytes += byteCount;
-      memory.adjust(byteCount);
-    };
     try {
       const body = await new Promise<Uint8Array>((resolve, reject) => {
         pending = { sweeps: 0, abort: reject };
@@ -79,7 +74,7 @@ export class BodyReader {
         const admit = (bodyBytes = maxBytes) => {
           if (isReleased || bodyBytes > maxBytes) return reject(tooLong(maxBytes));
           const start = () => {
-            charge(REQUEST_BYTES + bodyBytes);
+            account.charge(REQUEST_BYTES + bodyBytes);
             this.#startTimeout(pending);
             readBody(request, maxBytes).then(resolve, reject);
           };
@@ -94,10 +89,10 @@ export class BodyReader {
         request.measureBody(SMALL_BODY_BYTES).then(admit);
       });
       this.#pending.delete(pending!);
-      charge(REQUEST_BYTES + body.length - chargedBytes);
+      account.charge(REQUEST_BYTES + body.length - account.bytes);
       const chargeBytes = (byteCount: number) => {
         if (memory.available < -memory.capacity) throw overloaded(memory);
-        charge(byteCount);
+        account.charge(byteCount);
       };
       return await new Promise<Result>((resolve, reject) => {
         const run = () => {
@@ -105,18 +100,20 @@ export class BodyReader {
             // The client will resend a write whose connection has closed.
             if (request.isClosed) throw new HttpError("notDone", "the request was cancelled and not applied");
             // The requests that were admitted with this one may have grown a hundredfold when they were decoded.
-            if (memory.isOverdrawn && memory.used > chargedBytes) this.#clock.after(RETRY_MS, retry);
+            if (memory.isOverdrawn && memory.used > account.bytes) this.#clock.after(RETRY_MS, retry);
             else handle(body, chargeBytes).then(resolve, reject);
           } catch (error) {
             reject(error);
           }
         };
         const retry = () =>
-          (maxWaitMs -= RETRY_MS) > 0 ? request.connection.runInBudget(run) : reject(overloaded(memory));
-        request.connection.runInBudget(run);
+          (maxWaitMs -= RETRY_MS) > 0
+            ? request.connection.scheduler.run("request", run)
+            : reject(overloaded(memory));
+        request.connection.scheduler.run("request", run);
       });
     } finally {
-      charge(-chargedBytes);
+      account.close();
       isReleased = true;
       this.#pending.delete(pending!);
     }

@@ -1,39 +1,32 @@
 /**
- * Runs work whose cost a client controls within the event loop budget.
+ * Runs work whose cost a client controls in the scheduler.
  *
  * @module
  */
 import { runToEnd, type Sliced } from "../../../formats/deno_kv/mod.ts";
-import { Semaphore } from "../../../runtime/mod.ts";
+import { type Priority, Semaphore } from "../../../runtime/mod.ts";
 import { EventCache } from "../../../service/mod.ts";
 import { type ConnectionHandle, HttpError, type HttpRequest } from "../../../net/http/mod.ts";
 
-type Budget = Pick<ConnectionHandle, "runInBudget">;
-
 /** Input of this size takes at most a few milliseconds to convert. */
 export const SMALL_INPUT_BYTES = 16 * 1024;
-/** Each holds up to 1.6 MiB. */
-const MAX_WATCH_BACKLOG = 4;
 
-export function runInBudget<Result>(connection: Budget, work: () => Result): Promise<Result> {
-  return new Promise((resolve) => connection.runInBudget(() => resolve(Promise.try(work))));
+export function runStep<Result>(
+  connection: ConnectionHandle,
+  priority: Priority,
+  work: () => Result,
+): Promise<Result> {
+  return new Promise((resolve) => connection.scheduler.run(priority, () => resolve(Promise.try(work))));
 }
 
 async function runSliced<Result>(
-  connection: Budget,
+  connection: ConnectionHandle,
   work: Pick<Sliced<Result>, "next">,
 ): Promise<Result> {
   for (;;) {
-    const step = await runInBudget(connection, () => work.next());
+    const step = await runStep(connection, "bulk", () => work.next());
     if (step.done) return step.value;
   }
-}
-
-/** A formatted change and its stored value. `length` is their combined size. */
-interface JsonEvent {
-  readonly text: string;
-  readonly value: Uint8Array;
-  readonly length: number;
 }
 
 /** Converts between JSON and stored data on behalf of one request. */
@@ -44,16 +37,14 @@ export interface Converter {
    * @throws {HttpError} if the request is cancelled first
    */
   run<Result>(inputBytes: number, work: Sliced<Result>): Promise<Result>;
-  /** That limit for all watches together, in responses. */
-  readonly watchBacklog: Semaphore;
-  readonly events: EventCache<JsonEvent>;
+  /** Formatted changes. */
+  readonly events: EventCache<string>;
 }
 
 /** Large conversions run one at a time, because each can hold many times the size of its input. */
 export class Converters {
   readonly #large = new Semaphore(1);
-  readonly #watchBacklog = new Semaphore(MAX_WATCH_BACKLOG);
-  readonly #events: EventCache<JsonEvent>;
+  readonly #events: EventCache<string>;
 
   constructor(nowMs: () => number) {
     this.#events = new EventCache(nowMs);
@@ -67,12 +58,11 @@ export class Converters {
     return {
       run: (inputBytes, work) =>
         inputBytes <= SMALL_INPUT_BYTES
-          ? runInBudget(request.connection, unlessClosed(() => runToEnd(work)))
+          ? runStep(request.connection, "request", unlessClosed(() => runToEnd(work)))
           : this.#large.run(
             1,
             () => runSliced(request.connection, { next: unlessClosed(() => work.next()) }),
           ),
-      watchBacklog: this.#watchBacklog,
       events: this.#events,
     };
   }

@@ -4,23 +4,13 @@
  * @module
  */
 import type { Traffic } from "../../../observability/metrics/mod.ts";
-import type { AcceptFailure, ByteStream, Port } from "../../mod.ts";
+import type { AcceptFailure, ByteStream, Port, Schedule } from "../../mod.ts";
 import { closeQuietly, isSocketError, SocketStream } from "./socket_stream.ts";
 import { after } from "../timers.ts";
 
 /** Out of file descriptors or memory. These need a backoff, since an immediate retry would fail too. */
 const SHORTAGE_CODES = ["EMFILE", "ENFILE", "ENOBUFS", "ENOMEM"];
 const BACKOFF_MS = 50;
-/**
- * Yield after this many accepts. In a flood the loop never blocks, and closed connections release their
- * descriptors only when it yields.
- */
-const ACCEPTS_PER_ITERATION = 32;
-/**
- * Also yield after this much work: the first accepts of a burst run cold code, and each may evict a
- * connection.
- */
-const WORK_MS_PER_ITERATION = 1;
 
 /** A port bound on one or more addresses. */
 export class AcceptingPort implements Port {
@@ -33,7 +23,11 @@ export class AcceptingPort implements Port {
     this.listeners = listeners;
   }
 
-  start(serve: (stream: ByteStream) => void, onError: (failure: AcceptFailure) => void): void {
+  start(
+    serve: (stream: ByteStream) => void,
+    onError: (failure: AcceptFailure) => void,
+    schedule?: Schedule,
+  ): void {
     const serveConnection = (connection: Deno.TcpConn) => {
       // The connection may have been reset already.
       try {
@@ -45,7 +39,7 @@ export class AcceptingPort implements Port {
       serve(new SocketStream(connection, this.traffic));
     };
     this.#acceptLoops = Promise.all(
-      this.listeners.map((listener) => acceptAll(listener, serveConnection, onError)),
+      this.listeners.map((listener) => acceptAll(listener, serveConnection, onError, schedule)),
     );
   }
 
@@ -65,22 +59,18 @@ export async function acceptAll<Connection>(
   listener: { accept(): Promise<Connection> },
   serve: (connection: Connection) => void,
   onError: (failure: AcceptFailure) => void,
+  schedule: Schedule = (step) => step(),
 ): Promise<void> {
-  for (let count = 1, workedMs = 0;; count++) {
-    if (count === ACCEPTS_PER_ITERATION || workedMs >= WORK_MS_PER_ITERATION) {
-      count = workedMs = 0;
-      await pause(0);
-    }
+  const run = (step: () => void) => new Promise((resolve) => schedule(() => resolve(Promise.try(step))));
+  for (;;) {
     try {
       const connection = await listener.accept();
-      const startMs = performance.now();
-      serve(connection);
-      workedMs += performance.now() - startMs;
+      await run(() => serve(connection));
     } catch (error) {
       if (error instanceof Deno.errors.BadResource || error instanceof Deno.errors.Interrupted) return;
       const failure = toAcceptFailure(error);
-      onError(failure);
-      if (failure.isShortage) await pause(BACKOFF_MS);
+      await run(() => onError(failure));
+      if (failure.isShortage) await new Promise<void>((resume) => after(BACKOFF_MS, resume));
     }
   }
 }
@@ -89,8 +79,4 @@ function toAcceptFailure(error: unknown): AcceptFailure {
   if (!(error instanceof Error)) return { message: String(error), isShortage: false };
   const isShortage = "code" in error && SHORTAGE_CODES.includes(String(error.code));
   return { message: error.message, isShortage };
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => after(ms, resolve));
 }

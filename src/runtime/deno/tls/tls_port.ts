@@ -14,6 +14,7 @@ import {
   type CertificateVerification,
   countQueuedHttpConnections,
   type NodeLimits,
+  type Schedule,
 } from "../../mod.ts";
 import { acceptAll } from "../net/accepting_port.ts";
 import type { Credentials } from "./credentials.ts";
@@ -61,7 +62,11 @@ export class TlsPort implements CountingPort {
     this.#identity = identity;
   }
 
-  start(serve: (stream: ByteStream) => void, onError: (failure: AcceptFailure) => void): void {
+  start(
+    serve: (stream: ByteStream) => void,
+    onError: (failure: AcceptFailure) => void,
+    schedule?: Schedule,
+  ): void {
     this.#serve = serve;
     this.#onError = onError;
     const detectProtocol = (connection: Deno.TcpConn) => this.#detectProtocol(this.#adoptSocket(connection));
@@ -71,7 +76,7 @@ export class TlsPort implements CountingPort {
       onError(failure);
     };
     this.#acceptLoops = Promise.all(
-      this.#listeners.map((listener) => acceptAll(listener, detectProtocol, onFailure)),
+      this.#listeners.map((listener) => acceptAll(listener, detectProtocol, onFailure, schedule)),
     );
   }
 

@@ -1,0 +1,258 @@
+/**
+ * Charges the responses and events of the HTTP APIs to the response pool until they are sent.
+ *
+ * A response's size is unknown until it is built. Large ones are therefore built one at a time per token, and only once
+ * the pool has room, so nothing is ever discarded. Until then, a request holds only its unread source.
+ *
+ * Eviction cancels a stream and leaves its connection open, because clients resend a write whose response was lost.
+ *
+ * @module
+ */
+import { Account, type Pool, type Share } from "../../../runtime/mod.ts";
+import { REQUEST_TIMEOUT_MS, type ResponsePermit } from "../../../service/mod.ts";
+import type { Clock } from "../gateway/clock.ts";
+import { type ConnectionHandle, HttpError, type HttpRequest } from "../../../net/http/mod.ts";
+
+/** Smaller responses never wait for memory. The transport accounts for them. */
+export const SMALL_RESPONSE_BYTES = 16 * 1024;
+/** A connection whose large responses hold this much of the pool waits for itself, and blocks no other. */
+const CONNECTION_FRACTION = 1 / 8;
+/** A larger response counts as this much of its share: a 67 MB read must be possible without blocking all others. */
+const MAX_RESPONSE_FRACTION = 1 / 4;
+/** Small messages, such as keepalives, need nothing from the pool. */
+const FREE_EVENT_BYTES = 1024;
+/** Events are charged in these units, so that most do not touch the pool. */
+const BLOCK_BYTES = 4 * 1024;
+const CANCELLED = new HttpError("notDone", "the request was cancelled");
+
+type Recipient = Pick<HttpRequest, "connection" | "holder" | "isClosed" | "onClose" | "onProgress" | "abort">;
+
+export class Outputs {
+  readonly #queues = new Map<Share, BuildQueue>();
+
+  constructor(readonly clock: Clock, readonly pool: Pool) {}
+
+  open(request: Recipient): Output {
+    const share = this.pool.share(request.holder);
+    let queue = this.#queues.get(share);
+    if (queue === undefined) this.#queues.set(share, queue = new BuildQueue(this.clock, share));
+    return new Output(request, queue);
+  }
+
+  /** Rejects the responses that are waiting. */
+  close(): void {
+    for (const queue of this.#queues.values()) queue.reject(() => true, "this node is shutting down");
+  }
+}
+
+/** One token's large responses, which take turns. */
+class BuildQueue {
+  builder: Output | undefined;
+  readonly waiters = new Map<Output, (error?: HttpError) => void>();
+  readonly #bytesByConnection = new WeakMap<ConnectionHandle, number>();
+  #cancelWait: (() => void) | undefined;
+
+  constructor(readonly clock: Clock, readonly share: Share) {}
+
+  enqueue(output: Output): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let cancelTimeout = () => {};
+      const finish = (error?: HttpError) => {
+        this.waiters.delete(output);
+        cancelTimeout();
+        if (error === undefined) return resolve();
+        reject(error);
+        if (this.waiters.size === 0) this.#stopWaiting();
+      };
+      this.waiters.set(output, finish);
+      this.admit();
+      if (this.builder === output) return;
+      cancelTimeout = this.clock.after(
+        REQUEST_TIMEOUT_MS,
+        () => finish(noCapacity(this.share.describeLimit())),
+      );
+    });
+  }
+
+  /** Starts the next turn, if it can. */
+  admit(): void {
+    if (this.builder !== undefined || this.#cancelWait !== undefined) return;
+    const { share } = this;
+    for (const [output, finish] of this.waiters) {
+      if (this.count(output.request.connection, 0) >= share.capacity * CONNECTION_FRACTION) continue;
+      if (share.isHalfFree) {
+        this.builder = output;
+        return finish();
+      }
+      this.#cancelWait = share.whenHalfFree(() => {
+        this.#cancelWait = undefined;
+        this.admit();
+      });
+      return;
+    }
+  }
+
+  /** Returns the new total of the connection's large responses. */
+  count(connection: ConnectionHandle, deltaBytes: number): number {
+    const bytes = (this.#bytesByConnection.get(connection) ?? 0) + deltaBytes;
+    if (deltaBytes !== 0) this.#bytesByConnection.set(connection, bytes);
+    return bytes;
+  }
+
+  reject(matches: (output: Output) => boolean, reason: string): void {
+    for (const [output, finish] of this.waiters) if (matches(output)) finish(noCapacity(reason));
+  }
+
+  #stopWaiting(): void {
+    this.#cancelWait?.();
+    this.#cancelWait = undefined;
+  }
+}
+
+function noCapacity(reason: string): HttpError {
+  return new HttpError("overloaded", `no capacity for a large response: ${reason}`);
+}
+
+/** The unsent output of one request. All of it is released when the request closes. */
+export class Output implements ResponsePermit {
+  readonly #queue: BuildQueue;
+  #account: Account | undefined;
+  #turn: Promise<void> | undefined;
+  #largeBytes = 0;
+  #eventBytes = 0;
+
+  constructor(readonly request: Recipient, queue: BuildQueue) {
+    this.#queue = queue;
+  }
+
+  /** How much of a stream may be produced without a call to `acquire`. */
+  get allowedBytes(): number {
+    if (this.#queue.builder === this) return Infinity;
+    return this.#queue.share.hasCapacity ? SMALL_RESPONSE_BYTES : FREE_EVENT_BYTES;
+  }
+
+  /** Waits for its turn to build something large. Rejects with an `HttpError` if that takes too long. */
+  acquire(): Promise<void> {
+    if (this.request.isClosed) return Promise.reject(CANCELLED);
+    this.#getAccount();
+    return this.#turn ??= this.#queue.enqueue(this);
+  }
+
+  /** Builds a response body, and charges it if it is large. `build` calls `acquire` before it holds much. */
+  async build<Result>(
+    build: () => Result | Promise<Result>,
+    measure: (result: Result) => number,
+  ): Promise<Result> {
+    try {
+      const result = await build();
+      const sizeBytes = measure(result);
+      if (sizeBytes > SMALL_RESPONSE_BYTES) await this.reserve(sizeBytes);
+      return result;
+    } finally {
+      this.#endTurn();
+    }
+  }
+
+  /** Charges something large, in its turn, until `release`. */
+  async reserve(sizeBytes: number): Promise<void> {
+    try {
+      await this.acquire();
+      if (this.request.isClosed) throw CANCELLED;
+      this.#chargeLarge(
+        Math.min(
+          sizeBytes,
+          Math.ceil(Math.max(SMALL_RESPONSE_BYTES, this.#queue.share.limit * MAX_RESPONSE_FRACTION)),
+        ),
+      );
+    } finally {
+      this.#endTurn();
+    }
+  }
+
+  release(): void {
+    if (this.#largeBytes === 0) return;
+    this.#chargeLarge(-this.#largeBytes);
+    this.#queue.admit();
+  }
+
+  /** For events. Returns false, and charges nothing, if an increase must wait. */
+  tryCharge(deltaBytes: number): boolean {
+    const fits = countBlockBytes(this.#eventBytes + deltaBytes) <= countBlockBytes(this.#eventBytes) ||
+      this.#queue.share.hasCapacity;
+    if (fits) this.charge(deltaBytes);
+    return fits;
+  }
+
+  charge(deltaBytes: number): void {
+    const before = countBlockBytes(this.#eventBytes);
+    this.#chargeAccount(countBlockBytes(this.#eventBytes += deltaBytes) - before);
+  }
+
+  /** Cancels the stream if it stays unread for this long, even if nothing waits for its memory. */
+  limitStall(maxStallMs: number): void {
+    if (this.#getAccount().maxStallMs === Infinity) this.#chargeAccount(1); // only an account that holds something can stall
+    Object.assign(this.#getAccount(), { maxStallMs, stalledMs: 0 });
+  }
+
+  /** A body whose next chunk is read once the previous one has been sent. It ends when `read` returns none or fails. */
+  stream(read: () => Promise<Uint8Array | undefined>): AsyncIterable<Uint8Array> {
+    // Not a generator, which would retain the previous chunk while it waits.
+    const next = async (): Promise<IteratorResult<Uint8Array>> => {
+      this.release();
+      this.charge(-this.#eventBytes);
+      const value = await this.build(read, (chunk) => this.#turn ? chunk?.length ?? 0 : 0).catch(() =>
+        undefined
+      );
+      if (value === undefined) return { done: true, value };
+      if (this.#largeBytes === 0) this.charge(value.length);
+      return { value };
+    };
+    return { [Symbol.asyncIterator]: () => ({ next }) };
+  }
+
+  evict(reason: string): void {
+    this.#queue.reject(
+      ({ request }) => request.connection === this.request.connection,
+      "an earlier response was not read",
+    );
+    this.request.abort(reason);
+  }
+
+  #endTurn(): void {
+    if (this.#turn === undefined) return;
+    this.#turn = undefined;
+    this.#queue.waiters.get(this)?.(CANCELLED);
+    if (this.#queue.builder !== this) return;
+    this.#queue.builder = undefined;
+    this.#queue.admit();
+  }
+
+  #chargeLarge(deltaBytes: number): void {
+    this.#largeBytes += deltaBytes;
+    this.#queue.count(this.request.connection, deltaBytes);
+    this.#chargeAccount(deltaBytes);
+  }
+
+  #chargeAccount(deltaBytes: number): void {
+    if (deltaBytes === 0) return;
+    const account = this.#getAccount();
+    this.request.onProgress ??= () => account.stalledMs = 0;
+    account.charge(deltaBytes);
+  }
+
+  /** Created on demand, since most responses are small. */
+  #getAccount(): Account {
+    if (this.#account !== undefined) return this.#account;
+    const account = this.#account = new Account(this.#queue.share, this);
+    this.request.onClose(() => {
+      this.#queue.waiters.get(this)?.(CANCELLED);
+      this.release();
+      account.close();
+    });
+    return account;
+  }
+}
+
+function countBlockBytes(eventBytes: number): number {
+  return Math.ceil(Math.max(0, eventBytes - FREE_EVENT_BYTES) / BLOCK_BYTES) * BLOCK_BYTES;
+}

@@ -1,0 +1,396 @@
+/**
+ * A connection to the client port. It applies backpressure: the node stops reading a client's requests while too many
+ * are pending. Small responses are encoded at once, and large ones and events only when the connection can send them.
+ *
+ * @module
+ */
+import {
+  appendPacket,
+  type ClientRequest,
+  type ClientResponse,
+  type Packet,
+  PacketReader,
+  type PackraftError,
+} from "../../../packraft/mod.ts";
+import { ANONYMOUS, type Credentials, type Identity, IN_PROCESS } from "../../auth/mod.ts";
+import { type Connection, PacketSession } from "../../net/mod.ts";
+import {
+  Account,
+  type ByteStream,
+  type Capacity,
+  type Holder,
+  type StallDetector,
+  UNAUTHENTICATED,
+  Watch,
+  WatchSet,
+} from "../../runtime/mod.ts";
+import type { ApplyGate, Principal } from "../../state_machine/mod.ts";
+import type { Cluster, WatchStream } from "../../replica/mod.ts";
+import { badRequest, encodeResponse, tooManyConnections } from "./client_rejections.ts";
+import type { KeepAlives } from "./keep_alives.ts";
+
+/** Reading pauses at this many pending requests, or this many with streaming responses. */
+const MAX_REQUESTS_IN_FLIGHT = 4_096;
+const MAX_STREAMING_RESPONSES = 64;
+/** Target size of one write of a streaming response. */
+const WRITE_BYTES = 256 * 1024;
+/** The cost of an empty page, which takes CPU time but almost no bytes. */
+const EMPTY_PAGE_COST_BYTES = 64 * 1024;
+/** Each connection may have one such request even if the request pool is full. The connection limit bounds them. */
+export const SMALL_REQUEST_BYTES = 4 * 1024;
+
+/** The client port, as its connections see it. */
+export interface ClientHost {
+  readonly capacity: Capacity;
+  readonly gate: ApplyGate;
+  readonly stallDetector: Pick<StallDetector, "measure">;
+  readonly keepAlives: KeepAlives;
+  /** Calls `startRequest`, and eventually `respond` or `subscribe`, unless it ends the session. */
+  handle(client: ClientSession, request: ClientRequest, transactionId: string): void;
+}
+
+/** A multi-page response. Pages are generated lazily. */
+interface StreamingResponse {
+  readonly transactionId: string;
+  readonly responses: Iterator<ClientResponse>;
+  readonly onDone: (() => void) | undefined;
+}
+
+type ResponsePacket = Extract<Packet, { family: "response" }>;
+
+class Subscription extends Watch<ResponsePacket> {
+  constructor(readonly transactionId: string, readonly events: WatchStream, readonly onDone: () => void) {
+    super(true);
+  }
+
+  override read(): ResponsePacket {
+    const message = this.events.take();
+    this.state = this.events.hasEvents ? "ready" : "idle";
+    return { family: "response", envelope: { transactionId: this.transactionId }, message };
+  }
+
+  override close(): void {
+    this.events.close();
+    this.onDone();
+  }
+}
+
+export class ClientSession extends PacketSession {
+  /** If set, the response to every request: the client expects another cluster or lacks the required TLS. */
+  rejection: ClientResponse | undefined;
+  /** The cluster the client expects, kept until this node learns its own UID and can compare. */
+  unverifiedCluster: Cluster | undefined;
+  /** Set if another node forwarded the connection here: the client's address, as far as it can be trusted. */
+  forwardedFor: string | undefined;
+  /** The requests read so far, including the current one. */
+  requestCount = 0;
+  /** Undefined while unauthenticated. */
+  identity: Identity | undefined;
+  /** The identity in the form that is logged with each write. */
+  principal: Principal | undefined;
+  /** The identity whose connection limits this connection counts against. */
+  admittedAs: Identity | undefined;
+  /** The transaction id for keepalives, if the client accepts them. */
+  keepAliveId: string | undefined;
+  /** Whether its last request left the request pool full. */
+  isPoolFull = false;
+  readonly #host: ClientHost;
+  readonly #streamingResponses: StreamingResponse[] = [];
+  readonly #subscriptions: WatchSet<string, ResponsePacket, Subscription>;
+  /** Requests that wait for the replica. */
+  #pendingCount = 0;
+  #state: "open" | "inputEnded" | "draining" | "closed" = "open";
+  #isPullDue = false;
+  #cancelInputWait: (() => void) | undefined;
+  #cancelOutputWait: (() => void) | undefined;
+
+  constructor(connection: Connection, host: ClientHost) {
+    // Zero-copy: the replica copies whatever it retains, so the next read may overwrite the request.
+    super(connection, new PacketReader({ families: ["request"] }));
+    this.#host = host;
+    this.#subscriptions = new WatchSet(connection.host.timers, () => this.fill());
+    connection.outputAccount = new Account(host.capacity.responses.share(UNAUTHENTICATED), {
+      evict: (reason) => connection.host.evict(connection, "stalled", reason),
+      isBlocking: () => this.#isFillingReadPool,
+    });
+    // Otherwise a client that never reads would hold its connection slot and buffers forever.
+    connection.outputAccount.maxStallMs = host.capacity.limits.idleTimeoutMs;
+  }
+
+  get stream(): ByteStream {
+    return this.connection.stream;
+  }
+
+  get credentials(): Credentials {
+    return this.connection.credentials ?? {};
+  }
+
+  /** Whose shares of the pools this connection uses. */
+  get holder(): Holder {
+    return this.identity ?? UNAUTHENTICATED;
+  }
+
+  authenticate(credentials: Credentials, identity: Identity | undefined): void {
+    const { connection } = this;
+    this.identity = identity;
+    this.principal = identity && toPrincipal(identity);
+    connection.credentials = credentials;
+    if (identity && !connection.identities.includes(identity)) {
+      connection.identities = [...connection.identities, identity];
+    }
+    connection.chargeTo(this.holder);
+  }
+
+  get isAccepted(): boolean {
+    return this.rejection === undefined && this.identity !== undefined;
+  }
+
+  /** Rejections don't count; otherwise unauthenticated clients could hold every connection slot by never reading. */
+  get hasPendingResponses(): boolean {
+    return this.isAccepted && this.#hasRequestsInFlight;
+  }
+
+  get hasStreamingResponses(): boolean {
+    return this.#streamingResponses.length > 0;
+  }
+
+  get subscriptionCount(): number {
+    return this.#subscriptions.watches.size;
+  }
+
+  /** Whether the client is waiting for more than subscription events. */
+  get isWaiting(): boolean {
+    return this.connection.isPaused || this.#pendingCount > 0 || this.hasStreamingResponses;
+  }
+
+  /** A one-shot client may half-close before its response is ready. */
+  get isFinished(): boolean {
+    if (this.#state === "open" || this.#hasSource) return false;
+    return this.#state === "draining" || this.#pendingCount === 0;
+  }
+
+  get #hasRequestsInFlight(): boolean {
+    return this.#pendingCount + this.#streamingResponses.length + this.subscriptionCount +
+        this.connection.unsentBytes > 0;
+  }
+
+  get #hasSource(): boolean {
+    return this.hasStreamingResponses || this.#subscriptions.hasReady;
+  }
+
+  get #isFillingReadPool(): boolean {
+    return this.hasStreamingResponses && !this.#host.capacity.reads.share(this.holder).hasCapacity;
+  }
+
+  // Input
+
+  override receive(bytes: Uint8Array, start: number, end: number): number {
+    const offset = this.pendingBytes > 0 || this.#canRead(end - start)
+      ? super.receive(bytes, start, end)
+      : start;
+    if (this.keepAliveId !== undefined && this.#state === "open") this.#host.keepAlives.add(this);
+    return offset;
+  }
+
+  /** Unless it waits for the request pool, a paused connection has a response coming, whose write resumes it. */
+  #canRead(inputBytes: number): boolean {
+    if (this.#streamingResponses.length >= MAX_STREAMING_RESPONSES || this.#isFillingReadPool) return false;
+    const isIdle = this.#pendingCount === 0 && this.connection.unsentBytes === 0;
+    if (
+      this.#pendingCount >= MAX_REQUESTS_IN_FLIGHT ||
+      !(isIdle || this.connection.outputAccount.share.isHalfFree)
+    ) return false;
+    if (!this.isPoolFull || (isIdle && inputBytes <= SMALL_REQUEST_BYTES)) return true;
+    const memory = this.#host.capacity.requests.share(this.holder);
+    if (memory.hasCapacity) return true;
+    this.#cancelInputWait ??= memory.whenAvailable(
+      () => {
+        this.#cancelInputWait = undefined;
+        this.connection.wake();
+      },
+      1,
+      true,
+    );
+    return false;
+  }
+
+  protected override handle({ family, envelope, message }: Packet): void {
+    if (family !== "request") return; // unreachable: the reader filters by family
+    this.requestCount++;
+    this.#host.handle(this, message, envelope.transactionId);
+  }
+
+  /** The client can no longer unsubscribe. */
+  override receiveEnd(): void {
+    this.#state = "inputEnded";
+    for (const transactionId of this.#subscriptions.watches.keys()) this.unsubscribe(transactionId);
+    super.receiveEnd();
+  }
+
+  protected override reject(error: PackraftError): void {
+    // Send the error only to clients that speak packraft.
+    if (error.code !== "badMagic") this.connection.finish(encodeResponse("", badRequest(error)));
+    else if (this.requestCount === 0) super.reject(error);
+    else this.connection.finish(new Uint8Array());
+  }
+
+  encodeRejection(detail: string): Uint8Array | undefined {
+    // The error would claim that those requests were not executed.
+    return this.#hasRequestsInFlight ? undefined : encodeResponse("", tooManyConnections(detail));
+  }
+
+  // Output
+
+  startRequest(): void {
+    this.#pendingCount++;
+  }
+
+  /**
+   * Completes a request. An array is encoded immediately; any other iterable is streamed.
+   *
+   * @param onDone for streaming responses: called once, after the last page is encoded or the connection closes
+   */
+  respond(transactionId: string, responses: Iterable<ClientResponse>, onDone?: () => void): void {
+    this.#pendingCount--;
+    if (this.#state === "closed") return onDone?.();
+    if (Array.isArray(responses)) {
+      for (const message of responses) this.#send(transactionId, message);
+    } else {
+      this.#streamingResponses.push({ transactionId, responses: responses[Symbol.iterator](), onDone });
+      this.connection.wake();
+    }
+  }
+
+  /** Turns a request into a subscription. `onDone` is called once, when that ends. */
+  subscribe(transactionId: string, events: WatchStream, onDone: () => void): void {
+    const subscription = new Subscription(transactionId, events, onDone);
+    this.#pendingCount--;
+    if (this.#state === "closed") return subscription.close();
+    this.unsubscribe(transactionId); // replaces any subscription with the same id
+    events.onEvents = () => this.#subscriptions.markReady(subscription);
+    this.#subscriptions.add(transactionId, subscription);
+  }
+
+  /** Cancels a subscription and sends its final message. */
+  unsubscribe(transactionId: string): void {
+    const subscription = this.#subscriptions.remove(transactionId);
+    if (subscription !== undefined) this.#send(transactionId, subscription.events.close());
+  }
+
+  /** Does nothing during a write, so keepalives cannot pile up for a client that does not read. */
+  sendKeepAlive(): void {
+    if (this.keepAliveId === undefined || this.connection.unsentBytes > 0 || !this.isAccepted) return;
+    this.#append({
+      family: "response",
+      envelope: { transactionId: this.keepAliveId },
+      message: { type: "KeepAliveResponse" },
+    });
+    this.connection.flush();
+  }
+
+  /** Schedules the next pages and events. A single response does not wait behind them. */
+  fill(): void {
+    if (this.#isPullDue || !this.#hasSource) return;
+    const { connection, connection: { host: { timers, scheduler } } } = this;
+    this.#isPullDue = true;
+    timers.soon(() =>
+      scheduler.runReader(this.#host.gate, "bulk", () => connection.guard(() => this.#pull()))
+    );
+  }
+
+  #pull(): void {
+    const { connection } = this;
+    const { share } = connection.outputAccount;
+    this.#isPullDue = false;
+    if (connection.unsentBytes >= WRITE_BYTES || !this.#hasSource) return; // `fill` follows the write
+    if (!share.isHalfFree) {
+      this.#cancelOutputWait ??= share.whenHalfFree(() => {
+        this.#cancelOutputWait = undefined;
+        this.fill();
+      });
+      return;
+    }
+    this.#host.stallDetector.measure(connection.luid, "a streaming response chunk", () => {
+      do {
+        this.#encodeEvents();
+        this.#encodePage();
+      } while (
+        this.#hasSource && connection.unsentBytes < WRITE_BYTES && connection.host.scheduler.mayContinue()
+      );
+    });
+    connection.flush();
+  }
+
+  #encodeEvents(): void {
+    const packet = this.#subscriptions.take();
+    if (typeof packet !== "object") return;
+    this.#append(packet);
+    const { envelope, message } = packet;
+    if (message.type !== "SubscribeResponse" || message.done) {
+      this.#subscriptions.remove(envelope.transactionId);
+    }
+  }
+
+  #encodePage(): void {
+    if (this.#streamingResponses[0] === undefined) return;
+    const { transactionId, responses, onDone } = this.#streamingResponses[0];
+    const { viewReaders } = this.#host.capacity.responses;
+    const { done, value: message } = responses.next();
+    if (done === true) {
+      this.#streamingResponses.shift();
+      viewReaders.delete(this.connection.outputAccount);
+      return onDone?.();
+    }
+    this.#append({ family: "response", envelope: { transactionId }, message });
+    if ("more" in message && message.more) viewReaders.add(this.connection.outputAccount);
+    if (isEmptyPage(message)) this.connection.host.scheduler.spend(EMPTY_PAGE_COST_BYTES);
+  }
+
+  #send(transactionId: string, message: ClientResponse): void {
+    this.#append({ family: "response", envelope: { transactionId }, message });
+    this.connection.chargeOutput();
+    this.connection.wake();
+  }
+
+  #append(packet: ResponsePacket): void {
+    const { output, host } = this.connection;
+    const before = output.length;
+    appendPacket(output, packet);
+    host.scheduler.spend(output.length - before);
+  }
+
+  // Closing
+
+  shutdown(): void {
+    this.#state = "draining";
+  }
+
+  override close(): void {
+    super.close();
+    this.#state = "closed";
+    this.#cancelInputWait?.();
+    this.#cancelOutputWait?.();
+    this.#host.keepAlives.delete(this);
+    this.#host.capacity.responses.viewReaders.delete(this.connection.outputAccount);
+    for (const { responses, onDone } of this.#streamingResponses.splice(0)) {
+      responses.return?.();
+      onDone?.();
+    }
+    for (const transactionId of this.#subscriptions.watches.keys()) this.#subscriptions.remove(transactionId);
+  }
+}
+
+/**
+ * What the log records about an identity. The built-in identities have no principal: a token could have the same name,
+ * and an embedded client must keep its session when it follows the leader from its own node to another.
+ */
+export function toPrincipal(identity: Identity): Principal | undefined {
+  if (identity === ANONYMOUS || identity === IN_PROCESS) return undefined;
+  return { name: identity.name, isAdmin: identity.role === "admin" };
+}
+
+/** An empty page means that the state machine yielded after a long scan without results. */
+function isEmptyPage(response: ClientResponse): boolean {
+  if (response.type === "QueryResponse") return response.more && response.results.length === 0;
+  return response.type === "DataResponse" && response.more && response.entries.length === 0;
+}

@@ -1,0 +1,108 @@
+/**
+ * Encodes a cursor's changes as packraft's watch events, which is the form that the state machine contract asks for.
+ *
+ * @module
+ */
+import { ByteArena, ByteWriter, CHANGE, WATCH_EVENTS, type WatchEvents } from "../../../packraft/mod.ts";
+import { PAUSE, type Subscription } from "../../state_machine/mod.ts";
+import { encodeRecord, writeRevisions } from "../results.ts";
+import { type Change, SET } from "./change_log.ts";
+import type { LoggedChange, Stop, WatchCursor } from "./cursor.ts";
+
+/** Target size of one event message. A larger change gets its own, to stay within the protocol's limit. */
+const MESSAGE_BYTES = 64 * 1024;
+/** Shared buffers. Most events are small, so allocation would dominate their cost. */
+const changes = new ByteWriter(1_024);
+const message = new ByteWriter(1_024);
+const arena = new ByteArena();
+
+export class WatchSubscription implements Subscription {
+  /** The version whose last message announced more, or 0. If nothing else matches, an empty message ends it. */
+  #openVersion = 0;
+  #hasSentPrevious = false;
+
+  /** A reader in this process may use the cursor instead of `next`. */
+  constructor(readonly cursor: WatchCursor) {}
+
+  get done(): boolean {
+    return this.cursor.isClosed;
+  }
+
+  get sizeBytes(): number {
+    return this.cursor.source.sizeBytes;
+  }
+
+  next(): Uint8Array | undefined {
+    const { cursor } = this;
+    if (cursor.isClosed) return undefined;
+    const change = cursor.peek();
+    if (change === "paused") return PAUSE;
+    if (change === "compacted") {
+      const { compactedVersion } = cursor.source;
+      cursor.close();
+      return encodeWithoutChanges(compactedVersion, { compactedVersion });
+    }
+    const version = this.#openVersion;
+    if (version > 0 && (change === "idle" || change.version > version)) {
+      this.#openVersion = 0;
+      cursor.after = Math.max(cursor.after, version);
+      return encodeWithoutChanges(version);
+    }
+    if (change === "idle") return undefined;
+    changes.reset();
+    return isBuffered(change) ? this.#encodeBuffered(change) : this.#encodeFromHistory(change);
+  }
+
+  close(): void {
+    this.cursor.close();
+  }
+
+  /** Copies the changes of one version, or as many as fit, in their stored format. */
+  #encodeBuffered(first: Change): Uint8Array {
+    for (let change = first, count = 1;; count++) {
+      changes.u8(change.kind);
+      changes.raw(change.entry);
+      if (change.kind !== SET) changes.varint(0); // no value
+      changes.u8(change.encoding);
+      writeRevisions(changes, change.revisions);
+      const hasMore = this.cursor.advance(change);
+      // Not `peek`, which would use up a pause.
+      const next = hasMore ? this.cursor.source.scan(this.cursor) : "idle";
+      if (!isBuffered(next) || changes.length + next.entry.length > MESSAGE_BYTES) {
+        return this.#finish(first.version, count, hasMore);
+      }
+      change = next;
+    }
+  }
+
+  /** The previous entry precedes the change in a message of its own, since both can have the maximum size. */
+  #encodeFromHistory(change: LoggedChange): Uint8Array {
+    const { kind, kv, prevKv } = this.cursor.source.readEvent(change);
+    this.#hasSentPrevious = prevKv !== undefined && !this.#hasSentPrevious;
+    if (prevKv && this.#hasSentPrevious) {
+      return encodeWithoutChanges(change.version, { more: true, previous: [prevKv] });
+    }
+    CHANGE.write(changes, { ...kv, kind });
+    return this.#finish(change.version, 1, this.cursor.advance(change));
+  }
+
+  #finish(version: number, count: number, hasMore: boolean): Uint8Array {
+    this.#openVersion = hasMore ? version : 0;
+    message.reset();
+    message.varint(version);
+    message.varint(count);
+    message.raw(changes.view());
+    message.u8(hasMore ? 1 : 0);
+    message.varint(0); // not compacted
+    message.varint(0); // no previous entry
+    return arena.copy(message.view());
+  }
+}
+
+function isBuffered(change: LoggedChange | Stop): change is Change {
+  return typeof change === "object" && "entry" in change;
+}
+
+function encodeWithoutChanges(version: number, fields?: Partial<WatchEvents>): Uint8Array {
+  return encodeRecord(WATCH_EVENTS, { version, changes: [], more: false, compactedVersion: 0, ...fields });
+}

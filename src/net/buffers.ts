@@ -1,0 +1,72 @@
+/**
+ * Pools of read and write buffers. A connection holds a large one only while it is busy. With per-connection
+ * buffers, 1,000 idle connections could retain 250 MB that no limit accounts for.
+ *
+ * @module
+ */
+import { ByteWriter } from "../../packraft/mod.ts";
+
+const INITIAL_BYTES = 4 * 1024;
+/** Maximum total size of the free list. */
+const MAX_FREE_BYTES = 4 * 1024 * 1024;
+/** Largest pooled buffer. Fits one iteration's responses, allowing for growth by doubling. */
+const MAX_POOLED_BYTES = 1280 * 1024;
+
+export class ResponseBuffers {
+  readonly #free: ByteWriter[] = [];
+  #freeBytes = 0;
+
+  acquire(): ByteWriter {
+    const writer = this.#free.pop() ?? new ByteWriter(INITIAL_BYTES);
+    this.#freeBytes -= writer.capacity;
+    return writer;
+  }
+
+  /** Returns a buffer to the pool. It must no longer be in use. */
+  release(writer: ByteWriter): void {
+    const { capacity } = writer;
+    if (capacity > MAX_POOLED_BYTES || this.#freeBytes + capacity > MAX_FREE_BYTES) return free(writer);
+    writer.reset();
+    this.#free.push(writer);
+    this.#freeBytes += capacity;
+  }
+}
+
+/** Frees a large buffer eagerly. If left to the GC, the memory is not returned to the OS. */
+export function free(writer: ByteWriter): void {
+  if (writer.capacity > INITIAL_BYTES) writer.take().buffer.transfer(0);
+}
+
+/** Read buffers of increasing sizes. A connection moves to the next size when a read fills its buffer. */
+export class ReadBuffers {
+  readonly #sizes: { readonly sizeBytes: number; leftCount: number; readonly free: Uint8Array[] }[];
+
+  /** @param sizes without a `count`, every connection can have one. The last is lent only for a burst. */
+  constructor(...sizes: readonly { readonly kib: number; readonly count?: number }[]) {
+    this.#sizes = sizes.map(({ kib, count = Infinity }) => ({
+      sizeBytes: kib * 1024,
+      leftCount: count,
+      free: [],
+    }));
+  }
+
+  /** Adapts a connection's buffers, one per size, to its last read. Returns the one for its next read. */
+  adapt(held: Uint8Array[], readBytes: number, mayGrow: boolean): Uint8Array {
+    const next = this.#sizes[held.length];
+    if (next === undefined) {
+      if (readBytes < held.at(-2)!.length) this.release(held, held.length - 1);
+    } else if (mayGrow && readBytes === (held.at(-1)?.length ?? 0) && next.leftCount > 0) {
+      next.leftCount--;
+      held.push(next.free.pop() ?? new Uint8Array(next.sizeBytes));
+    }
+    return held.at(-1)!;
+  }
+
+  /** They must no longer be in use. */
+  release(held: Uint8Array[], keptCount = 0): void {
+    while (held.length > keptCount) {
+      const [buffer, size] = [held.pop()!, this.#sizes[held.length]!];
+      if (++size.leftCount < Infinity) size.free.push(buffer);
+    }
+  }
+}

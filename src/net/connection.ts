@@ -1,0 +1,343 @@
+/**
+ * Moves bytes between a socket and its session, for every protocol: reading and buffered writing within the scheduler,
+ * backpressure in both directions, memory accounting, and closing without losing the last response.
+ *
+ * Output is double-buffered: it accumulates in one buffer while the other is being written. An idle connection holds none.
+ *
+ * @module
+ */
+import type { ByteWriter } from "../../packraft/mod.ts";
+import type { Credentials, Identity } from "../auth/mod.ts";
+import {
+  Account,
+  type ByteStream,
+  type Holder,
+  type Pool,
+  type Scheduler,
+  type StreamHandler,
+  type Timers,
+  UNAUTHENTICATED,
+} from "../runtime/mod.ts";
+import { free, type ReadBuffers, type ResponseBuffers } from "./buffers.ts";
+
+/** Larger input and output wait as bulk work, so that a single request does not queue behind thousands. */
+const SMALL_READ_BYTES = 4 * 1024;
+const SMALL_WRITE_BYTES = 32 * 1024;
+/** A heartbeat, a vote or an acknowledgement. It never waits. */
+const LONE_MESSAGE_BYTES = 512;
+/** The cost of a frame or a write, in addition to its size. */
+const STEP_COST_BYTES = 256;
+/** Closing a socket with unread input resets it, and the client could lose the last response (RFC 9112, 9.6). */
+const LINGER_MS = 250;
+/** Buffers grow by doubling, and the outgrown ones occupy memory until the next GC. */
+export const MEMORY_PER_BYTE = 2;
+
+/** The protocol state of a connection. It does no I/O: it appends to `Connection.output` and calls `wake`. */
+export interface Session {
+  /**
+   * Consumes a bounded part of the input and returns the new offset. Returning `start` applies backpressure until the
+   * next `wake`. The bytes are overwritten once all have been consumed.
+   */
+  receive(bytes: Uint8Array, start: number, end: number): number;
+  /** Called at the end of the input. */
+  receiveEnd?(): void;
+  /** Called whenever the socket can take a write. Large responses and watches are produced only then. */
+  fill?(): void;
+  /** Stops accepting requests, and finishes when the open ones have. Without it, the connection is closed. */
+  shutdown?(): void;
+  /** Releases everything that the session holds. */
+  close?(): void;
+  /** What to send before closing at a connection limit, if anything. */
+  encodeRejection?(detail: string): Uint8Array | undefined;
+  /** Size of the incomplete frame or header section. */
+  readonly pendingBytes?: number;
+  /** Whether to close the connection once the output has been written. */
+  readonly isFinished?: boolean;
+  /** Whether the client may still be sending then. */
+  readonly expectsInput?: boolean;
+  /** Whether the client has authenticated. It then gets larger buffers and longer timeouts. */
+  readonly isAccepted?: boolean;
+  /** Whether the client is waiting for this node, which exempts it from eviction and the idle timeout. */
+  readonly hasPendingResponses?: boolean;
+  /** Whether its input has Raft's priority. */
+  readonly isRaft?: boolean;
+}
+
+/** A connection's listener. */
+export interface ConnectionHost {
+  readonly timers: Timers;
+  readonly scheduler: Scheduler;
+  readonly pool: Pool;
+  readonly readBuffers: ReadBuffers;
+  readonly writeBuffers: ResponseBuffers;
+  /** Reading pauses at this much buffered output, or a client that never reads could accumulate responses. */
+  readonly maxBufferedBytes: number;
+  /** Called with the change in the size of the incomplete frame. */
+  onInput(connection: Connection, deltaBytes: number): void;
+  onClose(connection: Connection): void;
+  /** May close any connection, so it is never called from within a session. */
+  enforceMemoryLimit(): void;
+  evict(connection: Connection, kind: "capacity" | "stalled", detail: string): void;
+  warn(kind: string, message: string): void;
+}
+
+/** Discards the input while the last output is sent. */
+const FINISHED: Session = { receive: (_bytes, _start, end) => end, isFinished: true, expectsInput: true };
+
+export class Connection implements StreamHandler {
+  readonly luid: string;
+  readonly stream: ByteStream;
+  readonly host: ConnectionHost;
+  /** Its incomplete frame, and what its session holds. */
+  readonly account: Account;
+  /** Its output. A session may replace it with an account of its own before it writes. */
+  outputAccount: Account;
+  /** Set if the connection authenticates as a whole. Invalid ones may become valid after a token reload. */
+  credentials: Credentials | undefined;
+  /** Every identity that those have had. Requests started under an earlier one may still be active. */
+  identities: readonly Identity[] = [];
+  /** Time of the last read or completed write. Initially the time of connecting. */
+  lastContactMs: number;
+  /** When the last write started, and how many have. */
+  lastWriteMs = -Infinity;
+  writeCount = 0;
+  /** Start time, time of the latest read and received size of the current incomplete frame. */
+  incomplete: { readonly sinceMs: number; progressMs: number; bytes: number } | undefined;
+  hasCompletedFrame = false;
+  /** Whether backpressure has paused reading. */
+  isPaused = false;
+  isClosed = false;
+  #session = FINISHED;
+  /** The last is in use, and its unprocessed input is between `#start` and `#end`. */
+  readonly #inputs: Uint8Array[] = [];
+  #start = 0;
+  #end = 0;
+  #hasInputEnded = false;
+  #nextWrite: ByteWriter | undefined;
+  #currentWrite: ByteWriter | undefined;
+  #lastWriteBytes = 0;
+  #chargedOutputBytes = 0;
+  #isFlushDue = false;
+  #cancelLinger: (() => void) | undefined;
+
+  constructor(luid: string, stream: ByteStream, host: ConnectionHost) {
+    this.luid = luid;
+    this.stream = stream;
+    this.host = host;
+    this.lastContactMs = host.timers.now();
+    this.account = this.outputAccount = new Account(host.pool.share(UNAUTHENTICATED), {
+      evict: (reason) => host.evict(this, "capacity", reason),
+    });
+    stream.start(this);
+    stream.read(host.readBuffers.adapt(this.#inputs, 0, true));
+  }
+
+  get session(): Session {
+    return this.#session;
+  }
+
+  /** Closes the previous session. The new one gets the rest of the input. */
+  set session(session: Session) {
+    const previous = this.#session;
+    this.#session = session;
+    previous.close?.();
+  }
+
+  /** The bytes of the next write. */
+  get output(): ByteWriter {
+    return this.#nextWrite ??= this.host.writeBuffers.acquire();
+  }
+
+  /** Includes the write in flight. */
+  get unsentBytes(): number {
+    return (this.#nextWrite?.length ?? 0) + (this.#currentWrite?.length ?? 0);
+  }
+
+  get isFlushDue(): boolean {
+    return this.#isFlushDue;
+  }
+
+  /** Moves this connection's memory to the shares of another token. */
+  chargeTo(holder: Holder): void {
+    for (const account of [this.account, this.outputAccount]) {
+      account.moveTo(account.share.pool.share(holder));
+    }
+  }
+
+  warn(kind: string, message: string): void {
+    this.host.warn(kind, `${this.luid}: ${message}`);
+  }
+
+  // Input
+
+  onRead(byteCount: number | null): void {
+    if (byteCount === null) {
+      return this.#schedule(false, () => {
+        this.#hasInputEnded = true;
+        this.#session.receiveEnd?.();
+        this.flush();
+      });
+    }
+    this.#end = byteCount;
+    this.#scheduleInput();
+  }
+
+  /** Scheduled, like the end of the input: a proxy that fails ends thousands of connections together. */
+  onError(): void {
+    this.#schedule(false, () => this.close());
+  }
+
+  #scheduleInput(): void {
+    this.isPaused = false;
+    this.#schedule(this.#end >= SMALL_READ_BYTES, this.#processInput);
+  }
+
+  readonly #processInput = (): void => {
+    const { host } = this;
+    const input = this.#inputs.at(-1)!;
+    let completedFrame = false;
+    do {
+      const start = this.#start;
+      if (this.#session.isFinished) this.#start = this.#end;
+      else if ((this.#nextWrite?.length ?? 0) < host.maxBufferedBytes) {
+        this.#start = this.#session.receive(input, start, this.#end);
+      }
+      this.isPaused = this.#start === start;
+      completedFrame ||= !this.#session.pendingBytes;
+      host.scheduler.spend(STEP_COST_BYTES + this.#start - start);
+      host.enforceMemoryLimit();
+      if (this.isClosed) return;
+    } while (this.#start < this.#end && !this.isPaused && host.scheduler.hasTime());
+    this.recordRead(completedFrame, this.#session.pendingBytes ?? 0);
+    if (this.isClosed || this.isPaused) return;
+    if (this.#start < this.#end) return this.#scheduleInput();
+    const buffer = host.readBuffers.adapt(this.#inputs, this.#end, this.#session.isAccepted === true);
+    this.#start = this.#end = 0;
+    this.stream.read(buffer);
+  };
+
+  /** Input that waits for this node is no incomplete frame, so the node's own delay triggers no frame timeout. */
+  recordRead(completedFrame: boolean, pendingBytes: number): void {
+    const deltaBytes = pendingBytes - (this.incomplete?.bytes ?? 0);
+    const progressMs = this.lastContactMs = this.host.timers.now();
+    const sinceMs = completedFrame ? progressMs : this.incomplete?.sinceMs ?? progressMs;
+    this.hasCompletedFrame ||= completedFrame;
+    this.incomplete = pendingBytes === 0 ? undefined : { sinceMs, progressMs, bytes: pendingBytes };
+    this.account.charge(deltaBytes);
+    this.host.onInput(this, deltaBytes);
+  }
+
+  // Output
+
+  /** Schedules a `flush`. It is deferred, so that all responses that are ready in this iteration share one write. */
+  wake(): void {
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    this.host.timers.soon(this.#scheduleFlush);
+  }
+
+  readonly #scheduleFlush = (): void => this.#schedule(this.#lastWriteBytes > SMALL_WRITE_BYTES, this.flush);
+
+  /** Pulls from the session and writes, unless a write is in flight. Then resumes the input if that was paused. */
+  readonly flush = (): void => {
+    if (this.isClosed) return;
+    if (this.#currentWrite === undefined) this.#write();
+    this.#isFlushDue = false;
+    this.chargeOutput();
+    const session = this.#session;
+    if (session.isFinished && this.#currentWrite === undefined) {
+      if (this.#hasInputEnded || !(session.expectsInput || this.#start < this.#end)) return this.close();
+      this.#cancelLinger ??= this.host.timers.after(LINGER_MS, () => this.close());
+    }
+    this.host.enforceMemoryLimit();
+    if (this.isPaused) this.#scheduleInput();
+  };
+
+  #write(): void {
+    this.#session.fill?.();
+    const writer = this.#nextWrite;
+    this.#nextWrite = undefined;
+    this.#lastWriteBytes = writer?.length ?? 0;
+    if (writer === undefined) return;
+    if (writer.length === 0) return this.host.writeBuffers.release(writer);
+    this.#currentWrite = writer;
+    this.lastWriteMs = this.host.timers.now();
+    this.writeCount++;
+    this.host.scheduler.spend(STEP_COST_BYTES + writer.length);
+    this.stream.write(writer.view());
+  }
+
+  onWritten(bytesLeft: number): void {
+    this.outputAccount.stalledMs = 0;
+    if (bytesLeft > 0 || this.#currentWrite === undefined) return;
+    this.lastContactMs = this.host.timers.now(); // the client was waiting for this write
+    this.host.writeBuffers.release(this.#currentWrite);
+    this.#currentWrite = undefined;
+    this.wake();
+  }
+
+  /** Accounts for the output now, rather than at the next flush. */
+  chargeOutput(): void {
+    const bytes = this.isClosed ? 0 : estimateMemory(this.#nextWrite) + estimateMemory(this.#currentWrite);
+    const deltaBytes = bytes - this.#chargedOutputBytes;
+    this.#chargedOutputBytes = bytes;
+    this.outputAccount.charge(deltaBytes);
+  }
+
+  // Closing
+
+  /** Stops accepting requests, and closes once the open ones have their responses. */
+  shutdown(): void {
+    if (this.#session.shutdown === undefined) return this.close();
+    this.#session.shutdown();
+    this.wake();
+  }
+
+  /** Ends the session, and closes once the buffered output and `lastBytes` have been sent. */
+  finish(lastBytes: Uint8Array): void {
+    if (this.isClosed) return;
+    this.session = FINISHED;
+    this.output.raw(lastBytes);
+    this.flush();
+  }
+
+  /** Closes the connection immediately, and discards unsent output. Idempotent. */
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.stream.close();
+    this.#cancelLinger?.();
+    this.host.onClose(this);
+    this.session = FINISHED;
+    this.host.readBuffers.release(this.#inputs);
+    // Don't return these to the pool: the OS may still be reading the write in flight.
+    for (const writer of [this.#nextWrite, this.#currentWrite]) if (writer !== undefined) free(writer);
+    this.#nextWrite = this.#currentWrite = undefined;
+    this.chargeOutput();
+    this.account.charge(-(this.incomplete?.bytes ?? 0));
+  }
+
+  #schedule(isLarge: boolean, work: () => void): void {
+    const { scheduler } = this.host;
+    const run = () => this.guard(work);
+    if (this.#session.isRaft) {
+      if (this.#end <= LONE_MESSAGE_BYTES) scheduler.runNow("raft", run);
+      else scheduler.run("raft", run);
+    } else if (isLarge && !scheduler.hasTime("request")) scheduler.runLater("bulk", run);
+    else scheduler.run("request", run);
+  }
+
+  /** Runs `work` unless the connection has closed. A bug that a client can trigger costs only its connection. */
+  guard(work: () => void): void {
+    try {
+      if (!this.isClosed) work();
+    } catch (error) {
+      this.warn("internal", `closed, internal error: ${error}`);
+      this.close();
+    }
+  }
+}
+
+function estimateMemory(writer: ByteWriter | undefined): number {
+  return writer === undefined ? 0 : Math.max(writer.capacity, MEMORY_PER_BYTE * writer.length);
+}

@@ -1,0 +1,142 @@
+/**
+ * A connection to the HTTP port. Its first bytes select HTTP/1.1 or HTTP/2.
+ *
+ * @module
+ */
+import type { ByteWriter } from "../../../packraft/mod.ts";
+import type { Account, Scheduler } from "../../runtime/mod.ts";
+import type { Connection, HttpCertificate, Session } from "../mod.ts";
+import type { Exchange, Framing, SessionHost } from "./exchange.ts";
+import { Http1Session } from "./http1.ts";
+import { Http2Session } from "./http2.ts";
+import { PREFACE } from "./http2_frames.ts";
+
+/** No HTTP/1.1 method starts like this. */
+const HTTP2_PREFIX = PREFACE.subarray(0, 3);
+/** A client that was just served may be sending its next request, and could not tell whether that was applied. */
+const REUSE_GRACE_MS = 1_000;
+
+/** The server, as its connections see it. */
+export interface HttpHost {
+  readonly idleTimeoutMs: number;
+  formatDate(): string;
+  hasQueue(): boolean;
+  onRequest(session: HttpSession, exchange: Exchange): void;
+}
+
+export class HttpSession implements Session, SessionHost {
+  readonly connection: Connection;
+  readonly account: Account;
+  readonly scheduler: Scheduler;
+  readonly peerHost: string;
+  readonly certificate: HttpCertificate | undefined;
+  /** A queued connection has authenticated and is waiting for a slot. Its input is not processed. */
+  state: "unauthenticated" | "queued" | "admitted" = "unauthenticated";
+  /** Requests whose handler is running, and responses that are being sent. */
+  handlerCount = 0;
+  responseCount = 0;
+  streamingCount = 0;
+  readonly #host: HttpHost;
+  #framing: Framing | undefined;
+  /** How much of `HTTP2_PREFIX` has arrived. */
+  #prefixBytes = 0;
+
+  constructor(connection: Connection, certificate: HttpCertificate | undefined, host: HttpHost) {
+    this.connection = connection;
+    this.account = connection.account;
+    this.scheduler = connection.host.scheduler;
+    this.peerHost = connection.stream.remoteHost;
+    this.certificate = certificate;
+    this.#host = host;
+  }
+
+  // For the connection
+
+  get pendingBytes(): number {
+    return this.#framing?.pendingBytes ?? this.#prefixBytes;
+  }
+
+  get isFinished(): boolean | undefined {
+    return this.#framing?.isFinished;
+  }
+
+  get expectsInput(): boolean | undefined {
+    return this.#framing?.expectsInput;
+  }
+
+  get isAccepted(): boolean {
+    return this.state === "admitted";
+  }
+
+  /** Clients resend a write whose response was lost, so a connection that may have one is not evicted. */
+  get hasPendingResponses(): boolean {
+    if (this.state !== "admitted") return this.state === "queued";
+    const { unsentBytes, isFlushDue, lastWriteMs } = this.connection;
+    const isSending = this.responseCount + this.streamingCount + unsentBytes > 0;
+    const graceMs = isSending ? this.#host.idleTimeoutMs : REUSE_GRACE_MS;
+    return this.handlerCount > 0 || isFlushDue || this.now() < lastWriteMs + graceMs;
+  }
+
+  receive(bytes: Uint8Array, start: number, end: number): number {
+    if (this.#framing === undefined) {
+      // A client that negotiated h2 with ALPN sends the same preface as one with prior knowledge.
+      const matches = bytes[start] === HTTP2_PREFIX[this.#prefixBytes];
+      if (matches && this.#prefixBytes < HTTP2_PREFIX.length - 1) return (this.#prefixBytes++, start + 1);
+      this.#framing = matches ? new Http2Session(this) : new Http1Session(this);
+      if (this.#prefixBytes > 0) this.#framing.receive(HTTP2_PREFIX, 0, this.#prefixBytes);
+    }
+    return this.state === "queued" ? start : this.#framing.receive(bytes, start, end);
+  }
+
+  receiveEnd(): void {
+    this.#framing?.receiveEnd?.();
+    this.shutdown();
+  }
+
+  fill(): void {
+    this.#framing?.fill?.();
+  }
+
+  shutdown(): void {
+    if (this.#framing === undefined) this.connection.close();
+    else this.#framing.shutdown?.();
+  }
+
+  close(): void {
+    this.#framing?.close?.();
+  }
+
+  // For the framing and the handlers
+
+  get output(): ByteWriter {
+    return this.connection.output;
+  }
+
+  get date(): string {
+    return this.#host.formatDate();
+  }
+
+  get isSlotWanted(): boolean {
+    return this.state === "admitted" && this.#host.hasQueue();
+  }
+
+  get isMultiplexed(): boolean {
+    return this.#framing instanceof Http2Session;
+  }
+
+  now(): number {
+    return this.connection.host.timers.now();
+  }
+
+  wake(): void {
+    this.connection.wake();
+  }
+
+  onRequest(exchange: Exchange): void {
+    this.#host.onRequest(this, exchange);
+  }
+
+  warn(kind: string, message: string): void {
+    this.connection.warn(kind, message);
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * Serves one port, whatever its protocol: accepts connections, admits them within their limits, closes those of revoked
+ * tokens, and drains them on shutdown.
+ *
+ * @module
+ */
+import type { AccessPolicy } from "../auth/mod.ts";
+import type { ThrottledLog } from "../observability/mod.ts";
+import {
+  type ByteStream,
+  type Capacity,
+  type LuidSource,
+  type Pool,
+  type Port,
+  type Scheduler,
+  type Share,
+  type Timers,
+  UNAUTHENTICATED,
+} from "../runtime/mod.ts";
+import { type ReadBuffers, ResponseBuffers } from "./buffers.ts";
+import { Connection, type ConnectionHost } from "./connection.ts";
+import { type CloseKind, type ConnectionLimits, ConnectionTable } from "./connection_table.ts";
+
+/** In a flood the accept loop never blocks, and closed connections release their descriptors only between turns. */
+const ACCEPT_COST_BYTES = 32 * 1024;
+/** Rejected connections that may linger. The count is small because they use reserved file descriptors. */
+const MAX_REJECTED_CONNECTIONS = 16;
+/** What unauthenticated clients may hold on all ports together. Beyond it, the one that holds the most is closed. */
+const UNAUTHENTICATED_BYTES = 8 * 1024 * 1024;
+
+/** What the listeners of a node share. */
+export interface ListenerContext {
+  readonly timers: Timers;
+  readonly scheduler: Scheduler;
+  readonly capacity: Capacity;
+  readonly luids: LuidSource;
+  readonly warnings: Pick<ThrottledLog, "warn">;
+  /** Called when accept fails for lack of file descriptors or memory. By default, this listener sheds connections. */
+  readonly onShortage?: () => void;
+}
+
+/** What differs between the ports. */
+export interface Protocol extends ConnectionLimits, Pick<ConnectionHost, "readBuffers" | "maxBufferedBytes"> {
+  readonly name: "client" | "peer" | "http";
+  /** Checks `Connection.credentials`, if sessions set them. */
+  readonly access?: AccessPolicy;
+  /** Gives a new connection its session, or finishes it. */
+  serve(connection: Connection): void;
+}
+
+export class Listener implements ConnectionHost {
+  readonly timers: Timers;
+  readonly scheduler: Scheduler;
+  readonly pool: Pool;
+  readonly readBuffers: ReadBuffers;
+  readonly writeBuffers = new ResponseBuffers();
+  readonly maxBufferedBytes: number;
+  readonly table: ConnectionTable;
+  readonly #context: ListenerContext;
+  readonly #protocol: Protocol;
+  readonly #unauthenticated: Share;
+  /** Rejected connections that are still open, oldest first. */
+  readonly #rejected = new Set<Connection>();
+  #port: Port | undefined;
+  #stopWatchingAccess: (() => void) | undefined;
+  #isClosing = false;
+  #onDrained: (() => void) | undefined;
+
+  constructor(context: ListenerContext, protocol: Protocol) {
+    const { timers, scheduler, capacity } = this.#context = context;
+    this.#protocol = protocol;
+    this.timers = timers;
+    this.scheduler = scheduler;
+    this.pool = protocol.name === "peer" ? capacity.peerFrames : capacity.transport;
+    this.readBuffers = protocol.readBuffers;
+    this.maxBufferedBytes = protocol.maxBufferedBytes;
+    this.#unauthenticated = capacity.transport.share(UNAUTHENTICATED);
+    this.table = new ConnectionTable({
+      ...protocol,
+      name: `${protocol.name}_connections`,
+      sharedPool: capacity.connections,
+      frameTimeoutMs: capacity.limits.frameTimeoutMs,
+      timers,
+      reject: (connection, detail) => this.#reject(connection, detail),
+    });
+  }
+
+  listen(port: Port): void {
+    const { name, access } = this.#protocol;
+    const { onShortage = () => this.table.shedConnections() } = this.#context;
+    this.#port = port;
+    this.#stopWatchingAccess = access?.onChange(() => this.#closeOnAccessChange(access));
+    port.start((stream) => this.#serve(stream), ({ message, isShortage }) => {
+      this.warn("accept", `${name} port: accept failed: ${message}`);
+      if (isShortage) onShortage();
+    }, (step) =>
+      this.scheduler.run(name === "peer" ? "raft" : "background", () => {
+        step();
+        this.scheduler.spend(ACCEPT_COST_BYTES);
+      }));
+  }
+
+  /**
+   * Stops listening, and closes each connection once its responses have been sent, or after `graceMs`. Calls back when
+   * the port has also been released.
+   */
+  close(graceMs: number, onClosed: () => void): void {
+    let remaining = 2;
+    const countDown = () => void (--remaining === 0 && onClosed());
+    this.#isClosing = true;
+    this.#stopWatchingAccess?.();
+    if (this.#port === undefined) countDown();
+    else this.#port.close(countDown);
+    const closeAll = () => [...this.#rejected, ...this.table].forEach((connection) => connection.close());
+    const cancelGrace = this.timers.after(graceMs, closeAll);
+    this.#onDrained = () => {
+      this.#onDrained = undefined;
+      cancelGrace();
+      closeAll();
+      countDown();
+    };
+    if (graceMs === 0 || this.table.size === 0) this.#onDrained();
+    else for (const connection of [...this.table]) connection.shutdown();
+  }
+
+  onInput(connection: Connection, deltaBytes: number): void {
+    this.table.recordInput(connection, deltaBytes);
+    this.enforceMemoryLimit();
+  }
+
+  onClose(connection: Connection): void {
+    this.table.delete(connection);
+    this.#rejected.delete(connection);
+    if (this.table.size === 0) this.#onDrained?.();
+  }
+
+  enforceMemoryLimit(): void {
+    const share = this.#unauthenticated;
+    while (share.used > UNAUTHENTICATED_BYTES && share.accounts.size > 0) {
+      const heaviest = share.accounts.values().reduce((a, b) => b.bytes > a.bytes ? b : a);
+      heaviest.owner?.evict(
+        `unauthenticated requests hold over ${UNAUTHENTICATED_BYTES} B, and this connection the most`,
+      );
+      share.accounts.delete(heaviest); // a cancelled request stays charged until its handler returns
+    }
+  }
+
+  evict(connection: Connection, kind: CloseKind, detail: string): void {
+    this.table.close(connection, kind, detail);
+  }
+
+  warn(kind: string, message: string): void {
+    this.#context.warnings.warn(`${this.#protocol.name} ${kind}`, message);
+  }
+
+  #serve(stream: ByteStream): void {
+    // The port may have accepted this connection just before it closed.
+    if (this.#isClosing) return stream.close();
+    const connection = new Connection(
+      this.#context.luids.next(`${this.#protocol.name}-connection`),
+      stream,
+      this,
+    );
+    this.#protocol.serve(connection);
+    this.table.add(connection);
+  }
+
+  #reject(connection: Connection, detail: string): void {
+    const rejection = connection.session.encodeRejection?.(detail);
+    if (rejection === undefined) return connection.close();
+    if (this.#rejected.size >= MAX_REJECTED_CONNECTIONS) this.#rejected.values().next().value?.close();
+    this.#rejected.add(connection);
+    connection.finish(rejection);
+  }
+
+  /** Closes the connections, and thus the watches, of clients whose permissions were revoked or changed. */
+  #closeOnAccessChange(access: AccessPolicy): void {
+    for (const connection of [...this.table]) {
+      const { credentials = {}, identities, account } = connection;
+      // Clients authenticate once per connection, so one whose token was just added must reconnect.
+      const gained = account.share.holder === UNAUTHENTICATED ? access.identify(credentials) : undefined;
+      const changed = gained ?? identities.find((identity) => !access.isCurrent(identity));
+      if (changed === undefined) continue;
+      connection.warn("access", `closed, permissions changed for ${changed.name}`);
+      connection.close();
+    }
+  }
+}

@@ -1,0 +1,82 @@
+/**
+ * The memory of unsent responses and events, for every API, and the only place that evicts slow readers.
+ *
+ * Large output is produced only while half of its token's share is free, which leaves the rest to small responses and
+ * events. A reader that holds memory and reads nothing is evicted after the frame timeout if it makes others wait, and
+ * after its own `maxStallMs` otherwise.
+ *
+ * @module
+ */
+import type { Timers } from "../platform.ts";
+import { type Account, Pool, selectGreediest, type Share } from "./pool.ts";
+
+/** Stalls are counted in sweeps rather than by the clock, so that a pause of this process evicts no reader. */
+const SWEEP_MS = 1_000;
+
+export class ResponsePool extends Pool {
+  /** The readers that are partway through a point-in-time view, oldest first. */
+  readonly viewReaders = new Set<Account>();
+  readonly #timeoutMs: number;
+  readonly #timers: Pick<Timers, "after">;
+  #cancelSweep: (() => void) | undefined;
+
+  constructor(
+    capacity: number,
+    limits: { tokenPercent: number; frameTimeoutMs: number },
+    timers: Pick<Timers, "after">,
+  ) {
+    super("responses", capacity, limits.tokenPercent);
+    this.#timeoutMs = limits.frameTimeoutMs;
+    this.#timers = timers;
+  }
+
+  override onHold(): void {
+    this.#cancelSweep ??= this.#timers.after(SWEEP_MS, this.#sweep);
+  }
+
+  /** Stops the timer for good. */
+  close(): void {
+    this.#cancelSweep?.();
+    this.#cancelSweep = () => {};
+  }
+
+  /**
+   * A view retains the values that are overwritten while it is read, and writes cannot wait for a timeout. Together,
+   * readers may retain one full copy (as a snapshot does) and a quarter of this pool. Beyond that, the oldest of the token
+   * with the most is evicted. The last reader is exempt, so that a large, busy store can still be exported.
+   */
+  limitViews(getRetainedBytes: () => number): void {
+    const limitBytes = Math.floor(this.capacity / 4);
+    for (let bytes; this.viewReaders.size > 1 && (bytes = getRetainedBytes()) > limitBytes;) {
+      const account = selectGreediest(this.viewReaders, ({ share }) => share)[0]!;
+      this.viewReaders.delete(account);
+      account.owner?.evict(
+        `slow readers pinned ${bytes} B of old data beyond one full copy, limit is ${limitBytes} B ` +
+          `(limits.memory_bytes); ${account.share.holder.name} has the most`,
+      );
+    }
+  }
+
+  readonly #sweep = (): void => {
+    this.#cancelSweep = undefined;
+    for (const share of this.shares) {
+      this.#evictStalled(share);
+      if (share.accounts.size > 0) this.onHold();
+    }
+  };
+
+  #evictStalled(share: Share): void {
+    // Decided first: an eviction wakes the waiters, who would then wait again behind the remaining slow readers.
+    const { isBlocking } = share;
+    // The timeout must be exceeded, because the first sweep may run just after a chunk was read.
+    const stalled = [...share.accounts].filter((account) =>
+      (account.stalledMs += SWEEP_MS) > this.#timeoutMs
+    );
+    for (const { owner, stalledMs, maxStallMs } of stalled.sort((a, b) => b.bytes - a.bytes)) {
+      if (stalledMs > maxStallMs) owner?.evict(`unread for ${maxStallMs / 1_000} s`);
+      else if ((isBlocking && share.used > share.limit / 4) || owner?.isBlocking?.()) {
+        owner?.evict(`unread for ${this.#timeoutMs / 1_000} s, and ${share.describeLimit()}`);
+      }
+    }
+  }
+}

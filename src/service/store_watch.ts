@@ -1,0 +1,139 @@
+/**
+ * A stream with a single watch by version, for the JSON API, Deno KV and long polls.
+ *
+ * @module
+ */
+import { type ClientResponse, formatVersionstamp, type Watch as WatchQuery } from "../../packraft/mod.ts";
+import type { Identity } from "../auth/mod.ts";
+import { clientClosed, CompactedError, encodeQuery, toClientError } from "../calls/mod.ts";
+import type { LoggedChange, WatchCursor, WatchSubscription } from "../kv/mod.ts";
+import { Watch, WatchSet } from "../runtime/mod.ts";
+import type { WatchStream } from "../replica/mod.ts";
+import type { LocalReplica } from "./local_replica.ts";
+
+const CACHE_BYTES = 4 * 1024 * 1024;
+const CACHE_ENTRY_BYTES = 256;
+/** Watchers that keep up have their events by then. Older ones would only hold memory. */
+const CACHE_LIFETIME_MS = 2_000;
+/** Less than a millisecond of work. */
+const SLICE_CHANGES = 128;
+/** A message runs a chain of promises that the scheduler cannot time, and one write can wake 100,000 watches. */
+const MESSAGE_COST_BYTES = 4 * 1024;
+/** Idle streams together send about this many keepalives, but each within the timeout of a typical proxy. */
+const KEEP_ALIVES_PER_SECOND = 2_000;
+const MAX_KEEP_ALIVE_MS = 25_000;
+
+/** An API's encoding. Both methods run in one step, in which bytes from the store stay valid. */
+export interface WatchEncoder<Message> {
+  /** Advances the cursor and returns true, or leaves the change for the next message. By default, changes are only counted. */
+  add?(change: LoggedChange, cursor: WatchCursor): boolean;
+  /** @param progressVersion everything up to it has been added; 0 if more is pending */
+  finish(changeCount: number, progressVersion: number, isProgressDue: boolean): Message | undefined;
+}
+
+export class StoreWatch<Message extends object | boolean> extends Watch<Message> {
+  readonly #replica: LocalReplica;
+  readonly #stream: WatchStream;
+  readonly #encoder: WatchEncoder<Message>;
+  readonly #set: WatchSet<0, Message>;
+  #resume: (() => void) | undefined;
+
+  /** @param keepAliveMs how long it may stay silent, or longer on a node with very many watches */
+  constructor(
+    replica: LocalReplica,
+    identity: Identity,
+    query: WatchQuery,
+    encoder: WatchEncoder<Message>,
+    keepAliveMs = 0,
+  ) {
+    super(keepAliveMs > 0);
+    const { node, platform } = this.#replica = replica;
+    const stream = node.subscribe(identity, { type: "SubscribeRequest", query: encodeQuery("watch", query) });
+    if (stream === undefined || "type" in stream) throw toError(stream);
+    this.#stream = stream;
+    this.#encoder = encoder;
+    const getTickMs = () =>
+      Math.max(keepAliveMs, Math.min(MAX_KEEP_ALIVE_MS, 1_000 * node.watchCount / KEEP_ALIVES_PER_SECOND)) /
+      2;
+    this.#set = new WatchSet(platform, () => this.#resume?.(), getTickMs);
+    this.#set.add(0, this);
+    stream.onEvents = () => this.markReady();
+    node.watchCount++;
+  }
+
+  /**
+   * Waits for the next message, or resolves to undefined once the watch is closed. Rejects with a `CompactedError`, or
+   * if the node is cut off from its cluster.
+   */
+  async next(): Promise<Message | undefined> {
+    while (!this.isRemoved) {
+      if (!this.#set.hasReady) await new Promise<void>((resume) => this.#resume = resume);
+      const message = await this.#replica.runSlice("bulk", () => this.#set.take());
+      if (message !== "paused" && message !== undefined) return message;
+    }
+  }
+
+  /** Has the encoder called again, even if nothing has changed. */
+  markReady(): void {
+    this.#set.markReady(this);
+  }
+
+  override read(isProgressDue: boolean): Message | undefined {
+    const [stream, encoder] = [this.#stream, this.#encoder];
+    const { cursor } = stream.subscription as WatchSubscription;
+    if (cursor.isClosed) return void this.close();
+    this.#replica.node.scheduler.spend(MESSAGE_COST_BYTES);
+    let [change, count] = [cursor.peek(), 0];
+    for (; typeof change === "object" && count < SLICE_CHANGES; change = cursor.peek(), count++) {
+      if (encoder.add === undefined) cursor.advance(change);
+      else if (!encoder.add(change, cursor)) break;
+    }
+    if (change === "compacted" && count === 0) {
+      throw new CompactedError(formatVersionstamp(cursor.source.compactedVersion));
+    }
+    const progressVersion = stream.finishRead(change === "idle", count);
+    if (typeof progressVersion !== "number") throw toError(progressVersion);
+    this.state = stream.hasEvents ? "ready" : "idle";
+    return encoder.finish(count, progressVersion, isProgressDue);
+  }
+
+  /** Idempotent. */
+  override close(): void {
+    if (this.#set.remove(0) === undefined) return;
+    this.#stream.close();
+    this.#replica.node.watchCount--;
+    this.#resume?.();
+  }
+}
+
+function toError(response: ClientResponse | undefined): Error {
+  return response?.type === "ErrorResponse" ? toClientError(response) : clientClosed();
+}
+
+/** Recently encoded events, for the other watchers that get the same bytes. */
+export class EventCache<Event extends { readonly length: number }> {
+  readonly #events = new Map<number | string, Event>();
+  readonly #nowMs: () => number;
+  #sizeBytes = 0;
+  #clearedMs = -Infinity;
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  get(id: number | string): Event | undefined {
+    return this.#events.get(id);
+  }
+
+  add(id: number | string, event: Event): Event {
+    const nowMs = this.#nowMs();
+    if (this.#sizeBytes > CACHE_BYTES || nowMs - this.#clearedMs > CACHE_LIFETIME_MS) {
+      this.#events.clear();
+      this.#sizeBytes = 0;
+      this.#clearedMs = nowMs;
+    }
+    this.#sizeBytes += CACHE_ENTRY_BYTES + `${id}`.length + event.length;
+    this.#events.set(id, event);
+    return event;
+  }
+}
