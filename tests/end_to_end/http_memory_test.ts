@@ -47,7 +47,7 @@ async function readPoolGauge(
 
 function waitForEmptyPools(
   node: SupervisedNode,
-  pools = ["http_responses", "http_requests", "http_reads", "http_events", "watches"],
+  pools = ["responses", "requests", "reads", "watches"],
 ): Promise<unknown> {
   return eventually("the memory pools to drain", WAIT_TIMEOUT_MS, async () => {
     const usedBytes = await Promise.all(pools.map((pool) => readPoolGauge(node, "used_bytes", pool)));
@@ -74,7 +74,7 @@ testOnProcesses("a watch on large values receives complete frames", async () => 
     assertEquals(await next(), keys.map(largeValue));
     await kv.set(["k0"], "short");
     assertEquals(await next(), ["short", ...keys.slice(1).map(largeValue)]);
-    await waitForEmptyPools(node, ["http_responses", "http_requests"]);
+    await waitForEmptyPools(node, ["responses", "requests"]);
     assertLessOrEqual(await readPoolGauge(node, "used_bytes", "watches"), 20_000);
     await frames.cancel();
     await waitForEmptyPools(node);
@@ -89,15 +89,15 @@ const UNREAD: Readonly<Record<string, (number: number) => RawKvRequest>> = {
 for (const [what, request] of Object.entries(UNREAD)) {
   testOnProcesses(`unread ${what} stay within their memory pool and are released on disconnect`, async () => {
     await withDatabase(async (kv, node) => {
-      const limitBytes = await readPoolGauge(node, "limit_bytes", "http_responses");
+      const limitBytes = await readPoolGauge(node, "limit_bytes", "responses");
       {
         using clients = await NonReadingClients.create(node.address.httpPort ?? 0);
         for (let count = 0; count < 8; count++) {
           await clients.connect(Array.from({ length: 16 }, (_, at) => request(16 * count + at)));
         }
         await eventually("a stalled response to be cancelled", WAIT_TIMEOUT_MS, async () => {
-          assertLessOrEqual(await readPoolGauge(node, "used_bytes", "http_responses"), limitBytes);
-          return node.countLogged({ warning: "stalled", text: /http_responses/ }) > 0;
+          assertLessOrEqual(await readPoolGauge(node, "used_bytes", "responses"), limitBytes);
+          return node.countLogged({ warning: "http stalled", text: /responses/ }) > 0;
         });
         await kv.set(["short"], 1);
         assertEquals((await kv.get(["short"])).value, 1);
@@ -112,14 +112,14 @@ testOnProcesses(
   async () => {
     await withDatabase(async (kv, node) => {
       const connections = 4;
-      const limitBytes = await readPoolGauge(node, "limit_bytes", "http_events");
+      const limitBytes = await readPoolGauge(node, "limit_bytes", "responses");
       {
         using clients = await NonReadingClients.create(node.address.httpPort ?? 0);
         for (let count = 0; count < connections; count++) {
           await clients.connect(Array(190).fill(watchRequest(["k0"])));
         }
         await eventually("the frames to fill their pool", WAIT_TIMEOUT_MS, async () => {
-          const usedBytes = await readPoolGauge(node, "used_bytes", "http_events");
+          const usedBytes = await readPoolGauge(node, "used_bytes", "responses");
           assertLessOrEqual(usedBytes, limitBytes + 64 * 1024);
           return usedBytes > limitBytes - 10 * VALUE_BYTES;
         });

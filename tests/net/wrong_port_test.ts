@@ -1,26 +1,16 @@
-import { assertEquals } from "@std/assert";
-import { PackraftError } from "../../packraft/mod.ts";
-import { WrongPortResponder } from "../../src/net/wrong_port.ts";
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { PREFACE } from "../../src/net/http/http2_frames.ts";
+import { ClientPort } from "../support/listeners.ts";
 
-Deno.test("a wrong-port response waits for each write to complete, and then closes the connection", () => {
-  const calls: string[] = [];
-  const stream = {
-    remoteHost: "",
-    localHost: "",
-    start() {},
-    read() {},
-    close() {},
-    write: () => calls.push("write"),
-  };
-  const responder = new WrongPortResponder(
-    new PackraftError("badMagic", "", "http2"),
-    { stream, close: () => calls.push("close") },
-    { after: (_, run) => (run(), () => {}) },
-  );
-  responder.writeNext();
-  responder.onWritten(1);
-  assertEquals(calls, ["write"]);
-  responder.onWritten(0);
-  responder.onWritten(0);
-  assertEquals(calls, ["write", "write", "close"]);
+Deno.test("a wrong-port response is written in full before the connection closes", () => {
+  const port = new ClientPort();
+  const client = port.connect();
+  client.deliver(PREFACE);
+  client.accept(1);
+  port.advanceSeconds(2);
+  client.drain();
+  assertStringIncludes(new TextDecoder().decode(client.takeBytes()), "use http_port");
+  assertEquals(client.isClosed, false);
+  port.advance(250);
+  assertEquals(client.isClosed, true);
 });

@@ -104,11 +104,6 @@ export class Share extends Semaphore {
     return this.limit - this.used;
   }
 
-  /** Whether what this token holds makes anything wait. */
-  get isBlocking(): boolean {
-    return this.hasWaiters || (!this.hasCapacity && this.#totals.waiting.size > 0);
-  }
-
   /** Whether large output may be produced. See `ResponsePool`. */
   get isHalfFree(): boolean {
     return this.fits(this.limit / 2 + 1);

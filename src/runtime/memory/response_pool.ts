@@ -67,7 +67,7 @@ export class ResponsePool extends Pool {
 
   #evictStalled(share: Share): void {
     // Decided first: an eviction wakes the waiters, who would then wait again behind the remaining slow readers.
-    const { isBlocking } = share;
+    const isBlocking = share.hasWaiters || !share.hasCapacity;
     // The timeout must be exceeded, because the first sweep may run just after a chunk was read.
     const stalled = [...share.accounts].filter((account) =>
       (account.stalledMs += SWEEP_MS) > this.#timeoutMs

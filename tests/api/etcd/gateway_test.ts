@@ -223,7 +223,7 @@ slowTest(
     await using stack = new AsyncDisposableStack();
     const { cluster, client } = await start(stack, 1);
     const readPoolBytes = async () =>
-      Number(/used_bytes\{pool="http_events"\} (\d+)/.exec((await cluster.get(1, "/metrics")).text)![1]);
+      Number(/used_bytes\{pool="responses"\} (\d+)/.exec((await cluster.get(1, "/metrics")).text)![1]);
     const watch = client.open("watch");
     for (const each of [key, key, btoa("idle")]) await watch.call({ create_request: { key: each } });
     for (let i = 0; i < 25; i++) await client.json("kv/put", { key, value: "A".repeat(80_000) });

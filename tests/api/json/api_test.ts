@@ -27,7 +27,7 @@ async function listPages(cluster: ApiCluster, query: string, call?: Call): Promi
 async function waitForEmptyPools(cluster: ApiCluster): Promise<void> {
   await eventually("the memory pools to be released", WAIT_TIMEOUT_MS, async () => {
     const metrics = await (await cluster.send("GET /metrics")).text();
-    return metrics.match(/pool="(http_responses|http_events|watches)"} 0$/gm)?.length === 3;
+    return metrics.match(/pool="(responses|watches)"} 0$/gm)?.length === 2;
   });
 }
 

@@ -11,28 +11,28 @@ import { formatRawValue, previewValue } from "../../../src/formats/values.ts";
 import { ChangeStream } from "../../../src/api/json/watch.ts";
 import { Converters } from "../../../src/api/http/limits/slicing.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
+import { Pool } from "../../../src/runtime/mod.ts";
 import { bytes } from "../../support/kv/commands.ts";
 import { atomic, mutation } from "../../support/kv/store_commands.ts";
 import { FakeNode } from "../../support/service/fake_node.ts";
-import { TestRequest } from "../../support/api/test_request.ts";
+import { createOutput, TestRequest } from "../../support/api/test_request.ts";
 import { parseEvents } from "../../support/api/api_cluster.ts";
 
-Deno.test("a watch delivers each change once although reads are discarded", async () => {
+Deno.test("a watch delivers each change once although its versions span several reads", async () => {
   const versions = Array.from({ length: 20 }, (_, i) => i + 2);
   const node = new FakeNode();
   const changes = [..."abc"].map((key) => mutation("set", key, key.repeat(40_000)));
   for (const _ of [1, ...versions]) node.apply(atomic(changes));
   const stream = new ChangeStream(
     node.createService(),
-    new Converters(() => 0).forRequest(new TestRequest()),
+    { converter: new Converters(() => 0).forRequest(new TestRequest()), output: createOutput() },
     { database: "", keys: [], ranges: [] },
     { version: 1, count: Infinity },
   );
   await stream.start();
   const received = [];
-  for (let reads = 0; received.length < 60; reads++) {
-    let bytes = await stream.read(false);
-    if (reads % 2 === 1) bytes = await stream.read(true);
+  while (received.length < 60) {
+    const bytes = await stream.read();
     received.push(...parseEvents(new TextDecoder().decode(bytes)).filter(({ type }) => type === "message"));
   }
   assertEquals(
@@ -52,9 +52,12 @@ Deno.test("watches tell apart two values of a key that have the same version and
   const converter = new Converters(() => 0).forRequest(new TestRequest());
   const watch = { database: "", keys: [], ranges: [] };
   for (const _ of [1, 2]) {
-    const stream = new ChangeStream(node.createService(), converter, watch, { version: 1, count: Infinity });
-    await stream.read(false);
-    const events = parseEvents(new TextDecoder().decode(await stream.read(false)));
+    const stream = new ChangeStream(node.createService(), { converter, output: createOutput() }, watch, {
+      version: 1,
+      count: Infinity,
+    });
+    await stream.read();
+    const events = parseEvents(new TextDecoder().decode(await stream.read()));
     assertEquals(events.map(({ data }) => data.value), [...values]);
     stream.close();
   }
@@ -101,7 +104,7 @@ Deno.test("a token runs two lists at a time, and a failed list lets the next one
     header: () => undefined,
     body: new Uint8Array(),
     chargeBytes() {},
-    isCancelled: () => false,
+    output: createOutput(),
   }, []);
   const lists = Promise.allSettled(
     [1, 2, 3, 4].map(() => "handle" in LIST_OPERATION && LIST_OPERATION.handle(request)),
@@ -121,24 +124,24 @@ Deno.test("a token runs two lists at a time, and a failed list lets the next one
   store.close();
 });
 
-for (const cause of ["the backlog", "the response pool"]) {
-  Deno.test(`a watch that waits for ${cause} is not compacted by earlier changes to other keys`, async () => {
-    const node = new FakeNode();
-    node.store.machine = new KeyValueMachine(1, 4 * 1024 * 1024);
-    const put = (key: string) => node.apply(atomic([mutation("set", key, "x".repeat(50_000))]));
-    put("other");
-    const converter = new Converters(() => 0).forRequest(new TestRequest());
-    const watch = { database: "", keys: [bytes("k")], ranges: [] };
-    const stream = new ChangeStream(node.createService(), converter, watch, { version: 1, count: Infinity });
-    for (let i = 0; i < 2; i++) await stream.read(false);
-    const { watchBacklog } = converter;
-    const release = watchBacklog.tryAcquire(cause === "the backlog" ? watchBacklog.capacity : 0)!;
-    let reading = stream.read(false);
-    for (let i = 0; i < 100; i++) put("other");
-    put("k");
-    await setImmediate().then(release);
-    if (cause === "the response pool") reading = reading.then(() => stream.read(true));
-    const [event] = parseEvents(new TextDecoder().decode(await reading));
-    assertEquals([event?.type, event?.data.key], ["message", "k"]);
+Deno.test("a watch that waits for memory is not compacted by earlier changes to other keys", async () => {
+  const node = new FakeNode();
+  node.store.machine = new KeyValueMachine(1, 4 * 1024 * 1024);
+  const put = (key: string) => node.apply(atomic([mutation("set", key, "x".repeat(50_000))]));
+  put("other");
+  const pool = new Pool("responses", 1_000);
+  const converter = new Converters(() => 0).forRequest(new TestRequest());
+  const watch = { database: "", keys: [bytes("k")], ranges: [] };
+  const stream = new ChangeStream(node.createService(), { converter, output: createOutput(pool) }, watch, {
+    version: 1,
+    count: Infinity,
   });
-}
+  for (let i = 0; i < 2; i++) await stream.read();
+  const release = pool.share().tryAcquire(1_000)!;
+  const reading = stream.read();
+  for (let i = 0; i < 100; i++) put("other");
+  put("k");
+  await setImmediate().then(release);
+  const [event] = parseEvents(new TextDecoder().decode(await reading));
+  assertEquals([event?.type, event?.data.key], ["message", "k"]);
+});

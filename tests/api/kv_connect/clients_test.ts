@@ -7,7 +7,6 @@
 import { assertEquals } from "@std/assert";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
 import { systemClock } from "../../../src/api/http/gateway/clock.ts";
-import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/runtime/mod.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
 import { TestListener } from "../../support/api/test_listener.ts";
 import { KvConnectGateway } from "../../../src/api/kv_connect/mod.ts";
@@ -15,15 +14,14 @@ import { DATABASE_ID } from "../../support/api/test_gateway.ts";
 import { resolveScript, runInDeno, runSuiteInDeno } from "../../support/api/kv_clients.ts";
 import { MachineStore } from "../../support/api/machine_store.ts";
 import { slowTest } from "../../support/slow.ts";
+import { createCapacity } from "../../support/listeners.ts";
 
 function database(): { readonly url: string } & AsyncDisposable {
   const store = new MachineStore();
   const gateway = new KvConnectGateway({
     createStore: () => store,
     databaseId: DATABASE_ID,
-    pools: computeMemoryPools(undefined, 0),
-    limits: FALLBACK_LIMITS,
-    watches: new Pool("watches", Infinity),
+    capacity: createCapacity(systemClock),
     authenticator: new HttpAuthenticator(new AccessPolicy()),
     clock: systemClock,
   });

@@ -218,13 +218,13 @@ Deno.test("pending writes are charged per mutation, and large ones cannot starve
     });
   };
   await send(1_000);
-  assertEquals(server.gateway.memory[0]?.bytes, 8 * 1024 + 2 * 7_000 + 1_000 * 640);
+  assertEquals(server.capacity.requests.used, 8 * 1024 + 2 * 7_000 + 1_000 * 640);
   let outcome;
   for (let count = 0; count < 40; count++) outcome = await send(1_000);
   assertEquals([outcome, await send(1)], ["waiting", "pending"]);
   leader.resolve();
   for (const { status } of await Promise.all(responses)) assertEquals(status, 200);
-  assertEquals(server.gateway.memory[0]?.bytes, 0);
+  assertEquals(server.capacity.requests.used, 0);
 });
 
 Deno.test("watches are limited per connection to leave streams for other calls, except through a proxy", async () => {

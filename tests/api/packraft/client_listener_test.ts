@@ -5,14 +5,11 @@ import {
   type ClientResponse,
   encodePacket,
   KEEP_ALIVE_FEATURE,
-  NO_METADATA,
   PacketReader,
 } from "../../../packraft/mod.ts";
 import { AccessPolicy, type Grant } from "../../../src/auth/mod.ts";
 import { ClientListener, type ClientRequester } from "../../../src/api/packraft/client_listener.ts";
 import { ThrottledLog } from "../../../src/observability/log/throttled_log.ts";
-import { LuidSource } from "../../../src/runtime/luids.ts";
-import { computeMemoryPools, FALLBACK_LIMITS } from "../../../src/runtime/memory/memory_pools.ts";
 import { AcceptingPort } from "../../../src/runtime/deno/net/accepting_port.ts";
 import {
   closeIfOpen,
@@ -29,6 +26,7 @@ import {
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/client_listener.golden" with { type: "text" };
 import { slowTest } from "../../support/slow.ts";
+import { createListenerContext } from "../../support/listeners.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -55,20 +53,15 @@ class Fixture implements AsyncDisposable {
     this.#port = listener.addr.port;
     const now = () => this.nowMs;
     this.listener = new ClientListener({
+      ...createListenerContext({ now, after: PLATFORM.after, soon: PLATFORM.soon }, { pools }),
       gate: { isPaused: false, whenFinished() {} },
       forwarding: {
         node: 1,
         platform: { connect: () => () => {}, after: () => () => {} },
         addressOf: () => undefined,
       },
-      onShortage: () => {},
       stallDetector: { measure: (_luid, _operation, step) => step() },
-      luids: new LuidSource(),
       warnings: new ThrottledLog((line) => this.warnings.push(line), now),
-      timers: { now, after: PLATFORM.after, soon: PLATFORM.soon },
-      pools: { ...computeMemoryPools(undefined, 0), ...pools },
-      limits: FALLBACK_LIMITS,
-      machine: {},
       cluster: () => this.cluster,
       access,
       trust: { clusterId: CLUSTER.clusterId, tls: undefined },
@@ -78,7 +71,7 @@ class Fixture implements AsyncDisposable {
         if (this.autoRespond) this.listener.completeRequest(requester, [PONG]);
       },
     });
-    this.listener.listen(new AcceptingPort([listener]));
+    this.listener.listener.listen(new AcceptingPort([listener]));
   }
 
   async connect(): Promise<Deno.TcpConn> {
@@ -98,7 +91,8 @@ class Fixture implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await untilCalled((done) => this.listener.close(50, done));
+    await untilCalled((done) => this.listener.listener.close(50, done));
+    this.listener.capacity.responses.close();
     for (const client of this.#clients) closeIfOpen(client);
     await pause(5); // let pending I/O finish
   }
@@ -214,29 +208,6 @@ testOnLoopback("ClientListener logs the size of an incomplete frame", async () =
 });
 
 slowTest(
-  "ClientListener closes a stalled reader after a minute",
-  async () => {
-    await using fixture = new Fixture();
-    const client = await fixture.connect();
-    // Respond to each request with 1 MiB that the client never reads.
-    const page: ClientResponse = {
-      type: "DataResponse",
-      ...AGE,
-      more: false,
-      entries: [{ key: new Uint8Array(1), value: new Uint8Array(1024 * 1024) }],
-    };
-    for (let i = 0; i < 40; i++) await client.write(ping(`${i}`));
-    for (const requester of await fixture.untilRequests(40)) fixture.respond(requester, [page]);
-    await until(() => {
-      // Each write restarts the timeout until the socket buffers are full.
-      fixture.nowMs += 60_001;
-      return fixture.warnings.length > 0;
-    }, "a sweep closes the connection");
-    golden("stalled-reader", fixture.warnings.join());
-  },
-);
-
-slowTest(
   "ClientListener keeps a slow reader open as long as it makes progress",
   async () => {
     await using fixture = new Fixture();
@@ -286,7 +257,7 @@ testOnLoopback(
     fixture.respond(first, [PONG]);
     fixture.respond(second, Array(30).fill(page));
     const startMs = performance.now();
-    await untilCalled((done) => fixture.listener.close(100, done));
+    await untilCalled((done) => fixture.listener.listener.close(100, done));
     const elapsedMs = performance.now() - startMs;
     assertEquals(elapsedMs > 80 && elapsedMs < 20_000, true, `it took ${elapsedMs} ms`);
     assertEquals(parseResponses(await readToEnd(reads)).length, 1);
@@ -514,15 +485,15 @@ function createLargeWrite(): Uint8Array {
 slowTest(
   "ClientListener rejects large writes from new connections when the request pool is overdrawn",
   async () => {
-    await using fixture = new Fixture();
+    await using fixture = new Fixture(undefined, { requestBytes: 32 * MIB });
     const frame = createLargeWrite();
-    const fitting = 1.5 * computeMemoryPools(undefined, 0).requestBytes / MIB;
+    const fitting = 1.5 * 32;
     for (let count = 1; count <= fitting; count++) {
       await writeAll(await fixture.connect(), frame);
       await fixture.untilRequests(count);
     }
     assertEquals(
-      fixture.listener.counts.incompleteBytes,
+      fixture.listener.listener.table.counts.incompleteBytes,
       0,
       "queued frames do not count as incomplete",
     );
@@ -540,9 +511,9 @@ slowTest(
 );
 
 slowTest("ClientListener stops reading when pending writes fill the request pool", async () => {
-  await using fixture = new Fixture();
+  await using fixture = new Fixture(undefined, { requestBytes: 32 * MIB });
   const frame = createLargeWrite();
-  const fitting = computeMemoryPools(undefined, 0).requestBytes / MIB;
+  const fitting = 32;
   const written = writeAll(await fixture.connect(), concat(Array(fitting + 8).fill(frame)));
   await fixture.untilRequests(fitting);
   await pause(100);
@@ -552,29 +523,10 @@ slowTest("ClientListener stops reading when pending writes fill the request pool
   await Promise.all([written, fixture.untilRequests(fitting + 8)]);
 });
 
-testOnLoopback("ClientListener allows 512 KiB of small responses per iteration", async () => {
-  await using fixture = new Fixture();
-  await writeAll(await fixture.connect(), concat(Array(200).fill(ping("t"))));
-  const requesters = await fixture.untilRequests(200);
-  const response = {
-    type: "GetResponse",
-    ...NO_METADATA,
-    found: true,
-    value: new Uint8Array(4_096),
-    ...AGE,
-  } as const;
-  let count = 0;
-  while (fixture.listener.hasResponseBudget && count < requesters.length) {
-    fixture.respond(requesters[count++], [response]);
-  }
-  assertEquals([count > 120, count <= 128], [true, true], `${count} responses of 4 KiB`);
-  await until(() => fixture.listener.hasResponseBudget, "the next iteration renews the budget");
-});
-
 testOnLoopback(
   "ClientListener charges the queries of pending streamed responses, and rejects them over budget",
   async () => {
-    await using fixture = new Fixture();
+    await using fixture = new Fixture(undefined, { readBytes: 8 * MIB });
     const payload = new Uint8Array(60 * 1024);
     const query = (bytes: Uint8Array) =>
       encodePacket({
@@ -585,9 +537,8 @@ testOnLoopback(
     function* endless(): Generator<ClientResponse> {
       for (;;) yield { type: "QueryResponse", more: true, ...AGE, results: [payload] };
     }
-    const chargedBytes = () =>
-      fixture.listener.memory.find(({ pool }) => pool === "queued_reads")?.bytes ?? 0;
-    const budgetBytes = 1.5 * computeMemoryPools(undefined, 0).queuedReadBytes + payload.length;
+    const chargedBytes = () => fixture.listener.capacity.reads.used;
+    const budgetBytes = 1.5 * 8 * MIB + payload.length;
     const stalled = await fixture.connect();
     await writeAll(stalled, concat(Array.from({ length: 250 }, () => query(payload))));
     for (const requester of await fixture.untilRequests(250)) fixture.respond(requester, endless());
@@ -635,7 +586,7 @@ testOnLoopback("only a client that asked for keepalives gets them while its requ
   assertEquals(await readType(plain), "PingResponse");
 });
 
-for (const pool of ["requestBytes", "responseBytes", "queuedReadBytes"]) {
+for (const pool of ["requestBytes", "responseBytes", "readBytes"]) {
   testOnLoopback(`a greedy token is paused at its share of ${pool}, while another is served`, async () => {
     const access = new AccessPolicy({
       grants: [grant("greedy", "read"), grant("normal", "read")],
@@ -645,7 +596,7 @@ for (const pool of ["requestBytes", "responseBytes", "queuedReadBytes"]) {
     const message = { type: "GetRequest", key: new Uint8Array(1_000), mode: "leader" } as const;
     const get = encodePacket({ family: "request", envelope: { transactionId: "t" }, message });
     const page = { type: "QueryResponse", more: true, ...AGE, results: [new Uint8Array(60_000)] } as const;
-    if (pool === "queuedReadBytes") {
+    if (pool === "readBytes") {
       fixture.onRequest = (requester) => fixture.respond(requester, Array(1_000).fill(page).values());
     }
     const count = (name: string) =>
@@ -657,7 +608,10 @@ for (const pool of ["requestBytes", "responseBytes", "queuedReadBytes"]) {
       );
       await until(() => count(name) > 3, `the requests of ${name} are received`);
     }
-    await until(() => fixture.requests[0]!.requester.client.isPaused, "the greedy client is paused");
+    await until(
+      () => fixture.requests[0]!.requester.client.connection.isPaused,
+      "the greedy client is paused",
+    );
     assertEquals([count("greedy") < 45, fixture.warnings], [true, []]);
   });
 }

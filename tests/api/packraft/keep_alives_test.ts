@@ -8,11 +8,13 @@ Deno.test("keepalives go to clients that are waiting or uploading and receive no
   const add = (isWaiting: boolean, hasPartialFrame = false) => {
     const client = {
       isWaiting,
-      incomplete: hasPartialFrame ? { sinceMs: 0, progressMs: 0, bytes: 1 } : undefined,
-      writeCount: 0,
+      connection: {
+        incomplete: hasPartialFrame ? { sinceMs: 0, progressMs: 0, bytes: 1 } : undefined,
+        writeCount: 0,
+      },
       sentCount: 0,
       sendKeepAlive() {
-        client.writeCount++;
+        client.connection.writeCount++;
         client.sentCount++;
       },
     };
@@ -27,8 +29,8 @@ Deno.test("keepalives go to clients that are waiting or uploading and receive no
     add(false, true),
   ];
   for (let i = 0; i < 10; i++) {
-    served.writeCount++;
-    uploading.incomplete!.progressMs = time.now();
+    served.connection.writeCount++;
+    uploading.connection.incomplete!.progressMs = time.now();
     await time.pass(150);
   }
   assertEquals([idle, waiting, served, uploading, stalled].map(({ sentCount }) => sentCount), [

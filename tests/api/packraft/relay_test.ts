@@ -1,40 +1,29 @@
 /** Request forwarding, with partial writes and backpressure on both of its connections. */
 import { assert, assertEquals } from "@std/assert";
 import { equals } from "@std/bytes";
-import { Relay } from "../../../src/api/packraft/relay.ts";
-import { LoopBudget } from "../../../src/runtime/loop/loop_budget.ts";
-import { TrackedConnection } from "../../../src/net/tracked_connection.ts";
 import type { ConnectCallbacks } from "../../../src/runtime/platform.ts";
 import fc from "../../support/fast_check.ts";
-import { ManualStream, NO_TIMEOUTS, patternBytes } from "../../support/manual_stream.ts";
+import { NO_TIMEOUTS, patternBytes } from "../../support/manual_stream.ts";
+import { ClientPort, encodeRequests } from "../../support/listeners.ts";
 
-function createRelay({ budgetBytes = Infinity, now = NO_TIMEOUTS.now } = {}) {
-  const client = new ManualStream();
-  const connection = new TrackedConnection("client-connection-1", client, now);
-  const refills: (() => void)[] = [];
+function createRelay() {
   let connecting!: ConnectCallbacks;
-  const relay = new Relay(connection, {
-    platform: { ...NO_TIMEOUTS, connect: (_host, _port, callbacks) => (connecting = callbacks, () => {}) },
-    trust: { clusterId: "home", tls: undefined },
-    budget: new LoopBudget(budgetBytes, { now, after: (_delayMs, run) => (refills.push(run), () => {}) }),
-    address: { host: "leader", clientPort: 1, peerPort: 2 },
-    request: { type: "ForwardRequest", node: 2 },
-    transactionId: "forward",
+  const port = new ClientPort({
+    forwarding: {
+      node: 1,
+      platform: { ...NO_TIMEOUTS, connect: (_host, _port, callbacks) => (connecting = callbacks, () => {}) },
+      addressOf: () => ({ host: "leader", clientPort: 1, peerPort: 2 }),
+    },
   });
-  connection.onClose = () => relay.close();
-  client.start({
-    onRead: (byteCount) => relay.onRead(byteCount),
-    onWritten: (bytesLeft) => relay.onWritten(bytesLeft),
-    onError: () => connection.close(),
-  });
-  return { client, connection, connecting, refill: () => refills.shift()?.() };
+  const client = port.connect();
+  client.deliver(encodeRequests(1, { type: "ForwardRequest", node: 2 }));
+  return { port, client, connecting, refill: () => port.advance() };
 }
 
-function createConnectedRelay(options?: Parameters<typeof createRelay>[0]) {
-  const [fixture, target] = [createRelay(options), new ManualStream()];
+function createConnectedRelay() {
+  const fixture = createRelay();
+  const target = fixture.port.createStream();
   fixture.connecting.onConnect(target);
-  target.accept(1);
-  assert(!fixture.client.isReading, "the client's bytes must wait for the ForwardRequest");
   target.drain();
   assertEquals(target.takePackets().map(({ message }) => message.type), ["ForwardRequest"]);
   return { ...fixture, target };
@@ -44,7 +33,7 @@ Deno.test("a relay copies both directions intact, however reads and partial writ
   const schedules = fc.array(fc.tuple(fc.nat(4), fc.integer({ min: 1, max: 9_000 })), { maxLength: 60 });
   const [requests, responses] = [patternBytes(50_000), patternBytes(50_000, 100)];
   fc.assert(fc.property(schedules, (schedule) => {
-    const { client, target, refill } = createConnectedRelay({ budgetBytes: 20_000 });
+    const { client, target, refill } = createConnectedRelay();
     let [unreadRequests, unreadResponses]: [Uint8Array, Uint8Array] = [requests, responses];
     const steps: ((byteCount: number) => void)[] = [
       () => unreadRequests = client.deliver(unreadRequests),
@@ -65,12 +54,13 @@ for (const [from, to] of [["client", "target"], ["target", "client"]] as const) 
     const { [from]: sender, [to]: receiver } = createConnectedRelay();
     sender.deliver(patternBytes(100));
     receiver.accept(99);
+    sender.deliver(patternBytes(100, 100));
     receiver.deliver(patternBytes(10));
     sender.drain();
     assertEquals([sender.isReading, sender.takeBytes()], [false, patternBytes(10)]);
-    receiver.accept(1);
+    receiver.drain();
     sender.end();
-    assertEquals([receiver.takeBytes(), receiver.isClosed], [patternBytes(100), true]);
+    assertEquals([receiver.takeBytes(), receiver.isClosed], [patternBytes(200), true]);
   });
 
   Deno.test(`a reset by the ${to} during a write closes the relay's connection to the ${from}`, () => {
@@ -81,31 +71,32 @@ for (const [from, to] of [["client", "target"], ["target", "client"]] as const) 
     assert(sender.isClosed);
   });
 
-  Deno.test(`a relay reads the ${from} within the event loop's budget`, () => {
-    const { [from]: sender, [to]: receiver, refill } = createConnectedRelay({ budgetBytes: 100 });
+  Deno.test(`a relay reads the ${from} only while the scheduler has time`, () => {
+    const { [from]: sender, port, refill } = createConnectedRelay();
+    port.clients.listener.scheduler.spend(Infinity);
     sender.deliver(patternBytes(100));
-    receiver.drain();
     assert(!sender.isReading);
     refill();
     assert(sender.isReading);
   });
 }
 
-Deno.test("a relay records write progress, so that a slow client is not closed as stalled", () => {
-  let nowMs = 1;
-  const { client, target, connection } = createConnectedRelay({ now: () => nowMs });
+Deno.test("a relay closes a stalled client, but not a slow one", () => {
+  const { client, target, port } = createConnectedRelay();
   target.deliver(patternBytes(100));
-  nowMs = 2;
+  port.advanceSeconds(50);
   client.accept(50);
-  assertEquals([connection.writeStartMs, connection.writeProgressMs], [1, 2]);
-  client.drain();
-  assertEquals(connection.writeProgressMs, undefined);
+  port.advanceSeconds(50);
+  assertEquals(client.isClosed, false);
+  port.advanceSeconds(11);
+  assertEquals([client.isClosed, target.isClosed], [true, true]);
 });
 
 Deno.test("a relay writes its whole rejection before it closes", () => {
-  const { client, connecting } = createRelay();
+  const { client, connecting, port } = createRelay();
   connecting.onError(new Error("refused"));
   client.drain();
   assertEquals(client.takePackets().map(({ message }) => message.type), ["ErrorResponse"]);
+  port.advance(250);
   assert(client.isClosed);
 });

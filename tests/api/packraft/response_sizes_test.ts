@@ -3,18 +3,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { type ClientResponse, MAX_VALUE_BYTES, NO_METADATA, PacketReader } from "../../../packraft/mod.ts";
-import { ResponseBuffers } from "../../../src/net/response_buffers.ts";
-import { Pool } from "../../../src/runtime/memory/pool.ts";
-import { LoopBudget } from "../../../src/runtime/loop/loop_budget.ts";
-import { createClientConnection } from "./connection_fixture.ts";
-import {
-  pause,
-  PLATFORM,
-  readToEnd,
-  SocketPair,
-  testOnLoopback,
-  untilCalled,
-} from "../../support/loopback.ts";
+import { ClientPort } from "../../support/listeners.ts";
 
 /** Initial buffer size, retained buffer size, streaming chunk size and backpressure threshold. */
 const LIMITS_BYTES = [4, 64, 256, 1_024].map((kib) => kib * 1024);
@@ -78,32 +67,25 @@ for (const limit of LIMITS_BYTES) {
   ) => [Math.min(limit + more, MAX_VALUE_BYTES), 10]);
   for (const isReadEarly of [true, false]) {
     const reader = isReadEarly ? "with a concurrent reader" : "with a late reader";
-    testOnLoopback(
+    Deno.test(
       `responses of about ${limit / 1024} KiB arrive intact ${reader}`,
-      async () => {
-        using pair = await SocketPair.open();
-        const client = createClientConnection(pair.near, {
-          budget: new LoopBudget(512 * 1024, PLATFORM),
-          buffers: new ResponseBuffers(),
-          unsent: new Pool("responses", 1024 * 1024),
-          queuedReads: new Pool("queued_reads", Infinity),
-          stallDetector: { measure: (_luid, _operation, step) => step() },
-        });
+      () => {
+        const port = new ClientPort({ pools: { responseBytes: 2 * 1024 * 1024 } });
+        const client = port.connect();
         const expected = createExpected(sizes);
-        let received = isReadEarly ? readToEnd(pair.far) : undefined;
+        for (const { id } of expected) port.request(client, id);
         for (const [at, request] of expected.entries()) {
-          client.startRequest();
           // Large responses are lazy and small ones eager, except for every seventh.
           const isLazy = (request.values[0]?.length ?? 0) > 10 !== (at % 7 === 0);
-          if (
-            client.enqueue(request.id, isLazy ? generateResponses(request) : [...generateResponses(request)])
-          ) client.write();
-          if (at % 5 === 0) await pause(0);
+          port.respond(
+            port.requesters[at],
+            isLazy ? generateResponses(request) : [...generateResponses(request)],
+          );
+          if (isReadEarly) client.accept(limit);
+          if (at % 5 === 0) port.advance();
         }
-        received ??= readToEnd(pair.far);
-        await untilCalled((done) => client.whenIdle(done));
-        pair.near.close();
-        const found = parseValues(await received);
+        port.drain(client, 100_000);
+        const found = parseValues(client.takeBytes());
         assertEquals(found.size, expected.length);
         for (const { id, values } of expected) assertEquals(found.get(id), values, id);
       },

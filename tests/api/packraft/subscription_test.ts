@@ -18,7 +18,6 @@ import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { hashBytes, ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { computeMemoryPools } from "../../../src/runtime/mod.ts";
-import { Subscriptions } from "../../../src/api/packraft/subscriptions.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import { startBareNode } from "../../../src/node/deno/start.ts";
 import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
@@ -26,14 +25,15 @@ import { encodeStoreQuery } from "../../support/kv/store_commands.ts";
 import { HOST, testOnLoopback, until, untilLeader, writeAll } from "../../support/loopback.ts";
 import { RecordedLog } from "../../support/recorded_log.ts";
 import { slowTest } from "../../support/slow.ts";
-import { ManualClock } from "../../support/manual_clock.ts";
+import { ClientPort, encodeRequests } from "../../support/listeners.ts";
 
 const decoder = new TextDecoder();
 
-/** A key-value state machine with manual timers. */
+/** A key-value state machine with one client. */
 class Fixture {
   readonly state = new ReplicatedState(new KeyValueMachine(0, 1024 * 1024));
-  readonly timers = new ManualClock();
+  readonly port = new ClientPort();
+  readonly client = this.port.connect();
   #index = 0;
 
   put(key: string, valueBytes = 1): void {
@@ -53,13 +53,16 @@ class Fixture {
     STORE_QUERIES.watch.schema.write(writer, { database: "", keys: watched, ranges: [], afterVersion: 0 });
     return new WatchStream(this.state, writer.finish());
   }
-}
 
-/** Returns the pending responses, each as its transaction id followed by the changed keys. */
-function drain(subscriptions: Subscriptions, maxBytes = 1024 * 1024, hasTime = true): string[] {
-  const writer = new ByteWriter();
-  subscriptions.fill(writer, maxBytes, () => hasTime);
-  return parseResponses(writer.finish());
+  subscribe(id: string, stream: WatchStream): void {
+    this.port.clients.subscribe(this.port.request(this.client, id)!, stream);
+  }
+
+  /** Returns the pending responses, each as its transaction id followed by the changed keys. */
+  drain(): string[] {
+    this.port.drain(this.client);
+    return parseResponses(this.client.takeBytes());
+  }
 }
 
 function parseResponses(bytes: Uint8Array): string[] {
@@ -79,87 +82,70 @@ function parseKeys(event: Uint8Array): string[] {
   return compactedVersion > 0 ? ["compacted"] : changes.map(({ key }) => decoder.decode(key));
 }
 
-Deno.test("with no time budget, one subscription is served per call", () => {
-  const fixture = new Fixture();
-  const subscriptions = new Subscriptions(fixture.timers);
-  for (const id of ["a", "b"]) subscriptions.add(id, fixture.watch(), () => {});
-  assertEquals([1, 2, 3].map(() => drain(subscriptions, Infinity, false)), [["a"], ["b"], []]);
-});
-
 Deno.test("a subscriber gets an initial response, then events, and heartbeats when idle", () => {
   const fixture = new Fixture();
-  const subscriptions = new Subscriptions(fixture.timers);
-  let calls = 0;
-  subscriptions.add("a", fixture.watch(["x"]), () => calls++);
-  subscriptions.add("b", fixture.watch(), () => calls++);
-  assertEquals(drain(subscriptions), ["a", "b"]);
+  fixture.subscribe("a", fixture.watch(["x"]));
+  fixture.subscribe("b", fixture.watch());
+  assertEquals(fixture.drain(), ["a", "b"]);
   fixture.put("y");
   fixture.put("x");
-  assertEquals(calls, 2);
-  assertEquals(drain(subscriptions), ["b y x", "a x"]);
-  assertEquals(subscriptions.hasEvents, false);
-  fixture.timers.advance(2_500);
+  assertEquals(fixture.drain(), ["b y x", "a x"]);
+  fixture.port.advance(2_500);
   fixture.put("y");
-  assertEquals(drain(subscriptions), ["b y"]);
-  fixture.timers.advance(2_500);
-  assertEquals(drain(subscriptions), ["a"]);
+  assertEquals(fixture.drain(), ["b y"]);
+  fixture.port.advance(2_500);
+  assertEquals(fixture.drain(), ["a"]);
 
-  const writer = new ByteWriter();
-  assertEquals([subscriptions.cancel("a", () => writer), subscriptions.cancel("a", () => writer)], [
-    true,
-    false,
-  ]);
-  assertEquals(parseResponses(writer.finish()), ["a done"]);
-  subscriptions.close();
-  assertEquals([subscriptions.size, fixture.timers.timerCount], [0, 0]);
+  fixture.client.deliver(encodeRequests(2, { type: "UnsubscribeRequest", subscription: "a" }));
+  assertEquals(fixture.drain(), ["a done"]);
+  fixture.client.reset();
+  fixture.port.advance(1_000);
+  assertEquals([fixture.port.clients.capacity.watches.used, fixture.port.timerCount], [0, 0]);
 });
 
 Deno.test("an idle subscription gets progress notifications before its version is compacted", () => {
   const fixture = new Fixture();
-  const subscriptions = new Subscriptions(fixture.timers);
-  subscriptions.add("quiet", fixture.watch(["x"]), () => {});
-  drain(subscriptions);
+  fixture.subscribe("quiet", fixture.watch(["x"]));
+  fixture.drain();
   const responseCounts = Array.from({ length: 10 }, () => {
     fixture.put("y", 100_000);
-    return drain(subscriptions).length;
+    return fixture.drain().length;
   });
   assertEquals(responseCounts, [0, 0, 1, 0, 0, 1, 0, 0, 1, 0]);
 });
 
 Deno.test("a slow subscription is served in chunks, interleaved with others, until its history is compacted", () => {
   const fixture = new Fixture();
-  const subscriptions = new Subscriptions(fixture.timers);
-  subscriptions.add("slow", fixture.watch(), () => {});
-  subscriptions.add("other", fixture.watch(["last"]), () => {});
-  drain(subscriptions);
+  fixture.subscribe("slow", fixture.watch());
+  fixture.subscribe("other", fixture.watch(["last"]));
+  fixture.drain();
   for (let i = 0; i < 20; i++) fixture.put(`${i}`, 20_000);
   fixture.put("last");
-  const first = drain(subscriptions, 1);
-  assertEquals(first.length, 1);
-  assert((first[0]?.split(" ").length ?? 0) < 10);
-  assertEquals(drain(subscriptions, 1), ["other last"]);
+  const [first, second] = fixture.drain();
+  assert((first?.split(" ").length ?? 0) < 10);
+  assertEquals(second, "other last");
   for (let i = 0; i < 500; i++) fixture.put(`more ${i}`, 20_000);
-  assertEquals(drain(subscriptions, 1), ["slow compacted done"]);
-  assertEquals(subscriptions.size, 1);
+  assertEquals(fixture.drain(), ["slow compacted done", "other"]);
+  assertEquals(fixture.port.clients.subscriptionCount, 1);
 });
 
 Deno.test("a subscription finished by the state machine is closed once and ignores later changes", () => {
-  const counts = { closes: 0, releases: 0 };
+  const counts = { closes: 0 };
   let changed = () => {};
   const subscribe = (_query: Uint8Array, onChanged: () => void) => {
     changed = onChanged;
     return { next: () => undefined, done: true, close: () => void counts.closes++ };
   };
   const state = new ReplicatedState(Object.assign(new Counter(), { subscribe }));
-  const subscriptions = new Subscriptions(new Fixture().timers);
+  const fixture = new Fixture();
   const stream = new WatchStream(state, new Uint8Array());
-  subscriptions.add("once", stream, () => {}, () => counts.releases++);
-  assertEquals(drain(subscriptions), ["once done"]);
-  assertEquals(counts, { closes: 1, releases: 1 });
+  fixture.subscribe("once", stream);
+  assertEquals(fixture.drain(), ["once done"]);
+  assertEquals([counts.closes, fixture.port.clients.capacity.watches.used], [1, 0]);
   changed();
   stream.close();
-  assertEquals(drain(subscriptions), []);
-  assertEquals(counts, { closes: 1, releases: 1 });
+  assertEquals(fixture.drain(), []);
+  assertEquals([counts.closes, fixture.port.clients.capacity.watches.used], [1, 0]);
 });
 
 // ------------------------------------------------------------------------------------- a real node

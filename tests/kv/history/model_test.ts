@@ -87,7 +87,7 @@ Deno.test("transactions, past reads, key histories and watches match the model a
             includePrevious: true,
           };
           const cursor = store.machine.watchHistory(watch, () => {});
-          assertEquals([cursor.peek(), cursor.oldestRevision], ["compacted", compactedRevision]);
+          assertEquals([cursor.peek(), cursor.source.oldestRevision], ["compacted", compactedRevision]);
         } else {
           assertEquals<unknown>(
             store.watch(past, { from: key, before: nextKey(key) })(),

@@ -48,7 +48,7 @@ class Target {
       return this.#handle(request).finally(() => this.#activeCount--);
     }, {
       limits,
-      poolBytes,
+      pools: { transportBytes: poolBytes },
       onWarning: (kind, message) => kind === "internal" && this.internalErrors.push(message),
     });
     const { process } = this.server;
@@ -58,9 +58,8 @@ class Target {
       createStore: () => ({} as StoreService), // no handler uses it
       pools: {
         ...computeMemoryPools(undefined, 0),
-        httpRequestBytes: poolBytes,
-        httpResponseBytes: poolBytes,
-        httpEventBytes: poolBytes / 20,
+        requestBytes: poolBytes,
+        responseBytes: poolBytes,
       },
       watches: this.#watches = new Pool("watches", poolBytes),
       limits,

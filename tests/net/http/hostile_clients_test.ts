@@ -56,7 +56,9 @@ for (const [name, flood] of Object.entries(FLOODS)) {
 Deno.test("rapid resets start a bounded number of handlers, and other streams get their responses", async () => {
   const late = Promise.withResolvers<void>();
   let count = 0;
-  const server = new VirtualServer(() => (count++, late.promise.then(hello)), { poolBytes: MIB });
+  const server = new VirtualServer(() => (count++, late.promise.then(hello)), {
+    pools: { transportBytes: MIB },
+  });
   const resets = repeat(3_000, (i) => concat([requestFrames(i + 1, "/", TOKEN), resetFrame(i + 1)]));
   const client = await server.connect().send(PREFACE, requestFrames(0, "/", TOKEN), resets);
   assertLess(count, 256, "in one event loop iteration");
@@ -100,7 +102,7 @@ Deno.test("trickled headers time out, also after a first request", async () => {
 Deno.test("once unread responses overdraw the pool, each connection gets only a small reserve", async () => {
   let count = 0;
   const server = new VirtualServer(() => (count++, { status: 200, body: new Uint8Array(MIB / 10) }), {
-    poolBytes: MIB / 2,
+    pools: { transportBytes: MIB / 2 },
   });
   const first = await server.connect().send(zeroWindowRequests(20));
   const second = await server.connect().send(zeroWindowRequests(20));
@@ -118,7 +120,7 @@ Deno.test("unauthenticated connections share a pool, and the heaviest are closed
   await server.run(1_000);
   assertGreater(server.listener.counts.closed.capacity, 10);
   assertLess(server.usedBytes, 8 * MIB);
-  assertEquals([(await probe.send(PROBE)).statuses, server.listener.memory[0]?.bytes], [[200, 200], 0]);
+  assertEquals([(await probe.send(PROBE)).statuses, server.capacity.transport.share().used], [[200, 200], 0]);
 });
 
 Deno.test("a burst waits for connection slots, while health checks are served", async () => {

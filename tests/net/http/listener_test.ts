@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
 import { systemClock } from "../../../src/api/http/gateway/clock.ts";
-import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/runtime/mod.ts";
+import { FALLBACK_LIMITS } from "../../../src/runtime/mod.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
 import { HttpError } from "../../../src/net/http/mod.ts";
 import { KvConnectGateway } from "../../../src/api/kv_connect/mod.ts";
@@ -36,9 +36,7 @@ slowTest(
     const gateway = new KvConnectGateway({
       createStore: () => store,
       databaseId: DATABASE_ID,
-      pools: computeMemoryPools(undefined, 0),
-      limits: FALLBACK_LIMITS,
-      watches: new Pool("watches", Infinity),
+      capacity: createCapacity(systemClock),
       authenticator: new HttpAuthenticator(new AccessPolicy()),
       clock: systemClock,
     });
@@ -147,6 +145,7 @@ slowTest(
   async () => {
     const program = `
     import { TestListener } from "${new URL("../../support/api/test_listener.ts", import.meta.url)}";
+import { createCapacity } from "../../support/listeners.ts";
     const hello = { handle: () => ({ status: 200, body: "hello" }), close: () => {} };
     console.log(new TestListener(hello).port);`;
     const child = new Deno.Command("sh", {

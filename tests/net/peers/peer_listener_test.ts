@@ -1,9 +1,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { encodePacket, type PeerEnvelope } from "../../../packraft/mod.ts";
 import { ThrottledLog } from "../../../src/observability/log/throttled_log.ts";
-import { LuidSource } from "../../../src/runtime/luids.ts";
-import { computeMemoryPools, FALLBACK_LIMITS } from "../../../src/runtime/memory/memory_pools.ts";
-import { PeerListener, restrictReplyAddress } from "../../../src/net/peers/peer_listener.ts";
+import { createPeerListener, restrictReplyAddress } from "../../../src/net/peers/peer_listener.ts";
 import { AcceptingPort } from "../../../src/runtime/deno/net/accepting_port.ts";
 import { voteRequestFrame } from "../../support/packraft/peer_packets.ts";
 import {
@@ -20,6 +18,7 @@ import { redact } from "../../support/redact.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/peer_listener.golden" with { type: "text" };
 import { slowTest } from "../../support/slow.ts";
+import { createListenerContext } from "../../support/listeners.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -29,7 +28,7 @@ class Fixture implements AsyncDisposable {
   readonly foreignNodes: number[] = [];
   /** The reply address of the last foreign node. */
   foreignAddress = "";
-  readonly #listener: PeerListener;
+  readonly #listener: ReturnType<typeof createPeerListener>;
   readonly #port: number;
   readonly #clients: Deno.TcpConn[] = [];
   nowMs = 0;
@@ -38,17 +37,13 @@ class Fixture implements AsyncDisposable {
     const listener = Deno.listen({ hostname: HOST, port: 0 });
     this.#port = listener.addr.port;
     const now = () => this.nowMs;
-    this.#listener = new PeerListener({
+    this.#listener = createPeerListener({
+      ...createListenerContext({ now, after: PLATFORM.after, soon: PLATFORM.soon }),
       cluster: () => ({ clusterId: "home", clusterUid: "0".repeat(32) }),
       node: 1,
       machine: "key-value",
       trust: { clusterId: "home", tls: undefined },
-      onShortage: () => {},
-      luids: new LuidSource(),
       warnings: new ThrottledLog((line) => this.warnings.push(line), now, 0),
-      timers: { now, after: PLATFORM.after, soon: PLATFORM.soon },
-      pools: computeMemoryPools(undefined, 0),
-      limits: FALLBACK_LIMITS,
       receive: ({ from, luid }, message) => void this.received.push(`${message.type} of ${from}, ${luid}`),
       receiveForeign: ({ from, host, peerPort }) => {
         this.foreignNodes.push(from);
@@ -59,7 +54,7 @@ class Fixture implements AsyncDisposable {
   }
 
   get openCount(): number {
-    return this.#listener.counts.open;
+    return this.#listener.table.counts.open;
   }
 
   async connect(): Promise<Deno.TcpConn> {
@@ -80,7 +75,7 @@ class Fixture implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await untilCalled((done) => this.#listener.close(done));
+    await untilCalled((done) => this.#listener.close(0, done));
     for (const client of this.#clients) closeIfOpen(client);
     await pause(5);
   }

@@ -21,8 +21,8 @@ function fakeClock(): Disposable {
   return { [Symbol.dispose]: () => void Reflect.deleteProperty(performance, "now") };
 }
 
-function nextTimer(): Promise<void> {
-  return new Promise((resolve) => platform.after(0, resolve));
+function nextTurn(): Promise<void> {
+  return new Promise((resolve) => platform.afterPoll(resolve, true));
 }
 
 /** A completed async operation keeps Deno's event loop awake, as busy connections do. */
@@ -40,7 +40,7 @@ async function countInterleavedReads(doSlice: () => void): Promise<number> {
   near.setNoDelay(true);
   const workInSlices = async () => {
     for (let slice = 0; slice < 30; slice++) {
-      await nextTimer();
+      await nextTurn();
       void near.write(Uint8Array.of(slice));
       doSlice();
     }
@@ -76,22 +76,8 @@ slowTest(
   },
 );
 
-Deno.test("timers delayed by long work keep their order and can still be cancelled", async () => {
-  const fired: string[] = [];
-  platform.after(0, () => work(4));
-  platform.after(0, () => {
-    fired.push("second");
-    platform.soon(() => fired.push("its flush"));
-    cancel();
-  });
-  const cancel = platform.after(0, () => fired.push("third"));
-  platform.after(0, () => fired.push("fourth"));
-  await nextTimer();
-  assertEquals(fired, ["second", "its flush", "fourth"]);
-});
-
-Deno.test("a socket backlog is reported after each poll, while timers wait for it", async () => {
-  await nextTimer();
+Deno.test("a socket backlog is reported after each poll, while the next turn waits for it", async () => {
+  await nextTurn();
   using _clock = fakeClock();
   using stack = new DisposableStack();
   const durationsMs: number[] = [];
@@ -100,10 +86,10 @@ Deno.test("a socket backlog is reported after each poll, while timers wait for i
     work(1);
   }));
   const pause = async () => {
-    await nextTimer();
+    await nextTurn();
     socketActivity.readCount += 128;
     work(4);
-    await nextTimer();
+    await nextTurn();
     return durationsMs.splice(0);
   };
   assertEquals(await pause(), [], "few sockets are no backlog");
@@ -113,35 +99,19 @@ Deno.test("a socket backlog is reported after each poll, while timers wait for i
   for (let round = 0; round < 2; round++) assertEquals(await pause(), [0, 1, 2, 3, 4]);
 });
 
-Deno.test("a timer that throws is reported, and the next one still fires", async () => {
-  const errors: string[] = [];
-  addEventListener("error", (event) => {
-    event.preventDefault();
-    errors.push(event.error.message);
-  }, { once: true });
-  platform.after(0, () => {
-    throw new Error("a bug");
-  });
-  await nextTimer();
-  assertEquals(errors, ["a bug"]);
-});
-
-Deno.test("a backlog of timers does not repeatedly yield to a busy host application", async () => {
+Deno.test("a turn does not repeatedly yield to a busy host application", async () => {
+  await nextTurn();
   let sliceCount = 0;
-  for (let i = 0; i < 20; i++) platform.after(0, () => work(3));
-  const last = nextTimer();
   const program = setInterval(() => (sliceCount++, work(20)), 1);
-  await last;
+  await nextTurn();
   clearInterval(program);
   assertLess(sliceCount, 10);
 });
 
-Deno.test("timers still fire after setTimeout was temporarily faked", async () => {
+Deno.test("the next turn starts although setTimeout is faked", async () => {
   const real = setTimeout;
-  await nextTimer();
-  work(4);
   Object.assign(globalThis, { setTimeout: () => 0 });
-  await new Promise((resolve) => real(resolve, 10));
+  const result = await new Promise((resolve) => platform.afterPoll(() => resolve("started"), false));
   Object.assign(globalThis, { setTimeout: real });
-  assertEquals(await new Promise((resolve) => platform.after(0, () => resolve("fired"))), "fired");
+  assertEquals(result, "started");
 });

@@ -1,5 +1,4 @@
 import { assertEquals } from "@std/assert";
-import { SlowReaders } from "../../../src/api/packraft/slow_readers.ts";
 import { Pool } from "../../../src/runtime/mod.ts";
 
 const token = (name: string) => ({ name, role: name === "admin" ? "admin" : "write" } as const);
@@ -48,20 +47,4 @@ Deno.test("a waiter is woken by another token's release, a cancellation, or an e
   const [, cancel] = [10, 500, 1, 600].map(wait);
   const steps = [() => {}, () => other.adjust(-100), cancel!, () => own.adjust(-40)];
   assertEquals(steps.map((step) => (step(), woken.splice(0))), [[], [10], [1], [600]]);
-});
-
-Deno.test("read_views: the greedy token loses a reader, although another token's is older", () => {
-  const machine = { retainedBytes: 2 };
-  const closed: string[] = [];
-  let check = () => {};
-  const readers = new SlowReaders<string>({
-    machine,
-    limitBytes: 1,
-    timers: { after: (_, run) => (check = run, () => {}) },
-    getToken: (reader) => reader.slice(0, -2),
-    close: (reader) => (machine.retainedBytes--, closed.push(reader)),
-  });
-  for (const reader of ["normal 1", "greedy 1", "greedy 2"]) readers.add(reader);
-  check();
-  assertEquals(closed, ["greedy 1"]);
 });

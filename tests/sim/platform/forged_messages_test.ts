@@ -1,8 +1,6 @@
 /** Spoofed peer messages on the simulated network, with and without TLS. */
 import { assertEquals } from "@std/assert";
-import { LuidSource } from "../../../src/runtime/luids.ts";
-import { computeMemoryPools, FALLBACK_LIMITS } from "../../../src/runtime/memory/memory_pools.ts";
-import { PeerListener } from "../../../src/net/peers/peer_listener.ts";
+import { createPeerListener } from "../../../src/net/peers/peer_listener.ts";
 import type { CertificateVerification } from "../../../src/runtime/platform.ts";
 import { ThrottledLog } from "../../../src/observability/log/throttled_log.ts";
 import { SimDisk } from "../../../sim/platform/disk.ts";
@@ -14,6 +12,7 @@ import { Random } from "../../../sim/platform/random.ts";
 import { Streams } from "../../../sim/platform/streams.ts";
 import { WallClock } from "../../../sim/platform/wall_clock.ts";
 import { voteRequestFrame } from "../../support/packraft/peer_packets.ts";
+import { createListenerContext } from "../../support/listeners.ts";
 
 const PORT = 7_001;
 const CLUSTER = "sim";
@@ -40,17 +39,13 @@ function acceptedSenders(hasTls: boolean): string[] {
   };
   const node = createProcess(1, "node 1", { name: { cluster: CLUSTER, node: 1 }, problem: "" });
   const accepted: string[] = [];
-  const listener = new PeerListener({
+  const listener = createPeerListener({
+    ...createListenerContext(node),
     cluster: () => ({ clusterId: CLUSTER, clusterUid: "" }),
     node: 1,
     machine: "key-value",
     trust: { clusterId: CLUSTER, tls: hasTls ? { ca: "", optional: false } : undefined },
-    limits: FALLBACK_LIMITS,
-    luids: new LuidSource(),
     warnings: new ThrottledLog(() => {}, () => node.now()),
-    onShortage: () => {},
-    timers: node,
-    pools: computeMemoryPools(undefined, 0),
     receive: ({ luid }) => void accepted.push(luid),
     receiveForeign: () => {},
   });

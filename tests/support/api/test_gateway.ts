@@ -4,7 +4,7 @@
  * @module
  */
 import { AccessPolicy, type Grant } from "../../../src/auth/mod.ts";
-import { computeMemoryPools, FALLBACK_LIMITS, type MemoryPools, Pool } from "../../../src/runtime/mod.ts";
+import type { Capacity, MemoryPools, Pool } from "../../../src/runtime/mod.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
 import type { ConnectionHandle } from "../../../src/net/http/mod.ts";
 import { KvConnectGateway } from "../../../src/api/kv_connect/mod.ts";
@@ -12,6 +12,7 @@ import type { StoreService } from "../../../src/service/mod.ts";
 import { MachineStore } from "./machine_store.ts";
 import { createConnection, TestRequest } from "./test_request.ts";
 import { ManualClock } from "../manual_clock.ts";
+import { createCapacity } from "../listeners.ts";
 
 export const DATABASE_ID = "6d6f636b-0000-4000-8000-000000000001";
 /** Hex request bodies that set `["a"]` to "hello" and watch it. */
@@ -30,6 +31,7 @@ export class TestGateway {
   readonly store = new MachineStore();
   readonly clock = new ManualClock();
   readonly gateway: KvConnectGateway;
+  readonly capacity: Capacity;
   readonly watches: Pool;
   readonly requests: TestRequest[] = [];
 
@@ -39,14 +41,13 @@ export class TestGateway {
     pools: Partial<MemoryPools> = {},
     createStore?: () => StoreService,
   ) {
-    this.watches = new Pool("watches", pools.watchBytes ?? Infinity, FALLBACK_LIMITS.tokenPercent);
+    this.capacity = createCapacity(this.clock, { pools });
+    this.watches = this.capacity.watches;
     this.gateway = new KvConnectGateway({
       authenticator: new HttpAuthenticator(access),
       createStore: createStore ?? (() => this.store),
       databaseId: DATABASE_ID,
-      pools: { ...computeMemoryPools(undefined, 0), ...pools },
-      limits: FALLBACK_LIMITS,
-      watches: this.watches,
+      capacity: this.capacity,
       clock: this.clock,
     });
   }

@@ -3,6 +3,9 @@
  *
  * @module
  */
+import { type Output, Outputs } from "../../../src/api/http/limits/output.ts";
+import { Pool } from "../../../src/runtime/mod.ts";
+import { ManualClock } from "../manual_clock.ts";
 import { ByteParts } from "../../../src/net/http/message.ts";
 import {
   type ConnectionHandle,
@@ -12,7 +15,12 @@ import {
 } from "../../../src/net/http/mod.ts";
 
 export function createConnection(peerHost = "127.0.0.1"): ConnectionHandle {
-  return { peerHost, runInBudget: (work) => work() };
+  return { peerHost, scheduler: { run: (_priority, work) => work() } };
+}
+
+/** An output whose pool is empty, unless the test fills it. */
+export function createOutput(pool = new Pool("responses", 2 ** 26)): Output {
+  return new Outputs(new ManualClock(), pool).open(new TestRequest());
 }
 
 export class TestRequest implements HttpRequest {

@@ -7,7 +7,7 @@ import { setImmediate } from "node:timers/promises";
 import { ByteWriter } from "../../../packraft/mod.ts";
 import { ANONYMOUS } from "../../../src/auth/mod.ts";
 import { readBody } from "../../../src/api/http/limits/bodies.ts";
-import { type HttpHandler, HttpListener, type HttpListenerOptions } from "../../../src/net/http/mod.ts";
+import { type HttpHandler, HttpListener } from "../../../src/net/http/mod.ts";
 import { decodeLatin1 } from "../../../src/net/http/fields.ts";
 import { HpackDecoder } from "../../../src/net/http/hpack.ts";
 import {
@@ -19,7 +19,7 @@ import {
   PREFACE,
   readU32,
 } from "../../../src/net/http/http2_frames.ts";
-import type { AcceptFailure, ByteStream } from "../../../src/runtime/mod.ts";
+import type { AcceptFailure, ByteStream, Capacity, Port } from "../../../src/runtime/mod.ts";
 import {
   EventQueue,
   LocalClock,
@@ -29,6 +29,7 @@ import {
   Stream,
   WallClock,
 } from "../../../sim/platform/mod.ts";
+import { createHttpOptions, type TestListenerOptions } from "./test_listener.ts";
 
 /** Any Authorization field authenticates. */
 export const TOKEN = { authorization: "x" };
@@ -44,6 +45,7 @@ export const echo: HttpHandler = async (request) => ({
 export class VirtualServer {
   readonly warnings: string[] = [];
   readonly listener: HttpListener;
+  readonly capacity: Capacity;
   readonly process: Process;
   /** The timers that have neither fired nor been cancelled. */
   readonly timers = new Set<unknown>();
@@ -53,7 +55,7 @@ export class VirtualServer {
   readonly #queue = new EventQueue();
   #serve = (_stream: ByteStream) => {};
 
-  constructor(handle: HttpHandler = echo, options: Partial<HttpListenerOptions> = {}) {
+  constructor(handle: HttpHandler = echo, options: TestListenerOptions = {}) {
     const [queue, random] = [this.#queue, new Random(1, "http")];
     const clock = new LocalClock(queue, new WallClock(queue, random, false));
     const files = new SimDisk({ random: random.next });
@@ -74,17 +76,21 @@ export class VirtualServer {
       this.timers.add(cancel);
       return () => (this.timers.delete(cancel), cancel());
     };
-    this.listener = new HttpListener({ handle, close() {} }, {
-      port: { start: (...callbacks) => [this.#serve, this.failAccept] = callbacks, close: (done) => done() },
-      timers: this.process,
+    const port: Port = {
+      start: (...callbacks) => [this.#serve, this.failAccept] = callbacks,
+      close: (done) => done(),
+    };
+    const all = createHttpOptions(port, this.process, {
       identify: ({ headers }) => headers.has("authorization") ? ANONYMOUS : undefined,
       onWarning: (kind) => this.warnings.push(kind),
       ...options,
     });
+    this.capacity = all.capacity;
+    this.listener = new HttpListener({ handle, close() {} }, all);
   }
 
   get usedBytes(): number {
-    return this.listener.memory.reduce((sum, { bytes }) => sum + bytes, 0);
+    return this.capacity.memory.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   connect({ reads = true } = {}): RawClient {

@@ -14,7 +14,7 @@ function createRequest(byteCount: number, body: BodyInit): TestRequest {
 }
 
 function createReader(budgetBytes: number) {
-  const [pool, clock] = [new Pool("http_requests", budgetBytes), new ManualClock()];
+  const [pool, clock] = [new Pool("requests", budgetBytes), new ManualClock()];
   return Object.assign(new BodyReader(clock, pool, pool), { pool, clock });
 }
 

@@ -22,10 +22,10 @@ import { HttpError } from "../../../../src/net/http/http_error.ts";
 import { decodeWrite } from "../../../../src/api/kv_connect/messages.ts";
 import { Converters } from "../../../../src/api/http/limits/slicing.ts";
 import { type ParseFailure, RequestParser } from "../../../../src/net/http/http1_parser.ts";
-import { Semaphore } from "../../../../src/runtime/mod.ts";
+import { Pool } from "../../../../src/runtime/mod.ts";
 import { atomic, mutation } from "../../../support/kv/store_commands.ts";
 import { FakeNode } from "../../../support/service/fake_node.ts";
-import { createConnection, TestRequest } from "../../../support/api/test_request.ts";
+import { createConnection, createOutput, TestRequest } from "../../../support/api/test_request.ts";
 import { slowTest } from "../../../support/slow.ts";
 
 const DOCUMENT = Array.from({ length: 10_000 }, (_, id) => ({ id, name: `user${id}`, tags: ["a", "b"] }));
@@ -36,11 +36,11 @@ const encoder = new TextEncoder();
 
 function createCountingConverter() {
   const slices = { count: 0 };
-  const runInBudget = (work: () => void) => {
+  const run = (_priority: string, work: () => void) => {
     slices.count++;
     work();
   };
-  const connection = { ...createConnection(), runInBudget };
+  const connection = { ...createConnection(), scheduler: { run } };
   return { slices, converter: new Converters(() => 0).forRequest({ connection, isClosed: false }) };
 }
 
@@ -72,7 +72,7 @@ for (const [id, body] of Object.entries(BODIES)) {
       header: (name) => name === "content-type" ? "application/json" : undefined,
       body: encoder.encode(body),
       chargeBytes() {},
-      isCancelled: () => false,
+      output: createOutput(),
     }, operation.parameters ?? []);
     const reply = "handle" in operation ? await operation.handle(request) : undefined;
     store.close();
@@ -81,26 +81,26 @@ for (const [id, body] of Object.entries(BODIES)) {
   });
 }
 
-Deno.test("watches wait for the backlog, and convert a change once, in slices", async () => {
+Deno.test("watches wait for memory, and convert a change once, in slices", async () => {
   const { slices, converter } = createCountingConverter();
   const node = new FakeNode();
-  const watchBacklog = new Semaphore(1);
+  const pool = new Pool("responses", 1_000);
   const watch = { database: "default", keys: [], ranges: [] };
   for (let i = 0; i < 2; i++) node.apply(atomic([mutation("set", "", "", STORED)], { database: "default" }));
   for (const isCached of [false, true]) {
-    const stream = new ChangeStream(node.createService(), { ...converter, watchBacklog }, watch, {
+    const stream = new ChangeStream(node.createService(), { converter, output: createOutput(pool) }, watch, {
       version: 1,
       count: Infinity,
     });
-    await stream.read(false);
+    await stream.read();
     slices.count = 0;
-    const release = watchBacklog.tryAcquire(1)!;
-    const reading = stream.read(false);
+    const release = pool.share().tryAcquire(1_000)!;
+    const reading = stream.read();
     await setImmediate();
     assertEquals(slices.count, 0);
     release();
     assertEquals(new TextDecoder().decode(await reading).split(TEXT).length, 2);
-    assertEquals([slices.count < MIN_SLICES, watchBacklog.used], [isCached, 0]);
+    assertEquals(slices.count < MIN_SLICES, isCached);
   }
 });
 

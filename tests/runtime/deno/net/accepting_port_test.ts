@@ -33,20 +33,19 @@ Deno.test("acceptAll() does not pause for connections that were reset before the
   assertEquals([errors.length, iterations], [20, 0]);
 });
 
-Deno.test("acceptAll() yields to the event loop during a flood of failures", async () => {
-  const { iterations } = await acceptWithFailures(Array(1_000).fill(systemError("ECONNABORTED")));
-  assertEquals(iterations > 5, true, `${iterations} iterations during 1,000 failures`);
-});
-
-Deno.test("acceptAll() lets timers fire between slow connection setups", async () => {
+Deno.test("acceptAll() sets up connections and reports failures only when they are scheduled", async () => {
+  const outcomes = [undefined, systemError("ECONNABORTED"), undefined, CLOSED];
   const calls: string[] = [];
-  const listener = { accept: () => calls.length < 4 ? Promise.resolve() : Promise.reject(CLOSED) };
-  await acceptAll(listener, () => {
-    calls.push("serve");
-    setTimeout(() => calls.push("timer"), 0);
-    for (const untilMs = performance.now() + 2; performance.now() < untilMs;);
-  }, () => {});
-  assertEquals(calls, ["serve", "timer", "serve", "timer"]);
+  const accept = (
+    error = outcomes.shift(),
+  ) => (calls.push("accept"), error ? Promise.reject(error) : Promise.resolve());
+  await acceptAll(
+    { accept },
+    () => calls.push("serve"),
+    () => calls.push("fail"),
+    (step) => setTimeout(() => (calls.push("turn"), step())),
+  );
+  assertEquals(calls.join(" "), "accept turn serve accept turn fail accept turn serve accept");
 });
 
 testOnLoopback("acceptAll() serves every connection", async () => {

@@ -5,10 +5,9 @@ import { assertEquals, assertLess, assertMatch, assertRejects } from "@std/asser
 import type { CertificateIdentity } from "../../../../packraft/mod.ts";
 import { readLines } from "../../../../src/cli/terminal/lines.ts";
 import { tlsPlatform } from "../../../../src/client/mod.ts";
-import { LuidSource } from "../../../../src/runtime/luids.ts";
-import { computeMemoryPools, FALLBACK_LIMITS } from "../../../../src/runtime/memory/memory_pools.ts";
+import { FALLBACK_LIMITS } from "../../../../src/runtime/memory/memory_pools.ts";
 import { PeerLink } from "../../../../src/net/peers/peer_link.ts";
-import { PeerListener } from "../../../../src/net/peers/peer_listener.ts";
+import { createPeerListener } from "../../../../src/net/peers/peer_listener.ts";
 import type { AcceptFailure, ByteStream } from "../../../../src/runtime/platform.ts";
 import { checkPeerIdentity, type TrustConfig } from "../../../../src/net/certificate_policy.ts";
 import { ThrottledLog } from "../../../../src/observability/log/throttled_log.ts";
@@ -35,6 +34,7 @@ import { processProblem, testOnProcesses } from "../../../support/registration.t
 import { voteRequestFrame } from "../../../support/packraft/peer_packets.ts";
 import { redact } from "../../../support/redact.ts";
 import { goldenFile } from "../../../support/golden.ts";
+import { createListenerContext } from "../../../support/listeners.ts";
 import expected from "./testdata/tls.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -52,23 +52,19 @@ class PeerPair implements AsyncDisposable {
   readonly received: number[] = [];
   readonly warnings: string[] = [];
   readonly losses: string[] = [];
-  readonly #listener: PeerListener;
+  readonly #listener: ReturnType<typeof createPeerListener>;
   readonly #links: PeerLink[] = [];
   #port = 0;
 
   constructor(readonly trust: TrustConfig = TLS) {
     const { now, after, soon } = new DenoPlatform();
-    this.#listener = new PeerListener({
+    this.#listener = createPeerListener({
+      ...createListenerContext({ now, after, soon }),
       cluster: () => ({ clusterId: CLUSTER, clusterUid: "0".repeat(32) }),
       node: 1,
       machine: "key-value",
       trust,
-      onShortage: () => {},
-      luids: new LuidSource(),
       warnings: new ThrottledLog((line) => this.warnings.push(line), now, 0),
-      timers: { now, after, soon },
-      pools: computeMemoryPools(undefined, 0),
-      limits: FALLBACK_LIMITS,
       receive: ({ from }) => void this.received.push(from),
       receiveForeign: () => {},
     });
@@ -111,7 +107,7 @@ class PeerPair implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const link of this.#links) link.close();
-    await untilCalled((done) => this.#listener.close(done));
+    await untilCalled((done) => this.#listener.close(0, done));
     await pause(20);
   }
 }

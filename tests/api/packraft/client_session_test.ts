@@ -1,0 +1,183 @@
+/** Backpressure and slow readers on the client port. */
+import { assertEquals, assertLess, assertLessOrEqual } from "@std/assert";
+import { Counter } from "../../../examples/counter/counter.ts";
+import type { ClientResponse } from "../../../packraft/mod.ts";
+import { AccessPolicy } from "../../../src/auth/mod.ts";
+import { respondToQuery } from "../../../src/replica/requests/query_responses.ts";
+import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
+import { ReplicatedState } from "../../../src/state_machine/mod.ts";
+import { ClientPort, encodeRequests } from "../../support/listeners.ts";
+import type { ManualStream } from "../../support/manual_stream.ts";
+
+const PAGE_COUNT = 100;
+
+function result(index: number, sizeBytes = 0): ClientResponse {
+  return { type: "SubmitResponse", index, result: new Uint8Array(sizeBytes) };
+}
+
+/** A streamed response, as for a full scan. */
+function* flood(generated = { count: 0 }): Generator<ClientResponse> {
+  for (let page = 0; page < PAGE_COUNT; page++) yield result(++generated.count, 64 * 1024);
+}
+
+function takeIndexes(stream: ManualStream): unknown[] {
+  return stream.takePackets().map(({ message }) => "index" in message && message.index);
+}
+
+function createWatch(next: () => Uint8Array | undefined): WatchStream {
+  const machine = Object.assign(new Counter(), { subscribe: () => ({ next, close() {} }) });
+  return new WatchStream(new ReplicatedState(machine), new Uint8Array());
+}
+
+Deno.test("a half-closed client gets every frame of its eager and streamed responses, and is then closed", () => {
+  const port = new ClientPort();
+  const client = port.connect();
+  port.send(client, encodeRequests(4));
+  client.end();
+  for (const responses of [[result(1), result(2)], [].values(), [result(3)].values(), [result(4)]]) {
+    assertEquals(client.isClosed, false);
+    port.respond(port.requesters.shift(), responses);
+    port.drain(client, 7);
+  }
+  assertEquals([takeIndexes(client), client.isClosed], [[1, 2, 3, 4], true]);
+});
+
+Deno.test("a streamed response is generated only as it is read, and leaves no memory behind", () => {
+  const [port, generated] = [new ClientPort(), { count: 0 }];
+  const client = port.connect();
+  port.respond(port.request(client), flood(generated));
+  port.advanceSeconds(10);
+  assertEquals(generated.count, 4);
+  port.drain(client);
+  assertEquals(takeIndexes(client).length, PAGE_COUNT);
+  assertEquals(port.clients.capacity.memory.filter(({ bytes }) => bytes !== 0), []);
+});
+
+Deno.test("a disconnect during a write ends the streamed response and frees its memory", () => {
+  const [port, pages] = [new ClientPort(), flood()];
+  const client = port.connect();
+  const late = port.request(client);
+  port.respond(port.request(client), pages);
+  client.reset();
+  port.respond(late, [result(1)]);
+  assertEquals([pages.next().done, port.clients.capacity.memory.filter(({ bytes }) => bytes !== 0)], [
+    true,
+    [],
+  ]);
+});
+
+Deno.test("reading pauses while too many requests are in flight", () => {
+  const port = new ClientPort();
+  port.send(port.connect(), encodeRequests(4_100));
+  assertEquals(port.requesters.length, 4_096);
+  port.respond(port.requesters[0], [result(1)]);
+  assertEquals(port.requesters.length, 4_097);
+});
+
+Deno.test("the streamed responses of all connections share a turn", () => {
+  const [port, generated] = [new ClientPort(), { count: 0 }];
+  const clients = [port.connect(), port.connect(), port.connect()];
+  for (const client of clients) port.respond(port.request(client), flood(generated));
+  for (let before = 0; before < 3 * PAGE_COUNT; before = generated.count, port.advance()) {
+    for (const client of clients) client.drain(Infinity);
+    assertLessOrEqual(generated.count - before, 16);
+  }
+});
+
+Deno.test("an exhausted response pool pauses streamed responses but not small ones, until the stalled reader is evicted", () => {
+  const [port, generated] = [new ClientPort({ pools: { responseBytes: 1_000_000 } }), { count: 0 }];
+  const [stalled, waiting] = [port.connect(), port.connect()];
+  port.respond(port.request(stalled), flood());
+  port.respond(port.request(waiting), flood(generated));
+  port.respond(port.request(waiting), [result(7)]);
+  port.drain(waiting);
+  port.advanceSeconds(5);
+  assertEquals([takeIndexes(waiting), generated.count, stalled.isClosed], [[7], 0, false]);
+  port.advanceSeconds(1);
+  port.drain(waiting);
+  assertEquals([takeIndexes(waiting).length, stalled.isClosed, port.warnings], [PAGE_COUNT, true, [
+    "stalled",
+  ]]);
+});
+
+Deno.test("a stalled reader is closed after a minute, although it keeps sending, and a slow one is not", () => {
+  const port = new ClientPort();
+  const [stalled, slow] = [port.connect(), port.connect()];
+  for (const client of [stalled, slow]) port.respond(port.request(client), flood());
+  for (let second = 0; second < 180; second++, port.advance(1_000)) {
+    assertEquals([stalled.isClosed, slow.isClosed], [second > 60, false]);
+    port.request(stalled);
+    if (second % 50 === 0) slow.accept(1_000);
+  }
+});
+
+Deno.test("a client waiting for memory held by others is not considered stalled", () => {
+  const port = new ClientPort();
+  const [client, share] = [port.connect(), port.clients.capacity.responses.share()];
+  port.respond(port.request(client), flood());
+  share.adjust(share.capacity);
+  port.drain(client);
+  port.advanceSeconds(120);
+  assertEquals([share.hasWaiters, client.isClosed], [true, false]);
+});
+
+Deno.test("unread rejections do not keep an unauthenticated client connected", () => {
+  const port = new ClientPort({ access: new AccessPolicy({ grants: [], sha256: () => new Uint8Array() }) });
+  const client = port.connect();
+  port.request(client);
+  assertEquals(client.isWriting, true);
+  port.advanceSeconds(8);
+  assertEquals(client.isClosed, true);
+});
+
+Deno.test("the stall detector measures every page of a streamed response", () => {
+  const generated = { count: 0 };
+  let measuredCount = 0;
+  const measure = <Result>(_luid: string, _operation: string, step: () => Result) => {
+    measuredCount -= generated.count;
+    const result = step();
+    measuredCount += generated.count;
+    return result;
+  };
+  const port = new ClientPort({ stallDetector: { measure } });
+  const client = port.connect();
+  port.respond(port.request(client), flood(generated));
+  port.drain(client);
+  assertEquals(measuredCount, PAGE_COUNT);
+});
+
+for (const pool of ["requests", "responses"] as const) {
+  Deno.test(`a watching client can send one request at a time when the pool of ${pool} is exhausted`, () => {
+    const port = new ClientPort();
+    const [client, share] = [port.connect(), port.clients.capacity[pool].share()];
+    share.adjust(share.capacity);
+    port.clients.subscribe(port.request(client)!, createWatch(() => undefined));
+    port.drain(client);
+    port.send(client, encodeRequests(3));
+    for (const count of [2, 3, 4]) {
+      assertEquals(port.requesters.length, count);
+      port.respond(port.requesters.at(-1), [result(1)]);
+      port.drain(client);
+    }
+  });
+}
+
+Deno.test("a turn bounds the small query results and events that are generated in it", () => {
+  for (const isWatch of [false, true]) {
+    const port = new ClientPort();
+    const next = () => (port.stall(0.002), Uint8Array.of(1));
+    const machine = Object.assign(new Counter(), {
+      *query() {
+        for (;;) yield next();
+      },
+    });
+    const client = port.connect();
+    const [requester, age] = [port.request(client)!, { appliedIndex: 1, isAgeKnown: true, ageMs: 0 }];
+    if (isWatch) port.clients.subscribe(requester, createWatch(next));
+    else port.respond(requester, respondToQuery(new Uint8Array(), machine, () => age));
+    port.settle();
+    client.drain(Infinity);
+    assertEquals(client.takePackets().length > 0, true);
+    assertLess(port.now(), 8);
+  }
+});
