@@ -1,12 +1,12 @@
 /** Reading and writing within the scheduler, on sockets that take a few bytes at a time. */
 import { assertEquals, assertLessOrEqual, assertStrictEquals } from "@std/assert";
 import { concat } from "@std/bytes";
-import { type ClientResponse, encodePacket, type Packet, PacketReader } from "../../packraft/mod.ts";
+import { type ClientResponse, encodePacket } from "../../packraft/mod.ts";
 import { ReadBuffers, ResponseBuffers } from "../../src/net/buffers.ts";
 import { createPeerListener } from "../../src/net/mod.ts";
 import { ClientPort, createListenerContext, encodeRequests, ManualPort } from "../support/listeners.ts";
 import { patternBytes } from "../support/manual_stream.ts";
-import { voteRequestFrame } from "../support/packraft/peer_packets.ts";
+import { PEER_ENVELOPE, voteRequestFrame } from "../support/packraft/peer_packets.ts";
 
 const SESSION = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
 const createPut = (value: Uint8Array) =>
@@ -114,10 +114,16 @@ function createPeerPort() {
 Deno.test("forwarded writes get neither Raft's memory nor its priority, and a lone Raft message never waits", () => {
   const { port, received, capacity, scheduler } = createPeerPort();
   const vote = voteRequestFrame();
-  const reader = new PacketReader();
-  reader.push(vote);
-  const message = { type: "ProposeRequest", id: 1, term: 1, PROPOSAL } as const;
-  const proposal = encodePacket({ ...reader.next(), message } as Packet);
+  const message = {
+    type: "ProposeRequest",
+    id: 1,
+    term: 1,
+    principal: "",
+    isAdmin: false,
+    ...SESSION,
+    command: new Uint8Array(1_000),
+  } as const;
+  const proposal = encodePacket({ family: "peer", envelope: { ...PEER_ENVELOPE, from: 2, to: 1 }, message });
   const forwarder = port.connect();
   forwarder.deliver(proposal.subarray(0, 500));
   assertEquals([capacity.peerFrames.used, capacity.transport.used], [0, 500]);

@@ -16,6 +16,7 @@ import { MachineStore } from "../../support/api/machine_store.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/listener.golden" with { type: "text" };
 import { hello, TestListener } from "../../support/api/test_listener.ts";
+import { createCapacity } from "../../support/listeners.ts";
 import { slowTest } from "../../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
@@ -145,7 +146,6 @@ slowTest(
   async () => {
     const program = `
     import { TestListener } from "${new URL("../../support/api/test_listener.ts", import.meta.url)}";
-import { createCapacity } from "../../support/listeners.ts";
     const hello = { handle: () => ({ status: 200, body: "hello" }), close: () => {} };
     console.log(new TestListener(hello).port);`;
     const child = new Deno.Command("sh", {

@@ -29,7 +29,7 @@ Deno.test("one token's overdraft and queue do not affect another", () => {
   greedy.adjust(1_000);
   greedy.whenAvailable(() => {});
   normal.adjust(1);
-  assertEquals([greedy.isOverdrawn, greedy.isBlocking, normal.isBlocking, normal.canStart(29)], [
+  assertEquals([greedy.isOverdrawn, greedy.hasWaiters, normal.hasWaiters, normal.canStart(29)], [
     true,
     true,
     false,

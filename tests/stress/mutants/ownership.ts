@@ -4,7 +4,7 @@ import type { SourceMutant } from "./main.ts";
 export default [
   {
     name: "any identity may revoke a lease",
-    file: "src/kv/key_value_machine.ts",
+    file: "src/kv/expiry/commands.ts",
     find: "principal.name === lease.owner",
     replace: "true",
     test: "tests/auth/ownership_test.ts",
@@ -74,7 +74,7 @@ export default [
   },
   {
     name: "writers are logged as admins",
-    file: "src/api/packraft/client_connection.ts",
+    file: "src/api/packraft/client_session.ts",
     find: 'identity.role === "admin"',
     replace: 'identity.role !== "read"',
     test: "tests/api/http/ownership_test.ts",

@@ -9,6 +9,7 @@ import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
 import type { ConnectionHandle } from "../../../src/net/http/mod.ts";
 import { KvConnectGateway } from "../../../src/api/kv_connect/mod.ts";
 import type { StoreService } from "../../../src/service/mod.ts";
+import { FakeNode } from "../service/fake_node.ts";
 import { MachineStore } from "./machine_store.ts";
 import { createConnection, TestRequest } from "./test_request.ts";
 import { ManualClock } from "../manual_clock.ts";
@@ -28,8 +29,8 @@ interface SendOptions {
 }
 
 export class TestGateway {
-  readonly store = new MachineStore();
   readonly clock = new ManualClock();
+  readonly store = new MachineStore(new FakeNode(this.clock));
   readonly gateway: KvConnectGateway;
   readonly capacity: Capacity;
   readonly watches: Pool;
