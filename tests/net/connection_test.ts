@@ -4,14 +4,20 @@ import { concat } from "@std/bytes";
 import { type ClientResponse, encodePacket } from "../../packraft/mod.ts";
 import { ReadBuffers, ResponseBuffers } from "../../src/net/buffers.ts";
 import { createPeerListener } from "../../src/net/mod.ts";
-import { ClientPort, createListenerContext, encodeRequests, ManualPort } from "../support/listeners.ts";
+import {
+  ClientPort,
+  createListenerContext,
+  createResponse,
+  encodeRequests,
+  ManualPort,
+} from "../support/listeners.ts";
 import { patternBytes } from "../support/manual_stream.ts";
 import { PEER_ENVELOPE, voteRequestFrame } from "../support/packraft/peer_packets.ts";
 
 const SESSION = { clientId: new Uint8Array(16), sequence: 1, acknowledgedUpTo: 0 };
 const createPut = (value: Uint8Array) =>
   ({ type: "PutRequest", ...SESSION, key: Uint8Array.of(1), value }) as const;
-const respondWith = (result: Uint8Array): ClientResponse[] => [{ type: "SubmitResponse", index: 1, result }];
+const respondWith = (result: Uint8Array): ClientResponse[] => [createResponse(1, result)];
 
 Deno.test("fragmented packets are reassembled in order", () => {
   const [port, value] = [new ClientPort(), patternBytes(200_000)];
@@ -101,10 +107,10 @@ function createPeerPort() {
   const context = createListenerContext(port);
   createPeerListener({
     ...context,
-    cluster: () => ({ clusterId: "home", clusterUid: "" }),
+    cluster: () => ({ clusterId: "drafty", clusterUid: "" }),
     node: 1,
     machine: "key-value",
-    trust: { clusterId: "home", tls: undefined },
+    trust: { clusterId: "drafty", tls: undefined },
     receive: (_envelope, { type }) => received.push(type),
     receiveForeign() {},
   }).listen(port);

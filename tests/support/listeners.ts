@@ -129,6 +129,14 @@ export function encodeRequests(count: number, message: ClientRequest = { type: "
   );
 }
 
+/** A response of any size, with a number to recognize it by. */
+export function createResponse(
+  progressVersion: number,
+  payload: Uint8Array = new Uint8Array(),
+): ClientResponse {
+  return { type: "SubscribeResponse", done: false, progressVersion, events: [payload] };
+}
+
 export class ClientPort extends ManualPort {
   readonly clients: ClientListener;
   readonly requesters: ClientRequester[] = [];

@@ -271,6 +271,10 @@ export class HistorySource implements ChangeSource<Change> {
     return change[this.#clock];
   }
 
+  getChangeAt(position: number): Change | undefined {
+    return this.#findHistory()?.log.at(position);
+  }
+
   getNextPosition({ position }: Change): number {
     return position + 1;
   }

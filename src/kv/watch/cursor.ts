@@ -39,6 +39,7 @@ export interface ChangeSource<Change extends LoggedChange = LoggedChange> {
   scan(cursor: WatchCursor): Change | Stop;
   /** What the cursor's `after` counts: the change's version or its revision. */
   getTime(change: Change): number;
+  getChangeAt(position: number): Change | undefined;
   getNextPosition(change: Change): number;
   readEvent(change: Change): WatchEvent;
 }
@@ -99,11 +100,11 @@ export class WatchCursor<
     const { source } = this;
     const time = source.getTime(change);
     this.position = source.getNextPosition(change);
-    const next = this.position > this.upTo ? "idle" : source.scan(this);
-    const hasMore = next === "paused" ||
-      (next === "compacted"
-        ? source.compactedVersion <= change.version
-        : next !== "idle" && source.getTime(next) === time);
+    const found = this.position > this.upTo ? "idle" : source.scan(this);
+    const next = found === "paused" ? source.getChangeAt(this.position) ?? change : found;
+    const hasMore = next === "compacted"
+      ? source.compactedVersion <= change.version
+      : next !== "idle" && source.getTime(next) === time;
     if (!hasMore) this.after = Math.max(this.after, time);
     return hasMore;
   }

@@ -254,6 +254,10 @@ class BufferSource implements ChangeSource<Change> {
     return version;
   }
 
+  getChangeAt(position: number): Change | undefined {
+    return this.watches.log.at(position);
+  }
+
   getNextPosition({ next }: Change): number {
     return next;
   }

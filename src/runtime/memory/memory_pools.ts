@@ -23,9 +23,9 @@ const TRANSIT_UNITS = {
   requestBytes: 2,
   readBytes: 1 / 2,
   responseBytes: 2,
+  /** No pool: set aside for overdrafts, and for the old values that slow readers retain. */
+  headroomBytes: 2.25,
 };
-/** Set aside for overdrafts, and for the old values that slow readers retain. */
-const HEADROOM_UNITS = 2.25;
 /** Four frames of the maximum size. */
 const MIN_UNIT_BYTES = 16 * MIB;
 /** Of what those pools leave. Connections get the rest. */
@@ -116,10 +116,7 @@ export function computeMemoryPools(limitBytes: number | undefined, hostMemoryByt
   const transit = Object.entries(TRANSIT_UNITS).map(([name, units]) =>
     [name, Math.floor(units * unitBytes)] as const
   );
-  const restBytes = transit.reduce(
-    (rest, [, bytes]) => rest - bytes,
-    totalBytes - Math.floor(HEADROOM_UNITS * unitBytes),
-  );
+  const restBytes = transit.reduce((rest, [, bytes]) => rest - bytes, totalBytes);
   const watchBytes = Math.floor(restBytes * WATCH_FRACTION);
   return {
     ...Object.fromEntries(transit),

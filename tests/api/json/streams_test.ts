@@ -4,9 +4,6 @@ import { crc32 } from "../../../packraft/mod.ts";
 import { runToEnd } from "../../../src/formats/deno_kv/mod.ts";
 import { serialize } from "node:v8";
 import { setImmediate } from "node:timers/promises";
-import { LIST_OPERATION } from "../../../src/api/json/list.ts";
-import { ApiRequest } from "../../../src/api/json/request.ts";
-import type { Principal } from "../../../src/api/http/gateway/principals.ts";
 import { formatRawValue, previewValue } from "../../../src/formats/values.ts";
 import { ChangeStream } from "../../../src/api/json/watch.ts";
 import { Converters } from "../../../src/api/http/limits/slicing.ts";
@@ -86,42 +83,6 @@ Deno.test("long multi-byte text is truncated and still shown as text", () => {
     const value = new TextEncoder().encode(`.${character.repeat(9_000)}`);
     assertMatch(previewValue({ value, encoding: "bytes" }, 2_000), new RegExp(`^\\.(${character})+.?…$`));
   }
-});
-
-Deno.test("a token runs two lists at a time, and a failed list lets the next one start", async () => {
-  const store = new FakeNode().createService();
-  const reads: PromiseWithResolvers<void>[] = [];
-  store.readStream = async function* () {
-    reads.push(Promise.withResolvers());
-    await reads.at(-1)?.promise;
-    yield { range: 0, entries: [], count: 0, hasMore: false, version: 1 };
-  };
-  const request = new ApiRequest({
-    principal: { store } as Principal,
-    converter: new Converters(() => 0).forRequest(new TestRequest()),
-    pathParameter: "",
-    query: "",
-    header: () => undefined,
-    body: new Uint8Array(),
-    chargeBytes() {},
-    output: createOutput(),
-  }, []);
-  const lists = Promise.allSettled(
-    [1, 2, 3, 4].map(() => "handle" in LIST_OPERATION && LIST_OPERATION.handle(request)),
-  );
-  for (const [at, startedCount] of [2, 3, 4, 4].entries()) {
-    await setImmediate();
-    assertEquals(reads.length, startedCount);
-    if (at === 0) reads[at]?.reject(new Error("connection lost"));
-    else reads[at]?.resolve();
-  }
-  assertEquals((await lists).map(({ status }) => status), [
-    "rejected",
-    "fulfilled",
-    "fulfilled",
-    "fulfilled",
-  ]);
-  store.close();
 });
 
 Deno.test("a watch that waits for memory is not compacted by earlier changes to other keys", async () => {

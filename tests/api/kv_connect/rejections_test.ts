@@ -220,7 +220,7 @@ Deno.test("pending writes are charged per mutation, and large ones cannot starve
   await send(1_000);
   assertEquals(server.capacity.requests.used, 8 * 1024 + 2 * 7_000 + 1_000 * 640);
   let outcome;
-  for (let count = 0; count < 40; count++) outcome = await send(1_000);
+  for (let count = 0; count < 80; count++) outcome = await send(1_000);
   assertEquals([outcome, await send(1)], ["waiting", "pending"]);
   leader.resolve();
   for (const { status } of await Promise.all(responses)) assertEquals(status, 200);

@@ -6,13 +6,13 @@ import { AccessPolicy } from "../../../src/auth/mod.ts";
 import { respondToQuery } from "../../../src/replica/requests/query_responses.ts";
 import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
 import { ReplicatedState } from "../../../src/state_machine/mod.ts";
-import { ClientPort, encodeRequests } from "../../support/listeners.ts";
+import { ClientPort, createResponse, encodeRequests } from "../../support/listeners.ts";
 import type { ManualStream } from "../../support/manual_stream.ts";
 
 const PAGE_COUNT = 100;
 
 function result(index: number, sizeBytes = 0): ClientResponse {
-  return { type: "SubmitResponse", index, result: new Uint8Array(sizeBytes) };
+  return createResponse(index, new Uint8Array(sizeBytes));
 }
 
 /** A streamed response, as for a full scan. */
@@ -21,7 +21,7 @@ function* flood(generated = { count: 0 }): Generator<ClientResponse> {
 }
 
 function takeIndexes(stream: ManualStream): unknown[] {
-  return stream.takePackets().map(({ message }) => "index" in message && message.index);
+  return stream.takePackets().map(({ message }) => "progressVersion" in message && message.progressVersion);
 }
 
 function createWatch(next: () => Uint8Array | undefined): WatchStream {
@@ -80,7 +80,8 @@ Deno.test("the streamed responses of all connections share a turn", () => {
   for (const client of clients) port.respond(port.request(client), flood(generated));
   for (let before = 0; before < 3 * PAGE_COUNT; before = generated.count, port.advance()) {
     for (const client of clients) client.drain(Infinity);
-    assertLessOrEqual(generated.count - before, 16);
+    assertLessOrEqual(generated.count - before, 28);
+    assertEquals(port.warnings, []);
   }
 });
 

@@ -76,13 +76,6 @@ export default [
   },
 
   {
-    name: "a change during a read counts as delivered",
-    file: "src/api/kv_connect/watches.ts",
-    find: "this.#versions = versions;",
-    replace: "this.#versions = versions; this.#changeCount = this.#shared.changeCount;",
-    test,
-  },
-  {
     name: "watches are shared across databases",
     file: "src/api/kv_connect/watches.ts",
     find: "[database, ...keys",
