@@ -259,7 +259,7 @@ export class Host {
         storage: new InstrumentedStorage(this.id, storage, altered ?? found, checker, this.#hooks),
         store,
       },
-      output,
+      { ...output, ...(this.#hooks.hasTime && { hasTime: this.#hooks.hasTime }) },
       nowMs,
       monotonicMs,
       {

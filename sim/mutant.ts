@@ -54,6 +54,8 @@ export interface MutantHooks {
   readonly disk?: (disk: SimDisk) => void;
   /** Wraps the platform of each of the node's processes. */
   readonly platform?: (platform: Platform) => Platform;
+  /** Replaces the scheduler's answer to the replica. */
+  readonly hasTime?: () => boolean;
   /** Wraps each client connection. */
   readonly clientStream?: (stream: ByteStream) => ByteStream;
   /** Modifies the way in which the node's service reaches the log. */

@@ -94,6 +94,13 @@ export const EVENT_LOOP_MUTANTS: readonly Mutant[] = [
     scenario: "burst-of-reads",
   },
   {
+    name: "starved-heartbeat",
+    summary: "a leader applies its whole backlog in one turn, and sends no heartbeat meanwhile",
+    origin: "a loop that never asks the scheduler",
+    hooks: () => ({ hasTime: () => true }),
+    scenario: "replaying-leader",
+  },
+  {
     name: "no-response-backpressure",
     summary: "a node keeps reading requests from a client that reads no responses",
     origin: "a write that was never awaited",

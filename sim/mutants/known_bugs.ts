@@ -123,6 +123,7 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "no-range-checks": { scenario: "last-term", violates: "availability" },
   "budget-not-renewed": { scenario: "large-response", violates: "expectation" },
   "budget-renewed-early": { scenario: "burst-of-reads", violates: "expectation" },
+  "starved-heartbeat": { scenario: "replaying-leader", violates: "expectation" },
   "stops-without-transfer": { scenario: "leader-stops", violates: "expectation" },
   "stop-means-not-applied": { scenario: "stop-with-a-write", violates: "expectation" },
   "no-response-backpressure": { scenario: "burst-of-reads", violates: "expectation" },

@@ -27,7 +27,8 @@ import {
 } from "../../packraft/mod.ts";
 import { encodeV8Number, type Sliced } from "../formats/deno_kv/mod.ts";
 import { hashBytes } from "../state_machine/mod.ts";
-import { ENCODINGS, type EntryStore, type ScanRange, splitEntry } from "./engine/entry_store.ts";
+import { ENCODINGS } from "./engine/entry_records.ts";
+import { type EntryStore, type ScanRange, splitEntry } from "./engine/entry_store.ts";
 import { keyHash } from "./engine/key_index.ts";
 import { ELAPSED, type ExpirySpec, LEASE, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, type Leases, type StoreTime } from "./expiry/leases.ts";

@@ -26,7 +26,8 @@ import {
 } from "../../packraft/mod.ts";
 import { type MessageLocation, QueueKeys, type QueueState } from "../formats/deno_kv/mod.ts";
 import type { Database, Databases } from "./engine/databases.ts";
-import { ENCODINGS, type EntryStore, splitEntry } from "./engine/entry_store.ts";
+import { ENCODINGS } from "./engine/entry_records.ts";
+import { type EntryStore, splitEntry } from "./engine/entry_store.ts";
 import { type KeyExpiry, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { expiryAfter, type StoreTime } from "./expiry/leases.ts";
 import type { Histories } from "./history/histories.ts";

@@ -26,8 +26,8 @@ import { MAX_SMALL_RESPONSE_BYTES, PAUSE } from "../state_machine/mod.ts";
 import type { StoreTime } from "./expiry/leases.ts";
 import { ELAPSED, WALL_CLOCK } from "./expiry/key_expiry.ts";
 import { entryKey, keyLengthAt, keyPrefixBytes } from "./engine/entry_records.ts";
+import { ENCODINGS } from "./engine/entry_records.ts";
 import {
-  ENCODINGS,
   type EntryStore,
   entryValue,
   type EntryView,

@@ -75,6 +75,7 @@ export interface ConnectionHost {
   /** Called with the change in the size of the incomplete frame. */
   onInput(connection: Connection, deltaBytes: number): void;
   onClose(connection: Connection): void;
+  onFailure(connection: Connection, error: unknown): void;
   /** May close any connection, so it is never called from within a session. */
   enforceMemoryLimit(): void;
   evict(connection: Connection, kind: "capacity" | "stalled", detail: string): void;
@@ -332,7 +333,7 @@ export class Connection implements StreamHandler {
     try {
       if (!this.isClosed) work();
     } catch (error) {
-      this.warn("internal", `closed, internal error: ${error}`);
+      this.host.onFailure(this, error);
       this.close();
     }
   }

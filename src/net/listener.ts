@@ -37,6 +37,8 @@ export interface ListenerContext {
   readonly warnings: Pick<ThrottledLog, "warn">;
   /** Called when accept fails for lack of file descriptors or memory. By default, this listener sheds connections. */
   readonly onShortage?: () => void;
+  /** Called with a session's exception, so that the simulator notices it. */
+  readonly onFailure?: ((error: unknown) => void) | undefined;
 }
 
 /** What differs between the ports. */
@@ -132,6 +134,11 @@ export class Listener implements ConnectionHost {
     this.table.delete(connection);
     this.#rejected.delete(connection);
     if (this.table.size === 0) this.#onDrained?.();
+  }
+
+  onFailure(connection: Connection, error: unknown): void {
+    connection.warn("internal", `closed, internal error: ${error}`);
+    this.#context.onFailure?.(error);
   }
 
   enforceMemoryLimit(): void {

@@ -31,7 +31,7 @@ export interface NodeDependencies {
    * failure.
    */
   readonly onExit: (exit: NodeExit, error?: unknown) => void;
-  /** Called as soon as a fatal error occurs, whereas `onExit` waits for the disk. */
+  /** Called as soon as a fatal error occurs, whereas `onExit` waits for the disk. Also for a bug that costs only a connection. */
   readonly onFailure?: (error: unknown) => void;
   /** Overrides the replicated state that would be created from the options. */
   readonly store?: ReplicatedState;

@@ -560,6 +560,7 @@ export class Node {
       warnings: this.#warnings,
       timers: this.#clock,
       scheduler: this.#scheduler,
+      onFailure: this.#deps.onFailure,
       onShortage: () => this.#clientListener.listener.table.shedConnections(),
       capacity: new Capacity(
         this.#platform,

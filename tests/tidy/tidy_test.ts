@@ -16,7 +16,7 @@ import {
 
 /**
  * The layers, lowest first, and what each may import. A layer is a folder, less those subfolders that are layers
- * themselves. Every layer may import `packraft` and `src/version.ts`.
+ * themselves. Every layer may import `packraft`.
  */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "packraft": [],
@@ -41,6 +41,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/observability",
   ],
   "src/runtime/deno": [
+    "src/version.ts",
     "src/raft",
     "src/storage",
     "src/config",
@@ -136,6 +137,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "src/calls",
   ],
   "src/cli": [
+    "src/version.ts",
     "src/state_machine",
     "src/formats/deno_kv",
     "src/kv",
@@ -271,7 +273,7 @@ tidyTest("imports point downwards only", () => {
   const violations: string[] = [];
   for (const file of sourceFiles(CODE)) {
     const folder = layerOf(file.path);
-    const allowed = [folder, "packraft", "src/version.ts", ...(ALLOWED_IMPORTS[folder] ?? [])];
+    const allowed = [folder, "packraft", ...(ALLOWED_IMPORTS[folder] ?? [])];
     for (const target of findRelativeImports(file)) {
       if (!allowed.includes(layerOf(target)) && !allowed.includes(target)) {
         violations.push(`${file.path} imports ${target}`);
@@ -362,6 +364,46 @@ tidyTest("nothing that serves a read, a write or a watch imports the client libr
     "src/api/http/members.ts",
     "src/api/json/cluster.ts",
   ]);
+});
+
+/** The timers of the request path, outside `src/runtime`. Work that waits for the thread belongs in the scheduler instead. */
+const TIMERS = {
+  "src/api/etcd/elections.ts": "a call's deadline",
+  "src/api/etcd/gateway.ts": "ends streams that require a leader",
+  "src/api/http/gateway/clock.ts": "the gateways' clock",
+  "src/api/http/limits/bodies.ts": "timeouts of bodies and of waiting for memory",
+  "src/api/http/limits/output.ts": "the timeout of waiting for memory",
+  "src/api/json/cluster.ts": "closes an idle client",
+  "src/api/json/request.ts": "the request timeout",
+  "src/api/kv_connect/failover.ts": "throttles a client whose clock is ahead",
+  "src/api/packraft/keep_alives.ts": "keepalives",
+  "src/api/packraft/relay.ts": "the connect timeout",
+  "src/net/audit_log.ts": "summaries",
+  "src/net/connection.ts": "lingering",
+  "src/net/connection_table.ts": "frame and idle timeouts",
+  "src/net/http/admission.ts": "waiting for a connection slot",
+  "src/net/http/listener.ts": "the grace period",
+  "src/net/listener.ts": "the grace period",
+  "src/net/peers/peer_link.ts": "the connect timeout and backoff",
+  "src/net/wrong_port.ts": "separates two frames",
+  "src/service/etcd/elections.ts": "backoff",
+  "src/service/local_replica.ts": "deadlines of reads",
+  "src/service/queue_claims.ts": "a long poll",
+  "src/service/requests/proposals.ts": "retries and deadlines of writes",
+};
+
+tidyTest("only the scheduler has a time budget or a pacing timer", () => {
+  const files = sourceFiles(
+    ["api", "net", "service", "replica", "state_machine", "kv"].map((name) => `src/${name}`),
+  )
+    .filter(({ path }) => path.endsWith(".ts"));
+  const find = (pattern: RegExp) =>
+    files.filter(({ text }) => pattern.test(text)).map(({ path }) => path).sort();
+  assertEquals(find(/\.after\(|\bset(Timeout|Interval)\(/), Object.keys(TIMERS));
+  assertEquals(
+    find(/\.after\(\d,|setImmediate|afterPoll|class \w*Budget|const \w*(BUDGET|SLICE|YIELD)_MS/),
+    [],
+  );
 });
 
 tidyTest("src has at most 18 folders, each a layer with a mod.ts and a folder of tests", () => {

@@ -235,7 +235,7 @@ function* parseEnqueue(request: ApiRequest): Sliced<Mutation> {
   return mutation;
 }
 
-/** Parses within the event loop budget, and does not retain the JSON while the request waits. */
+/** Parses within the scheduler, and does not retain the JSON while the request waits. */
 function parseBody<T>(
   request: ApiRequest,
   fields: readonly string[],

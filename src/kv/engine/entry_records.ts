@@ -19,6 +19,9 @@ import { finalizeHash, hashBytes, mixNumber } from "../../state_machine/mod.ts";
 import type { ExpirySpec, KeyExpiry } from "../expiry/key_expiry.ts";
 import { Slab } from "./slab.ts";
 
+/** An entry stores its encoding as an index into this list. */
+export const ENCODINGS: readonly Encoding[] = ["bytes", "v8", "u64"];
+
 const WORDS = 7;
 const PAGE = 0, OFFSET = 1, BYTES = 2, DIGEST = 3, EPOCH = 4, VERSION = 5, PACKED = 6;
 const VERSION_BITS = 21, ENCODING_BITS = 2;

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { type Encoding, LOCK_DATABASE, nextKey } from "../../../packraft/mod.ts";
+import { LOCK_DATABASE, nextKey } from "../../../packraft/mod.ts";
 import { type Sliced, tuplePrefixRange } from "../../formats/deno_kv/mod.ts";
 import { type ReadView, type ReadViewMemory, ReadViews } from "./read_views.ts";
 import { DELETED, EXPIRED, SET } from "../watch/change_log.ts";
@@ -33,9 +33,6 @@ const RECLAIM_BATCH_SIZE = 16;
  * gigabytes.
  */
 const MAX_UNDIGESTED_BYTES = 8 * 1024;
-
-/** An entry stores its encoding as an index into this list. */
-export const ENCODINGS: readonly Encoding[] = ["bytes", "v8", "u64"];
 
 export interface EntryView extends EntryMetadata {
   /** The encoded key and value. Valid until the scan advances or the next write. */

@@ -18,8 +18,8 @@ import {
 import type { Sliced } from "../../formats/deno_kv/mod.ts";
 import { finalizeHash, mixNumber, mixText } from "../../state_machine/mod.ts";
 import { entryKey, keyPrefixBytes } from "../engine/entry_records.ts";
+import { ENCODINGS } from "../engine/entry_records.ts";
 import {
-  ENCODINGS,
   type EntryStore,
   entryValue,
   type EntryView,

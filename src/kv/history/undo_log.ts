@@ -22,7 +22,8 @@ import {
   int64,
 } from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
-import { ENCODINGS, type EntryStore, type EntryView, type ScanRange } from "../engine/entry_store.ts";
+import { ENCODINGS } from "../engine/entry_records.ts";
+import { type EntryStore, type EntryView, type ScanRange } from "../engine/entry_store.ts";
 import type { ExpirySpec } from "../expiry/key_expiry.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import { SET } from "../watch/change_log.ts";

@@ -9,7 +9,7 @@ import type { StoreTime } from "../expiry/leases.ts";
 import { type Change, ChangeLog, DROPPED, EXPIRED, SET } from "./change_log.ts";
 import { KeyFilter, WatchIndex } from "./watch_index.ts";
 import { WatchedKeys } from "./watched_keys.ts";
-import { ENCODINGS } from "../engine/entry_store.ts";
+import { ENCODINGS } from "../engine/entry_records.ts";
 import {
   type ChangeSource,
   EVENT_KINDS,

@@ -112,7 +112,7 @@ export class Scheduler {
 
   /**
    * Declares the cost of a step, as the number of bytes that take as long to process. The greater of that and the
-   * measured time is charged: the clock misses the promises that a step resolves, and stands still in the simulator.
+   * measured time is charged: the clock misses the promises that a step resolves, and does not advance in the simulator.
    */
   spend(bytes: number): void {
     if ((this.#spentBytes += bytes) >= CLOCK_CHECK_BYTES) this.#charge();
