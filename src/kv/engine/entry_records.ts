@@ -15,6 +15,7 @@
  *
  * @module
  */
+import type { Encoding } from "../../../packraft/mod.ts";
 import { finalizeHash, hashBytes, mixNumber } from "../../state_machine/mod.ts";
 import type { ExpirySpec, KeyExpiry } from "../expiry/key_expiry.ts";
 import { Slab } from "./slab.ts";
