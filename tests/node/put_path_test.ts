@@ -60,7 +60,7 @@ testOnProcesses("a put executes every file that ARCHITECTURE.md lists for it", a
 testOnProcesses(
   "a watched etcd transaction executes the files listed for it, and uses no packraft connection",
   async () => {
-    const sections = DOCUMENT.slice(DOCUMENT.indexOf("## Path of an etcd transaction"));
+    const sections = `${/^\| etcd .*/m.exec(DOCUMENT)} ${/\*\*Wake\.[^]*?\*\*Deliver/.exec(DOCUMENT)}`;
     await using cluster = new HttpCluster(1);
     await cluster.start(1);
     using client = new EtcdClient(`http://127.0.0.1:${cluster.config.nodes[0]?.httpPort}`);
@@ -71,7 +71,7 @@ testOnProcesses(
       Promise.all([client.grpc("kv/txn", { success }), watch.next()])
     );
     assertEquals(sections.match(/src\/[\w/]+\.ts/g)?.filter((path) => !executed.includes(path)), []);
-    assert(!executed.includes("src/api/packraft/request_reader.ts"));
+    assert(!executed.includes("src/api/packraft/client_session.ts"));
   },
 );
 
