@@ -41,12 +41,13 @@ import { encodeSnapshot, loadPages } from "./engine/state_pages.ts";
 import { NO_OWNER } from "./expiry/leases.ts";
 import { HistoryReaders } from "./history/retention.ts";
 import { importState, type PortableState, RevisionView } from "./history/transfer.ts";
-import { type HistoryWatch, type HistoryWatcher, HistoryWatches } from "./history/watches.ts";
+import { type HistoryCursor, type HistoryWatch, HistoryWatches } from "./history/watches.ts";
 import { computeEntryBytes, estimateHistoryBytes, MAX_HISTORY_EXCESS_FRACTION } from "./quota.ts";
 import { readKey } from "./reads.ts";
 import { INVALID_COMMAND } from "./results.ts";
 import { KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
+import { WatchSubscription } from "./watch/subscription.ts";
 import { Watches } from "./watch/watches.ts";
 import { andThen, type CommandWork } from "./work.ts";
 import { type QueueReport, reportQueues } from "./queues.ts";
@@ -319,13 +320,12 @@ export class KeyValueMachine implements StateMachine {
       if (this.slicer.isPaused && fields.afterVersion === 0 && !fields.minRevision) {
         fields = { ...fields, afterVersion: version };
       }
-      return this.#historyWatches.trySubscribe(fields, this.#watches, version, changed) ??
-        this.#watches.subscribe(fields, changed);
+      return new WatchSubscription(this.#historyWatches.open(fields, this.#watches, version, changed));
     }
     throw new RangeError("invalid subscription: expected a watch query");
   }
 
-  watchHistory(watch: HistoryWatch, changed: () => void): HistoryWatcher {
+  watchHistory(watch: HistoryWatch, changed: () => void): HistoryCursor {
     return this.#historyWatches.subscribe(watch, changed);
   }
 

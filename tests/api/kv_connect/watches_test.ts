@@ -5,6 +5,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { NoLeaderError } from "../../../src/client/mod.ts";
+import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { FALLBACK_LIMITS } from "../../../src/runtime/mod.ts";
 import { createAccessPolicy, fromHex, SET_A, TestGateway, WATCH_A } from "../../support/api/test_gateway.ts";
 import { goldenFile } from "../../support/golden.ts";
@@ -46,7 +47,7 @@ Deno.test("a watch sends an initial frame, then one per change to its keys", asy
   await server.send("/kv/atomic_write", SET_B);
   const next = watch.next();
   await settled();
-  server.clock.advance(5_000);
+  for (let tick = 0; tick < 2; tick++) server.clock.advance(2_500);
   assertEquals(await next, PING);
   await watch.cancel();
   assertEquals(server.store.watchCount, 0);
@@ -65,22 +66,20 @@ Deno.test("a watch retains only its keys, not the request buffer", async () => {
   const server = new TestGateway();
   const retainedBytes: number[] = [];
   const watchInStore = server.store.watch.bind(server.store);
-  server.store.watch = (watch) => {
+  server.store.watch = (watch, ...rest) => {
     retainedBytes.push(...watch.keys.map(({ buffer }) => buffer.byteLength));
-    return watchInStore(watch);
+    return watchInStore(watch, ...rest);
   };
   await (await openWatch(server)).cancel();
   assertEquals(retainedBytes, [3]);
 });
 
-Deno.test("a slow watcher skips to the latest state at the cost of one read", async () => {
+Deno.test("a slow watcher skips to the latest state", async () => {
   const server = new TestGateway();
   const watch = await openWatch(server);
   await watch.next();
   for (let i = 0; i < 100; i++) await server.send("/kv/atomic_write", SET_A);
-  const readsBefore = server.store.reads.length;
   assertEquals(parseVersion(await watch.next()), 100);
-  assertEquals(server.store.reads.length, readsBefore + 1);
   await watch.cancel();
 });
 
@@ -91,8 +90,9 @@ Deno.test("a watch body ends cleanly on shutdown and on a store failure", async 
   server.store.failure = new NoLeaderError("no leader");
   await server.store.write({ database: "default", checks: [], mutations: [] }).catch(() => {});
   const second = await openWatch(server);
-  server.store.failure = new NoLeaderError("no leader");
+  Object.assign(server.store.node, { isStopped: true });
   assertEquals(await second.next(), undefined);
+  Object.assign(server.store.node, { isStopped: false });
   const waiting = first.next();
   server.gateway.close();
   assertEquals(await waiting, undefined);
@@ -165,36 +165,28 @@ async function watchWithRevokedToken() {
 
 Deno.test("a revoked token's undrained watch is cancelled", async () => {
   const { clock, requests: [request] } = await watchWithRevokedToken();
-  clock.advance(FALLBACK_LIMITS.idleTimeoutMs - 1);
+  while (clock.now() < FALLBACK_LIMITS.idleTimeoutMs) clock.advance(1_000);
   assertEquals(request?.isClosed, false);
-  clock.advance(1);
+  clock.advance(1_000);
   golden("revoked-token", request?.abortReason ?? "");
 });
 
 Deno.test("a revoked token's drained watch is not cancelled", async () => {
   const server = await watchWithRevokedToken();
   server.disconnectAll();
-  server.clock.advance(FALLBACK_LIMITS.idleTimeoutMs);
+  while (server.clock.now() < 2 * FALLBACK_LIMITS.idleTimeoutMs) server.clock.advance(1_000);
   assertEquals(server.requests[0]?.abortReason, undefined);
 });
 
-Deno.test("a new watch does not reuse a read that started before it", async () => {
+Deno.test("a watch that falls out of the watch buffer continues with the current state", async () => {
   const server = new TestGateway();
-  const { store } = server;
-  // Emulate a lagging follower: a write's event and the response to an earlier read are both still in flight.
-  const arrived = Promise.withResolvers<void>();
-  const [read, watch] = [store.read.bind(store), store.watch.bind(store)];
-  store.version = () => Promise.resolve(0);
-  store.read = (query) => read(query).then((ranges) => arrived.promise.then(() => ranges));
-  store.watch = (keys) => Object.assign(watch(keys), { next: () => new Promise(() => {}) });
-  const first = await openWatch(server);
-  const old = first.next();
-  await settled();
-  await server.send("/kv/atomic_write", SET_A);
-  const second = await openWatch(server);
-  const frame = second.next();
-  await settled();
-  arrived.resolve();
-  assertEquals([parseVersion(await old), parseVersion(await frame)], [0, 1]);
-  await Promise.all([first.cancel(), second.cancel()]);
+  server.store.node.store.machine = new KeyValueMachine(1, 64);
+  const watch = await openWatch(server);
+  await watch.next();
+  for (const version of [100, 101]) {
+    while (server.store.written.length < version) await server.send("/kv/atomic_write", SET_A);
+    assertEquals(parseVersion(await watch.next()), version);
+  }
+  await watch.cancel();
+  assertEquals(server.store.watchCount, 0);
 });

@@ -11,7 +11,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
-import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/runtime/mod.ts";
+import { FALLBACK_LIMITS } from "../../../src/runtime/mod.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
 import { GatewayResources } from "../../../src/api/http/gateway/resources.ts";
 import type { HttpRequest, HttpResponse } from "../../../src/net/http/mod.ts";
@@ -36,7 +36,6 @@ class Target {
   /** Open requests, running handlers and running generators. */
   #activeCount = 0;
   readonly #resources: GatewayResources;
-  readonly #watches: Pool;
   readonly #random: Random;
 
   constructor(random: Random, isTight: boolean) {
@@ -48,7 +47,12 @@ class Target {
       return this.#handle(request).finally(() => this.#activeCount--);
     }, {
       limits,
-      poolBytes,
+      pools: {
+        transportBytes: poolBytes,
+        requestBytes: poolBytes,
+        responseBytes: poolBytes,
+        watchBytes: poolBytes,
+      },
       onWarning: (kind, message) => kind === "internal" && this.internalErrors.push(message),
     });
     const { process } = this.server;
@@ -56,41 +60,36 @@ class Target {
       authenticator: new HttpAuthenticator(new AccessPolicy(), true),
       clock: { after: process.after, nowMs: () => process.now(), wallMs: () => process.wallNow() },
       createStore: () => ({} as StoreService), // no handler uses it
-      pools: {
-        ...computeMemoryPools(undefined, 0),
-        httpRequestBytes: poolBytes,
-        httpResponseBytes: poolBytes,
-        httpEventBytes: poolBytes / 20,
-      },
-      watches: this.#watches = new Pool("watches", poolBytes),
-      limits,
+      capacity: this.server.capacity,
     });
   }
 
   /** Everything that is still in use. */
   get leaks() {
-    const { listener: { counts: { open, incompleteBytes }, memory }, timers } = this.server;
+    const { listener: { counts: { open, incompleteBytes } }, capacity, timers } = this.server;
     return [
       ...Object.entries({ open, incompleteBytes, timers: timers.size, active: this.#activeCount }),
-      ...[...memory, this.#watches.report, ...this.#resources.memory].map(({ pool, bytes }) => [pool, bytes]),
+      ...capacity.memory.map(({ pool, bytes }) => [pool, bytes]),
     ].filter(([, amount]) => amount !== 0);
   }
 
   async #handle(request: HttpRequest): Promise<HttpResponse> {
     const resources = this.#resources;
+    const output = resources.outputs.open(request);
     const status = 200;
     switch (request.path) {
       case "/early":
         return { status: this.#random.pick([204, 401]), body: "early" };
       case "/large": {
         const body = this.#random.chance(0.1) ? HUGE_BODY : LARGE_BODY;
-        return { status, body: await resources.limitRead(request, () => Promise.resolve(body)) };
+        return { status, body: await output.build(() => body, ({ length }) => length) };
       }
       case "/watch": {
-        const account = resources.principals.authenticate(request).streams.open(request, () => {});
+        resources.principals.authenticate(request).streams.open(request, output, () => {});
         const sizes = [10, 2_000];
-        const build = () => this.#pause().then(() => LARGE_BODY.subarray(0, sizes.pop() ?? 0));
-        return { status, body: resources.responses.stream(account, build) };
+        const build = () =>
+          this.#pause().then(() => sizes.length > 0 ? LARGE_BODY.subarray(0, sizes.pop()) : undefined);
+        return { status, body: output.stream(build) };
       }
       case "/duplex":
         return { status, body: this.#copy(request), trailers: { done: "yes" } };
