@@ -39,7 +39,6 @@ export type {
   NodeExit,
   NodeNotice,
   NodeOptions,
-  RunningNode,
   UnregisteredNotice,
 } from "./src/node/mod.ts";
 export { recoverDirectory, type Recovery, type RecoveryOptions } from "./src/node/deno/recover.ts";

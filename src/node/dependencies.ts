@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { AccessPolicy } from "../auth/mod.ts";
 import type { Log } from "../observability/console/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import type { NodeMetrics, WriteTracer } from "../observability/metrics/mod.ts";
@@ -10,7 +11,7 @@ import type { HostInfo, Replica, ReplicaOptions, ReplicaOutput } from "../replic
 import type { Requester } from "../service/requests/mod.ts";
 import type { NodeAddresses } from "./lifecycle/node_addresses.ts";
 import type { NodeExit } from "./node_options.ts";
-import type { Platform } from "../runtime/mod.ts";
+import type { NodeCertificate, Platform } from "../runtime/mod.ts";
 
 export interface NodeDependencies {
   readonly platform: Platform;
@@ -18,6 +19,14 @@ export interface NodeDependencies {
   readonly log: Log | undefined;
   /** Undefined if the addresses must be read from the data directory. */
   readonly addresses: NodeAddresses | undefined;
+  /** Defaults to no authentication. */
+  readonly access?: AccessPolicy | undefined;
+  /** Undefined if the cluster does not use TLS. */
+  readonly certificate?: NodeCertificate | undefined;
+  /** Called synchronously whenever the known leader may have changed. */
+  readonly onLeader?: (leader: number | undefined, term: number) => void;
+  /** Test clusters simulate a partition by dropping the messages from these peers. */
+  readonly isPeerBlocked?: ((peer: number) => boolean) | undefined;
   readonly hostInfo: () => HostInfo;
   readonly metrics?: NodeMetrics;
   readonly tracer?: WriteTracer | undefined;

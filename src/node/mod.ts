@@ -12,16 +12,13 @@ export {
 export { type NodeErrorCode, RemovedError, UnknownNodeError } from "./errors.ts";
 export type {
   AddressMismatchNotice,
-  BareNode,
-  BareNodeOptions,
   NodeExit,
   NodeNotice,
   NodeOptions,
-  RunningNode,
   UnregisteredNotice,
 } from "./node_options.ts";
 export { type LocalConnection, LocalPort } from "./local_port.ts";
 export { validateNodeOptions } from "./lifecycle/option_validation.ts";
 export { type NodeAddresses, resolveNodeAddresses } from "./lifecycle/node_addresses.ts";
 export { Node } from "./node.ts";
-export type { ReplicaFactory } from "./dependencies.ts";
+export type { NodeDependencies, ReplicaFactory } from "./dependencies.ts";

@@ -85,6 +85,7 @@ import { Shutdown } from "./lifecycle/shutdown.ts";
 import {
   APPLY_STEP_MS,
   type Capacity,
+  type CertificateVerification,
   computeMemoryPools,
   EventLoop,
   isSameHost,
@@ -98,8 +99,9 @@ import {
   StallDetector,
   type Timers,
 } from "../runtime/mod.ts";
+import { type LocalConnection, LocalPort } from "./local_port.ts";
 import { StartupMemory } from "./lifecycle/startup_memory.ts";
-import type { BareNodeOptions, NodeOptions } from "./node_options.ts";
+import type { NodeOptions } from "./node_options.ts";
 
 const MAX_PENDING_REQUESTS = 65_536;
 /**
@@ -143,9 +145,11 @@ const newReplica: ReplicaFactory = (...deps) => new Replica(...deps);
 
 export class Node {
   readonly local: LocalRequests;
-  readonly #options: BareNodeOptions;
+  readonly access: AccessPolicy;
+  readonly certificate: NodeDependencies["certificate"];
+  readonly options: NodeOptions;
   readonly #deps: NodeDependencies;
-  readonly #platform: Platform;
+  readonly platform: Platform;
   readonly #log: Log;
   readonly #warnings: ThrottledLog;
   readonly #audit: AuditLog;
@@ -177,21 +181,24 @@ export class Node {
   /** Undefined for a custom state machine. */
   readonly #quota: ReturnType<typeof resolveQuota>;
   #isUidChecked = false;
-  #isStarted = false;
+  /** Undefined until the node listens. */
+  #clientPort: LocalPort | undefined;
 
   /**
    * Recovers the node's state from its data directory.
    *
    * @throws {DraftyError} if the directory is unusable or does not match the options
    */
-  constructor(options: BareNodeOptions, deps: NodeDependencies) {
+  constructor(options: NodeOptions, deps: NodeDependencies) {
     const { platform, log, metrics } = deps;
-    this.#options = options;
+    this.options = options;
     this.#deps = deps;
-    this.#platform = platform;
+    this.access = deps.access ?? new AccessPolicy();
+    this.certificate = deps.certificate;
+    this.platform = platform;
     const { config, serverMsgs = config.logMessages, clientMsgs = config.logMessages } = options;
     this.#foreignNodes = new ForeignNodes(foreignNodeRetentionMs(config.electionTimeoutMs));
-    this.#tokens = new TokenComparison(options.access, foreignNodeRetentionMs(config.electionTimeoutMs));
+    this.#tokens = new TokenComparison(deps.access, foreignNodeRetentionMs(config.electionTimeoutMs));
     this.#audit = new AuditLog((line, details) => log?.(`node ${options.node} ${line}`, details), platform);
     this.#messageLogger = new MessageLogger({
       log: (line, details) => log?.(`node ${options.node} ${line}`, details),
@@ -268,7 +275,7 @@ export class Node {
   #openDirectory(store: ReplicatedState): DataDirectory {
     const { platform, recoveredLogBytes = LOG_CACHE_BYTES } = this.#deps;
     const open = () =>
-      openDirectory(this.#options, platform, this.#startupMemory.guard(store), recoveredLogBytes);
+      openDirectory(this.options, platform, this.#startupMemory.guard(store), recoveredLogBytes);
     return this.#stallDetector.measure(this.#loop.iteration, "recovery", open, SLOW_RECOVERY_MS);
   }
 
@@ -292,7 +299,7 @@ export class Node {
     }
   }
 
-  #logConfigurationNotices(options: BareNodeOptions): void {
+  #logConfigurationNotices(options: NodeOptions): void {
     const { config } = options;
     if (this.#quota !== undefined) {
       const fields = { event: "storage_quota", quota_bytes: this.#quota.bytes };
@@ -313,10 +320,15 @@ export class Node {
 
   /** Starts the listeners and the event loop. */
   listen({ peer, client }: Ports): void {
+    this.#clientPort = new LocalPort(client, this.platform);
     this.#peerListener.listen(peer);
-    this.#clientListener.listen(client);
-    this.#isStarted = true;
+    this.#clientListener.listen(this.#clientPort);
     this.#loop.start(this.#replica);
+  }
+
+  /** See {@linkcode LocalPort.connect}. */
+  connect(as?: CertificateVerification | "admin"): LocalConnection | undefined {
+    return this.#clientPort?.connect(as);
   }
 
   releaseDirectory(): void {
@@ -330,7 +342,7 @@ export class Node {
 
   /** The peers in recent contact whose token files differ from this node's. */
   get peersWithOtherTokens(): readonly number[] {
-    return this.#tokens.findMismatchedPeers(this.#platform.now());
+    return this.#tokens.findMismatchedPeers(this.platform.now());
   }
 
   /** Whether a console is attached. */
@@ -362,7 +374,7 @@ export class Node {
 
   readonly #receive = (envelope: PeerEnvelope, message: PeerMessage | ProposalMessage): void => {
     const { from, luid } = envelope;
-    if (this.#options.isPeerBlocked?.(from)) return;
+    if (this.#deps.isPeerBlocked?.(from)) return;
     if (isProposalMessage(message)) return this.local.proposals.receive(from, message);
     this.#messageLogger.received(from, message, luid);
     this.#activity.received(from, message);
@@ -376,10 +388,10 @@ export class Node {
   #createMismatchError(sender: PeerEnvelope, hasEntries: boolean): Error {
     if (isSameCluster(sender, this.#expectedCluster)) {
       const own = this.#replica.store.machineName;
-      return stateMachineMismatchError(this.#options, { own, theirs: senderMachineName(sender), hasEntries });
+      return stateMachineMismatchError(this.options, { own, theirs: senderMachineName(sender), hasEntries });
     }
-    if (isSameCluster(sender, this.#storedCluster)) return peerUidMismatchError(this.#options, sender);
-    return foreignClusterError(this.#options, this.#storedCluster, sender);
+    if (isSameCluster(sender, this.#storedCluster)) return peerUidMismatchError(this.options, sender);
+    return foreignClusterError(this.options, this.#storedCluster, sender);
   }
 
   /**
@@ -389,7 +401,7 @@ export class Node {
     if (this.#shutdown.isStopped) return;
     const { committedConfiguration, leader, lastLogIndex } = this.#replica.view();
     const voters = committedConfiguration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
-    const nowMs = this.#platform.now();
+    const nowMs = this.platform.now();
     if (this.#foreignNodes.recordForeign(envelope.from, { voters, hasLeader: leader !== 0 }, nowMs)) {
       return this.#shutdown.fail(this.#createMismatchError(envelope, lastLogIndex > 0));
     }
@@ -413,7 +425,7 @@ export class Node {
   };
 
   #respondAfterFlush(requester: ClientRequester, getResponse: () => ClientResponse): void {
-    this.#platform.soon(() => this.#clientListener.completeRequest(requester, [getResponse()]));
+    this.platform.soon(() => this.#clientListener.completeRequest(requester, [getResponse()]));
   }
 
   // Outbound
@@ -434,9 +446,9 @@ export class Node {
       : undefined;
     // Avoid object spread here: it took a third of a follower's CPU time per heartbeat.
     const envelope = {
-      clusterId: this.#options.config.clusterId,
+      clusterId: this.options.config.clusterId,
       clusterUid: this.#replica.clusterUid,
-      from: this.#options.node,
+      from: this.options.node,
       to,
       incarnation: this.#replica.incarnation,
       wallMs: this.#loop.wallMs,
@@ -453,7 +465,7 @@ export class Node {
   }
 
   get #cluster(): Cluster {
-    return { clusterId: this.#options.config.clusterId, clusterUid: this.#replica.clusterUid };
+    return { clusterId: this.options.config.clusterId, clusterUid: this.#replica.clusterUid };
   }
 
   /**
@@ -462,7 +474,7 @@ export class Node {
    */
   get #storedCluster(): Cluster {
     const clusterUid = this.#replica.clusterUid || this.#directory.report.clusterUid;
-    return { clusterId: this.#options.config.clusterId, clusterUid };
+    return { clusterId: this.options.config.clusterId, clusterUid };
   }
 
   /**
@@ -472,7 +484,7 @@ export class Node {
    */
   get #expectedCluster(): Cluster {
     const own = this.#storedCluster;
-    return own.clusterUid === "" ? { ...own, clusterUid: this.#options.config.expectedUid ?? "" } : own;
+    return own.clusterUid === "" ? { ...own, clusterUid: this.options.config.expectedUid ?? "" } : own;
   }
 
   #onEvent(event: ReplicaEvent): void {
@@ -483,12 +495,12 @@ export class Node {
     if (this.#deps.log !== undefined || this.isConsoleAttached) this.#logEvent(event);
     if (event.kind === "role" || event.kind === "leader") {
       const { leader, currentTerm } = this.#replica.view();
-      this.#options.onLeader?.(leader || undefined, currentTerm);
+      this.#deps.onLeader?.(leader || undefined, currentTerm);
     }
     this.#shutdown.onMembershipEvent(event);
-    if (event.kind === "duplicateNodeId") this.#shutdown.failSoon(duplicateNodeIdError(this.#options));
+    if (event.kind === "duplicateNodeId") this.#shutdown.failSoon(duplicateNodeIdError(this.options));
     if (event.kind === "rejoinImpossible") {
-      this.#shutdown.failSoon(cannotRejoinError(this.#options, this.#directory.report, event.without));
+      this.#shutdown.failSoon(cannotRejoinError(this.options, this.#directory.report, event.without));
     }
   }
 
@@ -504,7 +516,7 @@ export class Node {
     const { platform, hostInfo, metrics, tracer, createReplica = newReplica } = this.#deps;
     return createReplica(
       {
-        ...replicaOptions(this.#options, this.#directory, store, platform, hostInfo),
+        ...replicaOptions(this.options, this.#directory, store, platform, hostInfo),
         quotaBytes: this.#quota?.bytes,
       },
       {
@@ -534,7 +546,7 @@ export class Node {
 
   /** The internal state exposed to the console and metrics. */
   get internals(): NodeInternals {
-    return createInternals(this.#options.config, this.#platform, this.#deps.hostInfo, {
+    return createInternals(this.options.config, this.platform, this.#deps.hostInfo, {
       replica: this.#replica,
       messageLogger: this.#messageLogger,
       directory: this.#directory,
@@ -551,13 +563,13 @@ export class Node {
   }
 
   #createListeners(store: ReplicatedState): [PeerListener, ClientListener, LocalRequests] {
-    const { config, node, access = new AccessPolicy() } = this.#options;
+    const { options: { config, node }, access } = this;
     const pools = computeMemoryPools(config.limits.memoryBytes, this.#deps.hostMemoryBytes ?? 0);
     const shared = {
       luids: this.#luids,
       warnings: this.#warnings,
       timers: this.#clock,
-      budgetTimers: this.#platform,
+      budgetTimers: this.platform,
       onShortage: () => this.#clientListener.shedConnections(),
       pools,
       limits: resolveLimits(config.limits, pools, {
@@ -586,7 +598,7 @@ export class Node {
       access,
       audit,
       isKeyValueStore: nativeRequests !== undefined,
-      forwarding: { node, platform: this.#platform, addressOf: (id) => this.#replica.addressOf(id) },
+      forwarding: { node, platform: this.platform, addressOf: (id) => this.#replica.addressOf(id) },
       request: (requester, request) => this.#loop.handle(request.type, this.#request, requester, request),
     });
     const parts = {
@@ -598,7 +610,7 @@ export class Node {
       platform: {
         now: () => this.#clock.now(),
         after: this.#clock.after.bind(this.#clock),
-        random: () => this.#platform.random(),
+        random: () => this.platform.random(),
       },
       send: (to: number, message: ProposalMessage, onUnsent?: () => void) =>
         this.#links.sendProposal(to, this.#encodeFrame(to, message, ""), onUnsent),
@@ -611,12 +623,12 @@ export class Node {
   }
 
   #createLinks(warnings: ThrottledLog): PeerLinks {
-    const { config } = this.#options;
+    const { config } = this.options;
     return new PeerLinks({
       platform: {
         now: () => this.#clock.now(),
-        after: (delayMs, run) => this.#platform.after(delayMs, run),
-        connect: (host, port, callbacks) => this.#platform.connect(host, port, callbacks),
+        after: (delayMs, run) => this.platform.after(delayMs, run),
+        connect: (host, port, callbacks) => this.platform.connect(host, port, callbacks),
       },
       lingerMs: config.lingerMs,
       stallMs: STALL_MS,
@@ -649,10 +661,10 @@ export class Node {
     const own = this.#storedCluster;
     if (own.clusterUid === "") return;
     this.#isUidChecked = true;
-    const { expectedUid } = this.#options.config;
+    const { expectedUid } = this.options.config;
     if (expectedUid === undefined || expectedUid === own.clusterUid) return;
-    const error = directoryUidMismatchError(this.#options, own);
-    if (this.#isStarted) this.#shutdown.failSoon(error);
+    const error = directoryUidMismatchError(this.options, own);
+    if (this.#clientPort !== undefined) this.#shutdown.failSoon(error);
     else throw error;
   }
 }

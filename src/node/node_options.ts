@@ -4,15 +4,10 @@
  * @module
  */
 import type { Configuration, DraftyError } from "../../packraft/mod.ts";
-import type { AccessPolicy } from "../auth/mod.ts";
 import type { Log } from "../observability/console/mod.ts";
 import type { ClusterConfig } from "../config/mod.ts";
 import type { StateMachine } from "../state_machine/mod.ts";
-import type { MetricsProvider } from "../observability/metrics/mod.ts";
 import type { MemberAddress } from "../raft/mod.ts";
-import type { LocalConnection } from "./local_port.ts";
-import type { LocalNode } from "../service/requests/mod.ts";
-import type { Capacity, CertificateVerification, NodeCertificate, Platform, Port } from "../runtime/mod.ts";
 
 /** Options for running a node. */
 export interface NodeOptions {
@@ -62,20 +57,6 @@ export interface NodeOptions {
   readonly advise?: (notice: NodeNotice) => string;
 }
 
-/** Options for a node without an HTTP gateway. */
-export interface BareNodeOptions extends NodeOptions {
-  /** Defaults to no authentication. */
-  readonly access?: AccessPolicy;
-  /** Called synchronously whenever the known leader may have changed. */
-  readonly onLeader?: (leader: number | undefined, term: number) => void;
-  /** Called once the node is listening, with a function that returns its status and the writes applied so far. */
-  readonly watchStatus?: (
-    getStatus: () => ReturnType<MetricsProvider["report"]> & { readonly writeCount: number },
-  ) => void;
-  /** Test clusters simulate a partition by dropping the messages from these peers. */
-  readonly isPeerBlocked?: (peer: number) => boolean;
-}
-
 /** Why a node stopped. */
 export interface NodeExit {
   /** A one-line, human-readable reason. */
@@ -111,37 +92,4 @@ export interface AddressMismatchNotice {
   readonly registeredAddress: string;
   /** A listen address at which peers would reach the node. */
   readonly suggestedAddress: string;
-}
-
-/** A handle to a running node. */
-export interface RunningNode {
-  /** The listen address. */
-  readonly address: MemberAddress;
-  /** Whether a console is attached. */
-  readonly isConsoleAttached: boolean;
-  /** Turns debug-level logging of every message on or off. */
-  logMessages(enabled: boolean): void;
-  /** Connects to the client port in-process, without any privileges. Returns undefined once the port has closed. */
-  connect(): LocalConnection | undefined;
-  /**
-   * Shuts down gracefully: transfers leadership (waiting up to 1 s), responds to pending requests, seals the
-   * log and unlocks the data directory. Idempotent.
-   */
-  stop(): Promise<void>;
-  /** Resolves when the node has stopped for any reason. A failure is reported in `error`. */
-  readonly exited: Promise<NodeExit>;
-}
-
-/** The node handle that the HTTP gateway uses. */
-export interface BareNode extends RunningNode {
-  /** Undefined if the cluster does not use TLS. */
-  readonly certificate?: NodeCertificate | undefined;
-  readonly metrics: MetricsProvider;
-  readonly local: LocalNode;
-  readonly capacity: Capacity;
-  readonly platform: Platform;
-  /** @param as the certificate of the TLS client to act as, or "admin" to need no credentials */
-  connect(as?: CertificateVerification | "admin"): LocalConnection | undefined;
-  /** Binds a port on the node's addresses, with the node's TLS credentials. */
-  openHttpPort(port: number): Promise<Port>;
 }

@@ -11,8 +11,8 @@ import {
   UnauthenticatedError,
 } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
-import { startNode, type StartNodeOptions } from "../../src/node/deno/mod.ts";
-import type { NodeOptions, RunningNode } from "../../src/node/mod.ts";
+import { type EmbeddedNode, startNode, type StartNodeOptions } from "../../src/node/deno/mod.ts";
+import type { NodeOptions } from "../../src/node/mod.ts";
 import { stateMachineMismatchError } from "../../src/node/lifecycle/fatal_errors.ts";
 import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
 import { findCommittedUid } from "../../src/storage/directory_scan.ts";
@@ -35,12 +35,12 @@ const decoder = new TextDecoder();
 class Fixture implements AsyncDisposable {
   readonly #ports = freePorts(HOST, 4);
   readonly #directory = Deno.makeTempDirSync({ prefix: "drafty-machine-" });
-  readonly #running: RunningNode[] = [];
+  readonly #running: EmbeddedNode[] = [];
   readonly server = { host: HOST, port: this.#ports[1] ?? 0 };
   readonly newAddress = { host: HOST, peerPort: this.#ports[2] ?? 0, clientPort: this.#ports[3] ?? 0 };
   readonly client = new RpcClient({ servers: [this.server], timeoutMs: 20_000 });
 
-  async start(name: string, options: Partial<StartNodeOptions>): Promise<RunningNode> {
+  async start(name: string, options: Partial<StartNodeOptions>): Promise<EmbeddedNode> {
     const [peerPort, port] = this.#ports;
     const toml = `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`;
     const config = parseClusterConfig(toml, "the test");
@@ -50,7 +50,7 @@ class Fixture implements AsyncDisposable {
     return node;
   }
 
-  startFirst(options: Partial<StartNodeOptions> = {}): Promise<RunningNode> {
+  startFirst(options: Partial<StartNodeOptions> = {}): Promise<EmbeddedNode> {
     return this.start("first", { node: 1, machine: new Counter(), ...options });
   }
 

@@ -3,8 +3,8 @@ import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { OutcomeUnknownError, RequestError, RpcClient } from "../../src/client/mod.ts";
 import { ConfigError, parseClusterConfig } from "../../src/config/mod.ts";
 import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
-import { startBareNode } from "../../src/node/deno/start.ts";
-import { type RunningNode, UnknownNodeError } from "../../src/node/mod.ts";
+import { type EmbeddedNode, startConfiguredNode } from "../../src/node/deno/mod.ts";
+import { UnknownNodeError } from "../../src/node/mod.ts";
 import { type StateMachine, StateMachineError } from "../../src/state_machine/mod.ts";
 import { run } from "../support/cli/fake_clock_capture.ts";
 import { HOST, testOnLoopback, until } from "../support/loopback.ts";
@@ -62,7 +62,7 @@ class Fixture implements AsyncDisposable {
     servers: [{ host: HOST, port: this.#ports[1] ?? 0 }],
     timeoutMs: 20_000,
   });
-  #node: RunningNode | undefined;
+  #node: EmbeddedNode | undefined;
 
   get dataDirectory(): string {
     return `${this.#directory}/1`;
@@ -72,12 +72,12 @@ class Fixture implements AsyncDisposable {
     return `${HOST}:${this.#ports[1]}`;
   }
 
-  async start(machine: StateMachine, levels: readonly string[] = []): Promise<RunningNode> {
+  async start(machine: StateMachine, levels: readonly string[] = []): Promise<EmbeddedNode> {
     const [peerPort, clientPort] = this.#ports;
     const toml =
       `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\n`;
     const config = parseClusterConfig(toml, "the test");
-    return this.#node = await startBareNode({
+    return this.#node = await startConfiguredNode({
       config,
       node: 1,
       dataDirectory: this.dataDirectory,
@@ -352,7 +352,7 @@ testOnLoopback("an invalid node id is rejected even if the directory exists", as
   );
   const dataDirectory = Deno.makeTempDirSync({ prefix: "drafty-machine-" });
   await assertRejects(
-    () => startBareNode({ config, node: NaN, dataDirectory }),
+    () => startConfiguredNode({ config, node: NaN, dataDirectory }),
     UnknownNodeError,
     "NaN",
   );

@@ -8,8 +8,7 @@ import {
 } from "../../packraft/mod.ts";
 import { type ClusterConfig, parseClusterConfig } from "../../src/config/mod.ts";
 import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
-import { startBareNode } from "../../src/node/deno/start.ts";
-import type { RunningNode } from "../../src/node/mod.ts";
+import { type EmbeddedNode, startConfiguredNode } from "../../src/node/deno/mod.ts";
 import { HOST, pause, readToEnd, testOnLoopback, until, untilLeader, writeAll } from "../support/loopback.ts";
 import { redact } from "../support/redact.ts";
 import { RecordedLog } from "../support/recorded_log.ts";
@@ -30,7 +29,7 @@ class Fixture implements AsyncDisposable {
   readonly config: ClusterConfig;
   readonly peerPort: number;
   readonly clientPort: number;
-  readonly #started: RunningNode[] = [];
+  readonly #started: EmbeddedNode[] = [];
 
   constructor(nodeCount = 1) {
     const ports = freePorts(HOST, nodeCount * 2);
@@ -50,8 +49,8 @@ class Fixture implements AsyncDisposable {
     return `${this.directory}/1`;
   }
 
-  async start(): Promise<RunningNode> {
-    const running = await startBareNode({
+  async start(): Promise<EmbeddedNode> {
+    const running = await startConfiguredNode({
       config: this.config,
       node: 1,
       dataDirectory: this.dataDirectory,
@@ -134,20 +133,23 @@ testOnLoopback(
   },
 );
 
-testOnLoopback("a failed startBareNode() releases its ports and directory, and suggests a fix", async () => {
-  await using fixture = new Fixture();
-  Deno.mkdirSync(fixture.dataDirectory);
-  Deno.chmodSync(fixture.dataDirectory, 0o755);
-  const rejected = await assertRejects(() => fixture.start(), Error, "chmod 700");
-  assertEquals("code" in rejected && rejected.code, "badDirectory");
-  Deno.chmodSync(fixture.dataDirectory, 0o700);
-  {
-    using _taken = Deno.listen({ hostname: HOST, port: fixture.clientPort });
-    const inUse = await assertRejects(() => fixture.start(), Error, `client_port ${fixture.clientPort}`);
-    assertEquals("code" in inUse && inUse.code, "portInUse");
-  }
-  await fixture.start();
-});
+testOnLoopback(
+  "a failed startConfiguredNode() releases its ports and directory, and suggests a fix",
+  async () => {
+    await using fixture = new Fixture();
+    Deno.mkdirSync(fixture.dataDirectory);
+    Deno.chmodSync(fixture.dataDirectory, 0o755);
+    const rejected = await assertRejects(() => fixture.start(), Error, "chmod 700");
+    assertEquals("code" in rejected && rejected.code, "badDirectory");
+    Deno.chmodSync(fixture.dataDirectory, 0o700);
+    {
+      using _taken = Deno.listen({ hostname: HOST, port: fixture.clientPort });
+      const inUse = await assertRejects(() => fixture.start(), Error, `client_port ${fixture.clientPort}`);
+      assertEquals("code" in inUse && inUse.code, "portInUse");
+    }
+    await fixture.start();
+  },
+);
 
 testOnLoopback("starting a node twice fails without affecting the first instance", async () => {
   await using fixture = new Fixture();

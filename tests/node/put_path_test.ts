@@ -6,7 +6,7 @@ import { assert, assertEquals } from "@std/assert";
 import DOCUMENT from "../../docs/internals/ARCHITECTURE.md" with { type: "text" };
 import { connect } from "../../src/client/public.ts";
 import { parseClusterConfig } from "../../src/config/mod.ts";
-import { startBareNode } from "../../src/node/deno/start.ts";
+import { startConfiguredNode } from "../../src/node/deno/start.ts";
 import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
 import { testOnProcesses } from "../support/registration.ts";
 import { EtcdClient } from "../support/api/etcd_client.ts";
@@ -41,7 +41,7 @@ testOnProcesses("a put executes every file that ARCHITECTURE.md lists for it", a
     "this test",
   );
   const dataDirectory = await Deno.makeTempDir({ prefix: "drafty-put-path-" });
-  const node = await startBareNode({ config, node: 1, dataDirectory, log: () => {} });
+  const node = await startConfiguredNode({ config, node: 1, dataDirectory, log: () => {} });
   try {
     await using client = await connect(`127.0.0.1:${clientPort}`, { timeoutMs: 20_000 });
     await client.put("colour", "red"); // waits for the election

@@ -7,7 +7,8 @@ import { type Client, CLIENT_OPTIONS, type ClientOptions, connect, RequestError 
 import { validateOptions } from "../../calls/mod.ts";
 import { createLocalPlatform } from "./local_clients.ts";
 import type { HttpServer } from "./http_server.ts";
-import type { BareNode, NodeExit, NodeOptions, RunningNode } from "../mod.ts";
+import type { LocalConnection, Node, NodeExit } from "../mod.ts";
+import type { MemberAddress } from "../../raft/mod.ts";
 import type { Log } from "../../observability/console/mod.ts";
 
 /** One node's view of who leads. It can lag behind the cluster, so use a lock for mutual exclusion. */
@@ -21,7 +22,22 @@ export interface Leadership {
 }
 
 /** A node that runs in this process. `await using` stops it. See `startNode()` for an example. */
-export interface EmbeddedNode extends RunningNode, AsyncDisposable {
+export interface EmbeddedNode extends AsyncDisposable {
+  /** The listen address. */
+  readonly address: MemberAddress;
+  /** Whether a console is attached. */
+  readonly isConsoleAttached: boolean;
+  /** Turns debug-level logging of every message on or off. */
+  logMessages(enabled: boolean): void;
+  /** Connects to the client port in-process, without any privileges. Returns undefined once the port has closed. */
+  connect(): LocalConnection | undefined;
+  /**
+   * Shuts down gracefully: transfers leadership (waiting up to 1 s), responds to pending requests, seals the
+   * log and unlocks the data directory. Idempotent.
+   */
+  stop(): Promise<void>;
+  /** Resolves when the node has stopped for any reason. A failure is reported in `error`. */
+  readonly exited: Promise<NodeExit>;
   /** Such as `http://127.0.0.1:9101`. Undefined if the node has no HTTP port. */
   readonly httpUrl: string | undefined;
   /** The latest leadership change. */
@@ -73,22 +89,22 @@ export class LeadershipTracker {
 }
 
 export function createEmbeddedNode(
-  node: BareNode,
-  options: NodeOptions,
+  node: Node,
+  nodeExited: Promise<NodeExit>,
   tracker: LeadershipTracker,
-  httpServer?: HttpServer & { readonly url: string },
+  httpServer?: HttpServer,
 ): EmbeddedNode {
   const clients: Client[] = [];
   const closeClients = () =>
     Promise.all([httpServer?.close(), ...clients.splice(0).map((client) => client.close())]);
-  const exited: Promise<NodeExit> = node.exited.then(async (exit) => {
+  const exited: Promise<NodeExit> = nodeExited.then(async (exit) => {
     tracker.update(undefined);
     await closeClients();
     return exit;
   });
   const stop = async () => {
     await closeClients(); // first, because their in-flight requests need the node
-    await node.stop();
+    node.stop();
     await exited;
   };
   return {
@@ -98,7 +114,7 @@ export function createEmbeddedNode(
     address: node.address,
     httpUrl: httpServer?.url,
     connect: () => node.connect(),
-    logMessages: (enabled) => node.logMessages(enabled),
+    logMessages: (enabled) => void (node.internals.messageLogger.isVerbose = enabled),
     get isConsoleAttached() {
       return node.isConsoleAttached;
     },
@@ -107,18 +123,15 @@ export function createEmbeddedNode(
     },
     onLeadershipChange: (listener) => tracker.subscribe(listener),
     async client(clientOptions) {
-      const client = await connectInProcess(node, options, clientOptions);
+      const client = await connectInProcess(node, clientOptions);
       clients.push(client);
       return client;
     },
   };
 }
 
-function connectInProcess(
-  node: BareNode,
-  { config, node: id }: NodeOptions,
-  options: Partial<ClientOptions> = {},
-): Promise<Client> {
+function connectInProcess(node: Node, options: Partial<ClientOptions> = {}): Promise<Client> {
+  const { config, node: id } = node.options;
   const { servers: _servers, platform: _platform, tls: _tls, ...schema } = CLIENT_OPTIONS;
   validateOptions("client()", options, schema);
   // Without a token, the client would work only until another node became the leader.
@@ -134,6 +147,6 @@ function connectInProcess(
     readFrom: config.readFrom,
     ...options,
     servers: members.map(({ host, clientPort }) => ({ host, port: clientPort })),
-    platform: createLocalPlatform(node, { ...own, config }),
+    platform: createLocalPlatform(node, undefined, own),
   });
 }

@@ -3,12 +3,13 @@
  *
  * @module
  */
-import type { AccessPolicy, Identity } from "../../auth/mod.ts";
-import type { ClientPlatform } from "../../client/mod.ts";
-import type { ClusterConfig } from "../../config/mod.ts";
+import type { Identity } from "../../auth/mod.ts";
+import { type ClientPlatform, formatServerAddress } from "../../client/mod.ts";
 import { type ClusterAdviser, fetchReport, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
 import { AuditLog } from "../../net/mod.ts";
-import type { BareNode } from "../mod.ts";
+import type { Node } from "../mod.ts";
+import type { Port } from "../../runtime/mod.ts";
+import type { MetricsProvider } from "../../observability/metrics/mod.ts";
 import type { Log } from "../../observability/console/mod.ts";
 import { ThrottledLog } from "../../observability/mod.ts";
 import { probeHttp } from "../../runtime/deno/mod.ts";
@@ -35,46 +36,35 @@ import {
 import { HttpListener } from "../../net/http/mod.ts";
 import { createDelegate, createLocalPlatform } from "./local_clients.ts";
 
-export interface HttpServerOptions {
-  readonly config: ClusterConfig;
-  readonly node: number;
-  readonly host: string;
-  readonly clientPort: number;
+interface HttpParts {
+  readonly port: Port;
   readonly httpPort: number;
-  /** False for custom state machines. */
-  readonly hasDatabases: boolean;
-}
-
-/** The node as seen by the HTTP server. */
-export interface HttpBackend extends
-  Pick<
-    BareNode,
-    "capacity" | "certificate" | "connect" | "local" | "metrics" | "openHttpPort" | "platform"
-  > {
-  readonly access: AccessPolicy;
+  readonly nodeMetrics: MetricsProvider;
   readonly log: Log;
+  readonly advise: ClusterAdviser | undefined;
 }
 
 export interface HttpServer {
+  readonly url: string;
   /** Resolves when in-flight requests have finished. Idempotent. */
   close(): Promise<void>;
 }
 
-/** @throws {ListenError} if the port cannot be opened */
 export async function startHttpServer(
-  options: HttpServerOptions,
-  node: HttpBackend,
-  advise: ClusterAdviser | undefined,
+  node: Node,
+  { port, httpPort, nodeMetrics, log, advise }: HttpParts,
 ): Promise<HttpServer> {
-  const { host, httpPort, config: { clusterId, insecure, tls } } = options;
-  const own = { node: options.node, address: { host, port: options.clientPort } };
-  const platform = createLocalPlatform(node, options, "admin");
-  const delegate = createDelegate(node, options);
+  const { options, address: { host, clientPort } } = node;
+  const { clusterId, insecure, tls } = options.config;
+  const hasDatabases = options.machine === undefined;
+  const own = { node: options.node, address: { host, port: clientPort } };
+  const platform = createLocalPlatform(node, "admin");
+  const delegate = createDelegate(node);
   const authenticator = new HttpAuthenticator(node.access, insecure);
-  const auditLog = new AuditLog(node.log, platform);
+  const auditLog = new AuditLog(log, platform);
   const audit = new HttpAudit(auditLog, authenticator);
   const metrics = new DatabaseMetrics();
-  const warnings = new ThrottledLog(node.log, systemClock.nowMs);
+  const warnings = new ThrottledLog(log, systemClock.nowMs);
   const replica = new LocalReplica(node.local, node.platform);
   const { limits, pools, connections } = node.capacity;
   const shared = {
@@ -93,20 +83,20 @@ export async function startHttpServer(
     onOverload: (reason: string) => warnings.warn("overloaded", `http port: request rejected: ${reason}`),
   };
   const resources = new GatewayResources(shared);
-  const databases = options.hasDatabases
+  const databases = hasDatabases
     ? new KvConnectGateway({
       ...shared,
       databaseId: await deriveDatabaseId(clusterId),
-      failover: createFailover(options, node, platform),
+      failover: createFailover(node, platform),
     }, resources)
     : undefined;
-  const api = new JsonApi({ ...options, ...shared, resources, self: own, advise });
-  const etcd = options.hasDatabases
+  const api = new JsonApi({ ...shared, config: options.config, hasDatabases, resources, self: own, advise });
+  const etcd = hasDatabases
     ? new EtcdGateway({
       ...shared,
       resources,
       config: options.config,
-      getReport: () => node.metrics.report(),
+      getReport: () => nodeMetrics.report(),
       replica,
       onWarning: (kind, message) => warnings.warn(kind, message),
     })
@@ -123,7 +113,7 @@ export async function startHttpServer(
     etcd,
     routes: [
       ...metricsRoutes(
-        node.metrics,
+        nodeMetrics,
         metrics,
         () => listener.counts,
         memory,
@@ -136,7 +126,7 @@ export async function startHttpServer(
     audit,
   });
   const listener: HttpListener = new HttpListener(router, {
-    port: await node.openHttpPort(httpPort),
+    port,
     timers: node.platform,
     limits,
     trust: { clusterId, tls },
@@ -153,12 +143,27 @@ export async function startHttpServer(
     resources.abort();
     replica.close();
   };
-  return { close: () => listener.close(abort).finally(() => auditLog.flush()) };
+  return {
+    url: announce(node, httpPort, log),
+    close: () => listener.close(abort).finally(() => auditLog.flush()),
+  };
+}
+
+/** Logs the server's URL, and returns it. */
+function announce({ options, address: { host }, certificate, access }: Node, port: number, log: Log): string {
+  const url = `${certificate === undefined ? "http" : "https"}://${formatServerAddress({ host, port })}`;
+  const accessNote = access.isOpen
+    ? options.config.insecure ? "no authentication" : "local clients only, no tokens configured"
+    : "token required";
+  log(`is serving ${options.machine === undefined ? `Deno.openKv("${url}")` : url} (${accessNote})`, {
+    level: "info",
+    fields: { event: "http_listening", url },
+  });
+  return url;
 }
 
 function createFailover(
-  { config, node, host, clientPort }: HttpServerOptions,
-  { certificate }: HttpBackend,
+  { options: { config, node }, address: { host, clientPort }, certificate }: Node,
   platform: ClientPlatform,
 ): Failover {
   const own = { node, address: { host, port: clientPort } };

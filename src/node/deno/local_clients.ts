@@ -12,17 +12,10 @@ import {
   tlsPlatform,
   writeAll,
 } from "../../client/mod.ts";
-import type { ClusterConfig } from "../../config/mod.ts";
 import { fetchReport, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
-import type { BareNode, LocalConnection } from "../mod.ts";
+import type { LocalConnection, Node } from "../mod.ts";
 
-type LocalNode = Pick<BareNode, "certificate" | "connect">;
-
-interface LocalOptions {
-  readonly config: ClusterConfig;
-  readonly host: string;
-  readonly clientPort: number;
-}
+type ClientAddress = Pick<Node["address"], "host" | "clientPort">;
 
 /** Returns the options for a client that has exactly the permissions of these credentials. */
 export type Delegate = (
@@ -34,12 +27,16 @@ export type Delegate = (
  *
  * @param as "admin" needs no credentials on the local node. Work on behalf of a request must use a {@linkcode Delegate}.
  */
-export function createLocalPlatform(node: LocalNode, options: LocalOptions, as?: "admin"): ClientPlatform {
-  const platform = createNetworkPlatform(node, options.config);
+export function createLocalPlatform(
+  node: Node,
+  as?: "admin",
+  own: ClientAddress = node.address,
+): ClientPlatform {
+  const platform = createNetworkPlatform(node);
   return {
     ...platform,
     connect: async (address, signal) =>
-      hasAddress(options, address) ? requireOpen(node.connect(as)) : await platform.connect(address, signal),
+      hasAddress(own, address) ? requireOpen(node.connect(as)) : await platform.connect(address, signal),
   };
 }
 
@@ -47,10 +44,10 @@ export function createLocalPlatform(node: LocalNode, options: LocalOptions, as?:
  * A token can be passed on to any node, but a certificate cannot. Its holder's connections therefore all go through the
  * local client port, which forwards them as it would for a direct client.
  */
-export function createDelegate(node: LocalNode, options: LocalOptions & { readonly node: number }): Delegate {
-  const { config, host, clientPort } = options;
-  const platform = createLocalPlatform(node, options);
-  const adminPlatform = createLocalPlatform(node, options, "admin");
+export function createDelegate(node: Node): Delegate {
+  const { options, address: { host, clientPort } } = node;
+  const platform = createLocalPlatform(node);
+  const adminPlatform = createLocalPlatform(node, "admin");
   const own = { node: options.node, address: { host, port: clientPort } };
   const findNodeId = async (address: ServerAddress) => {
     const { report } = await fetchReport(own, { timeoutMs: MAX_WAIT_MS, platform: adminPlatform });
@@ -60,9 +57,9 @@ export function createDelegate(node: LocalNode, options: LocalOptions & { readon
   };
   return ({ token, certificateName: client }) => {
     if (token !== undefined || client === undefined) return { platform, token };
-    const name = { cluster: config.clusterId, client };
+    const name = { cluster: options.config.clusterId, client };
     const connect: ClientPlatform["connect"] = async (address, signal) => {
-      const target = hasAddress(options, address) ? undefined : await findNodeId(address);
+      const target = hasAddress(node.address, address) ? undefined : await findNodeId(address);
       const connection = requireOpen(node.connect({ name, problem: "" }));
       if (target !== undefined) await forward(connection, target, signal);
       return connection;
@@ -98,7 +95,7 @@ export async function forward(connection: LocalConnection, node: number, signal:
   }
 }
 
-function hasAddress({ host, clientPort }: Omit<LocalOptions, "config">, address: ServerAddress): boolean {
+function hasAddress({ host, clientPort }: ClientAddress, address: ServerAddress): boolean {
   return host === address.host && clientPort === address.port;
 }
 
@@ -108,8 +105,7 @@ function requireOpen(connection: LocalConnection | undefined): LocalConnection {
 }
 
 function createNetworkPlatform(
-  { certificate }: LocalNode,
-  { tls, clusterId }: ClusterConfig,
+  { certificate, options: { config: { tls, clusterId } } }: Node,
 ): ClientPlatform {
   if (tls === undefined || certificate === undefined) return runtimePlatform();
   const { optional } = tls;

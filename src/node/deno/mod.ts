@@ -5,4 +5,4 @@
  */
 export type { JoinOptions } from "./join.ts";
 export type { EmbeddedNode, Leadership } from "./embedded_node.ts";
-export { type EmbeddedNodeOptions, startConfiguredNode, startNode, type StartNodeOptions } from "./serve.ts";
+export { type EmbeddedNodeOptions, startConfiguredNode, startNode, type StartNodeOptions } from "./start.ts";

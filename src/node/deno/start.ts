@@ -1,30 +1,20 @@
 /**
- * Starts a node on the Deno platform, without the HTTP gateway.
+ * Starts a node on Deno. {@linkcode startConfiguredNode} builds all its parts, in order.
  *
  * @module
  */
 import { registerNativeCrc32 } from "../../../packraft/mod.ts";
-import type { ClusterConfig } from "../../config/mod.ts";
 import {
-  type BareNode,
-  type BareNodeOptions,
-  LocalPort,
-  Node,
-  type NodeAddresses,
-  type NodeExit,
-  type NodeOptions,
-  resolveNodeAddresses,
-} from "../mod.ts";
-import { isLoopback } from "../../runtime/mod.ts";
+  type ClusterConfig,
+  type ClusterSettings,
+  ConfigError,
+  createClusterConfig,
+} from "../../config/mod.ts";
 import type { Log } from "../../observability/console/mod.ts";
-import {
-  collectMetrics,
-  type Family,
-  gauge,
-  NodeMetrics,
-  trafficFamilies,
-  WriteTracer,
-} from "../../observability/metrics/mod.ts";
+import type { ClusterAdviser } from "../../observability/diagnostics/mod.ts";
+import { NodeMetrics, WriteTracer } from "../../observability/metrics/mod.ts";
+import { createSafeLog } from "../../observability/mod.ts";
+import type { MemberAddress } from "../../raft/mod.ts";
 import {
   closePorts,
   createDenoTracer,
@@ -32,117 +22,243 @@ import {
   DenoPlatform,
   findLockHolder,
   getProcessLimits,
-  type HostMonitor,
   ListenError,
   openHttpPort,
   type OpenPorts,
   openPorts,
   PortInUseError,
+  requireDenoVersion,
   startHostMonitor,
   systemLookup,
+  untestedDenoWarning,
+  watchAccessPolicy,
 } from "../../runtime/deno/mod.ts";
-import type { MemberAddress } from "../../raft/mod.ts";
-import { nodeList } from "../../replica/mod.ts";
+import { isLoopback } from "../../runtime/mod.ts";
+import { toDirectoryError } from "../../storage/mod.ts";
+import {
+  Node,
+  type NodeAddresses,
+  type NodeDependencies,
+  type NodeExit,
+  type NodeOptions,
+  resolveNodeAddresses,
+  validateNodeOptions,
+} from "../mod.ts";
+import { createEmbeddedNode, type EmbeddedNode, LeadershipTracker } from "./embedded_node.ts";
+import { joinCluster, type JoiningClient, type JoinOptions } from "./join.ts";
+import { createMetricsProvider, describeCapacity, listWarnings, logMemoryLimit } from "./reports.ts";
+
+/** Maps each state machine instance in use to its node id. */
+const machineOwners = new WeakMap<object, number>();
+
+/** Options for {@linkcode startNode}. */
+export interface EmbeddedNodeOptions extends Omit<StartNodeOptions, "config"> {
+  /** A settings object, or the result of `loadClusterConfig()` or `parseClusterConfig()`. */
+  readonly config: ClusterSettings | ClusterConfig;
+}
+
+/** The options for starting a node whose configuration has been validated. */
+export interface StartNodeOptions extends NodeOptions {
+  /** Returns application-specific advice for a notice on the dashboard, such as a command to run. */
+  readonly adviseOnCluster?: ClusterAdviser;
+  /**
+   * The running cluster to join. Startup waits until the node has been added as a member. Pass it on every start: a
+   * node that has data does not wait for an unreachable cluster.
+   */
+  readonly join?: JoinOptions | JoiningClient | undefined;
+}
 
 /**
- * Recovers the data directory, then serves the peer and client ports.
+ * Starts a node in this process: recovers its data directory, then starts listening. It does not wait for a
+ * leader to be elected. Relative paths are resolved against the working directory at the time of the call.
  *
- * @throws {DraftyError} if the configuration is invalid, the data directory is unusable or belongs to another
- * node, or a port is in use
+ * @example Start and stop a single-node cluster
+ * ```ts
+ * import { startNode } from "@drafty/drafty/node";
+ *
+ * await using node = await startNode({
+ *   config: { nodes: [{ id: 1, host: "127.0.0.1", peerPort: 8102, clientPort: 9102 }] },
+ *   node: 1,
+ *   dataDirectory: await Deno.makeTempDir(),
+ * });
+ * node.onLeadershipChange(({ isLeader }) => console.log(isLeader ? "leading" : "not leading"));
+ * const client = await node.client();
+ * await client.put("colour", "green");
+ * ```
+ *
+ * @throws {DraftyError} if the options are invalid, the data directory is unusable or belongs to another
+ * node, a port is in use, Deno is too old, or the cluster rejects the `join` request. `code` identifies the
+ * cause.
  */
-export async function startBareNode(options: BareNodeOptions): Promise<BareNode> {
-  // Imported lazily: it takes longer to load than everything that a client command needs.
-  registerNativeCrc32((await import("node:zlib")).crc32);
-  const log = options.log ?? createLineLog();
-  const nodeLog: Log = (message, details) => log(`node ${options.node} ${message}`, details);
-  logMemoryLimit(nodeLog);
-  const tls = await createTlsTransport(options, nodeLog);
-  const platform = new DenoPlatform(tls?.dial);
-  const exit = Promise.withResolvers<NodeExit>();
-  const approve = (addresses: readonly string[]) => requireProtection(addresses, options.config);
-  const open = (address: MemberAddress) =>
-    openPorts(address, nodeLog, systemLookup, tls?.createPort, approve);
-  const insecureWarning = getInsecureWarning(options.config);
-  if (insecureWarning !== undefined) log(`node ${options.node} is ${insecureWarning}`, { level: "warn" });
-  let ports: OpenPorts | undefined;
-  let node: Node | undefined;
-  let monitor: HostMonitor | undefined;
+export async function startNode(options: EmbeddedNodeOptions): Promise<EmbeddedNode> {
+  const config = options?.config;
+  return await startConfiguredNode({
+    ...options,
+    config: withAbsolutePaths(isSettings(config) ? createClusterConfig(config) : config),
+    dataDirectory: toAbsolutePath(options?.dataDirectory),
+  });
+}
+
+function isSettings(config: ClusterSettings | ClusterConfig): config is ClusterSettings {
+  return Array.isArray(config?.nodes) && !("source" in config);
+}
+
+/** These files are reloaded on change. With relative paths, a later `chdir` would break token revocation. */
+function withAbsolutePaths(config: ClusterConfig): ClusterConfig {
+  const { tokensFile, tls } = config ?? {};
+  if (tokensFile === undefined && tls === undefined) return config;
+  return {
+    ...config,
+    tokensFile: tokensFile && toAbsolutePath(tokensFile),
+    tls: tls &&
+      {
+        ...tls,
+        ca: toAbsolutePath(tls.ca),
+        cert: tls.cert && toAbsolutePath(tls.cert),
+        key: tls.key && toAbsolutePath(tls.key),
+      },
+  };
+}
+
+/** Guards against a later `chdir`, which would otherwise redirect new log segments. */
+function toAbsolutePath(path: string): string {
+  if (typeof path !== "string" || path === "" || path.startsWith("/")) return path;
   try {
+    return `${Deno.cwd()}/${path}`;
+  } catch {
+    return path; // the working directory was deleted; startup will report it
+  }
+}
+
+/** For the CLI and test clusters. */
+interface Hooks extends Pick<NodeDependencies, "isPeerBlocked"> {
+  /** Called once the node is listening, with a function that returns its status and the writes applied so far. */
+  readonly watchStatus?: (getStatus: () => ReturnType<typeof readStatus>) => void;
+}
+
+/** Like {@linkcode startNode}, for a validated configuration whose paths are used as they are. */
+export async function startConfiguredNode(options: StartNodeOptions & Hooks): Promise<EmbeddedNode> {
+  requireDenoVersion();
+  validateNodeOptions("startNode", options);
+  const log = createSafeLog(options.log ?? createLineLog());
+  const nodeLog: Log = (message, details) => log(`node ${options.node} ${message}`, details);
+  const denoWarning = untestedDenoWarning();
+  if (denoWarning !== undefined) log(denoWarning, { level: "warn" });
+  // Released when the node exits or fails to start.
+  const resources = new DisposableStack();
+  const exit = Promise.withResolvers<NodeExit>();
+  const exited = exit.promise.finally(() => resources.dispose());
+  let running: Node | undefined;
+  try {
+    using untilListening = new DisposableStack();
+    resources.use(claimMachine(options));
+    const members = options.join && await joinCluster(options.join, options, nodeLog);
+    if (members) options = { ...options, members };
+    const { access, stop } = await watchAccessPolicy(options.config, nodeLog);
+    resources.defer(stop);
+    // Loading blocks the event loop, so do it before the node starts if the port is already known.
+    if (resolveHttpPort(options) !== undefined) await loadHttp();
+    // Imported lazily: it takes longer to load than everything that a client command needs.
+    registerNativeCrc32((await import("node:zlib")).crc32);
+    logMemoryLimit(nodeLog);
+    const tls = resources.adopt(await createTlsTransport(options, nodeLog), (tls) => tls?.close());
+    const platform = new DenoPlatform(tls?.dial);
+    const insecureWarning = getInsecureWarning(options.config);
+    if (insecureWarning !== undefined) nodeLog(`is ${insecureWarning}`, { level: "warn" });
+
     // Bind ports before opening files, so that starting a node twice fails without touching its data.
-    const known = resolveNodeAddresses(options, platform.files);
-    ports = known && await openKnownPorts(options, known, open);
-    const tokenHealth = () => ({
-      mismatchedPeers: node?.peersWithOtherTokens ?? [],
-      hasReloadFailed: options.access?.hasReloadFailed ?? false,
-    });
-    monitor = await startHostMonitor(
-      options.dataDirectory,
-      () =>
-        [insecureWarning, tls?.warning, ...formatTokenWarnings(tokenHealth()), ...getPoolWarnings(node)]
-          .filter((warning) => warning !== undefined),
-    );
-    const now = () => platform.now();
-    const tracer = createDenoTracer();
+    const approve = (addresses: readonly string[]) => requireProtection(addresses, options.config);
+    const open = async (address: MemberAddress) =>
+      untilListening.adopt(
+        await openPorts(address, nodeLog, systemLookup, tls?.createPort, approve),
+        closePorts,
+      );
+    const addresses = resolveNodeAddresses(options, platform.files);
+    let ports = addresses && await openKnownPorts(options, addresses, open);
+
+    const getWarnings = () =>
+      [insecureWarning, tls?.warning, ...running ? listWarnings(running) : []].filter((warning) =>
+        typeof warning === "string"
+      );
+    const monitor = await startHostMonitor(options.dataDirectory, getWarnings);
+    resources.defer(() => monitor.stop());
     const metrics = new NodeMetrics({
-      now,
+      now: () => platform.now(),
       wallNow: () => platform.wallNow(),
-      requestCounts: () => node?.internals.messageLogger.requestCounts ?? [],
+      requestCounts: () => running?.internals.messageLogger.requestCounts ?? [],
     });
-    node = new Node(options, {
+    const tracer = createDenoTracer();
+    const leadership = new LeadershipTracker(options.node, nodeLog);
+    const node = new Node(options, {
       platform,
+      log,
+      access,
+      addresses,
       metrics,
       tracer: tracer && new WriteTracer(tracer, options.node),
-      log,
-      addresses: known,
+      certificate: tls,
       hostInfo: monitor.sample,
       hostMemoryBytes: getProcessLimits().memoryBytes,
       openFileLimit: getProcessLimits().openFiles,
       residentBytes: () => Deno.memoryUsage().rss,
       stopTimeoutMs: 20_000, // enough for fsyncs that take seconds, and less than the 30 s that Kubernetes allows
-      onExit: (exited) => {
-        tls?.close();
-        monitor?.stop();
-        exit.resolve(exited);
-      },
+      isPeerBlocked: options.isPeerBlocked,
+      onLeader: leadership.update,
+      onExit: exit.resolve,
     });
+    untilListening.defer(() => node.releaseDirectory());
     await monitor.measureFreeSpace();
     ports ??= await open(node.address);
-    const client = new LocalPort(ports.client, platform);
-    const { internals, capacity } = node;
-    nodeLog(describeCapacity(capacity), { level: "info", fields: { event: "capacity" } });
-    node.listen({ peer: ports.peer, client });
+    nodeLog(describeCapacity(node.capacity), { level: "info", fields: { event: "capacity" } });
+    node.listen(ports);
+    untilListening.move(); // the node closes these from now on
+    running = node;
+    options.watchStatus?.(() => readStatus(node.internals));
+
+    const httpPort = resolveHttpPort(options, node.address);
     const traffic = { peer: [ports.peer.traffic, platform.traffic], client: [ports.client.traffic] };
-    const metricsSource = {
-      recent: metrics.recent,
-      listeners: internals.listeners,
-      memory: internals.memory,
-      report: () => internals.replica.status(),
-      families: () => [
-        ...collectMetrics(internals, metrics),
-        ...trafficFamilies(traffic),
-        ...collectTokenMetrics(tokenHealth()),
-        ...(tls === undefined ? [] : [certificateExpiryGauge(tls.expiresAtMs)]),
-      ],
-    };
-    options.watchStatus?.(() => readStatus(internals));
-    const { host } = node.address;
-    return createNodeHandle(node, {
-      platform,
-      certificate: tls,
-      exited: exit.promise,
-      metrics: metricsSource,
-      local: node.local,
-      capacity,
-      connect: (as) => client.connect(as),
-      openHttpPort: (port) => openHttpPort(host, port, nodeLog, tls?.createHttpsPort(capacity.limits)),
+    const httpServer = httpPort === undefined ? undefined : await (await loadHttp()).startHttpServer(node, {
+      port: await openHttpPort(
+        node.address.host,
+        httpPort,
+        nodeLog,
+        tls?.createHttpsPort(node.capacity.limits),
+      ),
+      httpPort,
+      nodeMetrics: createMetricsProvider(node, metrics, traffic),
+      log: nodeLog,
+      advise: options.adviseOnCluster,
     });
+    return createEmbeddedNode(node, exited, leadership, httpServer);
   } catch (error) {
-    if (ports !== undefined) closePorts(ports);
-    node?.releaseDirectory();
-    monitor?.stop();
-    tls?.close();
-    throw error;
+    running?.stop();
+    if (running === undefined) resources.dispose();
+    else await exited;
+    throw toDirectoryError(error, options.dataDirectory);
   }
+}
+
+/** Two nodes sharing a state machine would apply every command twice, and never detect it: their states are identical. */
+function claimMachine({ machine, node }: NodeOptions): Disposable | undefined {
+  if (machine === undefined) return undefined;
+  const owner = machineOwners.get(machine);
+  if (owner !== undefined) {
+    const problem = `machine is already in use by node ${owner}; create a separate instance for each node`;
+    throw new ConfigError("startNode", problem, { field: "machine" });
+  }
+  machineOwners.set(machine, node);
+  return { [Symbol.dispose]: () => machineOwners.delete(machine) };
+}
+
+/** A node without an HTTP port needs neither the gateways nor the dashboard's browser libraries. */
+function loadHttp() {
+  return import("./http_server.ts");
+}
+
+/** Precedence: `options.address`, then the configuration file, then the cluster's membership. */
+function resolveHttpPort({ address, config, node }: NodeOptions, known?: MemberAddress): number | undefined {
+  const findPort = (member?: MemberAddress) => member?.endpoints?.find(({ name }) => name === "http")?.port;
+  return findPort(address) ?? config.nodes.find(({ id }) => id === node)?.httpPort ?? findPort(known);
 }
 
 /** Imports the TLS code lazily: it loads slowly, and most test and local nodes don't need it. */
@@ -155,58 +271,6 @@ async function createTlsTransport({ config, node }: NodeOptions, nodeLog: Log) {
 
 function readStatus({ replica }: Node["internals"]) {
   return { ...replica.status(), writeCount: replica.store.appliedWriteCount };
-}
-
-/** The other pools fill up briefly in any burst. */
-function getPoolWarnings(node: Node | undefined): (string | undefined)[] {
-  return [node?.capacity.connections.warning, node?.capacity.watches.warning];
-}
-
-function logMemoryLimit(log: Log): void {
-  const { memoryMessage, isMemoryLimitUnreadable: unreadable } = getProcessLimits();
-  log(memoryMessage, {
-    level: "info",
-    fields: { event: "memory_limit", ...(unreadable && { unreadable }) },
-  });
-}
-
-function describeCapacity({ limits, pools }: BareNode["capacity"]): string {
-  const { connections, clientConnections, httpConnections } = limits;
-  const totalBytes = Object.values(pools).reduce((sum, bytes) => sum + bytes);
-  return `allows ${connections} connections (client port: ${Math.min(connections, clientConnections)}, ` +
-    `HTTP port: ${Math.min(connections, httpConnections)}, ` +
-    `open file limit: ${getProcessLimits().openFiles || "unknown"}); ` +
-    `limits.memory_bytes is ${totalBytes}, with ${pools.watchBytes} B for watches`;
-}
-
-function certificateExpiryGauge(expiresAtMs: number): Family {
-  return gauge(
-    "drafty_certificate_expiration_timestamp_seconds",
-    "Unix time at which the node's certificate or its CA expires, whichever is earlier.",
-    expiresAtMs / 1_000,
-  );
-}
-
-function createNodeHandle(
-  node: Node,
-  parts: Omit<BareNode, "logMessages" | "address" | "isConsoleAttached" | "stop">,
-): BareNode {
-  return {
-    ...parts,
-    logMessages(enabled) {
-      node.internals.messageLogger.isVerbose = enabled;
-    },
-    get address() {
-      return node.address;
-    },
-    get isConsoleAttached() {
-      return node.isConsoleAttached;
-    },
-    async stop() {
-      node.stop();
-      await parts.exited;
-    },
-  };
 }
 
 /** Binds the ports before the data directory is opened. */
@@ -261,41 +325,4 @@ function getInsecureWarning(security: SecurityConfig): string | undefined {
   const missing = describeMissingProtection(security);
   if (!security.insecure || missing === undefined) return undefined;
   return `running in insecure mode, ${missing}; anyone who can reach its ports can read and modify all data`;
-}
-
-/** Token files that differ between nodes or cannot be reloaded, for warnings and metrics. */
-interface TokenHealth {
-  readonly mismatchedPeers: readonly number[];
-  readonly hasReloadFailed: boolean;
-}
-
-function formatTokenWarnings({ mismatchedPeers, hasReloadFailed }: TokenHealth): string[] {
-  const warnings = [];
-  // Only the log has the reason, because it quotes the file and any token may read the status.
-  if (hasReloadFailed) {
-    warnings.push(
-      "the changed token file could not be loaded, so the previous tokens still apply; see the node's log",
-    );
-  }
-  if (mismatchedPeers.length > 0) {
-    warnings.push(
-      `token file differs from that of ${nodeList(mismatchedPeers)}; copy the current file to every node`,
-    );
-  }
-  return warnings;
-}
-
-function collectTokenMetrics({ mismatchedPeers, hasReloadFailed }: TokenHealth): Family[] {
-  return [
-    gauge(
-      "drafty_token_file_mismatched_peers",
-      "Peers in contact with this node that have loaded different tokens.",
-      mismatchedPeers.length,
-    ),
-    gauge(
-      "drafty_token_file_reload_failed",
-      "1 while the changed token file cannot be loaded.",
-      Number(hasReloadFailed),
-    ),
-  ];
 }

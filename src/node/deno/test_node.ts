@@ -6,7 +6,7 @@
  */
 import { createClusterConfig, type NodeAddress } from "../../config/mod.ts";
 import { freePorts } from "../../runtime/deno/mod.ts";
-import { startConfiguredNode } from "./serve.ts";
+import { startConfiguredNode } from "./start.ts";
 
 const [directory = ""] = Deno.args;
 let blockedPeers: readonly number[] = [];

@@ -20,7 +20,7 @@ import { hashBytes, ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { computeMemoryPools } from "../../../src/runtime/mod.ts";
 import { Subscriptions } from "../../../src/api/packraft/subscriptions.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
-import { startBareNode } from "../../../src/node/deno/start.ts";
+import { startConfiguredNode } from "../../../src/node/deno/start.ts";
 import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
 import { encodeStoreQuery } from "../../support/kv/store_commands.ts";
 import { HOST, testOnLoopback, until, untilLeader, writeAll } from "../../support/loopback.ts";
@@ -230,7 +230,7 @@ async function startSingleNode(settings = ""): Promise<AsyncDisposable & { reado
   const text = `[cluster]\nid = "t"\n${settings}` +
     `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`;
   const log = new RecordedLog();
-  const node = await startBareNode({
+  const node = await startConfiguredNode({
     config: parseClusterConfig(text, "the test"),
     node: 1,
     dataDirectory: `${directory}/1`,

@@ -7,8 +7,8 @@ import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { CONSOLE_COMMANDS } from "../../../src/observability/console/mod.ts";
 import { isSameHost } from "../../../src/runtime/addresses.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
-import { startBareNode } from "../../../src/node/deno/start.ts";
-import type { NodeOptions, RunningNode } from "../../../src/node/mod.ts";
+import { type EmbeddedNode, startConfiguredNode } from "../../../src/node/deno/mod.ts";
+import type { NodeOptions } from "../../../src/node/mod.ts";
 import { permitted, run, runWith } from "../../support/cli/capture.ts";
 import { atomic, mutation } from "../../support/kv/store_commands.ts";
 import { untilLeader } from "../../support/loopback.ts";
@@ -22,7 +22,7 @@ const golden = goldenFile(import.meta, expected);
 const { isAllowed, named } = await permitted("net", "read", "write", "env");
 
 interface Fixture {
-  readonly node: RunningNode;
+  readonly node: EmbeddedNode;
   readonly server: string;
   readonly client: RpcClient;
   /** Runs a console command and returns its output. */
@@ -44,7 +44,7 @@ function consoleTest(
       const config = parseClusterConfig(clusterToml(1, ports), "the test");
       const recorded = new RecordedLog();
       const log = recorded.write;
-      const node = await startBareNode({
+      const node = await startConfiguredNode({
         config,
         node: 1,
         dataDirectory: folder,

@@ -1,6 +1,6 @@
 /** A sole voter that loses the tail of its log has no peer to recover it from. */
 import { assertEquals } from "@std/assert";
-import { parseClusterConfig, type RunningNode, startNode } from "../../../node.ts";
+import { type EmbeddedNode, parseClusterConfig, startNode } from "../../../node.ts";
 import { errorHint } from "../../../src/cli/hints.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
@@ -28,7 +28,7 @@ for (const [what, lostCount] of [["its last segment", 1], ["all its segments", I
           `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${port}\n`,
         "the test",
       );
-      let node: RunningNode | undefined;
+      let node: EmbeddedNode | undefined;
       const start = async (log: Log = () => {}) =>
         node = await startNode({ config, node: 1, dataDirectory, log });
       try {

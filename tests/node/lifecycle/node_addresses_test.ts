@@ -8,7 +8,7 @@ import { DraftyError, PacketReader } from "../../../packraft/mod.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { parseClusterConfig } from "../../../src/config/mod.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
-import { startBareNode } from "../../../src/node/deno/start.ts";
+import { startConfiguredNode } from "../../../src/node/deno/start.ts";
 import type { NodeOptions } from "../../../src/node/mod.ts";
 import { HOST, testOnLoopback } from "../../support/loopback.ts";
 import { RecordedLog } from "../../support/recorded_log.ts";
@@ -52,7 +52,7 @@ async function withNode(
       ? {}
       : { address: { host: settings.address, peerPort: peer, clientPort: client } }),
   };
-  const running = await startBareNode(options);
+  const running = await startConfiguredNode(options);
   try {
     await use([peer, client], log);
   } finally {
@@ -80,10 +80,12 @@ testOnLoopback(
     using _busy = Deno.listen({ hostname: "0.0.0.0", port: peer });
     const text =
       `[[nodes]]\nid = 1\nhost = "${NAME}"\nlisten = "0.0.0.0"\npeer_port = ${peer}\nclient_port = ${client}\n`;
-    for (const more of ["", '[access]\ntokens = "tokens.toml"\n']) {
+    const tokensFile = Deno.makeTempFileSync();
+    using _tokens = { [Symbol.dispose]: () => Deno.removeSync(tokensFile) };
+    for (const more of ["", `[access]\ntokens = "${tokensFile}"\n`]) {
       const config = parseClusterConfig(text + more, "the test");
       const error = await assertRejects(
-        () => startBareNode({ config, node: 1, dataDirectory: `${directory}/1`, log: () => {} }),
+        () => startConfiguredNode({ config, node: 1, dataDirectory: `${directory}/1`, log: () => {} }),
         DraftyError,
       );
       assertEquals(error.code, "exposed");

@@ -6,9 +6,8 @@
  */
 import { formatServerAddress, RpcClient } from "../../../client/mod.ts";
 import { type ClusterConfig, MAX_NODES, parseOverrides } from "../../../config/mod.ts";
-import type { RunningNode } from "../../../node/mod.ts";
 import { freePorts } from "../../../runtime/deno/mod.ts";
-import { startConfiguredNode } from "../../../node/deno/mod.ts";
+import { type EmbeddedNode, startConfiguredNode } from "../../../node/deno/mod.ts";
 import type { Arguments } from "../../arguments.ts";
 import { CommandError, EXIT_CODES, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
@@ -45,7 +44,7 @@ export async function runDev(args: Arguments, io: CliIo): Promise<number> {
   }
   const data = args.values.get("data") ??
     cleanup.adopt(createTemporaryDirectory(), (path) => Deno.remove(path, { recursive: true }));
-  const nodes: RunningNode[] = [];
+  const nodes: EmbeddedNode[] = [];
   cleanup.defer(async () => {
     log.level = "error"; // the nodes are about to lose contact with each other
     await Promise.all(nodes.map((node) => node.stop()));

@@ -1,0 +1,83 @@
+/**
+ * What a node on Deno reports about its host, certificate and tokens, in its log, status and metrics.
+ *
+ * @module
+ */
+import type { Log } from "../../observability/console/mod.ts";
+import {
+  collectMetrics,
+  gauge,
+  type MetricsProvider,
+  type NodeMetrics,
+  trafficFamilies,
+} from "../../observability/metrics/mod.ts";
+import { nodeList } from "../../replica/mod.ts";
+import { getProcessLimits } from "../../runtime/deno/mod.ts";
+import type { Node } from "../mod.ts";
+
+export function logMemoryLimit(log: Log): void {
+  const { memoryMessage, isMemoryLimitUnreadable: unreadable } = getProcessLimits();
+  log(memoryMessage, {
+    level: "info",
+    fields: { event: "memory_limit", ...(unreadable && { unreadable }) },
+  });
+}
+
+export function describeCapacity({ limits, pools }: Node["capacity"]): string {
+  const { connections, clientConnections, httpConnections } = limits;
+  const totalBytes = Object.values(pools).reduce((sum, bytes) => sum + bytes);
+  return `allows ${connections} connections (client port: ${Math.min(connections, clientConnections)}, ` +
+    `HTTP port: ${Math.min(connections, httpConnections)}, ` +
+    `open file limit: ${getProcessLimits().openFiles || "unknown"}); ` +
+    `limits.memory_bytes is ${totalBytes}, with ${pools.watchBytes} B for watches`;
+}
+
+export function listWarnings(
+  { access, peersWithOtherTokens: peers, capacity }: Node,
+): (string | false | undefined)[] {
+  return [
+    // Only the log has the reason, because it quotes the file and any token may read the status.
+    access.hasReloadFailed &&
+    "the changed token file could not be loaded, so the previous tokens still apply; see the node's log",
+    peers.length > 0 &&
+    `token file differs from that of ${nodeList(peers)}; copy the current file to every node`,
+    // The other pools fill up briefly in any burst.
+    capacity.connections.warning,
+    capacity.watches.warning,
+  ];
+}
+
+export function createMetricsProvider(
+  node: Node,
+  metrics: NodeMetrics,
+  traffic: Parameters<typeof trafficFamilies>[0],
+): MetricsProvider {
+  const { internals, access, certificate } = node;
+  return {
+    recent: metrics.recent,
+    listeners: internals.listeners,
+    memory: internals.memory,
+    report: () => internals.replica.status(),
+    families: () => [
+      ...collectMetrics(internals, metrics),
+      ...trafficFamilies(traffic),
+      gauge(
+        "drafty_token_file_mismatched_peers",
+        "Peers in contact with this node that have loaded different tokens.",
+        node.peersWithOtherTokens.length,
+      ),
+      gauge(
+        "drafty_token_file_reload_failed",
+        "1 while the changed token file cannot be loaded.",
+        Number(access.hasReloadFailed),
+      ),
+      ...certificate === undefined ? [] : [
+        gauge(
+          "drafty_certificate_expiration_timestamp_seconds",
+          "Unix time at which the node's certificate or its CA expires, whichever is earlier.",
+          certificate.expiresAtMs / 1_000,
+        ),
+      ],
+    ],
+  };
+}
