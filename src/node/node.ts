@@ -53,13 +53,14 @@ import { type DataDirectory, describeDamage, type DurableStorage } from "../stor
 import {
   AuditLog,
   checkPeerIdentity,
+  createPeerListener,
   formatMessageLoss,
+  type Listener,
   PeerLinks,
-  PeerListener,
   TokenComparison,
 } from "../net/mod.ts";
 import { ClientAudit, ClientListener, type ClientRequester } from "../api/packraft/mod.ts";
-import { type LocalNode, LocalRequests, type Requester } from "../service/requests/mod.ts";
+import { LocalRequests, type Requester } from "../service/requests/mod.ts";
 import type { NodeDependencies, ReplicaFactory } from "./dependencies.ts";
 import {
   createInitialConfiguration,
@@ -84,7 +85,7 @@ import {
 import { Shutdown } from "./lifecycle/shutdown.ts";
 import {
   APPLY_STEP_MS,
-  type Capacity,
+  Capacity,
   type CertificateVerification,
   computeMemoryPools,
   EventLoop,
@@ -97,7 +98,6 @@ import {
   resolveQuota,
   Scheduler,
   StallDetector,
-  type Timers,
 } from "../runtime/mod.ts";
 import { type LocalConnection, LocalPort } from "./local_port.ts";
 import { StartupMemory } from "./lifecycle/startup_memory.ts";
@@ -165,7 +165,7 @@ export class Node {
   readonly #startupMemory: StartupMemory;
   readonly #directory: DataDirectory;
   readonly #replica: Replica<Requester>;
-  readonly #peerListener: PeerListener;
+  readonly #peerListener: Listener;
   readonly #clientListener: ClientListener;
   readonly #links: PeerLinks;
   readonly #addresses: NodeAddresses;
@@ -322,7 +322,7 @@ export class Node {
   listen({ peer, client }: Ports): void {
     this.#clientPort = new LocalPort(client, this.platform);
     this.#peerListener.listen(peer);
-    this.#clientListener.listen(this.#clientPort);
+    this.#clientListener.listener.listen(this.#clientPort);
     this.#loop.start(this.#replica);
   }
 
@@ -364,10 +364,11 @@ export class Node {
     const onClosed = () => {
       if (--remaining > 0) return;
       this.#audit.flush();
+      this.capacity.responses.close();
       disconnected();
     };
-    this.#peerListener.close(onClosed);
-    this.#clientListener.close(graceMs, onClosed);
+    this.#peerListener.close(0, onClosed);
+    this.#clientListener.listener.close(graceMs, onClosed);
   }
 
   // Inbound
@@ -546,40 +547,52 @@ export class Node {
 
   /** The internal state exposed to the console and metrics. */
   get internals(): NodeInternals {
-    return createInternals(this.options.config, this.platform, this.#deps.hostInfo, {
+    const [client, peer] = [this.#clientListener.listener.table, this.#peerListener.table];
+    return {
       replica: this.#replica,
       messageLogger: this.#messageLogger,
-      directory: this.#directory,
-      links: this.#links,
-      stallDetector: this.#stallDetector,
-      peerListener: this.#peerListener,
-      clientListener: this.#clientListener,
-      local: this.local,
-    });
+      config: this.options.config,
+      clusterId: this.options.config.clusterId,
+      now: () => this.platform.now(),
+      uptimeMs: () => this.#deps.hostInfo().uptimeMs,
+      links: () => this.#links.reports(),
+      lostMessageCount: () => this.#links.lostMessageCount,
+      listenerRejections: this.#clientListener.rejections,
+      connectionCounts: () => ({ clients: client.counts.open, peers: peer.counts.open }),
+      listeners: () => ({ client: client.counts, peer: peer.counts }),
+      logBytes: () => this.#directory.logBytes,
+      stallCount: () => this.#stallDetector.stallCount,
+      watchCount: () => this.#clientListener.subscriptionCount + this.local.watchCount,
+      memory: () => this.capacity.memory,
+    };
   }
 
   get capacity(): Capacity {
     return this.#clientListener.capacity;
   }
 
-  #createListeners(store: ReplicatedState): [PeerListener, ClientListener, LocalRequests] {
+  #createListeners(store: ReplicatedState): [Listener, ClientListener, LocalRequests] {
     const { options: { config, node }, access } = this;
     const pools = computeMemoryPools(config.limits.memoryBytes, this.#deps.hostMemoryBytes ?? 0);
     const shared = {
       luids: this.#luids,
       warnings: this.#warnings,
       timers: this.#clock,
-      budgetTimers: this.platform,
-      onShortage: () => this.#clientListener.shedConnections(),
-      pools,
-      limits: resolveLimits(config.limits, pools, {
-        descriptors: this.#deps.openFileLimit,
-        hasTls: config.tls !== undefined,
-      }),
+      scheduler: this.#scheduler,
+      onFailure: this.#deps.onFailure,
+      onShortage: () => this.#clientListener.listener.table.shedConnections(),
+      capacity: new Capacity(
+        this.platform,
+        pools,
+        resolveLimits(config.limits, pools, {
+          descriptors: this.#deps.openFileLimit,
+          hasTls: config.tls !== undefined,
+        }),
+      ),
       cluster: () => this.#cluster,
       trust: config,
     };
-    const peerListener = new PeerListener({
+    const peerListener = createPeerListener({
       ...shared,
       cluster: () => this.#expectedCluster,
       node,
@@ -588,12 +601,11 @@ export class Node {
       receive: (envelope, message) => this.#loop.handle(message.type, this.#receive, envelope, message),
       receiveForeign: (envelope, message) => this.#receiveForeign(envelope, message),
     });
-    const { nativeRequests, machine } = store;
+    const { nativeRequests } = store;
     const audit = this.#deps.log && new ClientAudit(this.#audit, access, nativeRequests !== undefined);
     const clientListener = new ClientListener({
       ...shared,
       stallDetector: this.#stallDetector,
-      machine,
       gate: store.slicer,
       access,
       audit,
@@ -687,43 +699,6 @@ class ConsoleHandler {
     const isLocal = isSameHost(client.stream) && client.forwardedFor === undefined;
     return isLocal ? this.#consoles.run(client, line) : notLocal;
   }
-}
-
-interface NodeComponents {
-  readonly local: LocalNode;
-  readonly replica: NodeInternals["replica"];
-  readonly messageLogger: MessageLogger;
-  readonly directory: Pick<DurableStorage, "logBytes">;
-  readonly links: Pick<PeerLinks, "reports" | "lostMessageCount">;
-  readonly stallDetector: Pick<StallDetector, "stallCount">;
-  readonly peerListener: Pick<PeerListener, "counts" | "memory">;
-  readonly clientListener: Pick<ClientListener, "counts" | "memory" | "rejections" | "subscriptionCount">;
-}
-
-function createInternals(
-  config: ClusterConfig,
-  timers: Pick<Timers, "now">,
-  hostInfo: () => HostInfo,
-  { replica, messageLogger, directory, links, stallDetector, peerListener, clientListener, local }:
-    NodeComponents,
-): NodeInternals {
-  return {
-    replica,
-    messageLogger,
-    config,
-    clusterId: config.clusterId,
-    now: () => timers.now(),
-    uptimeMs: () => hostInfo().uptimeMs,
-    links: () => links.reports(),
-    lostMessageCount: () => links.lostMessageCount,
-    listenerRejections: clientListener.rejections,
-    connectionCounts: () => ({ clients: clientListener.counts.open, peers: peerListener.counts.open }),
-    listeners: () => ({ client: clientListener.counts, peer: peerListener.counts }),
-    logBytes: () => directory.logBytes,
-    stallCount: () => stallDetector.stallCount,
-    watchCount: () => clientListener.subscriptionCount + local.watchCount,
-    memory: () => [...clientListener.memory, ...peerListener.memory],
-  };
 }
 
 function formatExpectedUidNotice({ expectedUid, source }: ClusterConfig): string {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Watch } from "../../packraft/mod.ts";
-import type { QueueCalls } from "../calls/mod.ts";
+import { CompactedError, type QueueCalls } from "../calls/mod.ts";
 import type { StoreService } from "./store_service.ts";
 
 /** Resolves to the claim's version, or to undefined if no message becomes ready within `waitMs` or before `ended`. */
@@ -44,11 +44,13 @@ export async function claimMessage(
 
 async function waitForMessage(store: StoreService, watch: Watch, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return;
-  const cursor = store.watch(watch);
+  const cursor = store.watch(watch, { finish: (changeCount) => changeCount > 0 || undefined });
   const close = () => cursor.close();
   signal.addEventListener("abort", close);
   try {
-    while ((await cursor.next())?.events.length === 0);
+    await cursor.next();
+  } catch (error) {
+    if (!(error instanceof CompactedError)) throw error;
   } finally {
     signal.removeEventListener("abort", close);
     close();

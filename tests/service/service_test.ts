@@ -1,7 +1,7 @@
 /** Deadlines, queues and sharing. The simulator checks the service's consistency. */
 import { assertEquals } from "@std/assert";
 import { setImmediate } from "node:timers/promises";
-import { EtcdService, EventCache, ScanPermit, WatchSession } from "../../src/service/mod.ts";
+import { EtcdService, EventCache, WatchSession } from "../../src/service/mod.ts";
 import { FakeTime } from "../support/client/fake_time.ts";
 import { bytes } from "../support/kv/commands.ts";
 import { atomic, mutation } from "../support/kv/store_commands.ts";
@@ -24,7 +24,7 @@ Deno.test("reads share a barrier, and time out after 20 s whether they are queue
   const { node, store, track, pass } = createNode();
   let barrierCount = 0;
   node.onBarrier = () => barrierCount++;
-  for (let i = 0; i < 5; i++) track("read", store.runScan((signal) => store.version({ signal })));
+  for (let i = 0; i < 5; i++) track("read", store.version());
   assertEquals([await pass(19_000), barrierCount], [[], 1]);
   assertEquals(await pass(1_100), Array(5).fill("read timeout"));
 });
@@ -50,9 +50,11 @@ Deno.test("a large sorted range waits for a permit and is encoded once, and a sm
   for (let i = 0; i < 10; i++) put(`k${i}`, "x".repeat(5_000));
   let encodedCount = 0;
   const etcd = new EtcdService(store, ({ length }) => [encodedCount += length]);
-  const release = store.pools.etcdScans.tryAcquire(2)!;
+  const { promise: turn, resolve: release } = Promise.withResolvers<void>();
   for (const [name, end] of [["cancelled", "l"], ["large", "l"], ["small", "k1"]] as const) {
-    const permit = new ScanPermit(store, { isClosed: name === "cancelled" });
+    const permit = {
+      acquire: () => turn.then(() => name === "cancelled" ? Promise.reject({ code: "timeout" }) : undefined),
+    };
     track(name, etcd.range({ key: bytes("k"), rangeEnd: bytes(end), sortTarget: "modRevision" }, { permit }));
   }
   assertEquals(await pass(0), ["small"]);
@@ -121,25 +123,12 @@ Deno.test("only a write to etcd's database waits for a node that is cut off; els
   assertEquals((await pass(100)).sort(), ["etcd", "read default"]);
 });
 
-Deno.test("an urgent task skips the queue, and a task that is dequeued close to its deadline does not start", async () => {
-  const { store, track, pass } = createNode();
-  const { scans } = store.pools;
-  const release = scans.tryAcquire(2)!;
-  const enqueue = (name: string) =>
-    track(name, store.limit(scans, 2, () => Promise.resolve(), name === "urgent"));
-  enqueue("old");
-  await pass(15_001);
-  ["new", "urgent"].forEach(enqueue);
-  release();
-  assertEquals(await pass(0), ["urgent", "old timeout", "new"]);
-});
-
 Deno.test("read-only transactions and lease queries do not wait behind large reads", async () => {
   const { store, track, pass } = createNode();
   const etcd = new EtcdService(store, () => []);
-  store.pools.queries.adjust(store.pools.queries.capacity);
-  track("txn", etcd.txn({ success: [{ range: { key: bytes("k") } }] }));
-  track("ttl", etcd.timeToLive(1n, false));
+  const options = { timeoutMs: 1_000, permit: { acquire: () => new Promise<void>(() => {}) } };
+  track("txn", etcd.txn({ success: [{ range: { key: bytes("k") } }] }, options));
+  track("ttl", etcd.timeToLive(1n, false, options));
   assertEquals((await pass(0)).sort(), ["ttl", "txn"]);
 });
 

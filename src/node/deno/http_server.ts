@@ -8,10 +8,10 @@ import { type ClientPlatform, formatServerAddress } from "../../client/mod.ts";
 import { type ClusterAdviser, fetchReport, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
 import { AuditLog } from "../../net/mod.ts";
 import type { Node } from "../mod.ts";
-import type { Port } from "../../runtime/mod.ts";
 import type { MetricsProvider } from "../../observability/metrics/mod.ts";
 import type { Log } from "../../observability/console/mod.ts";
 import { ThrottledLog } from "../../observability/mod.ts";
+import { LuidSource, type Port } from "../../runtime/mod.ts";
 import { probeHttp } from "../../runtime/deno/mod.ts";
 import { LocalReplica, REQUEST_TIMEOUT_MS, StoreService } from "../../service/mod.ts";
 import {
@@ -66,7 +66,6 @@ export async function startHttpServer(
   const metrics = new DatabaseMetrics();
   const warnings = new ThrottledLog(log, systemClock.nowMs);
   const replica = new LocalReplica(node.local, node.platform);
-  const { limits, pools, connections } = node.capacity;
   const shared = {
     authenticator,
     audit,
@@ -77,7 +76,7 @@ export async function startHttpServer(
       timeoutMs: REQUEST_TIMEOUT_MS,
       insecure: true, // the node's configuration decides whether traffic between members uses TLS
     })),
-    ...node.capacity,
+    capacity: node.capacity,
     clock: systemClock,
     metrics,
     onOverload: (reason: string) => warnings.warn("overloaded", `http port: request rejected: ${reason}`),
@@ -106,7 +105,6 @@ export async function startHttpServer(
     async () => (await fetchReport(own, fetchOptions)).report,
     () => platform.now(),
   ).concat(etcd?.probes ?? []);
-  const memory = () => [...resources.memory, ...listener.memory];
   const router = new HttpRouter({
     databases,
     api,
@@ -116,7 +114,6 @@ export async function startHttpServer(
         nodeMetrics,
         metrics,
         () => listener.counts,
-        memory,
         (request) => authenticator.authenticate(request)?.scopes === "everywhere",
       ),
       ...probes,
@@ -128,11 +125,12 @@ export async function startHttpServer(
   const listener: HttpListener = new HttpListener(router, {
     port,
     timers: node.platform,
-    limits,
+    wallNow: () => node.platform.wallNow(),
+    scheduler: node.local.scheduler,
+    capacity: node.capacity,
+    luids: new LuidSource(),
+    warnings,
     trust: { clusterId, tls },
-    connections,
-    poolBytes: pools.httpStreamBytes,
-    onWarning: (kind, message) => warnings.warn(kind, message),
     // Health checks take no connection slot, so they never wait for one.
     identify: (request) =>
       probes.some(({ path }) => path === request.path) ? undefined : authenticator.authenticate(request),

@@ -47,10 +47,9 @@ export class ModelFollower extends FakeNode {
   override createService() {
     const store = super.createService();
     const [read, watch] = [store.read.bind(store), store.watch.bind(store)];
-    store.version = () => Promise.resolve(0); // freshness must not depend on a new watch's quorum check
     store.read = (...args) => delay(read(...args), this.pendingReads);
-    store.watch = (keys) => {
-      const cursor = watch(keys);
+    store.watch = (...args) => {
+      const cursor = watch(...args);
       const next = cursor.next.bind(cursor);
       return Object.assign(cursor, { next: () => delay(next(), this.pending) });
     };

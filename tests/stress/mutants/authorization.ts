@@ -123,7 +123,7 @@ export default [
   },
   {
     name: "connections of a revoked token stay open",
-    file: "src/api/packraft/client_listener.ts",
+    file: "src/net/listener.ts",
     find: "!access.isCurrent(identity)",
     replace: "false",
     test: "tests/api/http/ownership_test.ts",
