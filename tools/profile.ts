@@ -18,6 +18,7 @@ import { freePorts } from "../src/runtime/deno/net/free_ports.ts";
 import { eventually } from "../tests/support/waiting.ts";
 import { programCommand } from "../tests/support/processes/program.ts";
 
+const ROOT_URL = new URL("..", import.meta.url).href;
 const HOST = "127.0.0.1";
 const KEYS = 100_000;
 const VALUE = "x".repeat(256);
@@ -79,12 +80,12 @@ class Inspector {
 const STAGES: readonly (readonly [stage: string, pattern: RegExp])[] = [
   ["waiting", /^\(idle\)/],
   ["fsync", /^op_fs_file_sync/],
-  ["write to the log", /^op_write_sync|src\/storage/],
+  ["write to the log", /^op_write_sync|src\/(storage|runtime\/deno\/fs)\//],
   [
     "sockets",
-    /^op_(write|read|net|close)|src\/(runtime\/deno|api\/packraft|net)\/|ext:deno_net/,
+    /^op_(write|read|net|close)|src\/net\/(?!http\/|audit_log)|src\/runtime\/deno\/(net|tls|workarounds)\/|src\/api\/packraft\/client_session|ext:deno_net/,
   ],
-  ["decode and encode", /packraft\/|^op_zlib_crc32|zlib|^op_encoding/],
+  ["decode and encode", /(?<!api\/)packraft\/|src\/(formats|net\/http)\/|zlib|^op_encoding/],
   ["Raft and replica", /src\/raft|src\/replica/],
   ["apply", /src\/kv/],
   ["GC", /^\(garbage collector\)/],
@@ -173,7 +174,7 @@ function report(title: string, { nodes, samples, timeDeltas }: CpuProfile, count
     const frame = byId.get(id);
     if (frame === undefined) continue;
     totalUs += us;
-    const file = frame.url.replace(/^file:\/\/.*\/(src|packraft)\//, "$1/").replace(
+    const file = frame.url.replace(ROOT_URL, "").replace(
       /^.*node_modules|^.*registry\.npmjs\.org/,
       "npm:",
     ) || "V8";

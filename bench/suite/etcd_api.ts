@@ -6,7 +6,7 @@
  */
 import { readLines } from "../../src/cli/terminal/lines.ts";
 import { TestCluster } from "../../tests/support/processes/cluster.ts";
-import { buildSlowFsync, Disk } from "../../tests/stress/availability/faults.ts";
+import { buildSlowFsync, Disk } from "../../tests/support/processes/slow_disk.ts";
 import { readCpuTimeNs, readMemoryBytes } from "../../tests/support/processes/process_usage.ts";
 import { TlsFiles } from "../../tests/support/tls_files.ts";
 import { EtcdProcesses, type GoLoad, runGoLoad } from "./etcd_cluster.ts";

@@ -11,7 +11,6 @@ import { connect, RpcClient } from "../../src/client/mod.ts";
 import { programProblem, testOnProcesses } from "../support/registration.ts";
 import { eventually, transferLeadership, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
-import { EVAL_TIME, INTERVAL, type Scrape, toInputSeries } from "./scrapes.ts";
 import { KeyValueMachine } from "../../src/kv/key_value_machine.ts";
 
 const RULES = fileURLToPath(new URL("../../deploy/alerts.yml", import.meta.url));
@@ -20,6 +19,18 @@ const PROMTOOL = environmentVariable("PROMTOOL") ?? "promtool";
 const SLOW_SYNC_MS = 700;
 const MAX_LOCK_RECORD_BYTES = 64;
 const HAS_LEADER = /^drafty_leader_id [1-9]/m;
+
+/** The simulated scrape interval. The tests scrape faster. */
+const STEP_SECONDS = 15;
+const STEPS_BEFORE = 20;
+/** The last scrape is repeated long enough for pending alerts to fire. */
+const STEPS_AFTER = 30;
+/** Late enough for every alert to have fired. */
+const EVAL_TIME = `${(STEPS_BEFORE + STEPS_AFTER / 3) * STEP_SECONDS}s`;
+const INTERVAL = `${STEP_SECONDS}s`;
+
+/** Each node's `/metrics` response, or undefined if the node was down. */
+type Scrape = ReadonlyMap<number, string | undefined>;
 
 const problem = programProblem(PROMTOOL);
 
@@ -260,3 +271,32 @@ testOnProcesses("the tests above cover every alert", async () => {
   const alerts = (await Deno.readTextFile(RULES)).match(/(?<=alert: )\w+/g) ?? [];
   assertEquals(alerts.filter((alert) => !firedAlerts.has(alert)), []);
 }, problem);
+
+/** Converts recorded scrapes into input series for `promtool test rules`. */
+function toInputSeries(scrapes: readonly Scrape[]): { series: string; values: string }[] {
+  const parsed = scrapes.map(parseSamples);
+  const names = [...new Set(parsed.flatMap((samples) => [...samples.keys()]))];
+  return names.map((series) => {
+    const [first = "_", ...rest] = parsed.map((samples) => samples.get(series) ?? "_");
+    const last = rest.at(-1) ?? first;
+    // Extrapolate an unreachable node's time since last contact, instead of waiting a real minute.
+    const growth = series.includes("_last_contact_seconds") && Number(last) > 0.5 ? STEP_SECONDS : 0;
+    const before = first === "_" ? `_x${STEPS_BEFORE}` : `${first}x${STEPS_BEFORE}`;
+    const after = last === "_" ? `_x${STEPS_AFTER}` : `${last}+${growth}x${STEPS_AFTER}`;
+    return { series, values: [before, ...rest.slice(0, -1), after].join(" ") };
+  });
+}
+
+function parseSamples(scrape: Scrape): Map<string, string> {
+  const samples = new Map<string, string>();
+  for (const [node, text] of scrape) {
+    const target = `job="drafty",instance="${node}"`;
+    samples.set(`up{${target}}`, text === undefined ? "0" : "1");
+    for (const line of text?.split("\n") ?? []) {
+      const [, name, labels, value] = /^([a-z_]+)(?:\{(.*)\})? (\S+)$/.exec(line) ?? [];
+      if (name === undefined || value === undefined) continue;
+      samples.set(`${name}{${labels === undefined ? "" : `${labels},`}${target}}`, value);
+    }
+  }
+  return samples;
+}

@@ -5,7 +5,7 @@ import type { Identity } from "../../src/auth/mod.ts";
 import { findMissingPermission } from "../../src/auth/authorization.ts";
 import { formatStoreCommand } from "../../src/kv/command_table.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
-import { writeEachKind } from "../fixtures/contents.ts";
+import { writeEachKind } from "../support/kv/each_kind.ts";
 import { bytes } from "../support/kv/commands.ts";
 import { MUTATION_KINDS, SAMPLE_COMMANDS } from "../support/kv/sample_commands.ts";
 import { atomic } from "../support/kv/store_commands.ts";
@@ -38,7 +38,7 @@ Deno.test("drafty log can format each command (src/kv/command_table.ts)", () => 
   assertEquals(namesWhere((command) => formatStoreCommand(command, String) === undefined), ["put"]);
 });
 
-Deno.test("the fixtures cover each command and mutation kind (tests/fixtures/contents.ts)", async () => {
+Deno.test("the fixtures cover each command and mutation kind (tests/support/kv/each_kind.ts)", async () => {
   const commands = new Set(Object.values(STORE_COMMANDS).map(({ number }) => number));
   const kinds = new Set(MUTATION_KINDS);
   const result = new KeyValueMachine().apply(atomic([]), { index: 1, digest: 1, timeMs: 0, elapsedMs: 0 });

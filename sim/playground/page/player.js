@@ -58,8 +58,10 @@ export class Player {
     this.link = new URLSearchParams(fragment);
     const atMs = this.link.has("t") ? Number(this.link.get("t")) || 0 : undefined;
     this.link.delete("t");
-    const isSandbox = !this.link.has("seed") && (this.link.get("lesson") ?? "sandbox") === "sandbox";
-    const recording = await this.#load((atMs ?? 0) + (isSandbox ? LOOKAHEAD_MS : 0));
+    // A lesson ends with its script. A simulator run is recorded whole, whatever the lookahead.
+    const lookaheadMs = (this.link.get("lesson") ?? "sandbox") === "sandbox" ? LOOKAHEAD_MS : 0;
+    const recording = await this.#load((atMs ?? 0) + lookaheadMs);
+    const isSandbox = recording.lesson?.name === "sandbox";
     this.openCount++;
     const failureMs = recording.lesson === undefined ? findViolations(recording)[0]?.atMs : undefined;
     this.#moveTo(atMs ?? failureMs ?? recording.captions[0]?.atMs ?? 0);

@@ -25,7 +25,7 @@ browserTest(
     await using server = await startPlayground("--bug", "votes-twice");
     const { origin } = new URL(server.url);
     const page = await openPage(browser, {
-      reducedMotion: "reduce",
+      reducedMotion: "no-preference",
       permissions: ["clipboard-read", "clipboard-write"],
     });
     const problems: string[] = [];
@@ -43,9 +43,19 @@ browserTest(
       }
     };
 
-    // The printed link opens the simulator's run at its failure.
+    // Only the sandbox plays by itself.
+    await page.goto(origin);
+    await page.locator(".playback").getByRole("button", { name: "Pause" }).waitFor();
+
+    // The printed link opens the simulator's run, paused at its failure.
     await page.goto(server.url);
     await see(".alarm", "One vote per term is violated");
+    assertEquals(await page.getByRole("button", { name: "Play", exact: true }).count(), 1);
+    assertEquals(
+      await page.evaluate("location.href"),
+      server.url,
+      "playing to the end would add the playhead",
+    );
     const [scenario, mutant] = [findScenario("one-vote"), findMutant("votes-twice")];
     assert(scenario && mutant);
     assertStringIncludes(
@@ -53,6 +63,7 @@ browserTest(
       runScenario(scenario, 1, { mutant }).traceHash,
     );
 
+    await page.emulateMedia({ reducedMotion: "reduce" });
     await page.goto(`${origin}/#t=1000`);
     await see("h1", "Sandbox");
     await press("Isolate the leader");

@@ -9,7 +9,7 @@ import { parseArgs } from "@std/cli/parse-args";
 import { interrupts } from "../../../src/cli/commands/demo/local_cluster.ts";
 import { build } from "../../../tools/build.ts";
 import { run } from "../../../bench/suite/measurement.ts";
-import { buildSlowFsync } from "./faults.ts";
+import { buildSlowFsync } from "../../support/processes/slow_disk.ts";
 import { FULL_TIMING, ROWS, runRow } from "./rows.ts";
 import { type SystemName, SYSTEMS } from "./systems.ts";
 

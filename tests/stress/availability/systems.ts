@@ -9,7 +9,8 @@ import { eventually } from "../../support/waiting.ts";
 import { PERMISSIONS } from "../../../tools/permissions.ts";
 import { EtcdProcesses, kill, post } from "../../../bench/suite/etcd_cluster.ts";
 import { TIMEOUT_MS } from "../../../bench/suite/measurement.ts";
-import { Disk, HOST, PROXY_HOST } from "./faults.ts";
+import { Disk } from "../../support/processes/slow_disk.ts";
+import { HOST, PROXY_HOST } from "./faults.ts";
 
 export interface Node {
   readonly name: string;

@@ -5,7 +5,7 @@
  * @module
  */
 import { assert } from "@std/assert";
-import { buildSlowFsync, Disk } from "../availability/faults.ts";
+import { buildSlowFsync, Disk } from "../../support/processes/slow_disk.ts";
 import { ROWS, runRow } from "../availability/rows.ts";
 import { run } from "../../../bench/suite/measurement.ts";
 import { slowTest } from "../../support/slow.ts";
