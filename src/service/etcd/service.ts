@@ -25,6 +25,7 @@ import {
   MAX_TTL_SECONDS,
   NoLeaderError,
   OutcomeUnknownError,
+  pickCallOptions,
   type RangeRequest,
   type RangeResponse,
   type ReadOptions,
@@ -277,7 +278,11 @@ export class EtcdService<Kv> {
   ): Promise<number> {
     let revision: number | undefined;
     for await (
-      const { results } of this.#store.queryStream("aliasedLeases", { database, alias, ranges }, options)
+      const { results } of this.#store.queryStream(
+        "aliasedLeases",
+        { database, alias, ranges },
+        pickCallOptions(options),
+      )
     ) {
       for (const result of results) {
         if (revision === undefined) revision = decodeResult(HISTORY_REPORT, result).revision;

@@ -5,7 +5,7 @@ import { GRPC } from "../../../src/api/etcd/grpc.ts";
 import { LEASE_METHODS } from "../../../src/api/etcd/lease.ts";
 import type { UnaryMethod } from "../../../src/api/etcd/method.ts";
 import type { Encoded, Init } from "../../../src/api/etcd/protocol.ts";
-import { EtcdService, ScanPermit } from "../../../src/service/mod.ts";
+import { EtcdService } from "../../../src/service/mod.ts";
 import { FakeTime } from "../../support/client/fake_time.ts";
 import { FakeNode } from "../../support/service/fake_node.ts";
 
@@ -24,7 +24,7 @@ function createNode() {
     const method = [...MAINTENANCE_METHODS, ...LEASE_METHODS].find((each) =>
       each.name === name
     ) as UnaryMethod;
-    const permit = new ScanPermit(store, { isClosed: false });
+    const permit = { acquire: () => Promise.resolve() };
     return await method.handle({} as never, context as never, {
       timeoutMs: 1_000,
       permit,

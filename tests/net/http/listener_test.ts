@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
 import { systemClock } from "../../../src/api/http/gateway/clock.ts";
-import { computeMemoryPools, FALLBACK_LIMITS, Pool } from "../../../src/runtime/mod.ts";
+import { FALLBACK_LIMITS } from "../../../src/runtime/mod.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
 import { HttpError } from "../../../src/net/http/mod.ts";
 import { KvConnectGateway } from "../../../src/api/kv_connect/mod.ts";
@@ -16,6 +16,7 @@ import { MachineStore } from "../../support/api/machine_store.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/listener.golden" with { type: "text" };
 import { hello, TestListener } from "../../support/api/test_listener.ts";
+import { createCapacity } from "../../support/listeners.ts";
 import { slowTest } from "../../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
@@ -36,9 +37,7 @@ slowTest(
     const gateway = new KvConnectGateway({
       createStore: () => store,
       databaseId: DATABASE_ID,
-      pools: computeMemoryPools(undefined, 0),
-      limits: FALLBACK_LIMITS,
-      watches: new Pool("watches", Infinity),
+      capacity: createCapacity(systemClock),
       authenticator: new HttpAuthenticator(new AccessPolicy()),
       clock: systemClock,
     });

@@ -18,8 +18,8 @@ export default [
   {
     name: "a watch resumes from a skipped version",
     file: "src/kv/watch/watches.ts",
-    find: "gapEnd !== undefined",
-    replace: "false",
+    find: "this.watches.findGapEnd(this.watch.afterVersion)",
+    replace: "undefined",
     test: "tests/kv/advance_version_test.ts",
   },
   {

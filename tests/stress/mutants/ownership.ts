@@ -74,7 +74,7 @@ export default [
   },
   {
     name: "writers are logged as admins",
-    file: "src/api/packraft/client_connection.ts",
+    file: "src/api/packraft/client_session.ts",
     find: 'identity.role === "admin"',
     replace: 'identity.role !== "read"',
     test: "tests/api/http/ownership_test.ts",

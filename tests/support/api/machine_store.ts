@@ -1,6 +1,7 @@
 /** A service without Raft that records its requests. */
 import type { Atomic, Read } from "../../../packraft/mod.ts";
 import { ANONYMOUS } from "../../../src/auth/mod.ts";
+import type { ReadOptions } from "../../../src/calls/mod.ts";
 import { StoreService } from "../../../src/service/mod.ts";
 import { FakeNode } from "../service/fake_node.ts";
 
@@ -21,9 +22,9 @@ export class MachineStore extends StoreService {
     return this.node.watchCount;
   }
 
-  override read(read: Read) {
+  override read(read: Read, options?: ReadOptions) {
     this.reads.push(read);
-    return this.#fail() ?? super.read(read);
+    return this.#fail() ?? super.read(read, options);
   }
 
   override write(atomic: Atomic) {
