@@ -1,24 +1,19 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { runToEnd } from "../../../src/formats/deno_kv/mod.ts";
-import fc from "../../support/fast_check.ts";
-import { type EncodedValue, encodeTupleKey, encodeV8, Entry } from "../../../src/client/mod.ts";
-import { UsageError } from "../../../src/cli/errors.ts";
+import { runToEnd } from "../../src/formats/deno_kv/mod.ts";
+import fc from "../support/fast_check.ts";
+import { type EncodedValue, encodeTupleKey, encodeV8, Entry } from "../../src/client/mod.ts";
+import { UsageError } from "../../src/cli/errors.ts";
 import {
   entryToJson,
   expiryFromJson,
   keyFromJson,
   parseJsonObject,
   valueFromJson,
-} from "../../../src/formats/mod.ts";
-import {
-  formatRawValue,
-  formatValue,
-  parseValue,
-  valueToJson,
-} from "../../../src/cli/formats/value_syntax.ts";
-import { goldenFile } from "../../support/golden.ts";
+} from "../../src/formats/mod.ts";
+import { formatRawValue, formatValue, parseValue, valueToJson } from "../../src/cli/formats/value_syntax.ts";
+import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/entry_json.golden" with { type: "text" };
-import { NO_REVISIONS } from "../../../packraft/mod.ts";
+import { NO_REVISIONS } from "../../packraft/mod.ts";
 
 const golden = goldenFile(import.meta, expected);
 
