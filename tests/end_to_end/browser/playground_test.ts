@@ -44,7 +44,7 @@ browserTest(
     };
 
     // Only the sandbox plays by itself.
-    await page.goto(origin);
+    await page.goto(`${origin}/#lesson=sandbox`);
     await page.locator(".playback").getByRole("button", { name: "Pause" }).waitFor();
 
     // The printed link opens the simulator's run, paused at its failure.
