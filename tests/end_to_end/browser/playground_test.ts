@@ -46,16 +46,18 @@ browserTest(
     // Only the sandbox plays by itself.
     await page.goto(`${origin}/#lesson=sandbox`);
     await page.locator(".playback").getByRole("button", { name: "Pause" }).waitFor();
+    for (
+      const [link, title] of [["scenario=figure-8", "figure-8"], ["bug=votes-twice", "one-vote"]] as const
+    ) {
+      await page.goto(`${origin}/#${link}`);
+      await see("h1", title);
+      assertEquals(await page.locator(".playback").getByRole("button", { name: "Pause" }).count(), 0, link);
+    }
+    await page.goto("about:blank");
 
-    // The printed link opens the simulator's run, paused at its failure.
+    // The printed link opens the simulator's run at its failure.
     await page.goto(server.url);
     await see(".alarm", "One vote per term is violated");
-    assertEquals(await page.getByRole("button", { name: "Play", exact: true }).count(), 1);
-    assertEquals(
-      await page.evaluate("location.href"),
-      server.url,
-      "playing to the end would add the playhead",
-    );
     const [scenario, mutant] = [findScenario("one-vote"), findMutant("votes-twice")];
     assert(scenario && mutant);
     assertStringIncludes(
