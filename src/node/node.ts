@@ -60,7 +60,7 @@ import {
   TokenComparison,
 } from "../net/mod.ts";
 import { ClientAudit, ClientListener, type ClientRequester } from "../api/packraft/mod.ts";
-import { type LocalNode, LocalRequests, type Requester } from "../service/requests/mod.ts";
+import { LocalRequests, type Requester } from "../service/requests/mod.ts";
 import type { NodeDependencies, ReplicaFactory } from "./dependencies.ts";
 import {
   createInitialConfiguration,
@@ -86,6 +86,7 @@ import { Shutdown } from "./lifecycle/shutdown.ts";
 import {
   APPLY_STEP_MS,
   Capacity,
+  type CertificateVerification,
   computeMemoryPools,
   EventLoop,
   isSameHost,
@@ -97,10 +98,10 @@ import {
   resolveQuota,
   Scheduler,
   StallDetector,
-  type Timers,
 } from "../runtime/mod.ts";
+import { type LocalConnection, LocalPort } from "./local_port.ts";
 import { StartupMemory } from "./lifecycle/startup_memory.ts";
-import type { BareNodeOptions, NodeOptions } from "./node_options.ts";
+import type { NodeOptions } from "./node_options.ts";
 
 const MAX_PENDING_REQUESTS = 65_536;
 /**
@@ -144,9 +145,11 @@ const newReplica: ReplicaFactory = (...deps) => new Replica(...deps);
 
 export class Node {
   readonly local: LocalRequests;
-  readonly #options: BareNodeOptions;
+  readonly access: AccessPolicy;
+  readonly certificate: NodeDependencies["certificate"];
+  readonly options: NodeOptions;
   readonly #deps: NodeDependencies;
-  readonly #platform: Platform;
+  readonly platform: Platform;
   readonly #log: Log;
   readonly #warnings: ThrottledLog;
   readonly #audit: AuditLog;
@@ -178,21 +181,24 @@ export class Node {
   /** Undefined for a custom state machine. */
   readonly #quota: ReturnType<typeof resolveQuota>;
   #isUidChecked = false;
-  #isStarted = false;
+  /** Undefined until the node listens. */
+  #clientPort: LocalPort | undefined;
 
   /**
    * Recovers the node's state from its data directory.
    *
    * @throws {DraftyError} if the directory is unusable or does not match the options
    */
-  constructor(options: BareNodeOptions, deps: NodeDependencies) {
+  constructor(options: NodeOptions, deps: NodeDependencies) {
     const { platform, log, metrics } = deps;
-    this.#options = options;
+    this.options = options;
     this.#deps = deps;
-    this.#platform = platform;
+    this.access = deps.access ?? new AccessPolicy();
+    this.certificate = deps.certificate;
+    this.platform = platform;
     const { config, serverMsgs = config.logMessages, clientMsgs = config.logMessages } = options;
     this.#foreignNodes = new ForeignNodes(foreignNodeRetentionMs(config.electionTimeoutMs));
-    this.#tokens = new TokenComparison(options.access, foreignNodeRetentionMs(config.electionTimeoutMs));
+    this.#tokens = new TokenComparison(deps.access, foreignNodeRetentionMs(config.electionTimeoutMs));
     this.#audit = new AuditLog((line, details) => log?.(`node ${options.node} ${line}`, details), platform);
     this.#messageLogger = new MessageLogger({
       log: (line, details) => log?.(`node ${options.node} ${line}`, details),
@@ -269,7 +275,7 @@ export class Node {
   #openDirectory(store: ReplicatedState): DataDirectory {
     const { platform, recoveredLogBytes = LOG_CACHE_BYTES } = this.#deps;
     const open = () =>
-      openDirectory(this.#options, platform, this.#startupMemory.guard(store), recoveredLogBytes);
+      openDirectory(this.options, platform, this.#startupMemory.guard(store), recoveredLogBytes);
     return this.#stallDetector.measure(this.#loop.iteration, "recovery", open, SLOW_RECOVERY_MS);
   }
 
@@ -293,7 +299,7 @@ export class Node {
     }
   }
 
-  #logConfigurationNotices(options: BareNodeOptions): void {
+  #logConfigurationNotices(options: NodeOptions): void {
     const { config } = options;
     if (this.#quota !== undefined) {
       const fields = { event: "storage_quota", quota_bytes: this.#quota.bytes };
@@ -314,10 +320,15 @@ export class Node {
 
   /** Starts the listeners and the event loop. */
   listen({ peer, client }: Ports): void {
+    this.#clientPort = new LocalPort(client, this.platform);
     this.#peerListener.listen(peer);
-    this.#clientListener.listener.listen(client);
-    this.#isStarted = true;
+    this.#clientListener.listener.listen(this.#clientPort);
     this.#loop.start(this.#replica);
+  }
+
+  /** See {@linkcode LocalPort.connect}. */
+  connect(as?: CertificateVerification | "admin"): LocalConnection | undefined {
+    return this.#clientPort?.connect(as);
   }
 
   releaseDirectory(): void {
@@ -331,7 +342,7 @@ export class Node {
 
   /** The peers in recent contact whose token files differ from this node's. */
   get peersWithOtherTokens(): readonly number[] {
-    return this.#tokens.findMismatchedPeers(this.#platform.now());
+    return this.#tokens.findMismatchedPeers(this.platform.now());
   }
 
   /** Whether a console is attached. */
@@ -364,7 +375,7 @@ export class Node {
 
   readonly #receive = (envelope: PeerEnvelope, message: PeerMessage | ProposalMessage): void => {
     const { from, luid } = envelope;
-    if (this.#options.isPeerBlocked?.(from)) return;
+    if (this.#deps.isPeerBlocked?.(from)) return;
     if (isProposalMessage(message)) return this.local.proposals.receive(from, message);
     this.#messageLogger.received(from, message, luid);
     this.#activity.received(from, message);
@@ -378,10 +389,10 @@ export class Node {
   #createMismatchError(sender: PeerEnvelope, hasEntries: boolean): Error {
     if (isSameCluster(sender, this.#expectedCluster)) {
       const own = this.#replica.store.machineName;
-      return stateMachineMismatchError(this.#options, { own, theirs: senderMachineName(sender), hasEntries });
+      return stateMachineMismatchError(this.options, { own, theirs: senderMachineName(sender), hasEntries });
     }
-    if (isSameCluster(sender, this.#storedCluster)) return peerUidMismatchError(this.#options, sender);
-    return foreignClusterError(this.#options, this.#storedCluster, sender);
+    if (isSameCluster(sender, this.#storedCluster)) return peerUidMismatchError(this.options, sender);
+    return foreignClusterError(this.options, this.#storedCluster, sender);
   }
 
   /**
@@ -391,7 +402,7 @@ export class Node {
     if (this.#shutdown.isStopped) return;
     const { committedConfiguration, leader, lastLogIndex } = this.#replica.view();
     const voters = committedConfiguration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
-    const nowMs = this.#platform.now();
+    const nowMs = this.platform.now();
     if (this.#foreignNodes.recordForeign(envelope.from, { voters, hasLeader: leader !== 0 }, nowMs)) {
       return this.#shutdown.fail(this.#createMismatchError(envelope, lastLogIndex > 0));
     }
@@ -415,7 +426,7 @@ export class Node {
   };
 
   #respondAfterFlush(requester: ClientRequester, getResponse: () => ClientResponse): void {
-    this.#platform.soon(() => this.#clientListener.completeRequest(requester, [getResponse()]));
+    this.platform.soon(() => this.#clientListener.completeRequest(requester, [getResponse()]));
   }
 
   // Outbound
@@ -436,9 +447,9 @@ export class Node {
       : undefined;
     // Avoid object spread here: it took a third of a follower's CPU time per heartbeat.
     const envelope = {
-      clusterId: this.#options.config.clusterId,
+      clusterId: this.options.config.clusterId,
       clusterUid: this.#replica.clusterUid,
-      from: this.#options.node,
+      from: this.options.node,
       to,
       incarnation: this.#replica.incarnation,
       wallMs: this.#loop.wallMs,
@@ -455,7 +466,7 @@ export class Node {
   }
 
   get #cluster(): Cluster {
-    return { clusterId: this.#options.config.clusterId, clusterUid: this.#replica.clusterUid };
+    return { clusterId: this.options.config.clusterId, clusterUid: this.#replica.clusterUid };
   }
 
   /**
@@ -464,7 +475,7 @@ export class Node {
    */
   get #storedCluster(): Cluster {
     const clusterUid = this.#replica.clusterUid || this.#directory.report.clusterUid;
-    return { clusterId: this.#options.config.clusterId, clusterUid };
+    return { clusterId: this.options.config.clusterId, clusterUid };
   }
 
   /**
@@ -474,7 +485,7 @@ export class Node {
    */
   get #expectedCluster(): Cluster {
     const own = this.#storedCluster;
-    return own.clusterUid === "" ? { ...own, clusterUid: this.#options.config.expectedUid ?? "" } : own;
+    return own.clusterUid === "" ? { ...own, clusterUid: this.options.config.expectedUid ?? "" } : own;
   }
 
   #onEvent(event: ReplicaEvent): void {
@@ -485,12 +496,12 @@ export class Node {
     if (this.#deps.log !== undefined || this.isConsoleAttached) this.#logEvent(event);
     if (event.kind === "role" || event.kind === "leader") {
       const { leader, currentTerm } = this.#replica.view();
-      this.#options.onLeader?.(leader || undefined, currentTerm);
+      this.#deps.onLeader?.(leader || undefined, currentTerm);
     }
     this.#shutdown.onMembershipEvent(event);
-    if (event.kind === "duplicateNodeId") this.#shutdown.failSoon(duplicateNodeIdError(this.#options));
+    if (event.kind === "duplicateNodeId") this.#shutdown.failSoon(duplicateNodeIdError(this.options));
     if (event.kind === "rejoinImpossible") {
-      this.#shutdown.failSoon(cannotRejoinError(this.#options, this.#directory.report, event.without));
+      this.#shutdown.failSoon(cannotRejoinError(this.options, this.#directory.report, event.without));
     }
   }
 
@@ -506,7 +517,7 @@ export class Node {
     const { platform, hostInfo, metrics, tracer, createReplica = newReplica } = this.#deps;
     return createReplica(
       {
-        ...replicaOptions(this.#options, this.#directory, store, platform, hostInfo),
+        ...replicaOptions(this.options, this.#directory, store, platform, hostInfo),
         quotaBytes: this.#quota?.bytes,
       },
       {
@@ -536,16 +547,24 @@ export class Node {
 
   /** The internal state exposed to the console and metrics. */
   get internals(): NodeInternals {
-    return createInternals(this.#options.config, this.#platform, this.#deps.hostInfo, {
+    const [client, peer] = [this.#clientListener.listener.table, this.#peerListener.table];
+    return {
       replica: this.#replica,
       messageLogger: this.#messageLogger,
-      directory: this.#directory,
-      links: this.#links,
-      stallDetector: this.#stallDetector,
-      peerListener: this.#peerListener,
-      clientListener: this.#clientListener,
-      local: this.local,
-    });
+      config: this.options.config,
+      clusterId: this.options.config.clusterId,
+      now: () => this.platform.now(),
+      uptimeMs: () => this.#deps.hostInfo().uptimeMs,
+      links: () => this.#links.reports(),
+      lostMessageCount: () => this.#links.lostMessageCount,
+      listenerRejections: this.#clientListener.rejections,
+      connectionCounts: () => ({ clients: client.counts.open, peers: peer.counts.open }),
+      listeners: () => ({ client: client.counts, peer: peer.counts }),
+      logBytes: () => this.#directory.logBytes,
+      stallCount: () => this.#stallDetector.stallCount,
+      watchCount: () => this.#clientListener.subscriptionCount + this.local.watchCount,
+      memory: () => this.capacity.memory,
+    };
   }
 
   get capacity(): Capacity {
@@ -553,7 +572,7 @@ export class Node {
   }
 
   #createListeners(store: ReplicatedState): [Listener, ClientListener, LocalRequests] {
-    const { config, node, access = new AccessPolicy() } = this.#options;
+    const { options: { config, node }, access } = this;
     const pools = computeMemoryPools(config.limits.memoryBytes, this.#deps.hostMemoryBytes ?? 0);
     const shared = {
       luids: this.#luids,
@@ -563,7 +582,7 @@ export class Node {
       onFailure: this.#deps.onFailure,
       onShortage: () => this.#clientListener.listener.table.shedConnections(),
       capacity: new Capacity(
-        this.#platform,
+        this.platform,
         pools,
         resolveLimits(config.limits, pools, {
           descriptors: this.#deps.openFileLimit,
@@ -591,7 +610,7 @@ export class Node {
       access,
       audit,
       isKeyValueStore: nativeRequests !== undefined,
-      forwarding: { node, platform: this.#platform, addressOf: (id) => this.#replica.addressOf(id) },
+      forwarding: { node, platform: this.platform, addressOf: (id) => this.#replica.addressOf(id) },
       request: (requester, request) => this.#loop.handle(request.type, this.#request, requester, request),
     });
     const parts = {
@@ -603,7 +622,7 @@ export class Node {
       platform: {
         now: () => this.#clock.now(),
         after: this.#clock.after.bind(this.#clock),
-        random: () => this.#platform.random(),
+        random: () => this.platform.random(),
       },
       send: (to: number, message: ProposalMessage, onUnsent?: () => void) =>
         this.#links.sendProposal(to, this.#encodeFrame(to, message, ""), onUnsent),
@@ -616,12 +635,12 @@ export class Node {
   }
 
   #createLinks(warnings: ThrottledLog): PeerLinks {
-    const { config } = this.#options;
+    const { config } = this.options;
     return new PeerLinks({
       platform: {
         now: () => this.#clock.now(),
-        after: (delayMs, run) => this.#platform.after(delayMs, run),
-        connect: (host, port, callbacks) => this.#platform.connect(host, port, callbacks),
+        after: (delayMs, run) => this.platform.after(delayMs, run),
+        connect: (host, port, callbacks) => this.platform.connect(host, port, callbacks),
       },
       lingerMs: config.lingerMs,
       stallMs: STALL_MS,
@@ -654,10 +673,10 @@ export class Node {
     const own = this.#storedCluster;
     if (own.clusterUid === "") return;
     this.#isUidChecked = true;
-    const { expectedUid } = this.#options.config;
+    const { expectedUid } = this.options.config;
     if (expectedUid === undefined || expectedUid === own.clusterUid) return;
-    const error = directoryUidMismatchError(this.#options, own);
-    if (this.#isStarted) this.#shutdown.failSoon(error);
+    const error = directoryUidMismatchError(this.options, own);
+    if (this.#clientPort !== undefined) this.#shutdown.failSoon(error);
     else throw error;
   }
 }
@@ -680,46 +699,6 @@ class ConsoleHandler {
     const isLocal = isSameHost(client.stream) && client.forwardedFor === undefined;
     return isLocal ? this.#consoles.run(client, line) : notLocal;
   }
-}
-
-interface NodeComponents {
-  readonly local: LocalNode;
-  readonly replica: NodeInternals["replica"];
-  readonly messageLogger: MessageLogger;
-  readonly directory: Pick<DurableStorage, "logBytes">;
-  readonly links: Pick<PeerLinks, "reports" | "lostMessageCount">;
-  readonly stallDetector: Pick<StallDetector, "stallCount">;
-  readonly peerListener: Listener;
-  readonly clientListener: ClientListener;
-}
-
-function createInternals(
-  config: ClusterConfig,
-  timers: Pick<Timers, "now">,
-  hostInfo: () => HostInfo,
-  { replica, messageLogger, directory, links, stallDetector, peerListener, clientListener, local }:
-    NodeComponents,
-): NodeInternals {
-  return {
-    replica,
-    messageLogger,
-    config,
-    clusterId: config.clusterId,
-    now: () => timers.now(),
-    uptimeMs: () => hostInfo().uptimeMs,
-    links: () => links.reports(),
-    lostMessageCount: () => links.lostMessageCount,
-    listenerRejections: clientListener.rejections,
-    connectionCounts: () => ({
-      clients: clientListener.listener.table.counts.open,
-      peers: peerListener.table.counts.open,
-    }),
-    listeners: () => ({ client: clientListener.listener.table.counts, peer: peerListener.table.counts }),
-    logBytes: () => directory.logBytes,
-    stallCount: () => stallDetector.stallCount,
-    watchCount: () => clientListener.subscriptionCount + local.watchCount,
-    memory: () => clientListener.capacity.memory,
-  };
 }
 
 function formatExpectedUidNotice({ expectedUid, source }: ClusterConfig): string {

@@ -9,14 +9,7 @@
 import { formatVersionstamp, parseVersionstamp, type Watch } from "../../../packraft/mod.ts";
 import { aheadError, Entry, findWatchStart, type WatchChange } from "../../calls/mod.ts";
 import { runToEnd, type Sliced } from "../../formats/deno_kv/mod.ts";
-import {
-  formatEntry,
-  formatWithValue,
-  jsonExcerpt,
-  keyToLosslessJson,
-  UsageError,
-  versionsToJson,
-} from "../../formats/mod.ts";
+import { formatChangeJson, jsonExcerpt, UsageError } from "../../formats/mod.ts";
 import type { LoggedChange, StoreService, StoreWatch, WatchCursor, WatchEncoder } from "../../service/mod.ts";
 import { type Converter, SMALL_INPUT_BYTES } from "../http/limits/slicing.ts";
 import type { Output } from "../http/limits/output.ts";
@@ -237,16 +230,9 @@ export class ChangeStream implements EventStream, WatchEncoder<Batch> {
     return encoder.encode(text);
   }
 
-  *#formatChange(version: number, change: WatchChange): Sliced<string> {
-    const [{ kind, key, previous }, database, previewLength] = [change, this.#database, this.#previewLength];
-    const fields = {
-      kind,
-      key: keyToLosslessJson(database, key),
-      ...versionsToJson(new Entry(change, database, version)),
-    };
-    const own = yield* formatWithValue(fields, change, kind === "set" ? previewLength : 0);
-    const replaced = previous ? yield* formatEntry(database, previous, previewLength) : "null";
-    return `${own.slice(0, -1)},"previous":${replaced}}`;
+  #formatChange(version: number, change: WatchChange): Sliced<string> {
+    const entry = new Entry(change, this.#database, version);
+    return formatChangeJson(this.#database, entry, change, this.#previewLength);
   }
 }
 

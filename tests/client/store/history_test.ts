@@ -125,7 +125,7 @@ history disable`;
     transcript.push(
       `> ${line} (exit code ${exitCode})\n${
         out.replaceAll(/[0-9a-f]{20}/g, "VERSION").replaceAll(/[\d-]+T[\d:.]+Z/g, "TIME")
-      }${err}`,
+      }${err.replace(/index \d+, .*/, "index N, AGE")}`,
     );
   }
   golden("commands", transcript.join(""));

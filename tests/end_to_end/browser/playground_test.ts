@@ -25,7 +25,7 @@ browserTest(
     await using server = await startPlayground("--bug", "votes-twice");
     const { origin } = new URL(server.url);
     const page = await openPage(browser, {
-      reducedMotion: "reduce",
+      reducedMotion: "no-preference",
       permissions: ["clipboard-read", "clipboard-write"],
     });
     const problems: string[] = [];
@@ -43,6 +43,18 @@ browserTest(
       }
     };
 
+    // Only the sandbox plays by itself.
+    await page.goto(`${origin}/#lesson=sandbox`);
+    await page.locator(".playback").getByRole("button", { name: "Pause" }).waitFor();
+    for (
+      const [link, title] of [["scenario=figure-8", "figure-8"], ["bug=votes-twice", "one-vote"]] as const
+    ) {
+      await page.goto(`${origin}/#${link}`);
+      await see("h1", title);
+      assertEquals(await page.locator(".playback").getByRole("button", { name: "Pause" }).count(), 0, link);
+    }
+    await page.goto("about:blank");
+
     // The printed link opens the simulator's run at its failure.
     await page.goto(server.url);
     await see(".alarm", "One vote per term is violated");
@@ -53,6 +65,7 @@ browserTest(
       runScenario(scenario, 1, { mutant }).traceHash,
     );
 
+    await page.emulateMedia({ reducedMotion: "reduce" });
     await page.goto(`${origin}/#t=1000`);
     await see("h1", "Sandbox");
     await press("Isolate the leader");

@@ -6,8 +6,7 @@
  */
 import { formatServerAddress, RpcClient } from "../../../client/mod.ts";
 import { type ClusterConfig, MAX_NODES, parseOverrides } from "../../../config/mod.ts";
-import { startConfiguredNode } from "../../../node/deno/mod.ts";
-import type { RunningNode } from "../../../node/mod.ts";
+import { type EmbeddedNode, startConfiguredNode } from "../../../node/deno/mod.ts";
 import { LOG_LEVELS } from "../../../observability/console/mod.ts";
 import { joinWithAnd } from "../../../observability/diagnostics/explain/phrases.ts";
 import { freePorts } from "../../../runtime/deno/mod.ts";
@@ -76,7 +75,7 @@ async function runDev({ args, print }: Context<typeof OPTIONS>): Promise<number>
   }
   const data = args.data ??
     cleanup.adopt(createTemporaryDirectory(), (path) => Deno.remove(path, { recursive: true }));
-  const nodes: RunningNode[] = [];
+  const nodes: EmbeddedNode[] = [];
   cleanup.defer(async () => {
     log.level = "error"; // the nodes are about to lose contact with each other
     await Promise.all(nodes.map((node) => node.stop()));

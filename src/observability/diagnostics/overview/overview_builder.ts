@@ -345,11 +345,11 @@ function assessHealth(
     return { status: "degraded", text: `Node ${link.node} receives no messages from node ${link.to}` };
   }
   // These need attention, but stopping a node is safe, so a rolling upgrade must not wait for them.
-  if (slow !== undefined) return { status: "healthy", text: `Healthy, but ${slow.text.toLowerCase()}` };
   if (quota?.isNearlyFull) {
     const percent = Math.floor(100 * quota.usedBytes / quota.limitBytes);
     return { status: "healthy", text: `Healthy, but the storage quota is ${percent}% full` };
   }
+  if (slow !== undefined) return { status: "healthy", text: `Healthy, but ${slow.text.toLowerCase()}` };
   return { status: "healthy", text: "Healthy" };
 }
 

@@ -26,7 +26,7 @@ Deno.test("steady 2 s fsyncs are slow but ready", () => {
     oldestWriteIndex: 58,
     oldestWriteMs: 6_000,
   });
-  assertEquals(diagnose("slow-disks", waiting, report(2, slow), report(3, slow)), ["degraded", 3, [1, 2, 3]]);
+  assertEquals(diagnose("slow-disks", waiting, report(2, slow), report(3, slow)), ["healthy", 3, [1, 2, 3]]);
 });
 
 Deno.test("a node with a hung disk is neither ready nor available", () => {
