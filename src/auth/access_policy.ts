@@ -217,3 +217,12 @@ function areEqual(a: Grant, b: Grant): boolean {
   if (a.isExpired !== b.isExpired) return false;
   return a.name === b.name && a.tokenHash?.toHex() === b.tokenHash?.toHex() && haveSamePermissions(a, b);
 }
+
+/**
+ * What the log records about an identity. The built-in identities have no principal: a token could have the same name,
+ * and an embedded client must keep its session when it follows the leader from its own node to another.
+ */
+export function toPrincipal(identity: Identity): { name: string; isAdmin: boolean } | undefined {
+  if (identity === ANONYMOUS || identity === IN_PROCESS) return undefined;
+  return { name: identity.name, isAdmin: identity.role === "admin" };
+}

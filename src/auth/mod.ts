@@ -13,6 +13,7 @@ export {
   IN_PROCESS,
   parseBearerToken,
   serializeGrant,
+  toPrincipal,
 } from "./access_policy.ts";
 export { getRequiredRole } from "./authorization.ts";
 export { findScopeEnd, hasRole, type Identity, listCoveredRanges, type Role, ROLES } from "./identity.ts";

@@ -98,7 +98,7 @@ export class Listener implements ConnectionHost {
     }, (step) =>
       this.scheduler.run(name === "peer" ? "raft" : "background", () => {
         step();
-        this.scheduler.spend(ACCEPT_COST_BYTES);
+        this.scheduler.spend(name === "peer" ? 3 * ACCEPT_COST_BYTES : ACCEPT_COST_BYTES); // 32 per turn either way
       }));
   }
 

@@ -6,6 +6,7 @@
 import {
   CLIENT_ID_BYTES,
   ETCD_DATABASE,
+  isSingleKey,
   LEASE_REPORT,
   type LeaseReport,
   MAX_COMMAND_BYTES,
@@ -36,12 +37,15 @@ import { type Keyspace, type LocalReplica, REQUEST_TIMEOUT_MS } from "./local_re
 import { StoreWatch, type WatchEncoder } from "./store_watch.ts";
 import type { WriteOutcome } from "./requests/mod.ts";
 
+/** Smaller responses never wait for memory. The transport accounts for them. */
+export const SMALL_RESPONSE_BYTES = 16 * 1024;
 const PAGE_BYTES = 64 * 1024;
 const PAGE_RESULTS = 1_024;
 
 /** Allows a request to hold a large result in memory. The API that passes it also releases it. */
 export interface ResponsePermit {
-  acquire(): Promise<void>;
+  /** With a size, it reserves that much. Without, other requests wait until this response is complete. */
+  acquire(expectedBytes?: number): Promise<void>;
 }
 
 export class StoreService extends StoreCalls {
@@ -141,7 +145,7 @@ export class StoreService extends StoreCalls {
   }
 
   /** Starts at the local state, so a caller that must see earlier writes reads first. @throws ClientError */
-  watch<Message extends object | boolean>(
+  watch<Message extends object | boolean | number>(
     watch: Watch,
     encoder: WatchEncoder<Message>,
     keepAliveMs?: number,
@@ -205,15 +209,31 @@ export class StoreService extends StoreCalls {
     this.replica.node.audit(this.identity, request);
     const { query } = request;
     return this.replica.read(options, () => {
-      const results = this.machine.query(query);
-      if (!Array.isArray(results)) return this.#paginate(results[Symbol.iterator](), options);
+      const found = this.machine.query(query);
+      const sizeBytes = Array.isArray(found) ? 0 : this.#measure(request);
+      if (sizeBytes === undefined || sizeBytes > SMALL_RESPONSE_BYTES) {
+        return this.#paginate(found[Symbol.iterator](), request, sizeBytes, options);
+      }
+      const results = Array.isArray(found) ? found : [...found].filter((result) => result !== PAUSE);
       return { results, appliedIndex: this.replica.version, ageMs: undefined };
     }, findKeyspace(request.fields));
+  }
+
+  /** The size of a read of single keys. That of any other query is unknown until it has run. */
+  #measure({ name, fields }: QueryRequest<keyof StoreQueries>): number | undefined {
+    const { database, ranges } = fields as StoreQueries["read"];
+    if (name !== "read" || !ranges.every(isSingleKey)) return undefined;
+    return ranges.reduce(
+      (sum, { from }) => sum + from.length + (this.machine.view(database, from)?.value.length ?? 0),
+      0,
+    );
   }
 
   /** A large result is read only once its response has a permit, if the options have one. */
   async *#paginate(
     source: Iterator<Uint8Array>,
+    request: QueryRequest<keyof StoreQueries>,
+    sizeBytes: number | undefined,
     { signal, permit }: CallOptions & { readonly permit?: ResponsePermit },
   ): AsyncGenerator<QueryResult, void> {
     let appliedIndex: number | undefined;
@@ -231,7 +251,12 @@ export class StoreService extends StoreCalls {
       return { results, appliedIndex: appliedIndex ??= this.replica.version, ageMs: undefined };
     };
     try {
-      await permit?.acquire();
+      await permit?.acquire(sizeBytes);
+      const hasGrown = () =>
+        sizeBytes !== undefined && this.#measure(request)! > sizeBytes + SMALL_RESPONSE_BYTES;
+      const first = await this.replica.runSlice("bulk", () => hasGrown() ? undefined : readPage());
+      if (first === undefined) await permit?.acquire();
+      else yield first;
       while (!isDone) yield this.replica.runSlice("bulk", readPage);
     } finally {
       source.return?.(); // closes its read view

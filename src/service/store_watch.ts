@@ -31,7 +31,7 @@ export interface WatchEncoder<Message> {
   finish(changeCount: number, progressVersion: number, isProgressDue: boolean): Message | undefined;
 }
 
-export class StoreWatch<Message extends object | boolean> extends Watch<Message> {
+export class StoreWatch<Message extends object | boolean | number> extends Watch<Message> {
   readonly #replica: LocalReplica;
   readonly #stream: WatchStream;
   readonly #encoder: WatchEncoder<Message>;

@@ -109,7 +109,7 @@ testOnProcesses("twenty stalled scans do not pin twenty versions of the data", a
     await eventually(
       "a slow client warning",
       TIMEOUT_MS,
-      () => node.countLogged({ warning: "client slow" }) > 0,
+      () => node.countLogged({ warning: "client stalled" }) > 0,
     );
   });
 });

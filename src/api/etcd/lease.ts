@@ -3,6 +3,8 @@
  *
  * @module
  */
+import type { CallOptions } from "../../calls/mod.ts";
+import type { ResponsePermit } from "../../service/mod.ts";
 import type { DescField } from "@bufbuild/protobuf";
 import { ETCD_DATABASE, type KeyRange, prefixEnd } from "../../../packraft/mod.ts";
 import type { Identity } from "../../auth/mod.ts";
@@ -70,7 +72,7 @@ export const LEASE_METHODS = [
     readOnly: true,
     async handle({ ID, keys }, call, options) {
       const { etcd, member, principal } = call;
-      if (keys) await options.permit.acquire();
+      if (keys) await takeTurn(call, options);
       const lease = await etcd.timeToLive(ID, keys && findReadableRanges(principal.identity), options);
       const encoded = await encodeInSlices(call, pb.LeaseTimeToLiveResponseSchema.field.keys, lease.keys);
       return { ...toLeaseResponse(lease, member), grantedTTL: lease.grantedTtlSeconds, keys: encoded };
@@ -83,7 +85,7 @@ export const LEASE_METHODS = [
     output: pb.LeaseLeasesResponseSchema,
     readOnly: true,
     async handle(_, call, options) {
-      await options.permit.acquire();
+      await takeTurn(call, options);
       const { revision, ids } = await call.etcd.leases(options);
       const leases = await encodeInSlices(
         call,
@@ -95,6 +97,12 @@ export const LEASE_METHODS = [
     },
   }),
 ];
+
+/** It must not hold its turn while it waits for a leader. */
+async function takeTurn({ etcd }: Call, options: CallOptions & { permit: ResponsePermit }): Promise<void> {
+  await etcd.readRevision(options);
+  await options.permit.acquire();
+}
 
 async function encodeInSlices(
   { principal, protocol }: Call,

@@ -5,8 +5,7 @@
  */
 import type { DescField } from "@bufbuild/protobuf";
 import { isRejection } from "../../calls/mod.ts";
-import type { RetainedRead } from "../../service/mod.ts";
-import { SMALL_RESPONSE_BYTES } from "../http/limits/output.ts";
+import { type RetainedRead, SMALL_RESPONSE_BYTES } from "../../service/mod.ts";
 import type { HttpResponse } from "../../net/http/mod.ts";
 import { GrpcError } from "./errors.ts";
 import { Deferred, type Init, type Messages, type Piece, type Protocol } from "./protocol.ts";

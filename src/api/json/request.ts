@@ -47,6 +47,8 @@ export class ApiRequest {
   readonly chargeBytes: RequestParts["chargeBytes"];
   readonly output: Output;
   readonly #values = new Map<Name, string>();
+  /** Whether the local state is known to include every write that preceded this request. */
+  #isConfirmed = false;
 
   /** Rejects other parameters than `accepted`: ignoring a misspelled `ttl` or `db` would write the wrong thing. */
   constructor(
@@ -82,13 +84,14 @@ export class ApiRequest {
     const abort = () =>
       timeout.abort(new TimeoutError(`read timed out after ${REQUEST_TIMEOUT_MS / 1_000} s`));
     await store.version({ stale: this.flag("stale") }); // it must not hold its turn while it waits for a leader
+    this.#isConfirmed = true;
     await this.output.acquire();
     return await task(timeout.signal).finally(store.replica.platform.after(REQUEST_TIMEOUT_MS, abort));
   }
 
   /** The options of a single read. */
   get readOptions() {
-    return { stale: this.flag("stale"), permit: this.output };
+    return { stale: this.#isConfirmed || this.flag("stale"), permit: this.output };
   }
 
   /** "" for plain keys. */

@@ -119,8 +119,8 @@ function formatEventId({ version, count }: Position): string {
   return formatVersionstamp(version) + (count === Infinity ? "" : `-${count}`);
 }
 
-/** The formatted events, or those that are too large to format in one step. None means that they must wait for memory. */
-type Batch = Uint8Array | StreamEvent[];
+/** The formatted events, one that is too large to format in one step, or the size of one that must wait for memory. */
+type Batch = Uint8Array | StreamEvent | number;
 
 export class ChangeStream implements EventStream, WatchEncoder<Batch> {
   readonly #converter: Converter;
@@ -132,10 +132,10 @@ export class ChangeStream implements EventStream, WatchEncoder<Batch> {
   #position: Position;
   #cursorPosition: Position = { version: 0, count: 0 };
   #isStreaming = false;
-  /** The unfinished batch, the size of its input, and whether a change did not fit. */
+  /** The unfinished batch, the size of its input, and the size at which a change did not fit. */
   #events: StreamEvent[] = [];
   #sizeBytes = 0;
-  #isFull = false;
+  #wantedBytes = 0;
 
   constructor(
     store: Pick<StoreService, "watch">,
@@ -167,10 +167,11 @@ export class ChangeStream implements EventStream, WatchEncoder<Batch> {
       return runToEnd(this.#format([{ position: this.#position }]));
     }
     try {
-      for (;; await this.#output.acquire()) {
+      for (;;) {
         const batch = await this.#watch.next();
-        if (!Array.isArray(batch)) return batch;
-        if (batch.length > 0) return await this.#converter.run(Infinity, this.#format(batch));
+        if (batch === undefined || batch instanceof Uint8Array) return batch;
+        if (typeof batch !== "number") return await this.#formatLarge(batch);
+        await this.#output.acquire(batch);
       }
     } catch (error) {
       this.close();
@@ -194,7 +195,10 @@ export class ChangeStream implements EventStream, WatchEncoder<Batch> {
         this.#output.allowedBytes,
         this.#events.length > 0 ? SMALL_INPUT_BYTES : Infinity,
       );
-      if ((this.#isFull = !this.#isStreaming || sizeBytes > maxBytes)) return false;
+      if (!this.#isStreaming || sizeBytes > maxBytes) {
+        this.#wantedBytes = sizeBytes;
+        return false;
+      }
       const id = [
         version,
         cursor.source.logName,
@@ -214,22 +218,38 @@ export class ChangeStream implements EventStream, WatchEncoder<Batch> {
   }
 
   finish(_changeCount: number, progressVersion: number): Batch | undefined {
-    const [events, sizeBytes, isFull] = [this.#events, this.#sizeBytes, this.#isFull];
-    [this.#events, this.#sizeBytes, this.#isFull] = [[], 0, false];
-    if (!this.#isStreaming) return isFull || progressVersion > 0 ? [] : undefined;
+    const [events, sizeBytes, wantedBytes] = [this.#events, this.#sizeBytes, this.#wantedBytes];
+    [this.#events, this.#sizeBytes, this.#wantedBytes] = [[], 0, 0];
+    if (!this.#isStreaming) return wantedBytes > 0 || progressVersion > 0 ? 0 : undefined;
     if (progressVersion >= Math.max(1, this.#position.version)) {
       this.#position = { version: progressVersion, count: Infinity };
       if (events.length === 0) events.push({ position: this.#position });
     }
-    if (events.length === 0) return isFull ? [] : undefined;
-    return sizeBytes > SMALL_INPUT_BYTES ? events : runToEnd(this.#format(events));
+    if (events.length === 0) return wantedBytes || undefined;
+    return sizeBytes > SMALL_INPUT_BYTES && typeof events[0]!.data === "object"
+      ? events[0]
+      : runToEnd(this.#format(events));
+  }
+
+  /** Only the first of the watchers that woke together formats the change. */
+  async #formatLarge({ position, data }: StreamEvent): Promise<Uint8Array> {
+    const converter = this.#converter;
+    if (typeof data === "object") {
+      const { id, change } = data;
+      data = await converter.run(
+        Infinity,
+        this.#formatChange(position.version, id, change),
+        () => converter.events.get(id),
+      );
+    }
+    return converter.run(0, this.#format([{ position, data: data! }]));
   }
 
   *#format(events: readonly StreamEvent[]): Sliced<Uint8Array> {
     let text = "";
     for (const { position, data } of events) {
       const json = typeof data === "object"
-        ? this.#converter.events.add(data.id, yield* this.#formatChange(position.version, data.change))
+        ? yield* this.#formatChange(position.version, data.id, data.change)
         : data ?? "{}";
       text += `${data ? "" : "event: progress\n"}id: ${formatEventId(position)}\ndata: ${json}\n\n`;
       yield;
@@ -237,7 +257,7 @@ export class ChangeStream implements EventStream, WatchEncoder<Batch> {
     return encoder.encode(text);
   }
 
-  *#formatChange(version: number, change: WatchChange): Sliced<string> {
+  *#formatChange(version: number, id: string, change: WatchChange): Sliced<string> {
     const [{ kind, key, previous }, database, previewLength] = [change, this.#database, this.#previewLength];
     const fields = {
       kind,
@@ -246,7 +266,7 @@ export class ChangeStream implements EventStream, WatchEncoder<Batch> {
     };
     const own = yield* formatWithValue(fields, change, kind === "set" ? previewLength : 0);
     const replaced = previous ? yield* formatEntry(database, previous, previewLength) : "null";
-    return `${own.slice(0, -1)},"previous":${replaced}}`;
+    return this.#converter.events.add(id, `${own.slice(0, -1)},"previous":${replaced}}`);
   }
 }
 

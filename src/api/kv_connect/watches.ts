@@ -7,7 +7,13 @@
  * @module
  */
 import { CompactedError } from "../../calls/mod.ts";
-import { EventCache, type StoreService, type StoreWatch, type WatchEncoder } from "../../service/mod.ts";
+import {
+  EventCache,
+  SMALL_RESPONSE_BYTES,
+  type StoreService,
+  type StoreWatch,
+  type WatchEncoder,
+} from "../../service/mod.ts";
 import type { Principal } from "../http/gateway/principals.ts";
 import type { Output } from "../http/limits/output.ts";
 import { badRequest, type ConnectionHandle, type HttpRequest, MAX_STREAMS } from "../../net/http/mod.ts";
@@ -76,9 +82,9 @@ export class Watches {
  * The response body of one client. Its cursor is only a signal to read the keys again. That fails on a partitioned node,
  * so that the client can reconnect to another.
  */
-class WatchBody implements WatchEncoder<Uint8Array | false> {
+class WatchBody implements WatchEncoder<Uint8Array | number> {
   readonly #name: string;
-  #watch: StoreWatch<Uint8Array | false>;
+  #watch: StoreWatch<Uint8Array | number>;
   /** The versions in the last frame. Two states with equal versions are equal. */
   #versions: string | undefined;
 
@@ -103,8 +109,8 @@ class WatchBody implements WatchEncoder<Uint8Array | false> {
     for (;;) {
       try {
         const frame = await this.#watch.next();
-        if (frame !== false) return frame;
-        await this.output.acquire();
+        if (typeof frame !== "number") return frame;
+        await this.output.acquire(frame);
         this.#watch.markReady();
       } catch (error) {
         // A slow client needs only the current state.
@@ -115,27 +121,30 @@ class WatchBody implements WatchEncoder<Uint8Array | false> {
     }
   }
 
-  /** Returns false if the frame must wait for memory. */
+  /** Returns the frame's size if it must wait for memory. */
   finish(
     _changeCount: number,
     _progressVersion: number,
     isProgressDue: boolean,
-  ): Uint8Array | false | undefined {
+  ): Uint8Array | number | undefined {
     const { store: { machine }, output: { allowedBytes }, frames } = this;
     const entries = this.keys.map((key) => machine.view(this.database, key));
     const versions = entries.map((entry) => entry?.version ?? 0).join();
-    // Having waited for its turn, it must send something to end that.
-    if (versions === this.#versions) return isProgressDue || allowedBytes === Infinity ? PING : undefined;
-    if (
-      entries.reduce((sum, entry) => sum + (entry ? entry.key.length + entry.value.length : 0), 0) >
-        allowedBytes
-    ) return false;
+    // Sending something is what releases a reservation.
+    if (versions === this.#versions) {
+      return isProgressDue || allowedBytes > SMALL_RESPONSE_BYTES ? PING : undefined;
+    }
+    const sizeBytes = entries.reduce(
+      (sum, entry) => sum + (entry ? entry.key.length + entry.value.length : 0),
+      0,
+    );
+    if (sizeBytes > allowedBytes) return sizeBytes;
     this.#versions = versions;
     const id = `${versions} ${this.#name}`;
     return frames.get(id) ?? frames.add(id, encodeWatchFrame(entries));
   }
 
-  #open(): StoreWatch<Uint8Array | false> {
+  #open(): StoreWatch<Uint8Array | number> {
     return this.store.watch(
       { database: this.database, keys: this.keys, ranges: [], afterVersion: 0 },
       this,

@@ -12,7 +12,7 @@ import {
   PacketReader,
   type PackraftError,
 } from "../../../packraft/mod.ts";
-import { ANONYMOUS, type Credentials, type Identity, IN_PROCESS } from "../../auth/mod.ts";
+import { type Credentials, type Identity, toPrincipal } from "../../auth/mod.ts";
 import { type Connection, PacketSession } from "../../net/mod.ts";
 import {
   Account,
@@ -109,7 +109,7 @@ export class ClientSession extends PacketSession {
     super(connection, new PacketReader({ families: ["request"] }));
     this.#host = host;
     this.#subscriptions = new WatchSet(connection.host.timers, () => this.fill());
-    connection.outputAccount = new Account(host.capacity.responses.share(UNAUTHENTICATED), {
+    connection.outputAccount = new Account(connection.account.share, {
       evict: (reason) => connection.host.evict(connection, "stalled", reason),
       isBlocking: () => this.#isFillingReadPool,
     });
@@ -139,6 +139,10 @@ export class ClientSession extends PacketSession {
       connection.identities = [...connection.identities, identity];
     }
     connection.chargeTo(this.holder);
+    // Rejections count against the small limit of unauthenticated clients.
+    connection.outputAccount.moveTo(
+      identity ? this.#host.capacity.responses.share(identity) : connection.account.share,
+    );
   }
 
   get isAccepted(): boolean {
@@ -192,25 +196,22 @@ export class ClientSession extends PacketSession {
     return offset;
   }
 
-  /** Unless it waits for the request pool, a paused connection has a response coming, whose write resumes it. */
+  /** Unless it waits for a pool, a paused connection has a response coming, whose write resumes it. */
   #canRead(inputBytes: number): boolean {
     if (this.#streamingResponses.length >= MAX_STREAMING_RESPONSES || this.#isFillingReadPool) return false;
     const isIdle = this.#pendingCount === 0 && this.connection.unsentBytes === 0;
-    if (
-      this.#pendingCount >= MAX_REQUESTS_IN_FLIGHT ||
-      !(isIdle || this.connection.outputAccount.share.isHalfFree)
-    ) return false;
+    if (this.#pendingCount >= MAX_REQUESTS_IN_FLIGHT) return false;
+    const { share } = this.connection.outputAccount;
+    if (!isIdle && !share.isHalfFree) {
+      this.#cancelInputWait?.();
+      this.#cancelInputWait = share.whenHalfFree(() => this.connection.wake());
+      return false;
+    }
     if (!this.isPoolFull || (isIdle && inputBytes <= SMALL_REQUEST_BYTES)) return true;
     const memory = this.#host.capacity.requests.share(this.holder);
     if (memory.hasCapacity) return true;
-    this.#cancelInputWait ??= memory.whenAvailable(
-      () => {
-        this.#cancelInputWait = undefined;
-        this.connection.wake();
-      },
-      1,
-      true,
-    );
+    this.#cancelInputWait?.();
+    this.#cancelInputWait = memory.whenAvailable(() => this.connection.wake(), 1, true);
     return false;
   }
 
@@ -303,20 +304,21 @@ export class ClientSession extends PacketSession {
     const { share } = connection.outputAccount;
     this.#isPullDue = false;
     if (connection.unsentBytes >= WRITE_BYTES || !this.#hasSource) return; // `fill` follows the write
-    if (!share.isHalfFree) {
-      this.#cancelOutputWait ??= share.whenHalfFree(() => {
-        this.#cancelOutputWait = undefined;
-        this.fill();
-      });
+    const mayPage = share.isHalfFree;
+    const hasWork = () => mayPage ? this.#hasSource : share.hasCapacity && this.#subscriptions.hasReady;
+    this.#cancelOutputWait?.();
+    if (!hasWork()) {
+      const wake = () => this.fill();
+      this.#cancelOutputWait = this.#subscriptions.hasReady
+        ? share.whenAvailable(wake, 1, true)
+        : share.whenHalfFree(wake);
       return;
     }
     this.#host.stallDetector.measure(connection.luid, "a streaming response chunk", () => {
       do {
         this.#encodeEvents();
-        this.#encodePage();
-      } while (
-        this.#hasSource && connection.unsentBytes < WRITE_BYTES && connection.host.scheduler.mayContinue()
-      );
+        if (mayPage) this.#encodePage();
+      } while (hasWork() && connection.unsentBytes < WRITE_BYTES && connection.host.scheduler.mayContinue());
     });
     connection.flush();
   }
@@ -378,15 +380,6 @@ export class ClientSession extends PacketSession {
     }
     for (const transactionId of this.#subscriptions.watches.keys()) this.#subscriptions.remove(transactionId);
   }
-}
-
-/**
- * What the log records about an identity. The built-in identities have no principal: a token could have the same name,
- * and an embedded client must keep its session when it follows the leader from its own node to another.
- */
-export function toPrincipal(identity: Identity): Principal | undefined {
-  if (identity === ANONYMOUS || identity === IN_PROCESS) return undefined;
-  return { name: identity.name, isAdmin: identity.role === "admin" };
 }
 
 /** An empty page means that the state machine yielded after a long scan without results. */

@@ -4,7 +4,7 @@
  * @module
  */
 export { ClientAudit } from "./client_audit.ts";
-export { ClientSession, toPrincipal } from "./client_session.ts";
+export { ClientSession } from "./client_session.ts";
 export {
   ClientListener,
   type ClientListenerOptions,

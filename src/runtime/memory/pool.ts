@@ -110,7 +110,7 @@ export class Share extends Semaphore {
   }
 
   whenHalfFree(wake: () => void): () => void {
-    return this.whenAvailable(wake, this.limit / 2 + 1);
+    return this.whenAvailable(wake, () => this.limit / 2 + 1); // other tokens change the limit
   }
 
   /** Names the token, the limit and the fix. */
@@ -135,7 +135,7 @@ export class Share extends Semaphore {
     }
   }
 
-  override whenAvailable(wake: () => void, weight?: number, urgent?: boolean): () => void {
+  override whenAvailable(wake: () => void, weight?: number | (() => number), urgent?: boolean): () => void {
     const cancel = super.whenAvailable(wake, weight, urgent);
     if (this.hasWaiters) this.#totals.waiting.add(this);
     return cancel;

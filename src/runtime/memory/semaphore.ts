@@ -5,7 +5,7 @@
  */
 
 interface Waiter {
-  readonly weight: number;
+  readonly getWeight: () => number;
   readonly wake: () => void;
 }
 
@@ -78,9 +78,10 @@ export class Semaphore {
    * Calls `wake` when `weight` fits, without acquiring it, in FIFO order with urgent waiters first. It runs inside the
    * releasing call, so it should only acquire and schedule. Returns a function that cancels the wait.
    */
-  whenAvailable(wake: () => void, weight = 1, urgent = false): () => void {
-    const [waiter, queue] = [{ weight, wake }, urgent ? this.#urgentWaiters : this.#waiters];
-    if (weight === 0 || this.canStart(weight, urgent)) wake();
+  whenAvailable(wake: () => void, weight: number | (() => number) = 1, urgent = false): () => void {
+    const getWeight = typeof weight === "number" ? () => weight : weight;
+    const [waiter, queue] = [{ getWeight, wake }, urgent ? this.#urgentWaiters : this.#waiters];
+    if (weight === 0 || this.canStart(getWeight(), urgent)) wake();
     else queue.add(waiter);
     return () => {
       if (queue.delete(waiter)) this.wakeWaiters();
@@ -95,7 +96,7 @@ export class Semaphore {
     while (this.hasWaiters) {
       const queue = this.#urgentWaiters.size > 0 ? this.#urgentWaiters : this.#waiters;
       const first = queue.values().next().value!;
-      if (!this.fits(first.weight)) return;
+      if (!this.fits(first.getWeight())) return;
       queue.delete(first);
       first.wake();
     }

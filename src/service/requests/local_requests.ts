@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClientRequest, ClientRequestOf, ClientResponse, ErrorResponse } from "../../../packraft/mod.ts";
-import type { Identity } from "../../auth/mod.ts";
+import { type Identity, toPrincipal } from "../../auth/mod.ts";
 import type { MessageLogger } from "../../observability/console/mod.ts";
 import type { RaftView } from "../../raft/mod.ts";
 import type { Replica, WatchStream } from "../../replica/mod.ts";
@@ -17,7 +17,6 @@ import {
   type ClientRequester,
   createRejection,
   estimateRequestBytes,
-  toPrincipal,
 } from "../../api/packraft/mod.ts";
 import { type OnOutcome, Proposals, type ProposalsHost, type WriteLimits } from "./proposals.ts";
 

@@ -7,7 +7,7 @@ import { RangeResponseSchema, TxnResponseSchema } from "../../../src/api/etcd/et
 import { GRPC } from "../../../src/api/etcd/grpc.ts";
 import { createEntryEncoder, KeyValueStreamer } from "../../../src/api/etcd/kv.ts";
 import { StreamedResponse } from "../../../src/api/etcd/streaming.ts";
-import { SMALL_RESPONSE_BYTES } from "../../../src/api/http/limits/output.ts";
+import { SMALL_RESPONSE_BYTES } from "../../../src/service/mod.ts";
 import { MAX_RETAINED_BYTES } from "../../../src/kv/history/retention.ts";
 import { EtcdService } from "../../../src/service/mod.ts";
 import { ALL, Harness, outcome } from "../../support/kv/history_harness.ts";

@@ -126,7 +126,7 @@ Deno.test("unread rejections do not keep an unauthenticated client connected", (
   const port = new ClientPort({ access: new AccessPolicy({ grants: [], sha256: () => new Uint8Array() }) });
   const client = port.connect();
   port.request(client);
-  assertEquals(client.isWriting, true);
+  assertEquals([client.isWriting, port.clients.capacity.responses.used], [true, 0]);
   port.advanceSeconds(8);
   assertEquals(client.isClosed, true);
 });
@@ -181,4 +181,27 @@ Deno.test("a turn bounds the small query results and events that are generated i
     assertEquals(client.takePackets().length > 0, true);
     assertLess(port.now(), 8);
   }
+});
+
+Deno.test("events overtake the pages that wait for their half of the pool", () => {
+  const [port, generated] = [new ClientPort(), { count: 0 }];
+  const [client, share] = [port.connect(), port.clients.capacity.responses.share()];
+  share.adjust(share.capacity / 2);
+  port.respond(port.request(client, "scan"), flood(generated));
+  port.clients.subscribe(port.request(client)!, createWatch(() => undefined));
+  port.drain(client);
+  assertEquals([client.takePackets().length, generated.count], [1, 0]);
+  share.adjust(-share.capacity / 2);
+  port.drain(client);
+  assertEquals(generated.count, PAGE_COUNT);
+});
+
+Deno.test("clients that pipeline and never read are evicted once they throttle the others", () => {
+  const port = new ClientPort({ pools: { responseBytes: 4_000_000 } });
+  port.onRequest = (requester) => port.clients.completeRequest(requester, [result(1, 8_000)]);
+  for (let count = 0; count < 4; count++) port.send(port.connect(), encodeRequests(400));
+  const share = port.clients.capacity.responses.share();
+  assertEquals(share.isHalfFree, false);
+  port.advanceSeconds(6);
+  assertEquals(share.isHalfFree, true);
 });

@@ -74,9 +74,9 @@ export default [
   },
   {
     name: "writers are logged as admins",
-    file: "src/api/packraft/client_session.ts",
-    find: 'identity.role === "admin"',
-    replace: 'identity.role !== "read"',
+    file: "src/auth/access_policy.ts",
+    find: 'isAdmin: identity.role === "admin"',
+    replace: 'isAdmin: identity.role !== "read"',
     test: "tests/api/http/ownership_test.ts",
   },
 ] satisfies SourceMutant[];

@@ -2,19 +2,18 @@
  * Charges the responses and events of the HTTP APIs to the response pool until they are sent.
  *
  * A response's size is unknown until it is built. Large ones are therefore built one at a time per token, and only once
- * the pool has room, so nothing is ever discarded. Until then, a request holds only its unread source.
+ * the pool has room, so nothing is ever discarded. Until then, a request holds only its unread source. If the
+ * size is known, as for an event or a single key, it reserves that and passes its turn on.
  *
  * Eviction cancels a stream and leaves its connection open, because clients resend a write whose response was lost.
  *
  * @module
  */
 import { Account, type Pool, type Share } from "../../../runtime/mod.ts";
-import { REQUEST_TIMEOUT_MS, type ResponsePermit } from "../../../service/mod.ts";
+import { REQUEST_TIMEOUT_MS, type ResponsePermit, SMALL_RESPONSE_BYTES } from "../../../service/mod.ts";
 import type { Clock } from "../gateway/clock.ts";
 import { type ConnectionHandle, HttpError, type HttpRequest } from "../../../net/http/mod.ts";
 
-/** Smaller responses never wait for memory. The transport accounts for them. */
-export const SMALL_RESPONSE_BYTES = 16 * 1024;
 /** A connection whose large responses hold this much of the pool waits for itself, and blocks no other. */
 const CONNECTION_FRACTION = 1 / 8;
 /** A larger response counts as this much of its share: a 67 MB read must be possible without blocking all others. */
@@ -119,6 +118,7 @@ export class Output implements ResponsePermit {
   #account: Account | undefined;
   #turn: Promise<void> | undefined;
   #largeBytes = 0;
+  #expectedBytes = 0;
   #eventBytes = 0;
 
   constructor(readonly request: Recipient, queue: BuildQueue) {
@@ -127,15 +127,18 @@ export class Output implements ResponsePermit {
 
   /** How much of a stream may be produced without a call to `acquire`. */
   get allowedBytes(): number {
-    if (this.#queue.builder === this) return Infinity;
+    if (this.#largeBytes > 0) return this.#expectedBytes + SMALL_RESPONSE_BYTES;
     return this.#queue.share.hasCapacity ? SMALL_RESPONSE_BYTES : FREE_EVENT_BYTES;
   }
 
   /** Waits for its turn to build something large. Rejects with an `HttpError` if that takes too long. */
-  acquire(): Promise<void> {
+  acquire(expectedBytes?: number): Promise<void> {
     if (this.request.isClosed) return Promise.reject(CANCELLED);
+    if (this.#turn !== undefined) return this.#turn;
+    this.release(); // or it could wait for itself
+    if (expectedBytes !== undefined) return this.reserve(this.#expectedBytes = expectedBytes);
     this.#getAccount();
-    return this.#turn ??= this.#queue.enqueue(this);
+    return this.#turn = this.#queue.enqueue(this);
   }
 
   /** Builds a response body, and charges it if it is large. `build` calls `acquire` before it holds much. */
@@ -153,17 +156,16 @@ export class Output implements ResponsePermit {
     }
   }
 
-  /** Charges something large, in its turn, until `release`. */
+  /** Charges something large, in its turn, until `release`. A second call only corrects the size. */
   async reserve(sizeBytes: number): Promise<void> {
     try {
-      await this.acquire();
+      if (this.#largeBytes === 0) await this.acquire();
       if (this.request.isClosed) throw CANCELLED;
-      this.#chargeLarge(
-        Math.min(
-          sizeBytes,
-          Math.ceil(Math.max(SMALL_RESPONSE_BYTES, this.#queue.share.limit * MAX_RESPONSE_FRACTION)),
-        ),
+      const maxBytes = Math.max(
+        SMALL_RESPONSE_BYTES,
+        Math.ceil(this.#queue.share.limit * MAX_RESPONSE_FRACTION),
       );
+      this.#chargeLarge(Math.min(sizeBytes, maxBytes) - this.#largeBytes);
     } finally {
       this.#endTurn();
     }
@@ -200,11 +202,10 @@ export class Output implements ResponsePermit {
     const next = async (): Promise<IteratorResult<Uint8Array>> => {
       this.release();
       this.charge(-this.#eventBytes);
-      const value = await this.build(read, (chunk) => this.#turn ? chunk?.length ?? 0 : 0).catch(() =>
-        undefined
-      );
+      const value = await read().catch(() => undefined);
       if (value === undefined) return { done: true, value };
       if (this.#largeBytes === 0) this.charge(value.length);
+      else this.#chargeLarge(value.length - this.#largeBytes);
       return { value };
     };
     return { [Symbol.asyncIterator]: () => ({ next }) };

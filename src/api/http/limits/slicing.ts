@@ -34,9 +34,14 @@ export interface Converter {
   /**
    * The caller must limit how much input waits here.
    *
+   * @param findCached is asked when large work gets its turn, in case another request has done it meanwhile
    * @throws {HttpError} if the request is cancelled first
    */
-  run<Result>(inputBytes: number, work: Sliced<Result>): Promise<Result>;
+  run<Result>(
+    inputBytes: number,
+    work: Sliced<Result>,
+    findCached?: () => Result | undefined,
+  ): Promise<Result>;
   /** Formatted changes. */
   readonly events: EventCache<string>;
 }
@@ -56,12 +61,14 @@ export class Converters {
       return step();
     };
     return {
-      run: (inputBytes, work) =>
+      run: (inputBytes, work, findCached) =>
         inputBytes <= SMALL_INPUT_BYTES
           ? runStep(request.connection, "request", unlessClosed(() => runToEnd(work)))
           : this.#large.run(
             1,
-            () => runSliced(request.connection, { next: unlessClosed(() => work.next()) }),
+            async () =>
+              findCached?.() ??
+                await runSliced(request.connection, { next: unlessClosed(() => work.next()) }),
           ),
       events: this.#events,
     };

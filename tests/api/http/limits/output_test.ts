@@ -174,3 +174,20 @@ Deno.test("a greedy token's events are limited, and its stalled streams yield to
   await Promise.all([waiting.reserve(10_000), fixture.advanceSeconds(6, [slow.request as Read])]);
   assertEquals([stalled, slow, normal].map(({ request }) => request.isClosed), [true, false, false]);
 });
+
+Deno.test("output of a known size does not keep its turn", async () => {
+  const fixture = new Fixture();
+  await Promise.all(Array.from({ length: 100 }, () => fixture.outputs.open(new Read()).acquire(LARGE_BYTES)));
+  assertEquals([fixture.pool.used, (await fixture.read(LARGE_BYTES)).status], [100 * LARGE_BYTES, 200]);
+});
+
+Deno.test("a waiting response starts although another token has shrunk its share meanwhile", async () => {
+  const fixture = new Fixture();
+  fixture.pool.share(NORMAL).adjust(3_100_000);
+  const read = await fixture.read(LARGE_BYTES, undefined, NORMAL);
+  fixture.pool.share(GREEDY).adjust(2_500_000);
+  assertEquals(read.status, 0);
+  fixture.pool.share(NORMAL).adjust(-1_500_000);
+  await setImmediate();
+  assertEquals(read.status, 200);
+});
