@@ -151,11 +151,11 @@ export class Node {
   readonly #deps: NodeDependencies;
   readonly platform: Platform;
   readonly #log: Log;
-  readonly #warnings: ThrottledLog;
-  readonly #audit: AuditLog;
+  readonly warnings: ThrottledLog;
+  readonly audit: AuditLog;
   readonly #tokens: TokenComparison;
   readonly #stallDetector: StallDetector;
-  readonly #luids = new LuidSource();
+  readonly luids = new LuidSource();
   /** Scratch buffer for outgoing frames. The peer link copies from it. */
   readonly #frame = new ByteWriter();
   readonly #clock: LoopClock;
@@ -199,11 +199,11 @@ export class Node {
     const { config, serverMsgs = config.logMessages, clientMsgs = config.logMessages } = options;
     this.#foreignNodes = new ForeignNodes(foreignNodeRetentionMs(config.electionTimeoutMs));
     this.#tokens = new TokenComparison(deps.access, foreignNodeRetentionMs(config.electionTimeoutMs));
-    this.#audit = new AuditLog((line, details) => log?.(`node ${options.node} ${line}`, details), platform);
+    this.audit = new AuditLog((line, details) => log?.(`node ${options.node} ${line}`, details), platform);
     this.#messageLogger = new MessageLogger({
       log: (line, details) => log?.(`node ${options.node} ${line}`, details),
       iteration: () => this.#loop.iteration,
-      nextLuid: () => this.#luids.next("peer-message"),
+      nextLuid: () => this.luids.next("peer-message"),
       serverMsgs,
       clientMsgs,
       isPolite: options.polite ?? config.polite,
@@ -217,14 +217,14 @@ export class Node {
     this.#activity.recordStart();
     this.#log = this.#messageLogger.logEvent;
     const now = () => platform.now();
-    const warnings = this.#warnings = new ThrottledLog(this.#log, now);
+    const warnings = this.warnings = new ThrottledLog(this.#log, now);
     const stallDetector = this.#stallDetector = new StallDetector(warnings, now);
     this.#scheduler = new Scheduler(platform);
     this.#loop = new EventLoop({
       scheduler: this.#scheduler,
       clock,
       platform,
-      luids: this.#luids,
+      luids: this.luids,
       stallDetector,
       fail: (error) => this.#shutdown.fail(error),
       onFlush: () => this.local.endIteration(),
@@ -363,7 +363,7 @@ export class Node {
     let remaining = 2;
     const onClosed = () => {
       if (--remaining > 0) return;
-      this.#audit.flush();
+      this.audit.flush();
       this.capacity.responses.close();
       disconnected();
     };
@@ -507,7 +507,7 @@ export class Node {
 
   #logEvent(event: ReplicaEvent): void {
     const kind = getThrottleKey(event);
-    const log = kind === undefined ? this.#log : this.#warnings.tryAcquire(kind);
+    const log = kind === undefined ? this.#log : this.warnings.tryAcquire(kind);
     log?.(`${this.#loop.iteration} ${formatReplicaEvent(event)}`, eventLogDetails(event));
   }
 
@@ -575,8 +575,8 @@ export class Node {
     const { options: { config, node }, access } = this;
     const pools = computeMemoryPools(config.limits.memoryBytes, this.#deps.hostMemoryBytes ?? 0);
     const shared = {
-      luids: this.#luids,
-      warnings: this.#warnings,
+      luids: this.luids,
+      warnings: this.warnings,
       timers: this.#clock,
       scheduler: this.#scheduler,
       onFailure: this.#deps.onFailure,
@@ -597,12 +597,12 @@ export class Node {
       cluster: () => this.#expectedCluster,
       node,
       machine: store.machineName,
-      audit: this.#audit,
+      audit: this.audit,
       receive: (envelope, message) => this.#loop.handle(message.type, this.#receive, envelope, message),
       receiveForeign: (envelope, message) => this.#receiveForeign(envelope, message),
     });
     const { nativeRequests } = store;
-    const audit = this.#deps.log && new ClientAudit(this.#audit, access, nativeRequests !== undefined);
+    const audit = this.#deps.log && new ClientAudit(this.audit, access, nativeRequests !== undefined);
     const clientListener = new ClientListener({
       ...shared,
       stallDetector: this.#stallDetector,

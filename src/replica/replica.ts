@@ -358,7 +358,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   }
 
   /**
-   * Processes all input since the last call, and starts persisting it. Entries beyond the apply budget
+   * Processes all input since the last call, and starts persisting it. Entries beyond this turn
    * are left for the next call, which `nextWakeMs` schedules.
    *
    * Storage errors propagate and are fatal. Nothing has been acknowledged that is not durable.
@@ -450,7 +450,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#applyAndRespond(ready);
     for (const chunk of ready.chunksToStore) this.#installer.handle(chunk);
     const hasApplied = ready.committed.length > 0;
-    // A task that made no disk call has already ended. `flush` must check its time budget before applying more.
+    // A task that made no disk call has already ended. `flush` must ask the scheduler before applying more.
     return (this.#state.disk.deliverResults() && this.#processReady(mayApply && !hasApplied)) || hasApplied;
   }
 

@@ -6,12 +6,10 @@
 import type { Identity } from "../../auth/mod.ts";
 import { type ClientPlatform, formatServerAddress } from "../../client/mod.ts";
 import { type ClusterAdviser, fetchReport, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
-import { AuditLog } from "../../net/mod.ts";
 import type { Node } from "../mod.ts";
 import type { MetricsProvider } from "../../observability/metrics/mod.ts";
 import type { Log } from "../../observability/console/mod.ts";
-import { ThrottledLog } from "../../observability/mod.ts";
-import { LuidSource, type Port } from "../../runtime/mod.ts";
+import type { Port } from "../../runtime/mod.ts";
 import { probeHttp } from "../../runtime/deno/mod.ts";
 import { LocalReplica, REQUEST_TIMEOUT_MS, StoreService } from "../../service/mod.ts";
 import {
@@ -54,17 +52,15 @@ export async function startHttpServer(
   node: Node,
   { port, httpPort, nodeMetrics, log, advise }: HttpParts,
 ): Promise<HttpServer> {
-  const { options, address: { host, clientPort } } = node;
+  const { options, warnings, address: { host, clientPort } } = node;
   const { clusterId, insecure, tls } = options.config;
   const hasDatabases = options.machine === undefined;
   const own = { node: options.node, address: { host, port: clientPort } };
   const platform = createLocalPlatform(node, "admin");
   const delegate = createDelegate(node);
   const authenticator = new HttpAuthenticator(node.access, insecure);
-  const auditLog = new AuditLog(log, platform);
-  const audit = new HttpAudit(auditLog, authenticator);
+  const audit = new HttpAudit(node.audit, authenticator);
   const metrics = new DatabaseMetrics();
-  const warnings = new ThrottledLog(log, systemClock.nowMs);
   const replica = new LocalReplica(node.local, node.platform);
   const shared = {
     authenticator,
@@ -128,7 +124,7 @@ export async function startHttpServer(
     wallNow: () => node.platform.wallNow(),
     scheduler: node.local.scheduler,
     capacity: node.capacity,
-    luids: new LuidSource(),
+    luids: node.luids,
     warnings,
     trust: { clusterId, tls },
     // Health checks take no connection slot, so they never wait for one.
@@ -143,7 +139,7 @@ export async function startHttpServer(
   };
   return {
     url: announce(node, httpPort, log),
-    close: () => listener.close(abort).finally(() => auditLog.flush()),
+    close: () => listener.close(abort).finally(() => node.audit.flush()),
   };
 }
 

@@ -9,6 +9,7 @@
  * After `DEADLINE_MS`, only the unused shares run, so no step starts later than 6 + 10 = 16 ms into a turn. Each priority
  * can overrun by one step: about a millisecond, or `APPLY_STEP_MS` for applying. That is 30 ms with every priority
  * saturated, against an election timeout of 150. docs/internals/design/scheduling.md lists the few longer steps.
+ * The wait between turns (`Platform.afterPoll`) delays only queued work, since timers and lone messages run during it.
  *
  * @module
  */

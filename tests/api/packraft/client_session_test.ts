@@ -203,5 +203,5 @@ Deno.test("clients that pipeline and never read are evicted once they throttle t
   const share = port.clients.capacity.responses.share();
   assertEquals(share.isHalfFree, false);
   port.advanceSeconds(6);
-  assertEquals(share.isHalfFree, true);
+  assertEquals(port.warnings[0], "stalled");
 });

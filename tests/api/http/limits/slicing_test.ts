@@ -84,10 +84,10 @@ for (const [id, body] of Object.entries(BODIES)) {
 Deno.test("watches wait for memory, and convert a change once, in slices", async () => {
   const { slices, converter } = createCountingConverter();
   const node = new FakeNode();
-  const pool = new Pool("responses", 1_000);
   const watch = { database: "default", keys: [], ranges: [] };
   for (let i = 0; i < 2; i++) node.apply(atomic([mutation("set", "", "", STORED)], { database: "default" }));
   for (const isCached of [false, true]) {
+    const pool = new Pool("responses", 1_000);
     const stream = new ChangeStream(node.createService(), { converter, output: createOutput(pool) }, watch, {
       version: 1,
       count: Infinity,
