@@ -1,9 +1,10 @@
 /**
  * Links the chunks of a code-split bundle into one file in which a command compiles only the chunks that it loads.
  *
- * V8 parses all of a file's code before it runs any, but it skips comments quickly. So each chunk becomes a function,
- * and those that the everyday commands do not need are commented out and evaluated on demand. They keep their names
- * and line numbers, so a stack trace points into the file as usual.
+ * V8 parses all of a file's code before it runs any, but it skips strings quickly. So each chunk becomes a function,
+ * and those that the everyday commands do not need are stored as text and evaluated on demand. They keep their names
+ * and line numbers, so a stack trace points into the file as usual. Comments would be quicker to skip, but Deno
+ * strips them when it takes the file for TypeScript, as it does behind a symlink.
  *
  * Imports are copied rather than bound, so no module may export a variable that it reassigns.
  *
@@ -11,8 +12,6 @@
  */
 
 const IMPORT = /^import (?:(\{[^}]*\}) from )?"\.\/(chunk-[A-Z\d]{8}\.js)";$/gm;
-/** Stands for the end of a comment within a commented chunk. */
-const COMMENT_END = "*@@/";
 /** These and their imports stay code, which Deno's code cache can hold. */
 const EVERYDAY_CHUNKS = /^(run_connected|read_commands|write_commands)-/;
 
@@ -24,10 +23,9 @@ function __load(name) {
   if (!(name in __chunks)) return import(name);
   return __loaded[name] ??= __chunks[name](__load, import.meta);
 }
-function __deferred(line, holder) {
+function __deferred(line, getCode) {
   return (...args) => {
-    const code = String(holder).slice("() => {/*".length, -"*/}".length).replaceAll("${COMMENT_END}", "*/");
-    return (0, eval)("\\n".repeat(line - 1) + code + "\\n//# sourceURL=" + import.meta.url)(...args);
+    return (0, eval)("\\n".repeat(line - 1) + getCode() + "\\n//# sourceURL=" + import.meta.url)(...args);
   };
 }
 `;
@@ -41,9 +39,9 @@ export function linkChunks(chunks: ReadonlyMap<string, string>, entry: string): 
   let program = RESERVED_LINES + LOADER;
   let line = program.split("\n").length;
   for (const [name, source] of chunks) {
-    if (source.includes(COMMENT_END)) throw new Error(`${name} contains ${COMMENT_END}`);
     const code = toFunction(source);
-    const deferred = `__deferred(${line}, () => {/*${code.replaceAll("*/", COMMENT_END)}*/})`;
+    const text = code.replaceAll(/[\\`]|\$\{/g, "\\$&");
+    const deferred = `__deferred(${line}, () => \`${text}\`)`;
     program += `__chunks["${name}"] = ${everyday.has(name) ? code : deferred};\n`;
     line += code.split("\n").length;
   }
