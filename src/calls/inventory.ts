@@ -132,7 +132,7 @@ export async function readEtcdLocks(
   });
 }
 
-/** Yields the queues that have keys in a range of the queue database. */
+/** Yields the queues that have keys in a range of the queue database, other than those of idle consumers. */
 export async function* findQueues(
   calls: StoreCalls,
   from = UNBOUNDED,
@@ -145,7 +145,8 @@ export async function* findQueues(
     const first = ranges[0]?.entries[0];
     if (first === undefined) return;
     const keys = QueueKeys.parse(first.key);
-    yield new QueueCalls(calls, keys);
-    from = keys.end;
+    const next = keys.skipConsumers(first.key);
+    if (next === undefined) yield new QueueCalls(calls, keys);
+    from = next ?? keys.end;
   }
 }

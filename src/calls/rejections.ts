@@ -15,7 +15,8 @@ import { ClientError, RejectedError, SessionLostError } from "./errors.ts";
 
 export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = {
   none: "the store rejected the write",
-  invalidCommand: "unsupported write; the nodes may be running an older version",
+  invalidCommand:
+    "unsupported write; the database may be internal, or the nodes may be running an older version",
   notU64: "the stored value is not a 64-bit integer",
   operandNotU64: "the operand is not a 64-bit integer",
   mixedNumbers: "cannot add a bigint and a number",

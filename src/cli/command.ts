@@ -25,7 +25,7 @@ export interface CommandText<O extends Options = Options> {
   readonly usage?: readonly string[];
   readonly options: O;
   /** Sets of options of which at most one may be given. */
-  readonly exclusive?: readonly (readonly ((keyof NoInfer<O> & string) | "json")[])[];
+  readonly exclusive?: readonly (readonly ((keyof NoInfer<O> & string) | "json" | "timeout")[])[];
   /** Paragraphs and lists that the help shows between the options and the examples. */
   readonly details?: string;
   readonly examples: readonly string[];

@@ -15,6 +15,7 @@ import {
   formatVersionstamp,
   isBetween,
   KEY,
+  LOCK_DATABASE,
   MAX_FAILED_CHECKS,
   MAX_KEY_BYTES,
   MAX_QUEUE_KEY_BYTES,
@@ -55,6 +56,8 @@ export function applyAtomic(state: KeyValueState, atomic: Atomic, owner: string)
   const { databases, now } = state;
   // The queue code relies on the format of these keys and values.
   if (atomic.database === QUEUE_DATABASE) return INVALID_COMMAND;
+  // A waiter takes any "set" event on its key for the hand-over of the lock.
+  if (atomic.database === LOCK_DATABASE && atomic.mutations.some(canOverwrite)) return INVALID_COMMAND;
   const known = databases.get(atomic.database);
   const failed = failedChecks(atomic.checks, known?.entries, now);
   if (failed.length > 0) return encodeResult({ status: "checkFailed", failed });
@@ -76,6 +79,10 @@ export function applyAtomic(state: KeyValueState, atomic: Atomic, owner: string)
     (freedBytes = 0) =>
       state.checkQuota(addedBytes - freedBytes) ?? executePlan(state, plan, atomic.database),
   );
+}
+
+function canOverwrite({ kind }: Mutation): boolean {
+  return kind !== "setVersionstamped" && kind !== "delete" && kind !== "deleteRange";
 }
 
 function executePlan(state: KeyValueState, plan: AtomicPlan, name: string): CommandWork {

@@ -47,7 +47,8 @@ const MAX_ERROR_QUOTA_FRACTION = 0.75;
 const SHORT_ERROR_LENGTH = 40;
 /** An upper bound for what a key and its value add to the marker and the `QueueMessage`. */
 const METADATA_BYTES = 48;
-/** Bounds the work and the label cardinality of a metrics scrape. */
+/** These bound the work and the label cardinality of a metrics scrape. */
+const MAX_VISITED_QUEUES = 2_000;
 const MAX_REPORTED_QUEUES = 100;
 const EMPTY: Uint8Array = new Uint8Array();
 const encoder = new TextEncoder();
@@ -157,10 +158,14 @@ function withQueue(
 export function reportQueues({ databases, now }: State): QueueReport[] {
   const entries = databases.get(QUEUE_DATABASE)?.entries;
   const reports: QueueReport[] = [];
-  for (let from = EMPTY; entries !== undefined && reports.length < MAX_REPORTED_QUEUES;) {
+  for (let from = EMPTY, visited = 0; entries !== undefined && reports.length < MAX_REPORTED_QUEUES;) {
     const [first] = entries.firstIn({ from, before: EMPTY }, 1, Infinity) ?? [];
-    if (first === undefined) break;
-    const keys = QueueKeys.parse(splitEntry(first.bytes).key);
+    if (first === undefined || ++visited > MAX_VISITED_QUEUES) break;
+    const { key } = splitEntry(first.bytes);
+    const keys = QueueKeys.parse(key);
+    const next = keys.skipConsumers(key);
+    from = next ?? keys.end;
+    if (next !== undefined) continue;
     const queue = new StoredQueue(entries, keys, now);
     const oldest = [...queue.first("ordinary", 1), ...queue.first("suspect", 1)];
     reports.push({
@@ -173,7 +178,6 @@ export function reportQueues({ databases, now }: State): QueueReport[] {
       dropped: queue.totals.droppedCount,
       readySinceMs: Math.min(...oldest.map(({ order }) => order)),
     });
-    from = keys.end;
   }
   return reports;
 }

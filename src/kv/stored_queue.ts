@@ -38,6 +38,8 @@ const WAKE_TIMEOUT_MS = 300;
 const WAKE_ATTEMPTS = 2;
 /** Bounds the work of clearing the list. */
 const MAX_IDLE_CONSUMERS = 1_000;
+/** Bounds how long a dead consumer's listing uses space: one day. */
+const MAX_IDLE_MS = 86_400_000;
 const EMPTY: Uint8Array = new Uint8Array();
 
 export interface StoredMessage {
@@ -139,7 +141,7 @@ export class StoredQueue {
       this.keys.idle(this.#now.index, consumer),
       EMPTY,
       this.#now,
-      this.expireAfter(idleMs),
+      this.expireAfter(Math.min(idleMs, MAX_IDLE_MS)),
     );
   }
 

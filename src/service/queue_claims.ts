@@ -16,8 +16,7 @@ export async function claimMessage(
 ): Promise<number | undefined> {
   const { platform } = store.replica;
   const consumer = Math.ceil(platform.random() * Number.MAX_SAFE_INTEGER);
-  // Leave the idle list early, so that the store does not wake a poll that is just ending.
-  const idleUntilMs = platform.now() + 0.9 * waitMs;
+  const idleUntilMs = platform.now() + waitMs;
   let idleVersion = 0;
   const timeout = new AbortController();
   const cancelTimer = platform.after(waitMs, () => timeout.abort());
@@ -37,6 +36,8 @@ export async function claimMessage(
         }
       }
     } while (!signal.aborted);
+    // The listing would outlast the poll and delay a job. Not awaited, since the node may be shutting down.
+    if (ended.aborted) queue.consume({ consumer, idleVersion }).catch(() => {});
   } finally {
     cancelTimer();
   }

@@ -9,11 +9,12 @@ import { UsageError } from "../../src/cli/errors.ts";
 import { CLIENT_OPTIONS } from "../../src/cli/options.ts";
 import { splitWords } from "../../src/cli/repl/tokenizer.ts";
 import { connect } from "../../src/client/mod.ts";
+import { ApiCluster } from "../support/api/api_cluster.ts";
 import { HttpNode } from "../support/api/http_node.ts";
 import { runWith, SILENT_IO } from "../support/cli/capture.ts";
 import { goldenFile } from "../support/golden.ts";
 import { testOnLoopback } from "../support/loopback.ts";
-import { WAIT_TIMEOUT_MS } from "../support/waiting.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import expected from "./testdata/commands.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
@@ -115,6 +116,7 @@ testOnLoopback("commands that destroy several items ask first, and say how many"
       "atomic",
       "queue purge mail",
       "history compact 3",
+      "history enable --max-revisions 1",
       "history disable",
       `lease revoke ${lease.id}`,
     ]
@@ -122,6 +124,8 @@ testOnLoopback("commands that destroy several items ask first, and say how many"
     assertEquals(await answer(line, "n"), 1, line);
   }
   assertEquals(await answer("db drop shop", "yes"), 1);
+  assertEquals(await answer("history enable --max-age 7d", "n"), 0);
+  assertEquals(await answer("list --native --db shop", "n"), 2);
   golden("questions", questions);
   assertEquals(await client.count(), 5);
   await answer("delete --prefix b", "y");
@@ -129,4 +133,51 @@ testOnLoopback("commands that destroy several items ask first, and say how many"
   await answer("delete --prefix d --yes", "n");
   await answer("db drop shop", "shop");
   assertEquals([await client.count(), await client.databases()], [2, []]);
+});
+
+testOnLoopback("the command that delete suggests undoes it", async () => {
+  await using node = await HttpNode.start();
+  let advice = "";
+  const prompt = (question: string) => {
+    advice = /drafty (revert .*)/.exec(question)?.[1] ?? advice;
+    return "y";
+  };
+  const run = async (line: string) => {
+    const args = splitWords(`${line} --server 127.0.0.1:${node.clientPort} --timeout 1m`);
+    const { exitCode, err } = await runWith({ canPrompt: true, prompt }, ...args);
+    assertEquals(exitCode, 0, `${line}: ${err}`);
+  };
+  await run("history enable");
+  await run("history enable --db shop");
+  for (const [prefix, flags] of [["a/", "--db shop"], ["[a", "--native"]]) {
+    await run(`put ${prefix}1 v ${flags}`);
+    await run(`delete --prefix ${prefix} ${flags}`);
+    await run(advice);
+    await run(`get ${prefix}1 ${flags}`);
+  }
+});
+
+testOnLoopback("lease revoke --owner hands no lock to the owner's waiters", async () => {
+  await using cluster = await ApiCluster.start();
+  const server = `127.0.0.1:${cluster.config.nodes[0]?.clientPort}`;
+  await using client = await connect(server, { token: "admin-token", timeoutMs: WAIT_TIMEOUT_MS });
+  const locks = client.database("drafty.locks");
+  await client.lock("a", { ttlMs: 600_000 });
+  client.lock("a", { ttlMs: 600_000 }).catch(() => {});
+  await eventually("a waiter", WAIT_TIMEOUT_MS, async () => await locks.count() === 2);
+  const [, waiter] = await locks.list().toArray();
+  using watcher = locks.watch();
+  await watcher.ready;
+  using cleanup = new DisposableStack();
+  const tokenFile = cleanup.adopt(Deno.makeTempFileSync(), Deno.removeSync);
+  Deno.writeTextFileSync(tokenFile, "admin-token");
+  const { err } = await runWith(
+    {},
+    "--token-file",
+    tokenFile,
+    ...splitWords(`lease revoke --owner admin --server ${server} --timeout 1m`),
+  );
+  assertEquals(err, "");
+  const { events } = (await watcher.batches().next()).value!;
+  assertEquals(events.map(({ key }) => key), [waiter!.key]);
 });

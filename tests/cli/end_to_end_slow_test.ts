@@ -90,7 +90,7 @@ clusterTest(
     assertStringIncludes(gone.err, "colour");
     assertEquals((await client("delete", "colour")).exitCode, 1);
     assertEquals(JSON.parse((await client("--json", `${follower}`, "ping")).out).node, follower);
-    const statuses = JSON.parse((await client("--json", "status", "--wait", "healthy")).out);
+    const statuses = JSON.parse((await client("--json", "status", "--wait", "healthy")).out).nodes;
     assertEquals(
       statuses.map(({ node, reachable }: { node: number; reachable: boolean }) => [node, reachable]),
       [

@@ -141,7 +141,7 @@ for (const source of ["log", "snapshot"]) {
       const { out } = await run("client", "--server", fixture.server, "status");
       assertMatch(out, / machine\n.* endless 1\.0\n.*\nthe log requires endless 1\.0 or later\n$/s);
       assertEquals(
-        JSON.parse((await run("client", "--server", fixture.server, "--json", "status")).out)[0].keys,
+        JSON.parse((await run("client", "--server", fixture.server, "--json", "status")).out).nodes[0].keys,
         null,
       );
       if (source === "snapshot") await fixture.client.snapshot();

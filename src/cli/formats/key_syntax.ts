@@ -15,16 +15,16 @@ const encoder = new TextEncoder();
 
 /** The database to use when no key implies one: `--db`, or "" for plain keys. */
 export function selectedDatabase(args: KeyArguments): string {
-  return args.db ?? "";
-}
-
-export function parseKey(args: KeyArguments, word: string): ParsedKey {
-  const dbOption = args.db;
-  if (args.native && dbOption !== undefined) {
+  if (args.native && args.db !== undefined) {
     throw new UsageError(
       "--native and --db are mutually exclusive: database keys are always tuples",
     );
   }
+  return args.db ?? "";
+}
+
+export function parseKey(args: KeyArguments, word: string): ParsedKey {
+  const dbOption = args.db === undefined ? undefined : selectedDatabase(args);
   if (dbOption && hasPlainKeys(dbOption)) return { database: dbOption, bytes: parseBytes(args, word) };
   const isTuple = word.startsWith("[") && !args.native && !args.escaped;
   if (isTuple) {

@@ -90,6 +90,9 @@ export class Admin {
   /**
    * Revokes a lease by its `id` or its `etcdId`, which deletes its keys and releases its lock. Resolves to false if it
    * does not exist. Only the leases of other tokens need the admin role.
+   *
+   * Revoke a lock's waiters before its holder. Otherwise each is handed the lock in turn, and believes that it holds it
+   * until its next renewal.
    */
   async revokeLease(id: number | bigint, options?: CallOptions): Promise<boolean> {
     validateOptions("revokeLease()", options, CALL_OPTIONS);

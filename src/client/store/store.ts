@@ -757,6 +757,9 @@ export class Client implements AsyncDisposable {
   /**
    * Closes the client: pending requests fail, and its locks are aborted and released. Resolves when they are released, or
    * after 3 s if the cluster is unreachable. Does nothing on a handle from `database()`, which borrows its parent's client.
+   *
+   * A running `listen()` resolves, whereas `watch()`, `observe()` and `elect()` reject with `ClientClosedError`. To end
+   * them all without an error, abort their `signal` first.
    */
   async close(): Promise<void> {
     if (this.databaseName === "") await this.#calls.close();

@@ -97,6 +97,12 @@ export class QueueKeys {
     return PARTS[part].every((byte, at) => key[this.marker.length + at] === byte);
   }
 
+  /** If the key only tracks a consumer, returns where a search for queues should continue. */
+  skipConsumers(key: Uint8Array): Uint8Array | undefined {
+    const part = (["idle", "wake"] as const).find((name) => this.isIn(name, key));
+    return part && this.range(part).before;
+  }
+
   /** Returns undefined if the key is not a message's. */
   parseLocation(key: Uint8Array): MessageLocation | undefined {
     const section = QUEUE_SECTIONS.find((name) => this.isIn(name, key));

@@ -1,5 +1,6 @@
 /** Long polls, scopes and paging of the queue operations. `contract_test.ts` calls each of them. */
 import { assertEquals } from "@std/assert";
+import { connect } from "../../../src/client/mod.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { testOnLoopback } from "../../support/loopback.ts";
 import { ApiCluster } from "../../support/api/api_cluster.ts";
@@ -29,8 +30,17 @@ testOnLoopback(
       },
     ).catch(() => {});
     await waitForPolls(cluster, 1);
+    await using client = await connect(`127.0.0.1:${cluster.config.nodes[0]?.clientPort}`, {
+      token: "admin-token",
+      timeoutMs: WAIT_TIMEOUT_MS,
+    });
+    using listings = client.database("drafty.queues").watch();
+    await listings.ready;
     gone.abort();
     await abandoned;
+    // The poll is delisted; its listing does not merely expire.
+    assertEquals((await listings.batches().next()).value?.events[0]?.kind, "deleted");
+    listings.close();
     await cluster.json("POST /v1/queues/shop/mail/messages", { json: { json: "not for the departed" } });
     assertEquals((await claim({ ttl_ms: 600_000 })).message.attempt, 1);
     await waitForPolls(cluster, 0);

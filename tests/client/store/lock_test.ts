@@ -468,3 +468,29 @@ lockTest(
     assertEquals(await run(), [[], [], undefined, undefined]);
   },
 );
+
+lockTest(
+  "a lock's keys cannot be overwritten, which would look like a hand-over",
+  async (_cluster, newClient) => {
+    const client = await newClient();
+    await client.lock("a");
+    const locks = client.database("drafty.locks");
+    const [entry] = await locks.list().toArray();
+    await assertRejects(() => locks.touch(entry!.key, { ttlMs: 60_000 }), RejectedError, "internal");
+    await assertRejects(() => locks.put(entry!.key, "x"), RejectedError, "internal");
+  },
+);
+
+lockTest("close() ends listen, and fails watch, observe and elect", async (cluster, newClient) => {
+  await (await newClient()).lock("leader");
+  const client = await newClient();
+  const failing = [
+    Array.fromAsync(client.watch()),
+    Array.fromAsync(client.observe("leader")),
+    client.elect("leader", () => {}),
+  ]
+    .map((call) => assertRejects(() => call, ClientClosedError));
+  const listening = client.queue().listen(() => {});
+  await eventually("four watches", WAIT_TIMEOUT_MS, () => cluster.subscriptionCount >= 4);
+  await Promise.all([client.close(), listening, ...failing]);
+});

@@ -715,3 +715,12 @@ queueTest("a transaction takes a typed queue of its own database", async ({ clie
   client.atomic().enqueue(mail, {});
   assertThrows(() => client.database("shop").atomic().enqueue(mail, { to: "ada" }), RequestError, "shop");
 });
+
+queueTest("a queue that has only idle workers is not listed", async (context) => {
+  const { client, store } = context;
+  await startWorkers(context, 2, () => {});
+  await client.queue("mail").enqueue(1);
+  for (const queues of [await client.admin.queues(), store.machine.reportQueues()]) {
+    assertEquals(queues.map(({ name }) => name), ["mail"]);
+  }
+});

@@ -5,7 +5,8 @@
  *
  * @module
  */
-import { formatVersionstamp, QUEUE_DATABASE } from "../../../../packraft/mod.ts";
+import { formatVersionstamp } from "../../../../packraft/mod.ts";
+import { findQueues } from "../../../calls/mod.ts";
 import { Entry } from "../../../client/mod.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../../formats/deno_kv/mod.ts";
 import { entryToJson } from "../../../formats/mod.ts";
@@ -91,11 +92,7 @@ async function hasQueuedMessages(context: ClientContext, database: string | unde
   const bounds = database === undefined
     ? { from: UNBOUNDED, before: UNBOUNDED }
     : tuplePrefixRange(queueKeyPrefix(database));
-  const { ranges } = await context.calls.read({
-    database: QUEUE_DATABASE,
-    ranges: [{ ...bounds, limit: 1, reverse: false, select: "keys" }],
-  });
-  return ranges.some(({ entries }) => entries.length > 0);
+  return !(await findQueues(context.calls, bounds.from, bounds.before).next()).done;
 }
 
 /** Databases are read sequentially, so their versions differ under concurrent writes. */

@@ -31,21 +31,29 @@ const enable = defineClientCommand({
       integer(0, 100),
     ),
     db: DATABASE,
+    yes: YES,
   },
   details:
     `Omitted limits keep their values, and 0 turns a limit off. The size limit spares the last ten minutes.
-Unless it is 0, the oldest values are also compacted whenever writes need their space.
+Unless it is 0, the oldest values are also compacted whenever writes need their space. On a terminal,
+tightening a limit asks first.
 
 Each transaction that changes the database then gets the next revision, an integer. get --at, list --at and
 watch --after take a revision or a 20-digit version.`,
   examples: ["drafty history enable", "drafty history enable --db shop --max-age 7d"],
   async run(context) {
     const { db = "", maxAge: maxAgeMs, maxRevisions, maxQuotaPercent } = context.args;
-    const status = await openDatabase(context, db).history.enable({
-      maxAgeMs,
-      maxRevisions,
-      maxQuotaPercent,
+    const limits = { maxAgeMs, maxRevisions, maxQuotaPercent };
+    const { history } = openDatabase(context, db);
+    await context.confirm({
+      async describe() {
+        const old = await history.status();
+        const isTighter = (Object.keys(limits) as (keyof typeof limits)[])
+          .some((name) => (limits[name] || Infinity) < (old?.retention[name] || Infinity));
+        return isTighter ? describeLoss(old, Infinity, "up to ") : undefined;
+      },
     });
+    const status = await history.enable(limits);
     return { json: statusToJson([db, status]), text: formatStatuses([[db, status]], context.io) };
   },
 });
@@ -126,9 +134,15 @@ const disable = defineClientCommand({
 
 export default [enable, status, show, compact, disable];
 
-function describeLoss(status: HistoryStatus | undefined, before = Infinity): string | undefined {
+function describeLoss(
+  status: HistoryStatus | undefined,
+  before = Infinity,
+  qualifier = "",
+): string | undefined {
   const count = status ? Math.min(before, status.revision) - Math.max(1, status.compactedRevision) : 0;
-  return count > 0 ? `This discards ${formatCount(count, "past revision")}. ${IRREVERSIBLE}` : undefined;
+  return count > 0
+    ? `This discards ${qualifier}${formatCount(count, "past revision")}. ${IRREVERSIBLE}`
+    : undefined;
 }
 
 function formatStatuses(statuses: [string, HistoryStatus][], io: CliIo): string {

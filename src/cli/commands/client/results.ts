@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { parseVersionstamp } from "../../../../packraft/mod.ts";
+import { hasPlainKeys, parseVersionstamp } from "../../../../packraft/mod.ts";
 import { Client, type ReadAge, type ReadOptions } from "../../../client/mod.ts";
 import type { ParsedKey } from "../../../formats/mod.ts";
 import { formatCount } from "../../../observability/diagnostics/explain/phrases.ts";
@@ -11,6 +11,7 @@ import { POLITE_NOT_FOUND } from "../../../observability/log/courteous_replies.t
 import type { ClientContext } from "../../command.ts";
 import { EXIT_CODES } from "../../errors.ts";
 import { formatKey } from "../../formats/key_syntax.ts";
+import { shellWord } from "../../formats/shell_quoting.ts";
 import { STALE } from "../../options.ts";
 import type { Output, Result } from "../../output.ts";
 import { ignoreForbidden } from "./connection.ts";
@@ -49,8 +50,19 @@ export function confirmDeletion({ confirm }: Output, store: Client, prefixes: Ui
       const history = await store.history.status().catch(ignoreForbidden);
       const undo = history === undefined
         ? "History is off, so only a backup can undo this."
-        : `drafty revert --to ${history.revision} can undo this, until that revision is compacted.`;
+        : `Until the history is compacted, this restores those without a lease:` +
+          prefixes.map((prefix) =>
+            `\n  drafty revert ${formatSelection(store.databaseName, prefix)} --to ${history.revision}`
+          ).join("");
       return `This deletes ${formatCount(count, "key")}. ${undo}`;
     },
   });
+}
+
+function formatSelection(database: string, prefix: Uint8Array): string {
+  const db = database && ` --db ${shellWord(database)}`;
+  if (prefix.length === 0) return `--all${db}`;
+  const text = formatKey(database, prefix);
+  const escaped = hasPlainKeys(database) && /^\[|\\/.test(text) ? " --escaped" : "";
+  return `--prefix=${shellWord(text)}${escaped}${db}`;
 }

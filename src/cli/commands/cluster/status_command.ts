@@ -62,11 +62,12 @@ export default [defineClientCommand({
   summary: "show the status of every node, and the cluster's health",
   options: OPTIONS,
   without: ["polite"],
-  exclusive: [["watch", "wait"]],
+  exclusive: [["watch", "wait"], ["watch", "timeout"]],
   details:
     `A cluster is healthy when it has a leader and all other members are up-to-date followers. A slow disk or
 a nearly full quota is only a warning. explain and the dashboard give the same verdict. With --node or one
---server, only that node is shown, except by --watch and --wait healthy.
+--server, only that node is shown, except by --watch and --wait healthy. --json prints {health, nodes};
+health is null if only one node is shown.
 
 Exit codes: 0 success, 7 token rejected or wrong cluster, 8 no leader or --wait timed out.`,
   examples: [
@@ -156,7 +157,10 @@ function toResult({ statuses, health }: Poll, io: CliIo): Result {
   const verdict = health ? `${colourize(health.text, HEALTH_STYLES[health.status], io)}\n` : "";
   const summary = clusterLines(statuses, io) + quotaLine(statuses) + levelLine(statuses) +
     warningLines(statuses);
-  return { json: toJsonValue(statuses), text: statusTable(statuses, io) + summary + verdict };
+  return {
+    json: toJsonValue({ health: health ?? null, nodes: statuses }),
+    text: statusTable(statuses, io) + summary + verdict,
+  };
 }
 
 /** A status report scores higher than a rejection. */

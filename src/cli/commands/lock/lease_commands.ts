@@ -117,9 +117,14 @@ ID may also be an etcd lease's id: the 16 hex digits that etcdctl prints, or mor
       },
     });
     let revoked = 0;
-    while (ids.length > 0) {
-      const batch = ids.splice(0, CONCURRENT_REVOCATIONS).map((id) => admin.revokeLease(id));
-      revoked += (await Promise.all(batch)).filter(Boolean).length;
+    // Holders go last, or their locks would be handed to waiters that are about to be revoked.
+    const holders = new Set(ids.length > 1 ? (await admin.locks()).map(({ holder }) => holder.leaseId) : []);
+    const isHolder = (id: number | bigint) => holders.has(Number(id));
+    for (const group of [ids.filter((id) => !isHolder(id)), ids.filter(isHolder)]) {
+      while (group.length > 0) {
+        const batch = group.splice(0, CONCURRENT_REVOCATIONS).map((id) => admin.revokeLease(id));
+        revoked += (await Promise.all(batch)).filter(Boolean).length;
+      }
     }
     if (id !== undefined && revoked === 0) {
       throw new CommandError(

@@ -106,7 +106,8 @@ statusTest(
 
 statusTest("client status --json uses null for unknown fields", async ({ config }) => {
   const { out } = await run("client", "--config", config, "--timeout", "1s", "--json", "status");
-  const [first, second, third, seventh] = JSON.parse(out);
+  const { health, nodes: [first, second, third, seventh] } = JSON.parse(out);
+  assertEquals(health.status, "degraded");
   assertEquals(first, {
     node: 1,
     reachable: true,
@@ -176,7 +177,7 @@ statusTest(
     const status = (...flags: string[]) =>
       run("client", "--server", formatServerAddress(first.address), ...flags, "status");
     golden("required-version", (await status()).out);
-    assertEquals(JSON.parse((await status("--json")).out)[0].needs_version, "0.3.0");
+    assertEquals(JSON.parse((await status("--json")).out).nodes[0].needs_version, "0.3.0");
   },
 );
 
@@ -476,6 +477,7 @@ statusTest("status --watch redraws the table, and rejects another cluster", asyn
   };
   const io = { ...SILENT_IO, out, columns: 80, platform: new SocketTime() };
   const args = ["status", "--watch", "--server", formatServerAddress(first.address)];
+  assertEquals(await main([...args, "--timeout", "1s"], io), 2);
   assertEquals(await main(args, io), 0);
   assertEquals(frames.map((text) => [text.startsWith("\x1b[H"), text.includes("Healthy")]), [[true, false], [
     true,

@@ -1,0 +1,19 @@
+/** Long polls. `tests/api/json/queues_test.ts` runs them against a node. */
+import { assertEquals } from "@std/assert";
+import type { QueueCalls } from "../../src/calls/mod.ts";
+import { claimMessage, type StoreService } from "../../src/service/mod.ts";
+
+Deno.test("a poll is listed as idle for its whole wait, so that a late job does not wake every poll", async () => {
+  const platform = { now: () => 0, random: () => 0.5, after: () => () => {} };
+  const store = { replica: { platform } } as unknown as StoreService;
+  const queue = {
+    consume({ idleMs }) {
+      assertEquals(idleMs, 20_000);
+      return Promise.resolve({ count: 1, version: 7 });
+    },
+  } as QueueCalls;
+  assertEquals(
+    await claimMessage(store, queue, { ttlMs: 1_000, waitMs: 20_000 }, new AbortController().signal),
+    7,
+  );
+});
