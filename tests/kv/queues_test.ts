@@ -112,6 +112,6 @@ Deno.test("a consumer is listed as idle for at most a day", () => {
   const queue = new FailingQueue();
   queue.apply(encodeStoreCommand("consume", consumeFields({ limit: 1, idleMs: 9 * DAY_MS })));
   assert(queue.machine.usedBytes > 0);
-  queue.machine.apply(atomic([]), { index: 2, digest: 0, timeMs: 0, elapsedMs: DAY_MS + 1 });
+  queue.machine.advanceTime({ index: 2, timeMs: 0, elapsedMs: DAY_MS + 1 });
   assertEquals(queue.machine.usedBytes, 0);
 });

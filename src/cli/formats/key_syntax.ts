@@ -24,7 +24,7 @@ export function selectedDatabase(args: KeyArguments): string {
 }
 
 export function parseKey(args: KeyArguments, word: string): ParsedKey {
-  const dbOption = args.db === undefined ? undefined : selectedDatabase(args);
+  const dbOption = selectedDatabase(args) || args.db;
   if (dbOption && hasPlainKeys(dbOption)) return { database: dbOption, bytes: parseBytes(args, word) };
   const isTuple = word.startsWith("[") && !args.native && !args.escaped;
   if (isTuple) {
