@@ -117,8 +117,8 @@ export async function createBundle(entry = PROGRAM, ...flags: string[]): Promise
     const { ok, stderr } = await run(["bundle", "--quiet", "--platform=deno", ...flags, ...output, entry]);
     if (!ok) throw new Error(`deno bundle failed: ${stderr}`);
     const names = Array.from(Deno.readDirSync(folder), ({ name }) => name).sort();
-    const chunks = new Map(names.map((name) => [name, toAscii(Deno.readTextFileSync(`${folder}/${name}`))]));
-    return await embedPlayground(chunks.get("all.js") ?? linkChunks(chunks, "drafty.js"));
+    const chunks = new Map(names.map((name) => [name, Deno.readTextFileSync(`${folder}/${name}`)]));
+    return await embedPlayground(toAscii(chunks.get("all.js") ?? linkChunks(chunks, "drafty.js")));
   } finally {
     await Deno.remove(folder, { recursive: true });
   }

@@ -29,8 +29,8 @@ testOnProcesses(
       assertEquals(bundle.match(TEST_CODE), null);
       // A library that calls require() adds such an import, which doubles the startup time of every command.
       assertEquals(bundle.match(/^import .* from "node:.*/gm), null);
-      // Every command compiles what is not deferred.
-      const everyday = bundle.split("\n__chunks[").filter((chunk) => !chunk.includes("= __deferred(")).join();
+      // Every command compiles what is not commented out.
+      const everyday = bundle.replaceAll(/\/\*[^]*?\*\//g, "");
       assertEquals(everyday.match(/^\/\/ src\/(api|kv|net|node|raft\/log|replica|service)\/.*/gm), null);
       assertStringIncludes(everyday, "// src/cli/commands/client/read_commands.ts");
       assertEquals(metadata.entrypoint_key, "drafty.js");
