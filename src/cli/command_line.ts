@@ -69,7 +69,8 @@ function takeSharedOptions(words: string[]): string[] {
   );
   // The parser explains why there is no --token.
   if (option === undefined && first !== "-h" && spelling !== "--token") {
-    throw new UsageError(`unexpected ${spelling}; a command's options come after its name`);
+    const hint = EQUIVALENT_OPTIONS.get(spelling.replace(/^--?/, ""));
+    throw new UsageError(`unexpected ${spelling}; ${hint ?? "a command's options come after its name"}`);
   }
   const hasValue = (option?.value !== undefined || spelling === "--token") && value === undefined;
   return [...words.splice(0, hasValue ? 2 : 1), ...takeSharedOptions(words)];
@@ -121,6 +122,7 @@ const EQUIVALENT_OPTIONS: ReadonlyMap<string, string> = new Map([
   ["prev-kv", "use --previous with watch"],
   ["rev", "use --at with get and list, or --after with watch"],
   ["revision", "use --at with get and list, or --after with watch"],
+  ["w", "use --json"],
   ["write-out", "use --json"],
 ]);
 
@@ -142,7 +144,7 @@ async function findOptionHint(table: CommandTable, option: string, command: Comm
   if (usage.includes(" -- ") && !words.includes("--")) {
     return `put -- before a program that has options: drafty ${usage}`;
   }
-  if (command.name === "get" && option === "prefix") return "use drafty list PREFIX";
+  if (["get", "list"].includes(command.name) && option === "prefix") return "use drafty list PREFIX";
   if (command.name === "explain" && option === "node") return "use drafty explain ID";
   const similar = SIMILAR_OPTIONS.find((names) => names.includes(option))?.find((name) => has(command, name));
   if (similar !== undefined) return `use --${similar}`;

@@ -149,7 +149,10 @@ async function runLine(
   } catch (error) {
     if (error instanceof ClosedPipe) throw error;
     const report = toErrorReport(error);
-    await promptIo.end({ ...report, message: stripProgramName(redactTokens(report.message)) }, location);
+    // "drafty help" also lists commands that the REPL lacks, such as token.
+    const message = stripProgramName(redactTokens(report.message))
+      .replace(/see drafty help$/, "type help for the REPL's commands; run others from a shell");
+    await promptIo.end({ ...report, message }, location);
     return report.exitCode;
   }
 }

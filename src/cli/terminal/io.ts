@@ -110,7 +110,10 @@ export function processIo(): CliIo {
     },
     prompt(message) {
       this.err(message);
-      return readLineSync(Deno.stdin);
+      const answer = readLineSync(Deno.stdin);
+      // Unlike Enter, Ctrl-D leaves the cursor after the question.
+      if (answer === undefined && Deno.stdin.isTerminal()) this.err("\n");
+      return answer;
     },
     get canPrompt() {
       return Deno.stdin.isTerminal() && (Deno.stderr.isTerminal() || Deno.stdout.isTerminal());
