@@ -16,8 +16,8 @@ const golden = goldenFile(import.meta, expected);
 const SET_B = "1216 0a03026200 120d 0a09ff0f220568656c6c6f 1001 1801";
 const PING = "00000000";
 
-async function openWatch(server: TestGateway) {
-  const response = await server.respond("/kv/watch", Uint8Array.fromHex(WATCH_A.replaceAll(" ", "")));
+async function openWatch(server: TestGateway, request = WATCH_A) {
+  const response = await server.respond("/kv/watch", fromHex(request));
   assertEquals(response.headers.get("content-type"), "application/octet-stream");
   const reader = response.body?.getReader();
   if (reader === undefined) throw new Error("watch response has no body");
@@ -51,6 +51,16 @@ Deno.test("a watch sends an initial frame, then one per change to its keys", asy
   assertEquals(await next, PING);
   await watch.cancel();
   assertEquals(server.store.watchCount, 0);
+});
+
+Deno.test("watches of keys with the same version each get them in their own order", async () => {
+  const server = new TestGateway();
+  await server.send("/kv/atomic_write", SET_A + SET_B);
+  for (const keys of [["026100", "026200"], ["026200", "026100"]]) {
+    const watch = await openWatch(server, keys.map((key) => `0a05 0a03${key}`).join(""));
+    assertEquals((await watch.next())?.match(/026[12]00/g)?.slice(), keys);
+    await watch.cancel();
+  }
 });
 
 Deno.test("a watch closes with its connection, even if its body was never read or cancelled", async () => {

@@ -76,10 +76,10 @@ export default [
   },
 
   {
-    name: "watches are shared across databases",
+    name: "frames are shared across versions",
     file: "src/api/kv_connect/watches.ts",
-    find: "[database, ...keys",
-    replace: "[...keys",
+    find: "`${versions} ${this.#name}`",
+    replace: "this.#name",
     test,
   },
   {
@@ -87,6 +87,6 @@ export default [
     file: "src/api/kv_connect/watches.ts",
     find: "key.toHex())]",
     replace: "key.toHex()).sort()]",
-    test,
+    test: "tests/api/kv_connect/watches_test.ts",
   },
 ] satisfies SourceMutant[];
