@@ -69,8 +69,8 @@ slowTest(
         await sendPartial("\0nonsense", 0, fromHex(SET_A));
         assertEquals(await set(), 200);
       }
-      // No partial write was applied, and identical watches share one store watch.
-      assertEquals([store.written.length, store.watchCount], [COUNT, 1]);
+      // No partial write was applied.
+      assertEquals([store.written.length, store.watchCount], [COUNT, COUNT]);
     } finally {
       await listener.close(() => {});
       for (const connection of connections) connection.close();

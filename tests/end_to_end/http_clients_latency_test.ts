@@ -2,6 +2,8 @@
  * Runs real HTTP clients and proxies against nodes with tokens, with and without TLS. The configurations of
  * Prometheus, nginx and Caddy are the documented ones.
  *
+ * It runs alone: Node needs 20 s of CPU time for the burst over TLS, and a starved client exceeds the handshake timeout.
+ *
  * @module
  */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
