@@ -164,7 +164,7 @@ async function buildSite(prefix: string): Promise<Map<string, string>> {
       ...PERMISSIONS,
       import.meta.resolve("../../../drafty.ts"),
       "playground",
-      "--out",
+      "--dir",
       folder,
     ];
     assert((await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output()).success);
