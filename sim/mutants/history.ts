@@ -12,7 +12,7 @@ import {
   WATCH_EVENTS,
 } from "../../packraft/mod.ts";
 import { History } from "../../src/kv/history/history.ts";
-import type { KeyValueMachine } from "../../src/kv/mod.ts";
+import type { KeyValueMachine, WatchSubscription } from "../../src/kv/mod.ts";
 import { SET } from "../../src/kv/watch/change_log.ts";
 import type { Mutant } from "../mutant.ts";
 import { changed, storeWith } from "./store.ts";
@@ -96,7 +96,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
       const subscribe = machine.subscribe.bind(machine);
       machine.subscribe = (query, listener) => {
         const subscription = subscribe(query, listener);
-        if (!("peek" in subscription)) return subscription;
+        if ((subscription as WatchSubscription).cursor.source.logName !== "history") return subscription;
         const next = subscription.next.bind(subscription);
         subscription.next = () => {
           const record = next();
