@@ -250,6 +250,7 @@ export class StoreSteps {
       isComplete = !response.more;
     });
     this.#steps.until(`node ${at} has sent all keys`, () => isComplete);
+    this.#world.advance(50); // this connection reorders writes, so the last page can overtake others
     return count;
   }
 
