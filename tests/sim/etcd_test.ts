@@ -64,16 +64,7 @@ slowTest("the etcd workload alone detects reads that violate real-time order", a
     summary: "a node serves a linearizable query from its own state",
     origin: "this test",
     hooks: () => ({
-      serveLocally(request, { store }) {
-        if (request.type !== "QueryRequest") return undefined;
-        const age = { appliedIndex: store.lastApplied, isAgeKnown: true, ageMs: 0 };
-        return {
-          type: "QueryResponse",
-          results: [...store.machine.query(request.query)],
-          more: false,
-          ...age,
-        };
-      },
+      localRequests: (node) => void (node.readIndex = (onDone) => onDone(undefined)),
     }),
   };
   let failure;
