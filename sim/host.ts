@@ -360,7 +360,8 @@ export class Host {
     this.diskFaults.clear();
     this.msPerCommand = 0;
     this.setClockRate(1);
-    this.#isStartDue = this.#isStopping;
+    // A node acts on a failed fsync only when the write beside it has ended too, so its exit may still be ahead.
+    this.#isStartDue = this.#isStopping || this.#process?.hasFailedSync === true;
     if (this.isUp) this.resume();
     else if (this.#status === "nonMember") this.join(undefined);
     else this.start();

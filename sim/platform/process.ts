@@ -50,6 +50,7 @@ export class Process implements Platform {
   readonly verification: CertificateVerification | undefined;
   /** The background disk calls in flight. */
   readonly diskCalls: DiskCall[] = [];
+  hasFailedSync = false;
   readonly #options: ProcessOptions;
   readonly #timers = new Set<Timer>();
   #isAlive = true;
@@ -142,6 +143,7 @@ export class Process implements Platform {
       try {
         result = invoke(call);
       } catch (error) {
+        this.hasFailedSync ||= call.method === "sync";
         return this.handle(() => onError(error));
       }
       this.handle(() => onResult(result));
