@@ -54,7 +54,7 @@ export interface MutantHooks {
   readonly disk?: (disk: SimDisk) => void;
   /** Wraps the platform of each of the node's processes. */
   readonly platform?: (platform: Platform) => Platform;
-  /** Replaces the scheduler's answer to the replica. */
+  /** Replaces the replica's call to the scheduler. */
   readonly hasTime?: () => boolean;
   /** Wraps each client connection. */
   readonly clientStream?: (stream: ByteStream) => ByteStream;

@@ -2,7 +2,7 @@
  * Charges the responses and events of the HTTP APIs to the response pool until they are sent.
  *
  * A response's size is unknown until it is built. Large ones are therefore built one at a time per token, and only once
- * the pool has room, so nothing is ever discarded. Until then, a request holds only its unread source. If the
+ * the pool has capacity, so nothing is ever discarded. Until then, a request holds only its unread source. If the
  * size is known, as for an event or a single key, it reserves that and passes its turn on.
  *
  * Eviction cancels a stream and leaves its connection open, because clients resend a write whose response was lost.
