@@ -12,6 +12,9 @@ FROM base
 COPY --from=build /usr/local/bin/drafty /usr/local/bin/drafty
 COPY --from=build /src/src/api/web/licenses.txt /usr/share/doc/drafty/licenses.txt
 RUN install -d -o 65532 -g 65532 -m 700 /data
+# A node that has to fill Deno's cache keeps 25 MB more. The first run fills it. The second lets SQLite write its
+# statistics, without which the cache cannot be opened read-only.
+RUN drafty help >/dev/null && drafty help >/dev/null && chmod -R a+rX "$DENO_DIR"
 # The node writes only to /data, so the root file system can be read-only.
 ENV DRAFTY_DATA=/data
 ENV DENO_NO_UPDATE_CHECK=1

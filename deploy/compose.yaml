@@ -10,6 +10,18 @@ x-node: &node
   restart: unless-stopped
   # Allows time to transfer leadership and finish pending requests.
   stop_grace_period: 15s
+  # The image has no curl.
+  healthcheck:
+    test:
+      - CMD
+      - deno
+      - eval
+      - --cert=/etc/drafty/ca.pem
+      - 'Deno.exit((await fetch("https://localhost:9101/readyz")).ok ? 0 : 1)'
+    interval: 10s
+    timeout: 5s
+    # Allows ten minutes to load the data.
+    start_period: 10m
 
 x-environment: &environment
   DRAFTY_CLUSTER_ID: drafty

@@ -1,13 +1,22 @@
 #!/bin/sh
 # Installs and starts a node under systemd, or updates its program and units. See docs/operating/deployment.md.
 set -eu
-usage='usage: install.sh drafty.js NODE_FOLDER'
-bundle=${1:?$usage}
+usage='usage: install.sh EXECUTABLE NODE_FOLDER'
+program=${1:?$usage}
 folder=${2:?$usage}
 units=$(dirname "$0")
 
 id drafty >/dev/null 2>&1 || useradd --system --user-group --no-create-home --shell /usr/sbin/nologin drafty
-install -m 644 "$bundle" /usr/local/lib/drafty.js
+# Try the program as the unit will run it, before it replaces one that works. --version would not start Deno.
+candidate=/usr/local/bin/drafty.new
+trap 'rm -f "$candidate"' EXIT
+install -m 755 "$program" "$candidate"
+systemd-run --quiet --wait --pipe --collect --uid=drafty -p ProtectHome=yes -p PrivateTmp=yes \
+  -E DENO_DIR=/tmp/deno "$candidate" help </dev/null >/dev/null || {
+  echo "install.sh: cannot run $program as a service; use this platform's executable, or put deno in /usr/local/bin for a script build" >&2
+  exit 1
+}
+mv "$candidate" /usr/local/bin/drafty
 install -d -m 700 /etc/drafty
 # Installed files may hold rotated tokens and certificates. Copying resets timestamps, so those cannot tell which is newer.
 for name in cluster.toml node tokens.toml tls; do

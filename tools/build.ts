@@ -56,7 +56,7 @@ export async function build(output: string, log = console.log): Promise<void> {
     }
   }
   await Deno.rename(tempPath, output);
-  // Fills Deno's caches for this path. The process that does so keeps about 65 MB, so it should not be a node.
+  // Fills Deno's caches for this path. The process that does so keeps about 25 MB, so it should not be a node.
   await new Deno.Command(await Deno.realPath(output), { args: ["help"] }).output();
   log(`${output}: ${kind}; smoke test passed`);
 }

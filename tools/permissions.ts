@@ -9,6 +9,7 @@
 export const VARIABLES = [
   "DRAFTY_*",
   "HOME",
+  "JOURNAL_STREAM",
   "XDG_STATE_HOME",
 ];
 

@@ -51,8 +51,8 @@ export const STRESS_RUNS: Subtasks = {
     args: ["run", "tests/net/http/fuzz.ts"],
   },
   "deploy": {
-    summary: "Follows the operating guides in network namespaces (needs root)",
-    args: [...TEST, "tests/end_to_end/packaging/operations_test.ts"],
+    summary: "Follows the deployment guide under real systemd and Docker Compose (needs root)",
+    args: [...RUN, "tests/stress/deploy/main.ts"],
   },
   "etcd": {
     summary: "Compares with etcd, and runs its real clients through leader kills (needs root)",

@@ -95,6 +95,10 @@ spec:
             httpGet: { scheme: HTTPS, port: 9101, path: /readyz }
             periodSeconds: 2
             timeoutSeconds: 2
+          # Keeps accepting connections until every kube-proxy has stopped routing new ones to this pod.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, "5"] }
           # No CPU limit: throttling delays heartbeats and causes elections.
           resources:
             requests: { cpu: 500m, memory: 2Gi }

@@ -95,7 +95,7 @@ export interface ProcessLimits {
   readonly isMemoryLimitUnreadable?: boolean;
 }
 
-/** Passes the limit to a node that may not run a shell, as the systemd unit does. */
+/** Passes the limit to a node that may not run a shell. */
 const MEMORY_VARIABLE = "DRAFTY_MEMORY_LIMIT_BYTES";
 
 let processLimits: ProcessLimits | undefined;

@@ -9,6 +9,7 @@ import { formatLogLine, type LogFormat } from "./log_formats.ts";
 
 const MAX_QUEUED_LINES = 4_096;
 const STALLED_MS = 250;
+const SYSLOG_PRIORITIES = { error: "<3>", warn: "<4>", info: "<6>", debug: "<7>" };
 
 /** The log's output. Writes may be partial. */
 export interface LogWriter {
@@ -31,8 +32,14 @@ export interface LineLog extends Log {
   flush(timeoutMs: number): Promise<void>;
 }
 
-/** Creates a log that timestamps each line and writes it to `writer`. */
-export function createLineLog(writer: LogWriter = Deno.stderr, format: LogFormat = "text"): LineLog {
+/** Creates a log that timestamps each line and writes it to `writer`, after its priority if that is systemd's journal. */
+export function createLineLog(
+  writer: LogWriter = Deno.stderr,
+  format: LogFormat = "text",
+  isJournal = false,
+): LineLog {
+  const formatLine = (line: string, details: LogDetails) =>
+    (isJournal ? SYSLOG_PRIORITIES[details.level] : "") + formatLogLine(format, line, details);
   const encoder = new TextEncoder();
   let queue: string[] = [];
   let dropped = 0;
@@ -53,7 +60,7 @@ export function createLineLog(writer: LogWriter = Deno.stderr, format: LogFormat
   async function drain(): Promise<void> {
     try {
       while (queue.length > 0) {
-        if (dropped > 0) queue.push(formatLogLine(format, formatDropped(dropped), { level: "warn" }));
+        if (dropped > 0) queue.push(formatLine(formatDropped(dropped), { level: "warn" }));
         const bytes = encoder.encode(queue.join("\n") + "\n");
         queue = [];
         dropped = 0;
@@ -76,7 +83,7 @@ export function createLineLog(writer: LogWriter = Deno.stderr, format: LogFormat
       dropped++;
       return;
     }
-    queue.push(formatLogLine(format, line, details));
+    queue.push(formatLine(line, details));
     writing ??= drain();
   };
   const log: LineLog = Object.assign(write, {

@@ -1,5 +1,5 @@
 /**
- * `deno task stress deploy` follows the operating guides through a cluster's life. Each host has its own network
+ * Follows the operating guides through a cluster's life. Each host has its own network
  * namespace, and every documented command runs as a non-root user. `ssh` and `scp` are replaced by local equivalents.
  */
 import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";

@@ -71,8 +71,8 @@ export class Sandbox implements AsyncDisposable {
   }
 
   /** Starts a script on the private network, with its output appended to the log. */
-  spawn(script: string): Deno.ChildProcess {
-    const child = this.#command(`exec >>log 2>&1\n${script}`).spawn();
+  spawn(script: string, stdin?: "piped"): Deno.ChildProcess {
+    const child = this.#command(`exec >>log 2>&1\n${script}`, stdin).spawn();
     this.#running.add(child);
     void child.status.then(() => this.#running.delete(child));
     return child;
@@ -133,7 +133,7 @@ export class Sandbox implements AsyncDisposable {
     assert((await this.start(container).status).success, this.log.slice(-4_000));
   }
 
-  #command(script: string): Deno.Command {
+  #command(script: string, stdin: "piped" | "null" = "null"): Deno.Command {
     return new Deno.Command("nsenter", {
       args: [
         "-t",
@@ -145,7 +145,7 @@ export class Sandbox implements AsyncDisposable {
       ],
       cwd: this.directory,
       env: { CHECKOUT, KUBECONFIG: "kubeconfig", KUBECACHEDIR: "kubecache", no_proxy: "*", NO_PROXY: "*" },
-      stdin: "null",
+      stdin,
     });
   }
 

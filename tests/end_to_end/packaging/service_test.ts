@@ -1,9 +1,5 @@
-/**
- * Runs the command of the systemd unit in `deploy/`, which grants only the permissions from `drafty
- * permissions`.
- */
+/** Runs a node as a service, with only the permissions from `drafty permissions`. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { V8_FLAGS } from "../../../src/cli/self.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import { writeBundle } from "../../support/processes/program.ts";
@@ -22,8 +18,6 @@ testOnProcesses("the service works with a symlinked data directory", async () =>
 
 /** Starts the service, exercises it and stops it. */
 async function runService({ isLinked = false } = {}): Promise<void> {
-  const unit = await Deno.readTextFile(new URL("deploy/drafty.service", ROOT));
-  const [, command = ""] = /^ExecStart=\/bin\/sh -c '(.*)'$/m.exec(unit) ?? [];
   const temp = await Deno.makeTempDir({ prefix: "drafty-service-" });
   const [peerPort = 0, clientPort = 0, httpPort = 0] = freePorts(HOST, 3);
   try {
@@ -34,22 +28,13 @@ async function runService({ isLinked = false } = {}): Promise<void> {
       `${temp}/cluster.toml`,
       `[[nodes]]\nid = 1\nhost = "${HOST}"\npeer_port = ${peerPort}\nclient_port = ${clientPort}\nhttp_port = ${httpPort}\n`,
     );
-    await Deno.mkdir(`${temp}/cgroups/db.slice/drafty.service`, { recursive: true });
-    await Deno.writeTextFile(`${temp}/cgroup`, "0::/db.slice/drafty.service\n");
-    await Deno.writeTextFile(`${temp}/cgroups/db.slice/memory.max`, "600000000\n");
-    await Deno.writeTextFile(`${temp}/cgroups/db.slice/drafty.service/memory.max`, "max\n");
-    const here = command.replace("/proc/self/cgroup", `${temp}/cgroup`).replaceAll(
-      "/sys/fs/cgroup",
-      `${temp}/cgroups`,
-    ).replaceAll("/usr/local/lib/", `${temp}/`).replaceAll(
-      "/var/lib/drafty",
-      `${temp}/data`,
-    )
-      .replaceAll("deno run", `'${Deno.execPath()}' run`);
+    const options = '--node 1 --data "$PWD/data"';
+    const command =
+      `exec "$0" run --quiet --no-prompt $("$0" run -R drafty.js permissions ${options}) drafty.js serve ${options}`;
     const node = new Deno.Command("/bin/sh", {
-      args: ["-c", here],
+      args: ["-c", command, Deno.execPath()],
       cwd: temp,
-      env: { DRAFTY_NODE: "1" },
+      env: { DRAFTY_MEMORY_LIMIT_BYTES: "600000000" },
       stdin: "null",
       stdout: "null",
       stderr: "piped",
@@ -74,6 +59,20 @@ async function runService({ isLinked = false } = {}): Promise<void> {
   }
 }
 
+testOnProcesses("log lines have a priority only if JOURNAL_STREAM names standard error", async () => {
+  const program = `
+    import { fstatSync } from "node:fs";
+    import { createNodeLog } from "${new URL("src/cli/commands/serve/node_command.ts", ROOT)}";
+    for (const { dev, ino } of [fstatSync(2), fstatSync(1)]) {
+      Deno.env.set("JOURNAL_STREAM", dev + ":" + ino);
+      const log = createNodeLog({});
+      for (const level of ["error", "warn", "info"]) log("text", { level });
+      await log.flush(60_000);
+    }`;
+  const { stderr } = await new Deno.Command(Deno.execPath(), { args: ["eval", program] }).output();
+  assertEquals(new TextDecoder().decode(stderr).match(/^.*(?=\{)/gm), ["<3>", "<4>", "<6>", "", "", ""]);
+});
+
 testOnProcesses("a node revokes the permissions it does not need", async () => {
   const program = `
     import { revokePermissions } from "${new URL("src/cli/commands/serve/node_permissions.ts", ROOT)}";
@@ -85,11 +84,6 @@ testOnProcesses("a node revokes the permissions it does not need", async () => {
     env: { NO_COLOR: "1" },
   }).output();
   assertEquals(new TextDecoder().decode(stdout).trim(), "net,read,write");
-});
-
-tidyTest("the service has the same V8 flags as the build", () => {
-  const unit = Deno.readTextFileSync(new URL("deploy/drafty.service", ROOT));
-  assertEquals(/--v8-flags=[^;]+/.exec(unit)?.[0], V8_FLAGS);
 });
 
 tidyTest("the tasks run drafty with the same permissions as the build", () => {

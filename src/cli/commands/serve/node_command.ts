@@ -17,6 +17,7 @@ import {
   type LogFormat,
 } from "../../../runtime/deno/mod.ts";
 import { VERSION } from "../../../version.ts";
+import { environmentVariable } from "../../environment.ts";
 import { CommandError, EXIT_CODES, toErrorReport, UsageError } from "../../errors.ts";
 import { clusterAdvice, nodeAdvice } from "../../hints.ts";
 import { loadConfig } from "../../settings.ts";
@@ -231,9 +232,17 @@ export function createNodeLog(args: ServeArguments, logsMessages = false): LineL
   const log = createLineLog(
     Deno.stderr,
     args.log ?? defaultLogFormat(logsMessages || args.logLevel === "debug"),
+    isStderrJournal(),
   );
   log.level = args.logLevel ?? "info";
   return log;
+}
+
+/** A process inherits systemd's variable even if its output is redirected, so the inode must match too. */
+function isStderrJournal(): boolean {
+  const stream = environmentVariable("JOURNAL_STREAM");
+  const stats = stream === undefined ? undefined : process.getBuiltinModule("node:fs").fstatSync(2);
+  return stream === `${stats?.dev}:${stats?.ino}`;
 }
 
 /**

@@ -31,7 +31,7 @@ export default [defineCommand({
 members can be added at any address.
 
 Run this command from the same program file as the node, since the flags grant read access to it. The
-parent of the data directories must exist. See deploy/ for a systemd unit that uses it.`,
+parent of the data directories must exist.`,
   examples: ["deno run $(deno run -R drafty.js permissions --node 1) drafty.js serve --node 1"],
   run: formatPermissions,
 })];

@@ -1,0 +1,33 @@
+/**
+ * `deno task stress deploy` runs the commands of `docs/operating/deployment.md` under real systemd and Docker Compose,
+ * in containers that it creates and removes.
+ *
+ * @module
+ */
+import { assert } from "@std/assert";
+import { createBundle } from "../../../tools/build.ts";
+import { CHECKOUT, Sandbox } from "../../end_to_end/packaging/sandbox.ts";
+import { followComposeGuide } from "./compose.ts";
+import { Lab, labProblem } from "./lab.ts";
+import { followSystemdGuide } from "./systemd.ts";
+
+const MAX_DIFFERENCE_MB = 10;
+/** Anonymous memory. A node that had to fill Deno's cache exceeds it. */
+const MAX_IDLE_MB = 70;
+
+const problem = labProblem();
+if (problem !== undefined) {
+  console.log(`skipped: ${problem}`);
+} else {
+  await using sandbox = await Sandbox.create();
+  await using lab = new Lab(sandbox);
+  await lab.prepare();
+  const writer = await createBundle(`${CHECKOUT}tests/stress/deploy/writer.ts`);
+  await Deno.writeTextFile(`${sandbox.directory}/local/writer.js`, writer);
+  const workstation = await lab.startWorkstation();
+  const hostMb = Math.max(...await followSystemdGuide(lab, workstation));
+  const containerMb = Math.max(...await followComposeGuide(lab, workstation));
+  const memory = `an idle node uses up to ${hostMb} MB on a host, and ${containerMb} MB in a container`;
+  assert(hostMb <= MAX_IDLE_MB && containerMb <= hostMb + MAX_DIFFERENCE_MB, memory);
+  console.log(`passed: ${memory}`);
+}
