@@ -36,8 +36,6 @@ export interface AccessRejection {
 
 /** The identity of every client when authentication is off. */
 export const ANONYMOUS: Identity = { name: "anonymous", role: "admin", scopes: "everywhere" };
-/** The node's requests to itself, such as for its readiness check. */
-export const IN_PROCESS: Identity = { name: "the node's own process", role: "admin", scopes: "everywhere" };
 
 export type Sha256 = (text: string) => Uint8Array;
 
@@ -98,7 +96,6 @@ export class AccessPolicy {
 
   /** False once the identity's grant has been changed or revoked. Its connections must then be closed. */
   isCurrent(identity: Identity): boolean {
-    if (identity === IN_PROCESS) return true;
     return this.#grants === undefined ? identity === ANONYMOUS : this.#grants.includes(identity as Grant);
   }
 
@@ -223,6 +220,6 @@ function areEqual(a: Grant, b: Grant): boolean {
  * and an embedded client must keep its session when it follows the leader from its own node to another.
  */
 export function toPrincipal(identity: Identity): { name: string; isAdmin: boolean } | undefined {
-  if (identity === ANONYMOUS || identity === IN_PROCESS) return undefined;
+  if (identity === ANONYMOUS) return undefined;
   return { name: identity.name, isAdmin: identity.role === "admin" };
 }

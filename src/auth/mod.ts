@@ -10,7 +10,6 @@ export {
   type Credentials,
   forbidden,
   type Grant,
-  IN_PROCESS,
   parseBearerToken,
   serializeGrant,
   toPrincipal,

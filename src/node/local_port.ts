@@ -50,6 +50,10 @@ export class LocalPort implements Port {
     this.#port.start(serve, onError, schedule);
   }
 
+  get isListening(): boolean {
+    return this.#serve !== undefined;
+  }
+
   close(onClosed: () => void): void {
     this.#serve = undefined;
     this.#port.close(onClosed);
@@ -60,7 +64,7 @@ export class LocalPort implements Port {
    *
    * @param as a certificate makes it an ordinary TLS client. By default, it must authenticate like any other client.
    */
-  connect(as?: CertificateVerification | "admin"): LocalConnection | undefined {
+  connect(as?: CertificateVerification): LocalConnection | undefined {
     if (this.#serve === undefined) return undefined;
     const pipe = new LocalPipe(this.#timers, as);
     this.#serve(pipe);
@@ -71,7 +75,6 @@ export class LocalPort implements Port {
 /** An unbuffered duplex pipe: a write waits until the other side reads. */
 class LocalPipe implements ByteStream {
   readonly isInProcess: boolean;
-  readonly isAdmin: boolean;
   readonly verification: CertificateVerification | undefined;
   readonly remoteHost = LOCAL_HOST;
   readonly localHost = LOCAL_HOST;
@@ -85,9 +88,8 @@ class LocalPipe implements ByteStream {
   #clientRead: PendingIo<number | null> | undefined;
   #clientWrite: PendingIo<number> | undefined;
 
-  constructor(timers: Pick<Timers, "soon">, as: CertificateVerification | "admin" | undefined) {
-    this.isAdmin = as === "admin";
-    this.verification = as === "admin" ? undefined : as;
+  constructor(timers: Pick<Timers, "soon">, as: CertificateVerification | undefined) {
+    this.verification = as;
     this.isInProcess = this.verification === undefined;
     this.#timers = timers;
   }

@@ -17,6 +17,7 @@ import {
   encodeQuota,
   isProposalMessage,
   KEY_VALUE_NAME,
+  type Member,
   type PeerEnvelope,
   type PeerMessage,
   type ProposalMessage,
@@ -327,8 +328,17 @@ export class Node {
   }
 
   /** See {@linkcode LocalPort.connect}. */
-  connect(as?: CertificateVerification | "admin"): LocalConnection | undefined {
+  connect(as?: CertificateVerification): LocalConnection | undefined {
     return this.#clientPort?.connect(as);
+  }
+
+  /** False once it has stopped, or is shutting down. */
+  get isListening(): boolean {
+    return !this.#loop.isStopped && this.#clientPort?.isListening === true;
+  }
+
+  get members(): readonly Member[] {
+    return this.local.view.configuration.members;
   }
 
   releaseDirectory(): void {

@@ -53,8 +53,6 @@ export interface ByteStream {
   readonly remoteHost: string;
   readonly localHost: string;
   readonly isInProcess?: boolean;
-  /** True for an in-process connection that the node opened for its own use. It needs no credentials. */
-  readonly isAdmin?: boolean;
   /** Sets the event handler. Must be called first. */
   start(handler: StreamHandler): void;
   /**
@@ -125,6 +123,8 @@ export interface Platform extends Timers {
    */
   onBacklog?(listener: (durationMs: number) => void): () => void;
 }
+
+export type Clock = Pick<Platform, "now" | "wallNow" | "after">;
 
 /** A live view of the node's certificate, updated on reload. */
 export interface NodeCertificate {

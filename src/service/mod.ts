@@ -18,6 +18,7 @@ export { FlatTransaction } from "./etcd/transaction.ts";
 export { type WatchMessage, WatchSession } from "./etcd/watch_session.ts";
 export { LocalReplica, REQUEST_TIMEOUT_MS } from "./local_replica.ts";
 export { claimMessage } from "./queue_claims.ts";
+export type { QueryPages } from "./query_pages.ts";
 export { type ResponsePermit, SMALL_RESPONSE_BYTES, StoreService } from "./store_service.ts";
 export { EventCache, type StoreWatch, type WatchEncoder } from "./store_watch.ts";
 export type { LoggedChange, WatchCursor } from "../kv/mod.ts";

@@ -10,6 +10,7 @@ import {
   LEASE_REPORT,
   type LeaseReport,
   MAX_COMMAND_BYTES,
+  type Read,
   type StoreCommands,
   type StoreQueries,
   type Watch,
@@ -34,19 +35,21 @@ import {
 } from "../calls/mod.ts";
 import { PAUSE } from "../state_machine/mod.ts";
 import { type Keyspace, type LocalReplica, REQUEST_TIMEOUT_MS } from "./local_replica.ts";
+import { QueryPages } from "./query_pages.ts";
 import { StoreWatch, type WatchEncoder } from "./store_watch.ts";
 import type { WriteOutcome } from "./requests/mod.ts";
 
 /** Smaller responses never wait for memory. The transport accounts for them. */
 export const SMALL_RESPONSE_BYTES = 16 * 1024;
-const PAGE_BYTES = 64 * 1024;
-const PAGE_RESULTS = 1_024;
 
 /** Allows a request to hold a large result in memory. The API that passes it also releases it. */
 export interface ResponsePermit {
   /** With a size, it reserves that much. Without, other requests wait until this response is complete. */
   acquire(expectedBytes?: number): Promise<void>;
 }
+
+type Passes = readonly [QueryPages, QueryPages?];
+type QueryOptions = ReadOptions & { readonly permit?: ResponsePermit };
 
 export class StoreService extends StoreCalls {
   readonly identity: Identity;
@@ -122,7 +125,7 @@ export class StoreService extends StoreCalls {
   ): Promise<QueryResult> {
     const started = await this.#start(this.authorize(name, fields), options);
     if ("results" in started) return started;
-    const pages = await Array.fromAsync(started);
+    const pages = await Array.fromAsync(started[0]);
     return { ...pages[0]!, results: pages.flatMap(({ results }) => results) };
   }
 
@@ -132,7 +135,15 @@ export class StoreService extends StoreCalls {
     options: ReadOptions = {},
   ): AsyncGenerator<QueryResult, void> {
     const started = await this.#start(this.authorize(name, fields), options);
-    yield* "results" in started ? [started] : started;
+    yield* "results" in started ? [started] : started[0];
+  }
+
+  /**
+   * Returns a result of one page, or else two passes over the same point in time, for a format that states its lengths
+   * first. The caller must end both.
+   */
+  readTwice(read: Read, options: QueryOptions): Promise<QueryResult | Passes> {
+    return this.#start(this.authorize("read", read), options, 2);
   }
 
   /** Decodes a page at a time. */
@@ -202,17 +213,18 @@ export class StoreService extends StoreCalls {
   }
 
   /** The state machine returns a small result as an array, and otherwise has not read anything yet. */
-  #start(
+  async #start(
     request: QueryRequest<keyof StoreQueries>,
-    options: ReadOptions,
-  ): Promise<QueryResult | AsyncGenerator<QueryResult, void>> {
+    options: QueryOptions,
+    passCount: 1 | 2 = 1,
+  ): Promise<QueryResult | Passes> {
     this.replica.node.audit(this.identity, request);
     const { query } = request;
-    return this.replica.read(options, () => {
+    return await this.replica.read(options, () => {
       const found = this.machine.query(query);
       const sizeBytes = Array.isArray(found) ? 0 : this.#measure(request);
       if (sizeBytes === undefined || sizeBytes > SMALL_RESPONSE_BYTES) {
-        return this.#paginate(found[Symbol.iterator](), request, sizeBytes, options);
+        return this.#startLarge(request, sizeBytes, options, passCount);
       }
       const results = Array.isArray(found) ? found : [...found].filter((result) => result !== PAUSE);
       return { results, appliedIndex: this.replica.version, ageMs: undefined };
@@ -230,37 +242,22 @@ export class StoreService extends StoreCalls {
   }
 
   /** A large result is read only once its response has a permit, if the options have one. */
-  async *#paginate(
-    source: Iterator<Uint8Array>,
+  async #startLarge(
     request: QueryRequest<keyof StoreQueries>,
     sizeBytes: number | undefined,
-    { signal, permit }: CallOptions & { readonly permit?: ResponsePermit },
-  ): AsyncGenerator<QueryResult, void> {
-    let appliedIndex: number | undefined;
-    let isDone = false;
-    const readPage = () => {
-      signal?.throwIfAborted();
-      this.closed.throwIfAborted();
-      const results: Uint8Array[] = [];
-      for (let sizeBytes = 0; sizeBytes < PAGE_BYTES && results.length < PAGE_RESULTS;) {
-        const { done = false, value } = source.next();
-        if ((isDone = done) || value === PAUSE) break;
-        results.push(value);
-        sizeBytes += value.length;
+    options: QueryOptions,
+    passCount: 1 | 2,
+  ): Promise<QueryResult | Passes> {
+    await options.permit?.acquire(sizeBytes);
+    const started = await this.replica.runSlice("bulk", (): QueryResult | Passes | "grown" => {
+      if (sizeBytes !== undefined && this.#measure(request)! > sizeBytes + SMALL_RESPONSE_BYTES) {
+        return "grown";
       }
-      return { results, appliedIndex: appliedIndex ??= this.replica.version, ageMs: undefined };
-    };
-    try {
-      await permit?.acquire(sizeBytes);
-      const hasGrown = () =>
-        sizeBytes !== undefined && this.#measure(request)! > sizeBytes + SMALL_RESPONSE_BYTES;
-      const first = await this.replica.runSlice("bulk", () => hasGrown() ? undefined : readPage());
-      if (first === undefined) await permit?.acquire();
-      else yield first;
-      while (!isDone) yield this.replica.runSlice("bulk", readPage);
-    } finally {
-      source.return?.(); // closes its read view
-    }
+      const open = () => new QueryPages(this, request.query, options.signal);
+      const first = open();
+      return first.only ?? (passCount === 1 ? [first] : [first, open()]);
+    });
+    return started === "grown" ? this.#startLarge(request, undefined, options, passCount) : started;
   }
 }
 

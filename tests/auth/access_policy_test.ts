@@ -13,7 +13,7 @@ import {
   type StoreCommands,
   type StoreQueries,
 } from "../../packraft/mod.ts";
-import { AccessPolicy, ANONYMOUS, type Grant, IN_PROCESS, parseBearerToken } from "../../src/auth/mod.ts";
+import { AccessPolicy, ANONYMOUS, type Grant, parseBearerToken } from "../../src/auth/mod.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/access_policy.golden" with { type: "text" };
 
@@ -253,11 +253,10 @@ Deno.test("replacing the grants invalidates only changed and removed identities"
   let calls = 0;
   const unsubscribe = policy.onChange(() => calls++);
   policy.replace([{ ...READER }, { ...WRITER, role: "read" }]);
-  assertEquals([reader, writer, admin, IN_PROCESS].map((identity) => policy.isCurrent(identity)), [
+  assertEquals([reader, writer, admin].map((identity) => policy.isCurrent(identity)), [
     true,
     false,
     false,
-    true,
   ]);
   assertEquals(policy.identify({ token: "a" }), undefined);
   unsubscribe();

@@ -1,9 +1,8 @@
 import { assertEquals } from "@std/assert";
 import { type Connection, Listener, ReadBuffers } from "../../src/net/mod.ts";
-import { FALLBACK_LIMITS } from "../../src/runtime/mod.ts";
 import { NO_TIMEOUTS } from "../support/manual_stream.ts";
 import { goldenFile } from "../support/golden.ts";
-import { createCapacity, createListenerContext, ManualPort } from "../support/listeners.ts";
+import { createCapacity, createListenerContext, FALLBACK_LIMITS, ManualPort } from "../support/listeners.ts";
 import expected from "./testdata/connection_table.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);

@@ -16,17 +16,21 @@ import {
   type ByteStream,
   Capacity,
   computeMemoryPools,
-  FALLBACK_LIMITS,
   LuidSource,
   type MemoryPools,
   type NodeLimits,
   type Port,
+  resolveLimits,
   Scheduler,
   type StreamHandler,
   type Timers,
 } from "../../src/runtime/mod.ts";
 import { ManualClock } from "./manual_clock.ts";
 import { ManualStream } from "./manual_stream.ts";
+import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+
+/** The limits without settings, on an unknown host. */
+export const FALLBACK_LIMITS = resolveLimits(DEFAULT_LIMITS, computeMemoryPools(undefined, 0));
 
 export interface ContextOptions {
   readonly pools?: Partial<MemoryPools>;

@@ -1,5 +1,9 @@
 /** The fake clock of the client, node and gateway tests. */
 
+import { after } from "../../src/runtime/deno/timers.ts";
+
+export const systemClock = { now: () => performance.now(), wallNow: () => Date.now(), after };
+
 const EPOCH_MS = Date.parse("2026-01-01T00:00:00Z");
 
 export class ManualClock {
@@ -7,9 +11,7 @@ export class ManualClock {
   readonly #timers = new Set<{ readonly atMs: number; readonly run: () => void }>();
 
   now = () => this.#nowMs;
-  /** The gateways' name for `now`. */
-  nowMs = this.now;
-  wallMs = () => EPOCH_MS + this.#nowMs;
+  wallNow = () => EPOCH_MS + this.#nowMs;
 
   get timerCount(): number {
     return this.#timers.size;

@@ -357,20 +357,22 @@ tidyTest("the HTTP APIs do not import each other", () => {
 
 tidyTest("nothing that serves a read, a write or a watch imports the client library", () => {
   const importers = sourceFiles(["src/api", "src/service", "src/net", "src/formats"])
-    .filter((file) => findRelativeImports(file).some((target) => layerOf(target) === "src/client"));
+    .filter((file) =>
+      findRelativeImports(file).some((target) => layerOf(target) === "src/client") ||
+      // These import it in turn.
+      /\b(fetchReports?|PolledNode|ClusterWatcher|new ClusterClients)\b/.test(file.text)
+    );
   // These serve membership, leadership transfers and the status of other nodes.
   assertEquals(importers.map(({ path }) => path).sort(), [
-    "src/api/etcd/cluster.ts",
-    "src/api/http/members.ts",
+    "src/api/http/cluster_clients.ts",
     "src/api/json/cluster.ts",
   ]);
 });
 
-/** The timers of the request path, outside `src/runtime`. Work that waits for the thread belongs in the scheduler instead. */
+/** A node's timers. Work that waits for the thread belongs in the scheduler instead. */
 const TIMERS = {
   "src/api/etcd/elections.ts": "a call's deadline",
   "src/api/etcd/gateway.ts": "ends streams that require a leader",
-  "src/api/http/gateway/clock.ts": "the gateways' clock",
   "src/api/http/limits/bodies.ts": "timeouts of bodies and of waiting for memory",
   "src/api/http/limits/output.ts": "the timeout of waiting for memory",
   "src/api/json/cluster.ts": "closes an idle client",
@@ -386,6 +388,26 @@ const TIMERS = {
   "src/net/listener.ts": "the grace period",
   "src/net/peers/peer_link.ts": "the connect timeout and backoff",
   "src/net/wrong_port.ts": "separates two frames",
+  "src/node/deno/join.ts": "retries",
+  "src/node/lifecycle/shutdown.ts": "the timeouts of a shutdown",
+  "src/node/node.ts": "passes the platform's timers on",
+  "src/runtime/deno/deno_platform.ts": "the platform's timers",
+  "src/runtime/deno/fs/private_files.ts": "polls for changes",
+  "src/runtime/deno/host_info.ts": "polls the host",
+  "src/runtime/deno/line_log.ts": "detects a stalled output",
+  "src/runtime/deno/net/accepting_port.ts": "backoff without descriptors",
+  "src/runtime/deno/net/http_probe.ts": "a timeout",
+  "src/runtime/deno/net/listen.ts": "retries",
+  "src/runtime/deno/timers.ts": "the platform's timers",
+  "src/runtime/deno/tls/tls_port.ts": "the timeouts of handshakes",
+  "src/runtime/deno/tls/tls_transport.ts": "certificate expiry",
+  "src/runtime/deno/token_access.ts": "token expiry",
+  "src/runtime/loop/event_loop.ts": "Raft's next deadline",
+  "src/runtime/loop/loop_clock.ts": "passes the platform's timers on",
+  "src/runtime/loop/scheduler.ts": "ends a turn",
+  "src/runtime/loop/watch_set.ts": "progress notifications",
+  "src/runtime/memory/response_pool.ts": "the stall rule",
+  "src/runtime/platform.ts": "the platform's timers",
   "src/service/etcd/elections.ts": "backoff",
   "src/service/local_replica.ts": "deadlines of reads",
   "src/service/queue_claims.ts": "a long poll",
@@ -394,16 +416,31 @@ const TIMERS = {
 
 tidyTest("only the scheduler has a time budget or a pacing timer", () => {
   const files = sourceFiles(
-    ["api", "net", "service", "replica", "state_machine", "kv"].map((name) => `src/${name}`),
+    ["api", "net", "service", "replica", "state_machine", "kv", "storage", "node", "runtime"].map((name) =>
+      `src/${name}`
+    ),
   )
     .filter(({ path }) => path.endsWith(".ts"));
   const find = (pattern: RegExp) =>
     files.filter(({ text }) => pattern.test(text)).map(({ path }) => path).sort();
-  assertEquals(find(/\.after\(|\bset(Timeout|Interval)\(/), Object.keys(TIMERS));
+  assertEquals(find(/\.after\(|\bafter\(\w+(Ms|_MS)|\bset(Timeout|Interval)\(/), Object.keys(TIMERS));
   assertEquals(
     find(/\.after\(\d,|setImmediate|afterPoll|class \w*Budget|const \w*(BUDGET|SLICE|YIELD)_MS/),
-    [],
+    ["deno/deno_platform", "deno/timers", "loop/scheduler", "platform"].map((name) =>
+      `src/runtime/${name}.ts`
+    ),
   );
+});
+
+tidyTest("memory is charged only through accounts", () => {
+  const callers = sourceFiles(["src"]).filter(({ path, text }) =>
+    !path.includes("/memory/") && text.includes(".adjust(")
+  );
+  // These count connections and exports.
+  assertEquals(callers.map(({ path }) => path).sort(), [
+    "src/net/connection_table.ts",
+    "src/service/etcd/service.ts",
+  ]);
 });
 
 tidyTest("src has at most 18 folders, each a layer with a mod.ts and a folder of tests", () => {

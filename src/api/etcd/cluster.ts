@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { formatServerAddress } from "../../client/mod.ts";
+import { formatHost } from "../../config/mod.ts";
 import { explainNotReady, type NodeReport } from "../../observability/diagnostics/mod.ts";
 import { withHttpUrls } from "../http/members.ts";
 import { jsonResponse, textResponse } from "../../net/http/mod.ts";
@@ -42,7 +42,7 @@ export const MEMBER_LIST = defineMethod({
       members: withHttpUrls(members, member.config).map(({ id, role, host, peerPort, httpUrl }) => ({
         ID: id,
         name: `node-${id}`,
-        peerURLs: [`packraft://${formatServerAddress({ host, port: peerPort })}`],
+        peerURLs: [`packraft://${formatHost(host)}:${peerPort}`],
         clientURLs: httpUrl === undefined ? [] : [httpUrl],
         isLearner: role !== "voter",
       })),

@@ -103,7 +103,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
   readonly #contexts = new Map([GRPC, JSON_GATEWAY].map((protocol) => [
     protocol,
     {
-      events: new EventCache<Encoded>(() => this.#options.clock.nowMs()),
+      events: new EventCache<Encoded>(() => this.#options.clock.now()),
       calls: new WeakMap<Principal, Call>(),
     },
   ]));
@@ -124,14 +124,14 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     }
     const { clock, metrics } = this.#options;
     const protocol = selectProtocol(request);
-    const startMs = clock.nowMs();
+    const startMs = clock.now();
     try {
       const response = await this.#dispatch(request, protocol);
-      metrics.record(clock.nowMs() - startMs, response.status);
+      metrics.record(clock.now() - startMs, response.status);
       return response;
     } catch (error) {
       const failure = this.#report(request, error);
-      metrics.record(clock.nowMs() - startMs, failure.httpStatus);
+      metrics.record(clock.now() - startMs, failure.httpStatus);
       return protocol.reject(failure, isStream(request));
     }
   }

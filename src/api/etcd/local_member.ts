@@ -8,8 +8,8 @@ import type { AccessPolicy } from "../../auth/mod.ts";
 import type { ClusterConfig } from "../../config/mod.ts";
 import type { NodeReport } from "../../observability/diagnostics/mod.ts";
 import type { LocalReplica } from "../../service/mod.ts";
-import type { Clock } from "../http/gateway/clock.ts";
-import type { ClusterClients } from "../http/members.ts";
+import type { Clock } from "../../runtime/mod.ts";
+import type { ClusterClients } from "../http/cluster_clients.ts";
 
 /** Every response needs the term, and a report costs more than a small request. */
 const REPORT_CACHE_MS = 20;
@@ -66,7 +66,7 @@ export class LocalMember {
   }
 
   #getCached() {
-    const nowMs = this.#options.clock.nowMs();
+    const nowMs = this.#options.clock.now();
     if (this.#cache !== undefined && nowMs < this.#cache.expiresAtMs) return this.#cache;
     const { report } = this;
     const clusterId = crc32(

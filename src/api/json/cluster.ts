@@ -14,10 +14,11 @@ import {
   type Overview,
 } from "../../observability/diagnostics/overview/mod.ts";
 import { jsonExcerpt, keyToLosslessJson, UsageError } from "../../formats/mod.ts";
-import type { Clock } from "../http/gateway/clock.ts";
+import type { Clock } from "../../runtime/mod.ts";
 import type { Principal } from "../http/gateway/principals.ts";
 import { HttpError } from "../../net/http/mod.ts";
-import { type ClusterClients, withHttpUrls } from "../http/members.ts";
+import type { ClusterClients } from "../http/cluster_clients.ts";
+import { withHttpUrls } from "../http/members.ts";
 import { jsonContent, jsonReply, type Operation, type Reply } from "./operation.ts";
 import { type ApiRequest, requireInteger } from "./request.ts";
 import { array, INTEGER, object, ref, type Schema, STRING } from "./schemas.ts";
@@ -240,7 +241,7 @@ export class ClusterWatchers {
       new ClusterWatcher({
         ...clientOptions,
         targets: [self],
-        wallNow: () => clock.wallMs(),
+        wallNow: () => clock.wallNow(),
         advise,
         activity: this.#activity,
       });

@@ -53,7 +53,7 @@ export class JsonApi implements Gateway {
   readonly #options: JsonApiOptions;
   readonly #watchers: ClusterWatchers;
   readonly #operations: readonly Operation[];
-  readonly #converters = new Converters(() => this.#options.clock.nowMs());
+  readonly #converters = new Converters(() => this.#options.clock.now());
   #index: Reply | undefined;
   #document: Reply | undefined;
 
@@ -65,7 +65,7 @@ export class JsonApi implements Gateway {
       LIST_OPERATION,
       ...WATCH_OPERATIONS,
       ...INVENTORY_OPERATIONS,
-      ...createQueueOperations(() => options.clock.wallMs()),
+      ...createQueueOperations(() => options.clock.wallNow()),
     ];
     this.#operations = [
       ...options.hasDatabases ? store : [],
@@ -88,7 +88,7 @@ export class JsonApi implements Gateway {
     if (method === "GET" && path === OPENAPI_PATH) {
       return toResponse(this.#document ??= jsonReply(createOpenApiDocument(this.#operations)));
     }
-    const startMs = clock.nowMs();
+    const startMs = clock.now();
     const header = (name: string) => request.headers.get(name);
     let action = "";
     let response: HttpResponse;
@@ -119,7 +119,7 @@ export class JsonApi implements Gateway {
       response = toResponse(errorReply(error));
       audit.onResponse(request, action, response.status);
     }
-    metrics.record(clock.nowMs() - startMs, response.status);
+    metrics.record(clock.now() - startMs, response.status);
     return response;
   }
 

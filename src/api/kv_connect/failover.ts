@@ -6,7 +6,7 @@
  */
 import type { ClusterConfig } from "../../config/mod.ts";
 import { type AuthRequest, isFromProxy } from "../http/authenticator.ts";
-import type { Clock } from "../http/gateway/clock.ts";
+import type { Clock } from "../../runtime/mod.ts";
 import type { HttpMember } from "../http/members.ts";
 
 /** Deno refreshes ten seconds before expiry, so every two seconds. */
@@ -22,8 +22,7 @@ export interface FailoverOptions {
   readonly config: Pick<ClusterConfig, "kvFailover" | "tls">;
   readonly node: number;
   readonly clock: Clock;
-  /** Resolves to undefined if the local node does not respond. */
-  readonly fetchMembers: () => Promise<readonly Candidate[] | undefined>;
+  readonly getMembers: () => readonly Candidate[];
   /** Whether the node at this URL can serve reads and writes. */
   readonly isReady: (httpUrl: string) => Promise<boolean>;
 }
@@ -40,16 +39,10 @@ export interface Assignment {
 export class Failover {
   readonly #options: FailoverOptions;
   readonly #exchanges = new WeakMap<object, { readonly count: number; readonly lastMs: number }>();
-  readonly #refreshMembers: () => Promise<void>;
   readonly #choosePeer: () => Promise<string | undefined>;
-  #members: readonly Candidate[] = [];
 
   constructor(options: FailoverOptions) {
     this.#options = options;
-    this.#refreshMembers = cached(options.clock, async () => {
-      // A node that is shutting down must not call its clients back.
-      this.#members = await options.fetchMembers() ?? this.#members;
-    });
     this.#choosePeer = cached(options.clock, async () => {
       for (const url of this.#peerUrls) if (await options.isReady(url)) return url;
     });
@@ -60,7 +53,6 @@ export class Failover {
     const { kvFailover, tls } = this.#options.config;
     // During a migration to TLS, another node may switch to HTTPS at any time.
     if (kvFailover === "never" || tls?.optional === true || !isBuiltInClient(request)) return undefined;
-    await this.#refreshMembers();
     if (this.#peerUrls.length === 0 || (kvFailover === "auto" && !this.#isDirect(request))) return undefined;
     await this.#throttle(connection);
     return { httpUrl: await this.#choosePeer(), ttlMs: METADATA_TTL_MS };
@@ -69,14 +61,16 @@ export class Failover {
   /** In ring order, so that clients that are spread over all nodes stay spread. */
   get #peerUrls(): string[] {
     const { node } = this.#options;
-    const members = this.#members.toSorted((a, b) => a.id - b.id);
+    const members = this.#options.getMembers().toSorted((a, b) => a.id - b.id);
     return [...members.filter(({ id }) => id > node), ...members.filter(({ id }) => id < node)]
       .flatMap(({ httpUrl }) => httpUrl ?? []);
   }
 
   /** A client that reached this node's advertised address can presumably reach the others' too. */
   #isDirect({ headers, authority }: AuthRequest): boolean {
-    const own = URL.parse(this.#members.find(({ id }) => id === this.#options.node)?.httpUrl ?? "");
+    const own = URL.parse(
+      this.#options.getMembers().find(({ id }) => id === this.#options.node)?.httpUrl ?? "",
+    );
     return own !== null && own.host === URL.parse(`${own.protocol}//${authority}`)?.host &&
       !isFromProxy(headers);
   }
@@ -84,10 +78,10 @@ export class Failover {
   async #throttle(connection: object): Promise<void> {
     const { clock } = this.#options;
     const { count = 0, lastMs = 0 } = this.#exchanges.get(connection) ?? {};
-    if (count >= EXCHANGES_AT_OPEN && clock.nowMs() - lastMs < MIN_REFRESH_INTERVAL_MS) {
+    if (count >= EXCHANGES_AT_OPEN && clock.now() - lastMs < MIN_REFRESH_INTERVAL_MS) {
       await new Promise<void>((resolve) => clock.after(MIN_REFRESH_INTERVAL_MS, resolve));
     }
-    this.#exchanges.set(connection, { count: count + 1, lastMs: clock.nowMs() });
+    this.#exchanges.set(connection, { count: count + 1, lastMs: clock.now() });
   }
 }
 
@@ -104,9 +98,9 @@ function cached<Result>(clock: Clock, call: () => Promise<Result>): () => Promis
   let result: Promise<Result> | undefined;
   let expiresAtMs = 0;
   return () => {
-    if (result === undefined || clock.nowMs() >= expiresAtMs) {
+    if (result === undefined || clock.now() >= expiresAtMs) {
       expiresAtMs = Infinity;
-      result = call().finally(() => expiresAtMs = clock.nowMs() + CHOICE_CACHE_MS);
+      result = call().finally(() => expiresAtMs = clock.now() + CHOICE_CACHE_MS);
     }
     return result;
   };

@@ -52,7 +52,7 @@ export interface KvConnectOptions extends PrincipalsOptions {
 export class KvConnectGateway implements Gateway {
   readonly #options: KvConnectOptions;
   readonly #resources: GatewayResources;
-  readonly #watches = new Watches(() => this.#options.clock.nowMs());
+  readonly #watches = new Watches(() => this.#options.clock.now());
   /** One-entry cache: consecutive requests usually have the same path. */
   #lastPath = "";
   #lastRoute: Route | undefined;
@@ -70,7 +70,7 @@ export class KvConnectGateway implements Gateway {
   }
 
   async handle(request: HttpRequest): Promise<HttpResponse> {
-    const startMs = this.#options.clock.nowMs();
+    const startMs = this.#options.clock.now();
     let response: HttpResponse;
     try {
       response = await this.#handle(request);
@@ -80,7 +80,7 @@ export class KvConnectGateway implements Gateway {
       this.#options.audit?.onResponse(request, "KV Connect", status);
       response = { ...textResponse(status, message, headers), body: message };
     }
-    this.#options.metrics?.record(this.#options.clock.nowMs() - startMs, response.status);
+    this.#options.metrics?.record(this.#options.clock.now() - startMs, response.status);
     return response;
   }
 
@@ -152,11 +152,12 @@ export class KvConnectGateway implements Gateway {
         );
       }
       case "snapshot_read": {
-        const read = () => handleRead(store, identity, database, body, output, request.connection);
+        const read = () => handleRead(store, identity, database, body, output);
         return {
           status: 200,
           headers: MESSAGE_HEADERS,
           body: await output.build(read, ({ length }) => length),
+          isFinite: true,
         };
       }
       case "atomic_write":

@@ -15,18 +15,19 @@ import {
   type MessageShape,
   toBinary,
 } from "@bufbuild/protobuf";
-import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import { concat } from "@std/bytes";
+import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import {
+  type ByteWriter,
   formatVersionstamp,
   MAX_BACKOFF_INTERVALS,
   MAX_CHECKS,
   MAX_MUTATIONS,
   MAX_RANGES,
   MAX_UNDELIVERED_KEYS,
+  type ReadResult,
   type StoredEntry,
 } from "../../../packraft/mod.ts";
-import { badRequest, type ConnectionHandle } from "../../net/http/mod.ts";
+import { badRequest } from "../../net/http/mod.ts";
 import {
   AtomicWriteOutputSchema,
   AtomicWriteStatus,
@@ -34,7 +35,6 @@ import {
   type Enqueue,
   EnqueueSchema,
   MutationSchema,
-  ReadRangeOutputSchema,
   ReadRangeSchema,
   SnapshotReadOutputSchema,
   SnapshotReadStatus,
@@ -44,7 +44,6 @@ import {
 import { MAX_WATCHED_KEYS, type ReadMessage, type WatchMessage, type WriteMessage } from "./limits.ts";
 import { WIRE_ENCODINGS } from "./values.ts";
 import { countFields } from "../http/limits/protobuf.ts";
-import { runStep } from "../http/limits/slicing.ts";
 
 /** Size of a watch frame's little-endian length prefix. */
 export const FRAME_LENGTH_BYTES = 4;
@@ -53,6 +52,9 @@ export const FRAME_LENGTH_BYTES = 4;
 const READ_OPTIONS = { readUnknownFields: false };
 /** The most fields of a list element, and the most unknown fields of a request. A valid element has at most 23. */
 const MAX_FIELDS = 64;
+const MAX_FIELD_HEADER_BYTES = 6;
+/** The encoding and the versionstamp of a `KvEntry`, with their headers. */
+const ENTRY_METADATA_BYTES = 14;
 
 export function decodeRead(body: Uint8Array): ReadMessage {
   return decodeOrReject("SnapshotRead", () => {
@@ -94,43 +96,65 @@ export function decodeWatch(body: Uint8Array): WatchMessage {
   });
 }
 
-export function encodeReadOutput(
-  ranges: readonly { readonly entries: readonly StoredEntry[] }[],
-): Uint8Array<ArrayBuffer> {
-  return encode(SnapshotReadOutputSchema, {
-    ranges: ranges.map(({ entries }) => ({ values: entries.map(toWireEntry) })),
-    readIsStronglyConsistent: true,
-    status: SnapshotReadStatus.SR_SUCCESS,
-  });
-}
-
-/** At most a megabyte. */
-export const ENTRIES_PER_SLICE = 16;
+/** The fields of a `SnapshotReadOutput` that follow its ranges. */
+export const READ_OUTPUT_END = encode(SnapshotReadOutputSchema, {
+  readIsStronglyConsistent: true,
+  status: SnapshotReadStatus.SR_SUCCESS,
+});
 
 /**
- * Like {@linkcode encodeReadOutput}, in slices, since a response can be 67 MB. It relies on the
- * concatenation of protobuf messages being their merge.
+ * Encodes the ranges of a `SnapshotReadOutput` page by page, which the library cannot. Each range starts with its length,
+ * so every page must be measured before the first is encoded.
  */
-export async function encodeReadOutputInSlices(
-  ranges: readonly { readonly entries: readonly StoredEntry[] }[],
-  connection: ConnectionHandle,
-): Promise<Uint8Array<ArrayBuffer>> {
-  const parts: Uint8Array[] = [];
-  for (const { entries } of ranges) {
-    const slices: Uint8Array[] = [];
-    for (let start = 0; start < entries.length; start += ENTRIES_PER_SLICE) {
-      const values = entries.slice(start, start + ENTRIES_PER_SLICE).map(toWireEntry);
-      const encodeSlice = () => encode(ReadRangeOutputSchema, { values });
-      slices.push(await runStep(connection, "bulk", encodeSlice));
-    }
-    const header = new BinaryWriter().tag(
-      SnapshotReadOutputSchema.field.ranges.number,
-      WireType.LengthDelimited,
-    )
-      .uint32(slices.reduce((sum, { length }) => sum + length, 0));
-    parts.push(header.finish(), ...slices);
+export class RangeEncoder {
+  readonly #rangeBytes: number[] = [];
+  #startedCount = 0;
+
+  /** Returns an upper bound on the encoded size of these pages. */
+  measure(pages: readonly ReadResult[]): number {
+    return pages.reduce((totalBytes, { range, entries }) => {
+      const sizeBytes = entries.reduce((sum, entry) => sum + countFieldBytes(countEntryBytes(entry)), 0);
+      this.#rangeBytes[range] = (this.#rangeBytes[range] ?? 0) + sizeBytes;
+      return totalBytes + MAX_FIELD_HEADER_BYTES + sizeBytes;
+    }, 0);
   }
-  return concat([...parts, encodeReadOutput([])]);
+
+  encode(writer: ByteWriter, pages: readonly ReadResult[]): void {
+    for (const { range, entries } of pages) {
+      if (range === this.#startedCount) writeHeader(writer, 1, this.#rangeBytes[this.#startedCount++]!);
+      for (const entry of entries) {
+        writeHeader(writer, 1, countEntryBytes(entry));
+        writeBytes(writer, 1, entry.key);
+        writeBytes(writer, 2, entry.value);
+        writeHeader(writer, 3, WIRE_ENCODINGS[entry.encoding], WireType.Varint);
+        writeBytes(writer, 4, encodeVersionstamp(entry.version));
+      }
+    }
+  }
+}
+
+function writeHeader(
+  writer: ByteWriter,
+  field: number,
+  value: number,
+  type = WireType.LengthDelimited,
+): void {
+  writer.u8(field << 3 | type);
+  writer.varint(value);
+}
+
+function writeBytes(writer: ByteWriter, field: number, bytes: Uint8Array): void {
+  if (bytes.length > 0) writeHeader(writer, field, bytes.length);
+  writer.raw(bytes);
+}
+
+/** Its tag, its length in groups of seven bits, and its content. An empty field is omitted. */
+function countFieldBytes(length: number): number {
+  return length && 1 + Math.ceil((32 - Math.clz32(length)) / 7) + length;
+}
+
+function countEntryBytes({ key, value }: StoredEntry): number {
+  return countFieldBytes(key.length) + countFieldBytes(value.length) + ENTRY_METADATA_BYTES;
 }
 
 export function encodeWriteSuccess(version: number): Uint8Array<ArrayBuffer> {

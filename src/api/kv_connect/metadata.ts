@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Clock } from "../http/gateway/clock.ts";
+import type { Clock } from "../../runtime/mod.ts";
 import { badRequest } from "../../net/http/mod.ts";
 import type { Assignment } from "./failover.ts";
 
@@ -46,7 +46,7 @@ export function createMetadata(
     databaseId,
     endpoints: [{ url: dataPathUrl(path, assignment?.httpUrl), consistency: "strong" }],
     token,
-    expiresAt: new Date(clock.wallMs() + (assignment?.ttlMs ?? METADATA_TTL_MS)).toISOString(),
+    expiresAt: new Date(clock.wallNow() + (assignment?.ttlMs ?? METADATA_TTL_MS)).toISOString(),
   };
 }
 

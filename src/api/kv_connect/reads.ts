@@ -3,40 +3,68 @@
  *
  * @module
  */
-import type { Range } from "../../../packraft/mod.ts";
+import { ByteWriter, type Range, READ_RESULT, type ReadResult } from "../../../packraft/mod.ts";
 import { findScopeEnd, type Identity } from "../../auth/mod.ts";
+import { decodeResult, type QueryResult } from "../../calls/mod.ts";
 import { tryDecodeTupleKey } from "../../formats/deno_kv/mod.ts";
-import type { ResponsePermit, StoreService } from "../../service/mod.ts";
+import { type QueryPages, SMALL_RESPONSE_BYTES, type StoreService } from "../../service/mod.ts";
 import type { ReadRange } from "./datapath_pb.ts";
 import { checkRead } from "./limits.ts";
-import { decodeRead, encodeReadOutput, encodeReadOutputInSlices, ENTRIES_PER_SLICE } from "./messages.ts";
-import type { ConnectionHandle } from "../../net/http/mod.ts";
+import { decodeRead, RangeEncoder, READ_OUTPUT_END } from "./messages.ts";
+import type { Output } from "../http/limits/output.ts";
 
 /** Used as both bounds to form an empty range. */
 const EMPTY_RANGE_BOUND = new Uint8Array([0]);
 /** No tuple begins with this byte. */
 const AFTER_ALL_KEYS = 0xff;
 
+/** `length` is the memory that it holds. */
+type ReadBody = Uint8Array | AsyncIterable<Uint8Array> & { readonly length: number };
+
 export async function handleRead(
   store: StoreService,
   identity: Identity,
   database: string,
   body: Uint8Array,
-  permit: ResponsePermit,
-  connection: ConnectionHandle,
-): Promise<Uint8Array<ArrayBuffer>> {
+  output: Output,
+): Promise<ReadBody> {
   const { ranges } = checkRead(decodeRead(body));
-  if (ranges.length === 0) return encodeReadOutput([]);
+  if (ranges.length === 0) return READ_OUTPUT_END;
   const read = {
     database,
     ranges: ranges.map((range) => toStoreRange(clampToScope(range, identity, database))),
   };
-  const options = { stale: false, permit };
-  const { ranges: results } = await store.read(read, options);
-  const entryCount = results.reduce((sum, { entries }) => sum + entries.length, 0);
-  return entryCount <= ENTRIES_PER_SLICE
-    ? encodeReadOutput(results)
-    : encodeReadOutputInSlices(results, connection);
+  const found = await store.readTwice(read, { stale: false, permit: output });
+  if (!("results" in found)) return streamRead(found[0], found[1]!, output);
+  const [encoder, pages] = [new RangeEncoder(), decodePages(found)];
+  const writer = new ByteWriter(encoder.measure(pages) + READ_OUTPUT_END.length);
+  encoder.encode(writer, pages);
+  writer.raw(READ_OUTPUT_END);
+  return writer.view();
+}
+
+/** A response can be 67 MB, so each page is read when the previous one has been sent. */
+async function streamRead(sizing: QueryPages, sending: QueryPages, output: Output): Promise<ReadBody> {
+  output.holdView(() => [sizing, sending].forEach((pass) => pass.return()));
+  const encoder = new RangeEncoder();
+  let pageBytes = 0;
+  for await (const page of sizing) pageBytes = Math.max(pageBytes, encoder.measure(decodePages(page)));
+  let writer: ByteWriter | undefined;
+  let isDone = false;
+  const next = async (): Promise<IteratorResult<Uint8Array>> => {
+    if (isDone) return { done: true, value: undefined };
+    const { done = false, value } = await sending.next();
+    if ((isDone = done)) return { value: READ_OUTPUT_END };
+    (writer ??= new ByteWriter(pageBytes)).reset();
+    encoder.encode(writer, decodePages(value));
+    return { value: writer.view() };
+  };
+  // Always large, because the transport charges only for small responses that are complete.
+  return { length: pageBytes + SMALL_RESPONSE_BYTES, [Symbol.asyncIterator]: () => ({ next }) };
+}
+
+function decodePages({ results }: QueryResult): ReadResult[] {
+  return results.map((result) => decodeResult(READ_RESULT, result));
 }
 
 /**

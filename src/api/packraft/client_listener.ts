@@ -12,7 +12,7 @@ import {
   KEEP_ALIVE_FEATURE,
   MAX_SUBSCRIPTIONS,
 } from "../../../packraft/mod.ts";
-import { type AccessPolicy, IN_PROCESS } from "../../auth/mod.ts";
+import type { AccessPolicy } from "../../auth/mod.ts";
 import { type ApplyGate, MAX_SMALL_RESPONSE_BYTES, type Principal } from "../../state_machine/mod.ts";
 import { LabeledCounter, type RequestTiming } from "../../observability/metrics/mod.ts";
 import type { Cluster, WatchStream } from "../../replica/mod.ts";
@@ -26,7 +26,7 @@ import {
   ReadBuffers,
   type TrustConfig,
 } from "../../net/mod.ts";
-import { type Capacity, formatLuid, type Holder, type Share } from "../../runtime/mod.ts";
+import { Account, type Capacity, formatLuid, type Share } from "../../runtime/mod.ts";
 import type { AuditResponse, ClientAudit } from "./client_audit.ts";
 import { type ClientHost, ClientSession, SMALL_REQUEST_BYTES } from "./client_session.ts";
 import {
@@ -79,23 +79,21 @@ export class ClientRequester {
   readonly client: ClientSession;
   /** The identity that the request was authorized for. A later HelloRequest may change that of the connection. */
   readonly principal: Principal | undefined;
-  readonly holder: Holder;
   readonly transactionId: string;
-  readonly bytes: number;
-  /** Bytes reserved in the response pool. */
-  reservedBytes = 0;
+  /** What it holds of the request pool, and for a read, of the response pool. */
+  readonly account: Account;
+  reservation: Account | undefined;
   isCompleted = false;
   /** Latency sample. Set for one request per event loop iteration. */
   timed: RequestTiming | undefined;
   auditResponse: AuditResponse | undefined;
   readonly #number: number;
 
-  constructor(client: ClientSession, transactionId: string, bytes: number, number: number) {
+  constructor(client: ClientSession, transactionId: string, account: Account, number: number) {
     this.client = client;
     this.principal = client.principal;
-    this.holder = client.holder;
     this.transactionId = transactionId;
-    this.bytes = bytes;
+    this.account = account;
     this.#number = number;
   }
 
@@ -138,19 +136,19 @@ export class ClientListener {
 
   /** Sends the response, unless the client has disconnected, and releases the request's memory budget. */
   completeRequest(requester: ClientRequester, responses: Iterable<ClientResponse>): void {
-    const { client, transactionId, bytes, holder, isCompleted } = requester;
+    const { client, transactionId, account, isCompleted } = requester;
     if (isCompleted) return;
     requester.isCompleted = true;
     if (Array.isArray(responses)) requester.auditResponse?.(responses[0]);
     if (Array.isArray(responses)) client.respond(transactionId, responses);
     else this.#sendPages(requester, responses);
-    if (requester.reservedBytes > 0) this.capacity.responses.share(holder).adjust(-requester.reservedBytes);
-    this.capacity.requests.share(holder).adjust(-bytes);
+    requester.reservation?.close();
+    account.close();
   }
 
   /** A streaming response keeps its request in memory while the client reads the responses ahead of it. */
   #sendPages(
-    { client, transactionId, bytes, holder }: ClientRequester,
+    { client, transactionId, account: { bytes, share: { holder } } }: ClientRequester,
     responses: Iterable<ClientResponse>,
   ): void {
     const memory = this.capacity.reads.share(holder);
@@ -158,20 +156,17 @@ export class ClientListener {
       this.rejections.add("busy");
       return client.respond(transactionId, [busy(this.#logLimit(memory))]);
     }
-    const weight = bytes + STREAMING_OVERHEAD_BYTES;
-    memory.adjust(weight);
-    client.respond(transactionId, responses, () => memory.adjust(-weight));
+    const account = Account.open(memory, bytes + STREAMING_OVERHEAD_BYTES);
+    client.respond(transactionId, responses, account);
   }
 
   /** Turns a request into a subscription, or rejects it if a subscription limit is reached. */
   subscribe(requester: ClientRequester, events: WatchStream): void {
-    const { client, transactionId, bytes, holder } = requester;
-    const memory = this.capacity.watches.share(holder);
+    const { client, transactionId, account } = requester;
+    const memory = this.capacity.watches.share(account.share.holder);
     const isAtLimit = client.subscriptionCount >= MAX_SUBSCRIPTIONS;
-    const release = isAtLimit
-      ? undefined
-      : memory.tryAcquire(bytes + SUBSCRIPTION_OVERHEAD_BYTES + events.sizeBytes);
-    if (release === undefined) {
+    const bytes = account.bytes + SUBSCRIPTION_OVERHEAD_BYTES + events.sizeBytes;
+    if (isAtLimit || bytes > memory.available) {
       const message = isAtLimit
         ? `a connection can have ${MAX_SUBSCRIPTIONS} subscriptions; cancel some or open another connection`
         : this.#logLimit(memory);
@@ -179,8 +174,8 @@ export class ClientListener {
       return this.completeRequest(requester, [createRejection("failedPrecondition", message)]);
     }
     requester.isCompleted = true;
-    client.subscribe(transactionId, events, release);
-    this.capacity.requests.share(holder).adjust(-bytes);
+    client.subscribe(transactionId, events, Account.open(memory, bytes));
+    account.close();
   }
 
   /** Returns the message for the client. */
@@ -195,7 +190,7 @@ export class ClientListener {
     const client = connection.session = new ClientSession(connection, host);
     const credentials = { certificateName: getClientCertificateName(stream, trust) };
     client.rejection = rejectIfPlaintext(stream, trust);
-    client.authenticate(credentials, stream.isAdmin === true ? IN_PROCESS : access.identify(credentials));
+    client.authenticate(credentials, access.identify(credentials));
   }
 
   #handle(client: ClientSession, message: ClientRequest, transactionId: string): void {
@@ -220,13 +215,14 @@ export class ClientListener {
     }
     if (isRelayed) return this.#forward(client, message.node, transactionId);
     if (message.type === "UnsubscribeRequest") client.unsubscribe(message.subscription);
-    const requester = new ClientRequester(client, transactionId, bytes, number);
+    const requester = new ClientRequester(client, transactionId, Account.open(memory, bytes), number);
     requester.auditResponse = this.#options.audit?.onAccepted(client, message);
     if (message.type === "GetRequest" || message.type === "QueryRequest") {
-      requester.reservedBytes = READ_RESERVATION_BYTES;
-      this.capacity.responses.share(client.holder).adjust(READ_RESERVATION_BYTES);
+      requester.reservation = Account.open(
+        this.capacity.responses.share(client.holder),
+        READ_RESERVATION_BYTES,
+      );
     }
-    memory.adjust(bytes);
     this.#options.request(requester, message);
     client.isPoolFull = !memory.hasCapacity;
   }

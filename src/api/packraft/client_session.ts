@@ -53,13 +53,13 @@ export interface ClientHost {
 interface StreamingResponse {
   readonly transactionId: string;
   readonly responses: Iterator<ClientResponse>;
-  readonly onDone: (() => void) | undefined;
+  readonly account: Account | undefined;
 }
 
 type ResponsePacket = Extract<Packet, { family: "response" }>;
 
 class Subscription extends Watch<ResponsePacket> {
-  constructor(readonly transactionId: string, readonly events: WatchStream, readonly onDone: () => void) {
+  constructor(readonly transactionId: string, readonly events: WatchStream, readonly account: Account) {
     super(true);
   }
 
@@ -71,7 +71,7 @@ class Subscription extends Watch<ResponsePacket> {
 
   override close(): void {
     this.events.close();
-    this.onDone();
+    this.account.close();
   }
 }
 
@@ -249,22 +249,22 @@ export class ClientSession extends PacketSession {
   /**
    * Completes a request. An array is encoded immediately; any other iterable is streamed.
    *
-   * @param onDone for streaming responses: called once, after the last page is encoded or the connection closes
+   * @param account for streaming responses: closed after the last page is encoded or the connection closes
    */
-  respond(transactionId: string, responses: Iterable<ClientResponse>, onDone?: () => void): void {
+  respond(transactionId: string, responses: Iterable<ClientResponse>, account?: Account): void {
     this.#pendingCount--;
-    if (this.#state === "closed") return onDone?.();
+    if (this.#state === "closed") return account?.close();
     if (Array.isArray(responses)) {
       for (const message of responses) this.#send(transactionId, message);
     } else {
-      this.#streamingResponses.push({ transactionId, responses: responses[Symbol.iterator](), onDone });
+      this.#streamingResponses.push({ transactionId, responses: responses[Symbol.iterator](), account });
       this.connection.wake();
     }
   }
 
-  /** Turns a request into a subscription. `onDone` is called once, when that ends. */
-  subscribe(transactionId: string, events: WatchStream, onDone: () => void): void {
-    const subscription = new Subscription(transactionId, events, onDone);
+  /** Turns a request into a subscription. `account` is closed when that ends. */
+  subscribe(transactionId: string, events: WatchStream, account: Account): void {
+    const subscription = new Subscription(transactionId, events, account);
     this.#pendingCount--;
     if (this.#state === "closed") return subscription.close();
     this.unsubscribe(transactionId); // replaces any subscription with the same id
@@ -335,13 +335,13 @@ export class ClientSession extends PacketSession {
 
   #encodePage(): void {
     if (this.#streamingResponses[0] === undefined) return;
-    const { transactionId, responses, onDone } = this.#streamingResponses[0];
+    const { transactionId, responses, account } = this.#streamingResponses[0];
     const { viewReaders } = this.#host.capacity.responses;
     const { done, value: message } = responses.next();
     if (done === true) {
       this.#streamingResponses.shift();
       viewReaders.delete(this.connection.outputAccount);
-      return onDone?.();
+      return account?.close();
     }
     this.#append({ family: "response", envelope: { transactionId }, message });
     if ("more" in message && message.more) viewReaders.add(this.connection.outputAccount);
@@ -374,9 +374,9 @@ export class ClientSession extends PacketSession {
     this.#cancelOutputWait?.();
     this.#host.keepAlives.delete(this);
     this.#host.capacity.responses.viewReaders.delete(this.connection.outputAccount);
-    for (const { responses, onDone } of this.#streamingResponses.splice(0)) {
+    for (const { responses, account } of this.#streamingResponses.splice(0)) {
       responses.return?.();
-      onDone?.();
+      account?.close();
     }
     for (const transactionId of this.#subscriptions.watches.keys()) this.#subscriptions.remove(transactionId);
   }

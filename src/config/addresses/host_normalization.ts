@@ -9,3 +9,8 @@ export function normalizeHost(host: string): string {
   const lower = host.toLowerCase();
   return lower === "localhost" ? "127.0.0.1" : lower;
 }
+
+/** Puts an IPv6 address in brackets, so that a port can follow. */
+export function formatHost(host: string): string {
+  return host.includes(":") ? `[${host}]` : host;
+}

@@ -5,10 +5,10 @@
  */
 import type { AddressBook, Member, MemberAddress, NodeId, RejectionDetail } from "../../raft/mod.ts";
 import { isWildcardAddress } from "./wildcard_address.ts";
-import { normalizeHost } from "./host_normalization.ts";
+import { formatHost, normalizeHost } from "./host_normalization.ts";
 
 export function formatMemberAddress({ host, peerPort, clientPort }: MemberAddress): string {
-  return `${host.includes(":") ? `[${host}]` : host}:${peerPort}:${clientPort}`;
+  return `${formatHost(host)}:${peerPort}:${clientPort}`;
 }
 
 /** Whether a node bound to `bindAddress` receives peer traffic sent to `address`. */

@@ -128,10 +128,8 @@ export class Exchange implements HttpRequest {
   }
 
   chargeTo(memory: Share): void {
-    const bytes = this.#chargedBytes;
-    this.#charge(-bytes);
-    this.#account = new Account(memory);
-    this.#charge(bytes);
+    this.#account.charge(-this.#chargedBytes);
+    this.#account = Account.open(memory, this.#chargedBytes);
   }
 
   keepOpen(memory: Share): void {

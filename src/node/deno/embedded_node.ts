@@ -147,6 +147,6 @@ function connectInProcess(node: Node, options: Partial<ClientOptions> = {}): Pro
     readFrom: config.readFrom,
     ...options,
     servers: members.map(({ host, clientPort }) => ({ host, port: clientPort })),
-    platform: createLocalPlatform(node, undefined, own),
+    platform: createLocalPlatform(node, own),
   });
 }

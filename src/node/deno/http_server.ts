@@ -4,8 +4,8 @@
  * @module
  */
 import type { Identity } from "../../auth/mod.ts";
-import { type ClientPlatform, formatServerAddress } from "../../client/mod.ts";
-import { type ClusterAdviser, fetchReport, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
+import { type ClusterAdviser, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
+import { formatHost } from "../../config/mod.ts";
 import type { Node } from "../mod.ts";
 import type { MetricsProvider } from "../../observability/metrics/mod.ts";
 import type { Log } from "../../observability/console/mod.ts";
@@ -28,11 +28,10 @@ import {
   JsonApi,
   KvConnectGateway,
   metricsRoutes,
-  systemClock,
   withHttpUrls,
 } from "../../api/mod.ts";
 import { HttpListener } from "../../net/http/mod.ts";
-import { createDelegate, createLocalPlatform } from "./local_clients.ts";
+import { createDelegate } from "./local_clients.ts";
 
 interface HttpParts {
   readonly port: Port;
@@ -56,7 +55,6 @@ export async function startHttpServer(
   const { clusterId, insecure, tls } = options.config;
   const hasDatabases = options.machine === undefined;
   const own = { node: options.node, address: { host, port: clientPort } };
-  const platform = createLocalPlatform(node, "admin");
   const delegate = createDelegate(node);
   const authenticator = new HttpAuthenticator(node.access, insecure);
   const audit = new HttpAudit(node.audit, authenticator);
@@ -73,7 +71,7 @@ export async function startHttpServer(
       insecure: true, // the node's configuration decides whether traffic between members uses TLS
     })),
     capacity: node.capacity,
-    clock: systemClock,
+    clock: node.platform,
     metrics,
     onOverload: (reason: string) => warnings.warn("overloaded", `http port: request rejected: ${reason}`),
   };
@@ -82,7 +80,7 @@ export async function startHttpServer(
     ? new KvConnectGateway({
       ...shared,
       databaseId: await deriveDatabaseId(clusterId),
-      failover: createFailover(node, platform),
+      failover: createFailover(node),
     }, resources)
     : undefined;
   const api = new JsonApi({ ...shared, config: options.config, hasDatabases, resources, self: own, advise });
@@ -96,10 +94,9 @@ export async function startHttpServer(
       onWarning: (kind, message) => warnings.warn(kind, message),
     })
     : undefined;
-  const fetchOptions = { timeoutMs: MAX_WAIT_MS, platform };
   const probes = healthRoutes(
-    async () => (await fetchReport(own, fetchOptions)).report,
-    () => platform.now(),
+    () => node.isListening ? nodeMetrics.report() : undefined,
+    () => node.platform.now(),
   ).concat(etcd?.probes ?? []);
   const router = new HttpRouter({
     databases,
@@ -145,7 +142,7 @@ export async function startHttpServer(
 
 /** Logs the server's URL, and returns it. */
 function announce({ options, address: { host }, certificate, access }: Node, port: number, log: Log): string {
-  const url = `${certificate === undefined ? "http" : "https"}://${formatServerAddress({ host, port })}`;
+  const url = `${certificate === undefined ? "http" : "https"}://${formatHost(host)}:${port}`;
   const accessNote = access.isOpen
     ? options.config.insecure ? "no authentication" : "local clients only, no tokens configured"
     : "token required";
@@ -156,19 +153,13 @@ function announce({ options, address: { host }, certificate, access }: Node, por
   return url;
 }
 
-function createFailover(
-  { options: { config, node }, address: { host, clientPort }, certificate }: Node,
-  platform: ClientPlatform,
-): Failover {
-  const own = { node, address: { host, port: clientPort } };
+function createFailover(node: Node): Failover {
+  const { options: { config, node: id }, platform, certificate } = node;
   return new Failover({
     config,
-    node,
-    clock: systemClock,
-    async fetchMembers() {
-      const { report } = await fetchReport(own, { timeoutMs: MAX_WAIT_MS, platform });
-      return report && withHttpUrls(report.configuration.members, config);
-    },
+    node: id,
+    clock: platform,
+    getMembers: () => withHttpUrls(node.members, config),
     isReady: (httpUrl) => probeHttp(`${httpUrl}/readyz`, certificate?.ca, MAX_WAIT_MS),
   });
 }

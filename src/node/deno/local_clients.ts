@@ -12,7 +12,6 @@ import {
   tlsPlatform,
   writeAll,
 } from "../../client/mod.ts";
-import { fetchReport, MAX_WAIT_MS } from "../../observability/diagnostics/mod.ts";
 import type { LocalConnection, Node } from "../mod.ts";
 
 type ClientAddress = Pick<Node["address"], "host" | "clientPort">;
@@ -22,21 +21,13 @@ export type Delegate = (
   credentials: Credentials,
 ) => { readonly platform: ClientPlatform; readonly token?: string };
 
-/**
- * Connects to the local node in-process and to other nodes over the network.
- *
- * @param as "admin" needs no credentials on the local node. Work on behalf of a request must use a {@linkcode Delegate}.
- */
-export function createLocalPlatform(
-  node: Node,
-  as?: "admin",
-  own: ClientAddress = node.address,
-): ClientPlatform {
+/** Connects to the local node in-process and to other nodes over the network. */
+export function createLocalPlatform(node: Node, own: ClientAddress = node.address): ClientPlatform {
   const platform = createNetworkPlatform(node);
   return {
     ...platform,
     connect: async (address, signal) =>
-      hasAddress(own, address) ? requireOpen(node.connect(as)) : await platform.connect(address, signal),
+      hasAddress(own, address) ? requireOpen(node.connect()) : await platform.connect(address, signal),
   };
 }
 
@@ -45,21 +36,17 @@ export function createLocalPlatform(
  * local client port, which forwards them as it would for a direct client.
  */
 export function createDelegate(node: Node): Delegate {
-  const { options, address: { host, clientPort } } = node;
   const platform = createLocalPlatform(node);
-  const adminPlatform = createLocalPlatform(node, "admin");
-  const own = { node: options.node, address: { host, port: clientPort } };
-  const findNodeId = async (address: ServerAddress) => {
-    const { report } = await fetchReport(own, { timeoutMs: MAX_WAIT_MS, platform: adminPlatform });
-    const member = report?.configuration.members.find((member) => hasAddress(member, address));
+  const findNodeId = (address: ServerAddress) => {
+    const member = node.members.find((member) => hasAddress(member, address));
     if (member === undefined) throw new Error("no member has this address");
     return member.id;
   };
   return ({ token, certificateName: client }) => {
     if (token !== undefined || client === undefined) return { platform, token };
-    const name = { cluster: options.config.clusterId, client };
+    const name = { cluster: node.options.config.clusterId, client };
     const connect: ClientPlatform["connect"] = async (address, signal) => {
-      const target = hasAddress(node.address, address) ? undefined : await findNodeId(address);
+      const target = hasAddress(node.address, address) ? undefined : findNodeId(address);
       const connection = requireOpen(node.connect({ name, problem: "" }));
       if (target !== undefined) await forward(connection, target, signal);
       return connection;

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { DEFAULT_LIMITS, type Limits, MIN_MEMORY_BYTES } from "../../config/mod.ts";
+import { type Limits, MIN_MEMORY_BYTES } from "../../config/mod.ts";
 import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "./storage_quota.ts";
 import type { PoolReport } from "../../observability/metrics/mod.ts";
 import type { Timers } from "../platform.ts";
@@ -152,9 +152,6 @@ export function resolveLimits(
     idleTimeoutMs: 60_000,
   };
 }
-
-/** The limits without settings, on an unknown host. */
-export const FALLBACK_LIMITS: NodeLimits = resolveLimits(DEFAULT_LIMITS, computeMemoryPools(undefined, 0));
 
 /** How many HTTP connections may be open without a slot, because they are unauthenticated or waiting for one. */
 export function countQueuedHttpConnections({ httpConnections }: NodeLimits): number {

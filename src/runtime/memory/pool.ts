@@ -169,6 +169,12 @@ export class Account {
 
   constructor(public share: Share, readonly owner?: AccountOwner) {}
 
+  static open(share: Share, bytes: number): Account {
+    const account = new Account(share);
+    account.charge(bytes);
+    return account;
+  }
+
   /** Accounts for memory that was allocated (positive) or freed (negative). */
   charge(deltaBytes: number): void {
     if (deltaBytes === 0 || this.#isClosed) return;

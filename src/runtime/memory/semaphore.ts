@@ -46,13 +46,6 @@ export class Semaphore {
     return (urgent ? this.#urgentWaiters.size === 0 : !this.hasWaiters) && this.fits(weight);
   }
 
-  /** Acquires without queueing. Returns a release function to call once, or undefined if the weight does not fit. */
-  tryAcquire(weight: number): (() => void) | undefined {
-    if (weight > this.available) return undefined;
-    this.adjust(weight);
-    return () => this.adjust(-weight);
-  }
-
   /**
    * Holds `weight` while `task` runs.
    *

@@ -52,6 +52,8 @@ export class WatchSession<Event extends { readonly length: number }> {
   readonly set: WatchSet<bigint, WatchMessage<Event>, EtcdWatch<Event>>;
   /** The watches whose next event must follow the pending progress response. */
   readonly held = new Set<EtcdWatch<Event>>();
+  /** The watches that may start in the future, so that a progress request need not visit all. */
+  readonly unstarted = new Set<EtcdWatch<Event>>();
   #reply: { message: WatchMessage<Event>; isBarrier: boolean; onTaken: () => void } | undefined;
   #nextId = 0n;
   #isClosed = false;
@@ -99,6 +101,7 @@ export class WatchSession<Event extends { readonly length: number }> {
     const id = request.watchId || this.#nextId++;
     const watch: EtcdWatch<Event> = new EtcdWatch(this, id, cursor, request);
     this.set.add(id, watch);
+    if (!watch.hasStarted(this.#revision)) this.unstarted.add(watch);
     return this.#send({ watchId: id, created: true });
   }
 
@@ -116,7 +119,10 @@ export class WatchSession<Event extends { readonly length: number }> {
     this.store.authorize("historyStatus", { database: ETCD_DATABASE });
     await this.store.replica.read({ orLocal: true }, () => {
       // As in etcd, there is no response while a watch starts in the future.
-      if (this.set.watches.values().some((watch) => !watch.hasStarted(this.#revision))) return;
+      for (const watch of this.unstarted) {
+        if (!watch.hasStarted(this.#revision)) return;
+        this.unstarted.delete(watch);
+      }
       return this.#send({ watchId: NO_WATCH }, true);
     });
   }
@@ -205,6 +211,7 @@ class EtcdWatch<Event extends { readonly length: number }> extends Watch<WatchMe
   override close(): void {
     this.#batch?.discard();
     this.cursor.close();
+    this.session.unstarted.delete(this);
     this.#count(-1);
     this.session.sink.tryCharge(0, -WATCH_BYTES - this.cursor.source.sizeBytes);
   }

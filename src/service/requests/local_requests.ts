@@ -10,7 +10,7 @@ import type { MessageLogger } from "../../observability/console/mod.ts";
 import type { RaftView } from "../../raft/mod.ts";
 import type { Replica, WatchStream } from "../../replica/mod.ts";
 import { type Principal, readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
-import type { EventLoop, Scheduler } from "../../runtime/mod.ts";
+import { Account, type EventLoop, type Scheduler } from "../../runtime/mod.ts";
 import {
   type ClientListener,
   type ClientListenerOptions,
@@ -163,9 +163,9 @@ export class LocalRequests implements LocalNode {
     const memory = listener.capacity.requests.share(holder);
     const rejection = listener.checkOverdraft(memory, bytes);
     if (rejection !== undefined) return respond(rejection);
-    memory.adjust(bytes);
+    const account = Account.open(memory, bytes);
     this.#request(principal, write, (response) => {
-      memory.adjust(-bytes);
+      account.close();
       respond(response as ClientResponse);
     });
   };

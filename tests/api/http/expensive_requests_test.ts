@@ -1,10 +1,12 @@
-/** The most expensive request of each kind is rejected, or does work in proportion to the keys that it names. */
+/** The most expensive request of each kind is rejected, or does work in proportion to the keys that it names, in slices. */
 import { assertLess, assertLessOrEqual, assertMatch } from "@std/assert";
-import { MAX_TRANSACTION_STEPS, type Transaction } from "../../../packraft/mod.ts";
+import { MAX_TRANSACTION_STEPS, MAX_WATCHED, type Transaction } from "../../../packraft/mod.ts";
 import { deriveDatabaseId } from "../../../src/api/kv_connect/mod.ts";
-import { RpcClient } from "../../../src/client/mod.ts";
+import { connect, RpcClient } from "../../../src/client/mod.ts";
+import { EntryRecords } from "../../../src/kv/engine/entry_records.ts";
 import { EntryStore } from "../../../src/kv/engine/entry_store.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
+import { Slicer } from "../../../src/state_machine/slicer.ts";
 import { ALL_KEYS, EtcdClient } from "../../support/api/etcd_client.ts";
 import { HttpCluster } from "../../support/api/http_node.ts";
 import { bytes } from "../../support/kv/commands.ts";
@@ -15,9 +17,11 @@ import {
   mutation,
 } from "../../support/kv/store_commands.ts";
 import { slowTest } from "../../support/slow.ts";
-import { WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
 const KEY_COUNT = 3_000;
+/** How many records may be removed without a chance to pause. A queue message has several. */
+const MAX_REMOVALS_PER_STEP = 1_024;
 const NONE = new Uint8Array();
 const STEP = { parent: 0, from: NONE, before: NONE, value: NONE };
 const COMPARE = { ...STEP, target: "writeCount", operator: "greater", operand: 0n } as const;
@@ -36,6 +40,33 @@ const fields = (count: number) => `{${list(count, (i) => `"_${i}":0`)}}`;
 
 /** `passes` is how often it may walk over the keys. */
 type Case = [name: string, outcome: RegExp, passes: number, send: () => Promise<unknown>];
+
+/** Counts the keys that the store visits, and the most records that it removes between two points where it can pause. */
+function countWork() {
+  const patches = new DisposableStack();
+  const patch = <T, Name extends keyof T>(target: T, name: Name, wrap: (original: T[Name]) => T[Name]) => {
+    target[name] = wrap(patches.adopt(target[name], (original) => target[name] = original));
+  };
+  const work = { visitCount: 0, maxRemovals: 0, [Symbol.dispose]: () => patches.dispose() };
+  let removals = 0;
+  patch(EntryStore.prototype, "recordsIn", (recordsIn) =>
+    function (this: EntryStore, ...args) {
+      const records = recordsIn.apply(this, args);
+      if (this.observer !== undefined) work.visitCount += records.length; // not the stores of its history
+      return records;
+    });
+  patch(EntryRecords.prototype, "remove", (remove) =>
+    function (this: EntryRecords, record) {
+      if (removals === 0) queueMicrotask(() => removals = 0);
+      work.maxRemovals = Math.max(work.maxRemovals, ++removals);
+      remove.call(this, record);
+    });
+  patch(Slicer.prototype, "run", (run) =>
+    function (this: Slicer, steps) {
+      return run.call(this, { next: () => (removals = 0, steps.next()) });
+    });
+  return work;
+}
 
 slowTest("no cheap request does unbounded work, through any API", async (test) => {
   await using cluster = new HttpCluster(1);
@@ -69,8 +100,38 @@ slowTest("no cheap request does unbounded work, through any API", async (test) =
     compare: list(count, () => ({ ...ALL_KEYS, target: "VERSION", result: "GREATER" })),
     success: [{ request_put: { key: btoa("0"), lease: 1 } }],
   });
+  const fill = async () => {
+    await etcd.json("lease/grant", { ID: 1, TTL: 3_600 });
+    for (let at = 0; at < KEY_COUNT; at += 750) {
+      await transact({ operations: list(750, (i) => ({ ...PUT, from: bytes(`${at + i}`), lease: 1n })) });
+    }
+  };
+  const expire = async () => {
+    for (let at = 0; at < KEY_COUNT; at += 750) {
+      const mutations = list(750, (i) => ({ ...mutation("set", `${at + i}`), ttlMs: 1_000 }));
+      await submit("atomic", { database: "etcd", checks: [], mutations });
+    }
+    await eventually(
+      "all keys to expire",
+      WAIT_TIMEOUT_MS,
+      async () => !(await etcd.json("kv/range", { ...ALL_KEYS, count_only: true })).count,
+    );
+    return "expired";
+  };
+  const purge = async () => {
+    await using store = await connect({ servers: cluster.servers, timeoutMs: WAIT_TIMEOUT_MS });
+    await Promise.all(list(KEY_COUNT, (i) => store.queue("q").enqueue(i)));
+    return await http("/v1/queues/q/purge");
+  };
+  const watch = async () => {
+    const ranges = list(MAX_WATCHED, () => ({ from: NONE, before: NONE }));
+    const query = encodeStoreQuery("watch", { database: "etcd", keys: [], ranges, afterVersion: 0 });
+    for await (const batch of client.subscribe(query)) return batch;
+  };
 
   const cases: Case[] = [
+    ["packraft: watch", /progressIndex/, 0, watch],
+    ["packraft: expiry", /expired/, 0, expire],
     ["packraft: comparisons", /tooExpensive/, 0, () => transact({ comparisons: repeat(COMPARE) })],
     [
       "packraft: copies",
@@ -101,6 +162,10 @@ slowTest("no cheap request does unbounded work, through any API", async (test) =
         1,
         () => etcd[api]("kv/txn", { success: list(128, () => ({ request_delete_range: ALL_KEYS })) }),
       ],
+      [`etcd ${api}: compaction`, /^{"header/, 0, async () => {
+        const { header } = await etcd.json("kv/range", { key: btoa("0") });
+        return await etcd[api]("kv/compaction", { revision: header.revision });
+      }],
       [`etcd ${api}: revocation`, /header/, 1, () => etcd[api]("lease/revoke", { ID: 1 })],
       [
         `etcd ${api}: watch`,
@@ -120,6 +185,13 @@ slowTest("no cheap request does unbounded work, through any API", async (test) =
     ["JSON: objects", /400.*200000 objects/, 0, () => putJson(`[${list(200_000, () => "{}")}]`)],
     ["JSON: transaction", /400.*20000 fields/, 0, () => http("/v1/txn", fields(100_000))],
     ["JSON: enqueue", /400.*20000 fields/, 0, () => http("/v1/queues/q/messages", fields(100_000))],
+    ["JSON: purge", /200.*3000/, 0, purge],
+    [
+      "JSON: prefix delete",
+      /200.*3000/,
+      1,
+      () => http("/v1/kv?db=etcd&all=true", undefined, "DELETE"),
+    ],
     ["JSON: watch", /^"4/, 0, () => http(`/v1/watch/${"k".repeat(30_000)}`, undefined, "GET")],
     ["KV Connect: metadata", /^"4.*1024 bytes/, 0, () => http("/", fields(1_000))],
     ["KV Connect: mutations", /400.*Too many/, 0, () => http("/kv/atomic_write", "\x12\0".repeat(900_000))],
@@ -127,26 +199,17 @@ slowTest("no cheap request does unbounded work, through any API", async (test) =
     ["KV Connect: watch", /400.*Too many/, 0, () => http("/kv/watch", "\n\0".repeat(900_000))],
   ];
 
-  const { recordsIn } = EntryStore.prototype;
-  using _restore = { [Symbol.dispose]: () => EntryStore.prototype.recordsIn = recordsIn };
-  let visitCount = 0;
-  EntryStore.prototype.recordsIn = function (...args) {
-    const records = recordsIn.apply(this, args);
-    if (this.observer !== undefined) visitCount += records.length; // not the stores of its history
-    return records;
-  };
+  using work = countWork();
   for (const [name, outcome, passes, send] of cases) {
     await test.step(name, async () => {
       if (!(await etcd.json("kv/range", { key: btoa("0") })).count) {
-        await etcd.json("lease/grant", { ID: 1, TTL: 3_600 });
-        for (let at = 0; at < KEY_COUNT; at += 750) {
-          await transact({ operations: list(750, (i) => ({ ...PUT, from: bytes(`${at + i}`), lease: 1n })) });
-        }
+        await fill();
       }
-      visitCount = 0;
+      Object.assign(work, { visitCount: 0, maxRemovals: 0 });
       assertMatch(JSON.stringify(await send()), outcome);
       // A slice may fetch keys that it leaves to the next one.
-      assertLessOrEqual(visitCount, 1.25 * passes * KEY_COUNT);
+      assertLessOrEqual(work.visitCount, 1.25 * passes * KEY_COUNT);
+      assertLessOrEqual(work.maxRemovals, MAX_REMOVALS_PER_STEP);
     });
   }
 });

@@ -33,7 +33,7 @@ function route(path: string, role: RequiredRole, rest: Partial<Route> = {}): Rou
 }
 
 const routes = [
-  ...healthRoutes(() => Promise.resolve(undefined), () => 0),
+  ...healthRoutes(() => undefined, () => 0),
   route("/", "read", { accepts: "text/html" }),
   route("/dashboard/*", "none"),
   route("/act", "admin", { method: "POST" }),

@@ -12,7 +12,7 @@ import { Pool } from "../../../src/runtime/mod.ts";
 import { bytes } from "../../support/kv/commands.ts";
 import { atomic, mutation } from "../../support/kv/store_commands.ts";
 import { FakeNode } from "../../support/service/fake_node.ts";
-import { createOutput, TestRequest } from "../../support/api/test_request.ts";
+import { createOutput, createResponsePool, TestRequest } from "../../support/api/test_request.ts";
 import { parseEvents } from "../../support/api/api_cluster.ts";
 
 Deno.test("a watch delivers each change once although its versions span several reads", async () => {
@@ -90,7 +90,7 @@ Deno.test("a watch that waits for memory is not compacted by earlier changes to 
   node.store.machine = new KeyValueMachine(1, 4 * 1024 * 1024);
   const put = (key: string) => node.apply(atomic([mutation("set", key, "x".repeat(50_000))]));
   put("other");
-  const pool = new Pool("responses", 1_000);
+  const pool = createResponsePool(1_000);
   const converter = new Converters(() => 0).forRequest(new TestRequest());
   const watch = { database: "", keys: [bytes("k")], ranges: [] };
   const stream = new ChangeStream(node.createService(), { converter, output: createOutput(pool) }, watch, {
@@ -98,11 +98,11 @@ Deno.test("a watch that waits for memory is not compacted by earlier changes to 
     count: Infinity,
   });
   for (let i = 0; i < 2; i++) await stream.read();
-  const release = pool.share().tryAcquire(1_000)!;
+  pool.share().adjust(1_000);
   const reading = stream.read();
   for (let i = 0; i < 100; i++) put("other");
   put("k");
-  await setImmediate().then(release);
+  await setImmediate().then(() => pool.share().adjust(-1_000));
   const [event] = parseEvents(new TextDecoder().decode(await reading));
   assertEquals([event?.type, event?.data.key], ["message", "k"]);
 });

@@ -6,7 +6,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
-import { systemClock } from "../../../src/api/http/gateway/clock.ts";
+import { systemClock } from "../../support/manual_clock.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
 import { TestListener } from "../../support/api/test_listener.ts";
 import { KvConnectGateway } from "../../../src/api/kv_connect/mod.ts";

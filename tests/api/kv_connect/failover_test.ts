@@ -13,13 +13,12 @@ const nodeUrl = (id: number) => `http://db${id}:9101`;
 /** Node 2 of a cluster. */
 function setUp(config: Partial<ClusterConfig> = {}, ids = [1, 2, 3]) {
   const clock = new ManualClock();
-  const state = { ready: ids, probes: 0, isStopping: false };
+  const state = { ready: ids, probes: 0 };
   const failover = new Failover({
     config: { ...defaultClusterConfig(), ...config },
     node: 2,
     clock,
-    fetchMembers: () =>
-      Promise.resolve(state.isStopping ? undefined : ids.map((id) => ({ id, httpUrl: nodeUrl(id) }))),
+    getMembers: () => ids.map((id) => ({ id, httpUrl: nodeUrl(id) })),
     isReady(url) {
       state.probes++;
       return Promise.resolve(state.ready.map(nodeUrl).includes(url));
@@ -40,14 +39,6 @@ Deno.test("names the next ready member, or itself, always with a short expiry", 
     clock.advance(1_000);
     assertEquals(await assign(), { httpUrl, ttlMs: 12_000 });
   }
-});
-
-Deno.test("a stopping node keeps naming another member", async () => {
-  const { clock, state, assign } = setUp();
-  await assign();
-  state.isStopping = true;
-  clock.advance(1_000);
-  assertEquals((await assign())?.httpUrl, nodeUrl(3));
 });
 
 Deno.test("the setting, the address and the client decide whether failover applies", async () => {

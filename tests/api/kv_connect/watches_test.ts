@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import { NoLeaderError } from "../../../src/client/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
-import { FALLBACK_LIMITS } from "../../../src/runtime/mod.ts";
+import { FALLBACK_LIMITS } from "../../support/listeners.ts";
 import { createAccessPolicy, fromHex, SET_A, TestGateway, WATCH_A } from "../../support/api/test_gateway.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/watches.golden" with { type: "text" };

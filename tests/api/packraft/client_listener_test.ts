@@ -600,7 +600,7 @@ for (const pool of ["requestBytes", "responseBytes", "readBytes"]) {
       fixture.onRequest = (requester) => fixture.respond(requester, Array(1_000).fill(page).values());
     }
     const count = (name: string) =>
-      fixture.requests.filter(({ requester }) => requester.holder.name === name).length;
+      fixture.requests.filter(({ requester }) => requester.account.share.holder.name === name).length;
     for (const [name, length] of [["greedy", 60], ["normal", 3]] as const) {
       await writeAll(
         await fixture.connect(),

@@ -11,7 +11,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
-import { FALLBACK_LIMITS } from "../../../src/runtime/mod.ts";
+import { FALLBACK_LIMITS } from "../../support/listeners.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
 import { GatewayResources } from "../../../src/api/http/gateway/resources.ts";
 import type { HttpRequest, HttpResponse } from "../../../src/net/http/mod.ts";
@@ -58,7 +58,7 @@ class Target {
     const { process } = this.server;
     this.#resources = new GatewayResources({
       authenticator: new HttpAuthenticator(new AccessPolicy(), true),
-      clock: { after: process.after, nowMs: () => process.now(), wallMs: () => process.wallNow() },
+      clock: process,
       createStore: () => ({} as StoreService), // no handler uses it
       capacity: this.server.capacity,
     });

@@ -1,7 +1,7 @@
 /** Floods, slow clients and connection limits on the HTTP port. */
 import { assertEquals, assertGreater, assertLess, assertMatch } from "@std/assert";
 import { concat } from "@std/bytes";
-import { FALLBACK_LIMITS } from "../../../src/runtime/mod.ts";
+import { FALLBACK_LIMITS } from "../../support/listeners.ts";
 import { healthRoutes } from "../../../src/api/mod.ts";
 import type { HttpHandler } from "../../../src/net/http/mod.ts";
 import { FRAME } from "../../../src/net/http/http2_frames.ts";
@@ -173,7 +173,7 @@ Deno.test("buffered requests are not handled after their connection is closed", 
 
 Deno.test("/readyz requests in quick succession share one report", async () => {
   let count = 0;
-  const [, readiness] = healthRoutes(() => Promise.resolve(void count++), () => 0);
+  const [, readiness] = healthRoutes(() => void count++, () => 0);
   const client = await new VirtualServer(readiness?.handle).connect().send(PROBE.repeat(3));
   assertEquals([client.statuses, count], [[503, 503, 503], 1]);
 });

@@ -5,8 +5,7 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
-import { systemClock } from "../../../src/api/http/gateway/clock.ts";
-import { FALLBACK_LIMITS } from "../../../src/runtime/mod.ts";
+import { systemClock } from "../../support/manual_clock.ts";
 import { HttpAuthenticator } from "../../../src/api/http/authenticator.ts";
 import { HttpError } from "../../../src/net/http/mod.ts";
 import { KvConnectGateway } from "../../../src/api/kv_connect/mod.ts";
@@ -16,7 +15,7 @@ import { MachineStore } from "../../support/api/machine_store.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/listener.golden" with { type: "text" };
 import { hello, TestListener } from "../../support/api/test_listener.ts";
-import { createCapacity } from "../../support/listeners.ts";
+import { createCapacity, FALLBACK_LIMITS } from "../../support/listeners.ts";
 import { slowTest } from "../../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);

@@ -2,7 +2,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { equals } from "@std/bytes";
 import { ANONYMOUS } from "../../../src/auth/mod.ts";
-import { FALLBACK_LIMITS, type NodeLimits } from "../../../src/runtime/mod.ts";
+import type { NodeLimits } from "../../../src/runtime/mod.ts";
+import { FALLBACK_LIMITS } from "../../support/listeners.ts";
 import type { HttpHandler } from "../../../src/net/http/mod.ts";
 import { TlsPort } from "../../../src/runtime/deno/tls/tls_port.ts";
 import { HOST, pause, readToEnd, testOnLoopback, until } from "../../support/loopback.ts";

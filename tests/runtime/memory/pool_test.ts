@@ -6,7 +6,7 @@ const token = (name: string) => ({ name, role: name === "admin" ? "admin" : "wri
 Deno.test("each token gets three quarters of what the others leave, and admins keep a reserve", () => {
   const pool = new Pool("things", 160, 75);
   const fill = (name: string) => {
-    while (pool.share(token(name)).tryAcquire(1));
+    for (const share = pool.share(token(name)); share.available > 0;) share.adjust(1);
     return pool.share(token(name)).used;
   };
   assertEquals(["first", "second", "third", "admin"].map(fill), [120, 30, 0, 10]);

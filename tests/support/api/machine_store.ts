@@ -27,6 +27,11 @@ export class MachineStore extends StoreService {
     return this.#fail() ?? super.read(read, options);
   }
 
+  override readTwice(read: Read, options: ReadOptions) {
+    this.reads.push(read);
+    return this.#fail() ?? super.readTwice(read, options);
+  }
+
   override write(atomic: Atomic) {
     this.written.push(atomic);
     return this.#fail() ?? super.write(atomic);

@@ -4,7 +4,8 @@
  * @module
  */
 import { type Output, Outputs } from "../../../src/api/http/limits/output.ts";
-import { Pool } from "../../../src/runtime/mod.ts";
+import type { ResponsePool } from "../../../src/runtime/mod.ts";
+import { createCapacity } from "../listeners.ts";
 import { ManualClock } from "../manual_clock.ts";
 import { ByteParts } from "../../../src/net/http/message.ts";
 import {
@@ -18,8 +19,12 @@ export function createConnection(peerHost = "127.0.0.1"): ConnectionHandle {
   return { peerHost, scheduler: { run: (_priority, work) => work() } };
 }
 
+export function createResponsePool(responseBytes: number): ResponsePool {
+  return createCapacity(new ManualClock(), { pools: { responseBytes } }).responses;
+}
+
 /** An output whose pool is empty, unless the test fills it. */
-export function createOutput(pool = new Pool("responses", 2 ** 26)): Output {
+export function createOutput(pool = createResponsePool(2 ** 26)): Output {
   return new Outputs(new ManualClock(), pool).open(new TestRequest());
 }
 
@@ -89,7 +94,7 @@ export class TestRequest implements HttpRequest {
     const stream = new ReadableStream({
       pull: async (controller) => {
         const { done, value } = await chunks.next();
-        if (!done) return controller.enqueue(value);
+        if (!done) return controller.enqueue(value.slice());
         this.close();
         controller.close();
       },

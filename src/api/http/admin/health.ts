@@ -15,12 +15,12 @@ import type { Route } from "../route.ts";
  */
 const REPORT_CACHE_MS = 50;
 
-/** @param ownReport fetches the local node's report; undefined on timeout */
+/** @param ownReport returns undefined once the node is shutting down */
 export function healthRoutes(
-  ownReport: () => Promise<NodeReport | undefined>,
+  ownReport: () => NodeReport | undefined,
   now: () => number,
 ): readonly Route[] {
-  let last: { readonly report: Promise<NodeReport | undefined>; readonly expiresAtMs: number } | undefined;
+  let last: { readonly report: NodeReport | undefined; readonly expiresAtMs: number } | undefined;
   const cachedReport = () => {
     const nowMs = now();
     if (last === undefined || last.expiresAtMs <= nowMs) {
@@ -39,11 +39,9 @@ export function healthRoutes(
       path: "/readyz",
       method: "GET",
       role: "none",
-      async handle() {
-        const report = await cachedReport();
-        const reason = report === undefined
-          ? "the node is overloaded or shutting down"
-          : explainNotReady(report);
+      handle() {
+        const report = cachedReport();
+        const reason = report === undefined ? "the node is shutting down" : explainNotReady(report);
         return reason === undefined ? textResponse(200, "ok") : textResponse(503, reason);
       },
     },

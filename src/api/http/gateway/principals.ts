@@ -4,11 +4,10 @@
  * @module
  */
 import type { Credentials, Identity } from "../../../auth/mod.ts";
-import type { Capacity } from "../../../runtime/mod.ts";
+import type { Capacity, Clock } from "../../../runtime/mod.ts";
 import type { StoreService } from "../../../service/mod.ts";
 import { type AuthRequest, getCredentials, type HttpAuthenticator } from "../authenticator.ts";
 import { HttpError } from "../../../net/http/mod.ts";
-import type { Clock } from "./clock.ts";
 import { Streams } from "./streams.ts";
 
 export interface Principal {

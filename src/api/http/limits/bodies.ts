@@ -6,8 +6,7 @@
  * @module
  */
 import { ByteWriter } from "../../../../packraft/mod.ts";
-import { Account, type Pool, type Share } from "../../../runtime/mod.ts";
-import type { Clock } from "../gateway/clock.ts";
+import { Account, type Clock, type Pool, type Share } from "../../../runtime/mod.ts";
 import { HttpError, type HttpRequest, overloaded } from "../../../net/http/mod.ts";
 
 /** Well above the atomic operation limits, so that most oversized writes get the more specific error. */

@@ -1,22 +1,21 @@
 /**
  * Charges the responses and events of the HTTP APIs to the response pool until they are sent.
  *
- * A response's size is unknown until it is built. Large ones are therefore built one at a time per token, and only once
- * the pool has capacity, so nothing is ever discarded. Until then, a request holds only its unread source. If the
- * size is known, as for an event or a single key, it reserves that and passes its turn on.
+ * A large response holds one page at a time, whose size is unknown until it has been read. That takes several steps, so
+ * a token's responses take turns, and a turn starts only while half of its share is free. Until then, a request holds only
+ * its unread source. If the size is known, as for an event or a single key, it reserves that and passes its turn on.
  *
  * Eviction cancels a stream and leaves its connection open, because clients resend a write whose response was lost.
  *
  * @module
  */
-import { Account, type Pool, type Share } from "../../../runtime/mod.ts";
+import { Account, type Clock, type ResponsePool, type Share } from "../../../runtime/mod.ts";
 import { REQUEST_TIMEOUT_MS, type ResponsePermit, SMALL_RESPONSE_BYTES } from "../../../service/mod.ts";
-import type { Clock } from "../gateway/clock.ts";
 import { type ConnectionHandle, HttpError, type HttpRequest } from "../../../net/http/mod.ts";
 
 /** A connection whose large responses hold this much of the pool waits for itself, and blocks no other. */
 const CONNECTION_FRACTION = 1 / 8;
-/** A larger response counts as this much of its share: a 67 MB read must be possible without blocking all others. */
+/** A larger response counts as this much of its share: a list of 100,000 leases must not block all others. */
 const MAX_RESPONSE_FRACTION = 1 / 4;
 /** Small messages, such as keepalives, need nothing from the pool. */
 const FREE_EVENT_BYTES = 1024;
@@ -27,14 +26,14 @@ const CANCELLED = new HttpError("notDone", "the request was cancelled");
 type Recipient = Pick<HttpRequest, "connection" | "holder" | "isClosed" | "onClose" | "onProgress" | "abort">;
 
 export class Outputs {
-  readonly #queues = new Map<Share, BuildQueue>();
+  readonly #queues = new Map<Share, Turns>();
 
-  constructor(readonly clock: Clock, readonly pool: Pool) {}
+  constructor(readonly clock: Clock, readonly pool: ResponsePool) {}
 
   open(request: Recipient): Output {
     const share = this.pool.share(request.holder);
     let queue = this.#queues.get(share);
-    if (queue === undefined) this.#queues.set(share, queue = new BuildQueue(this.clock, share));
+    if (queue === undefined) this.#queues.set(share, queue = new Turns(this.clock, this.pool, share));
     return new Output(request, queue);
   }
 
@@ -45,13 +44,13 @@ export class Outputs {
 }
 
 /** One token's large responses, which take turns. */
-class BuildQueue {
+class Turns {
   builder: Output | undefined;
   readonly waiters = new Map<Output, (error?: HttpError) => void>();
   readonly #bytesByConnection = new WeakMap<ConnectionHandle, number>();
   #cancelWait: (() => void) | undefined;
 
-  constructor(readonly clock: Clock, readonly share: Share) {}
+  constructor(readonly clock: Clock, readonly pool: ResponsePool, readonly share: Share) {}
 
   enqueue(output: Output): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -114,14 +113,14 @@ function noCapacity(reason: string): HttpError {
 
 /** The unsent output of one request. All of it is released when the request closes. */
 export class Output implements ResponsePermit {
-  readonly #queue: BuildQueue;
+  readonly #queue: Turns;
   #account: Account | undefined;
   #turn: Promise<void> | undefined;
   #largeBytes = 0;
   #expectedBytes = 0;
   #eventBytes = 0;
 
-  constructor(readonly request: Recipient, queue: BuildQueue) {
+  constructor(readonly request: Recipient, queue: Turns) {
     this.#queue = queue;
   }
 
@@ -188,6 +187,16 @@ export class Output implements ResponsePermit {
   charge(deltaBytes: number): void {
     const before = countBlockBytes(this.#eventBytes);
     this.#chargeAccount(countBlockBytes(this.#eventBytes += deltaBytes) - before);
+  }
+
+  /** Declares that the response reads from a read view, which ends with the request. See `ResponsePool.limitViews`. */
+  holdView(close: () => void): void {
+    const [{ viewReaders }, account] = [this.#queue.pool, this.#getAccount()];
+    viewReaders.add(account);
+    this.request.onClose(() => {
+      viewReaders.delete(account);
+      close();
+    });
   }
 
   /** Cancels the stream if it stays unread for this long, even if nothing waits for its memory. */

@@ -65,11 +65,12 @@ export class TlsPort implements CountingPort {
   start(
     serve: (stream: ByteStream) => void,
     onError: (failure: AcceptFailure) => void,
-    schedule?: Schedule,
+    schedule: Schedule = queueMicrotask,
   ): void {
     this.#serve = serve;
     this.#onError = onError;
-    const detectProtocol = (connection: Deno.TcpConn) => this.#detectProtocol(this.#adoptSocket(connection));
+    const detectProtocol = (connection: Deno.TcpConn) =>
+      this.#detectProtocol(this.#adoptSocket(connection), schedule);
     const onFailure = (failure: AcceptFailure) => {
       // Silent connections never reach the node's connection table, so they must be shed here.
       if (failure.isShortage) this.#dropOldest(this.#pending.size >>> 1);
@@ -87,8 +88,8 @@ export class TlsPort implements CountingPort {
     void this.#acceptLoops.then(dropAll).then(onClosed); // again, in case an accept raced with the close
   }
 
-  /** Waits for the first byte. */
-  #detectProtocol(socket: Socket): void {
+  /** Waits for the first byte. A handshake is scheduled too, since thousands of open connections can start theirs together. */
+  #detectProtocol(socket: Socket, schedule: Schedule): void {
     // The connection was reset before it was accepted.
     if (socket.remoteAddress === undefined) return void socket.destroy();
     const key = connectionKey(socket);
@@ -119,8 +120,9 @@ export class TlsPort implements CountingPort {
       if (first === undefined || socket.destroyed) return drop();
       if (first !== HANDSHAKE_BYTE) return this.#handOff(socket, undefined);
       clearTimeout(pending.timeout);
-      if (this.#https === undefined) startHandshake();
-      else pending.leaveQueue = this.#queue.enqueue(socket.remoteAddress ?? "", startHandshake);
+      const start = () => schedule(startHandshake);
+      if (this.#https === undefined) start();
+      else pending.leaveQueue = this.#queue.enqueue(socket.remoteAddress ?? "", start);
     });
     this.#dropOldest(this.#https === undefined ? MAX_HANDSHAKES : countQueuedHttpConnections(this.#https));
   }
@@ -177,7 +179,7 @@ const PERMITS_PER_ADDRESS = 48;
 const PERMIT_MS = 1_000;
 
 /**
- * Paces the TLS handshakes of each address. A client that opens thousands of connections together would otherwise
+ * Limits the concurrent TLS handshakes of each address. A client that opens thousands of connections together would otherwise
  * exceed the limit on concurrent handshakes and evict its own.
  */
 class HandshakeQueue {

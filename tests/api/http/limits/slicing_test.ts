@@ -25,7 +25,12 @@ import { type ParseFailure, RequestParser } from "../../../../src/net/http/http1
 import { Pool } from "../../../../src/runtime/mod.ts";
 import { atomic, mutation } from "../../../support/kv/store_commands.ts";
 import { FakeNode } from "../../../support/service/fake_node.ts";
-import { createConnection, createOutput, TestRequest } from "../../../support/api/test_request.ts";
+import {
+  createConnection,
+  createOutput,
+  createResponsePool,
+  TestRequest,
+} from "../../../support/api/test_request.ts";
 import { slowTest } from "../../../support/slow.ts";
 
 const DOCUMENT = Array.from({ length: 10_000 }, (_, id) => ({ id, name: `user${id}`, tags: ["a", "b"] }));
@@ -87,18 +92,18 @@ Deno.test("watches wait for memory, and convert a change once, in slices", async
   const watch = { database: "default", keys: [], ranges: [] };
   for (let i = 0; i < 2; i++) node.apply(atomic([mutation("set", "", "", STORED)], { database: "default" }));
   for (const isCached of [false, true]) {
-    const pool = new Pool("responses", 1_000);
+    const pool = createResponsePool(1_000);
     const stream = new ChangeStream(node.createService(), { converter, output: createOutput(pool) }, watch, {
       version: 1,
       count: Infinity,
     });
     await stream.read();
     slices.count = 0;
-    const release = pool.share().tryAcquire(1_000)!;
+    pool.share().adjust(1_000);
     const reading = stream.read();
     await setImmediate();
     assertEquals(slices.count, 0);
-    release();
+    pool.share().adjust(-1_000);
     assertEquals(new TextDecoder().decode(await reading).split(TEXT).length, 2);
     assertEquals(slices.count < MIN_SLICES, isCached);
   }

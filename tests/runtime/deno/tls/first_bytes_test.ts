@@ -1,7 +1,7 @@
 /** Several chunks may be buffered before a TLS port inspects a connection's first bytes. */
 import { assertEquals } from "@std/assert";
 import { Socket } from "node:net";
-import { FALLBACK_LIMITS } from "../../../../src/runtime/mod.ts";
+import { FALLBACK_LIMITS } from "../../../support/listeners.ts";
 import { hello, TestListener } from "../../../support/api/test_listener.ts";
 import { TlsPort } from "../../../../src/runtime/deno/tls/tls_port.ts";
 import { HOST, readToEnd, testOnLoopback, untilCalled } from "../../../support/loopback.ts";

@@ -5,7 +5,6 @@ import { assertEquals, assertLess, assertMatch, assertRejects } from "@std/asser
 import type { CertificateIdentity } from "../../../../packraft/mod.ts";
 import { readLines } from "../../../../src/cli/terminal/lines.ts";
 import { tlsPlatform } from "../../../../src/client/mod.ts";
-import { FALLBACK_LIMITS } from "../../../../src/runtime/memory/memory_pools.ts";
 import { PeerLink } from "../../../../src/net/peers/peer_link.ts";
 import { createPeerListener } from "../../../../src/net/peers/peer_listener.ts";
 import type { AcceptFailure, ByteStream } from "../../../../src/runtime/platform.ts";
@@ -34,7 +33,7 @@ import { processProblem, testOnProcesses } from "../../../support/registration.t
 import { voteRequestFrame } from "../../../support/packraft/peer_packets.ts";
 import { redact } from "../../../support/redact.ts";
 import { goldenFile } from "../../../support/golden.ts";
-import { createListenerContext } from "../../../support/listeners.ts";
+import { createListenerContext, FALLBACK_LIMITS } from "../../../support/listeners.ts";
 import expected from "./testdata/tls.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
