@@ -183,17 +183,21 @@ slowTest(
       headers,
     });
     const { kvs } = await client.json("kv/range", ALL_KEYS, headers);
-    const { responses } = await client.grpc(
-      "kv/txn",
-      { success: [{ request_delete_range: create_request }] },
-      headers,
-    );
+    const readJsonWatch = async () => {
+      let text = "";
+      for await (const chunk of body!.pipeThrough(new TextDecoderStream())) {
+        if ((text += chunk).endsWith("]}}\n")) break;
+      }
+      return JSON.parse(text.split("\n")[1]!).result;
+    };
+    // The allowance fits one page, so whichever of these goes first would be evicted if it were left unread.
+    const [{ responses }, ...messages] = await Promise.all([
+      client.grpc("kv/txn", { success: [{ request_delete_range: create_request }] }, headers),
+      watch.next(),
+      readJsonWatch(),
+    ]);
     assertEquals(responses?.length, 1);
-    let text = "";
-    for await (
-      const chunk of body!.pipeThrough(new TextDecoderStream())
-    ) if ((text += chunk).endsWith("]}}\n")) break;
-    const watched = [await watch.next(), JSON.parse(text.split("\n")[1]!).result]
+    const watched = messages
       .map(({ events }) => events.map(({ prev_kv }: Json) => prev_kv));
     assertEquals(kvs.length, 40);
     for (const each of [responses[0].response_delete_range.prev_kvs, ...watched]) {
