@@ -1,5 +1,5 @@
 /**
- * Derives a node's limits from its settings and its host (docs/internals/design/limits.md).
+ * Derives a node's limits from its settings and its host (docs/internals/design/scheduling.md).
  *
  * `limits.memory_bytes` is divided into isolated pools, one per kind of data. Clients that never read their responses
  * therefore cannot block writes, and no client can starve peer traffic.

@@ -1,5 +1,5 @@
 /**
- * A resource that clients can hold, divided among their tokens (docs/internals/design/limits.md).
+ * A resource that clients can hold, divided among their tokens (docs/internals/design/scheduling.md).
  *
  * A token may hold `limits.token_percent` of what the others leave. With the default of 75, one greedy token leaves a
  * quarter of the pool, and a second one a sixteenth.

@@ -8,7 +8,6 @@ import { formatRawValue, previewValue } from "../../../src/formats/values.ts";
 import { ChangeStream } from "../../../src/api/json/watch.ts";
 import { Converters } from "../../../src/api/http/limits/slicing.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
-import { Pool } from "../../../src/runtime/mod.ts";
 import { bytes } from "../../support/kv/commands.ts";
 import { atomic, mutation } from "../../support/kv/store_commands.ts";
 import { FakeNode } from "../../support/service/fake_node.ts";

@@ -22,7 +22,6 @@ import { HttpError } from "../../../../src/net/http/http_error.ts";
 import { decodeWrite } from "../../../../src/api/kv_connect/messages.ts";
 import { Converters } from "../../../../src/api/http/limits/slicing.ts";
 import { type ParseFailure, RequestParser } from "../../../../src/net/http/http1_parser.ts";
-import { Pool } from "../../../../src/runtime/mod.ts";
 import { atomic, mutation } from "../../../support/kv/store_commands.ts";
 import { FakeNode } from "../../../support/service/fake_node.ts";
 import {
