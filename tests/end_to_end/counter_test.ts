@@ -1,4 +1,4 @@
-/** Runs the counter from docs/guides/state-machines.md on three nodes, with crashes and restarts. */
+/** Runs the counter from docs/guides/embedding.md on three nodes, with crashes and restarts. */
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { connect, RequestError, RpcClient } from "../../src/client/mod.ts";
 import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
@@ -18,7 +18,7 @@ const decoder = new TextDecoder();
 /** Returns the guide's shell commands with their expected output. */
 function readCommands() {
   return [
-    ...Deno.readTextFileSync(new URL("docs/guides/state-machines.md", ROOT)).matchAll(/```sh\n([^]*?)```/g),
+    ...Deno.readTextFileSync(new URL("docs/guides/embedding.md", ROOT)).matchAll(/```sh\n([^]*?)```/g),
   ]
     .flatMap(([, block = ""]) => block.trim().split("\n"))
     .map((line) => line.split("#").map((part) => part.trim()))
@@ -190,9 +190,9 @@ testOnProcesses(
 );
 
 testOnProcesses(
-  "docs/guides/state-machines.md matches the counter example, whose test passes",
+  "docs/guides/embedding.md matches the counter example, whose test passes",
   async () => {
-    const document = Deno.readTextFileSync(new URL("docs/guides/state-machines.md", ROOT));
+    const document = Deno.readTextFileSync(new URL("docs/guides/embedding.md", ROOT));
     for (const file of ["counter.ts", "counter_test.ts"]) {
       assertStringIncludes(document, Deno.readTextFileSync(new URL(`examples/counter/${file}`, ROOT)));
     }

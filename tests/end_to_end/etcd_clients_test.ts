@@ -146,8 +146,8 @@ testOnProcesses(
 
 testOnProcesses("Keyv works with TLS and a token", async () => {
   await using sandbox = await Sandbox.create();
-  const [install = "", program = ""] = readCodeBlocks("guides/libraries", "Keyv", "sh|js");
-  const [credentials] = readCodeBlocks("guides/libraries", "TLS and tokens", "js");
+  const [install = "", program = ""] = readCodeBlocks("guides/recipes", "Keyv", "sh|js");
+  const [credentials] = readCodeBlocks("guides/recipes", "TLS and tokens", "js");
   await installPackages(sandbox, ...install.trim().split(" ").slice(2));
   await startCluster(sandbox);
   await Deno.writeTextFile(

@@ -1,4 +1,4 @@
-/** Runs the programs of docs/guides/libraries.md with the versions that it installs. */
+/** Runs the programs of docs/guides/recipes.md with the versions that it installs. */
 import { assertEquals } from "@std/assert";
 import { programProblem, testOnProcesses } from "../support/registration.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
@@ -40,7 +40,7 @@ const CHECKS = {
 };
 
 const readBlock = (heading: string, language: string) =>
-  readCodeBlocks("guides/libraries", heading, language)[0]!;
+  readCodeBlocks("guides/recipes", heading, language)[0]!;
 
 testOnProcesses("Keyv, unstorage and rate-limiter-flexible work as the guide shows", async () => {
   await using cluster = new HttpCluster(1);

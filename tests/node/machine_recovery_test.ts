@@ -1,5 +1,5 @@
 /**
- * Disaster recovery of a custom state machine with `recoverDirectory`, as in docs/guides/state-machines.md.
+ * Disaster recovery of a custom state machine with `recoverDirectory`, as in docs/guides/embedding.md.
  */
 import { assert, assertEquals, assertThrows, fail } from "@std/assert";
 import { Counter } from "../../examples/counter/counter.ts";

@@ -1,10 +1,13 @@
 /** Catches references that a moved file or a reworded heading has broken. */
 import { existsSync } from "node:fs";
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertLessOrEqual } from "@std/assert";
 import { FOLDERS, ROOT, type SourceFile, textFiles, tidyTest } from "../support/source_files.ts";
 
 const LINK = /\]\(([^)\s]+)|^\[[^\]]+\]: (\S+)/gm;
 const REPOSITORY_PATH = new RegExp(`\`((?:${FOLDERS.join("|")})/[\\w./#-]*)\``, "g");
+/** Comments, messages and alerts name pages without backticks. */
+const PAGE_PATH = /\b(docs\/[\w/-]+\.md(?:#[\w-]+)?)/g;
+const MAX_PAGES = 55;
 /** A path such as `tests/stress/mutants/TOPIC.ts`, but not `docs/README.md`. */
 const PLACEHOLDER = /\b[A-Z]{2,}(?![A-Z]|\.md)/;
 
@@ -52,11 +55,20 @@ tidyTest("relative Markdown links and their anchors resolve", () => {
   assertEquals(textFiles().filter(({ path }) => path.endsWith(".md")).flatMap(findBrokenLinks), []);
 });
 
-tidyTest("repository paths in backticks exist", () => {
+tidyTest("repository paths in backticks, and all paths of pages, exist", () => {
   const broken = textFiles().flatMap(({ path, text }) =>
-    [...text.matchAll(REPOSITORY_PATH)].map(([, target = ""]) => target)
+    [...text.matchAll(REPOSITORY_PATH), ...text.matchAll(PAGE_PATH)].map(([, target = ""]) => target)
       .filter((target) => !PLACEHOLDER.test(target) && !resolves(new URL(target, ROOT)))
       .map((target) => `${path}: ${target}`)
   );
   assertEquals(broken, []);
+});
+
+tidyTest(`the docs have at most ${MAX_PAGES} pages`, () => {
+  const pages = textFiles().filter(({ path }) => /^docs\/.*\.md$/.test(path));
+  assertLessOrEqual(
+    pages.length,
+    MAX_PAGES,
+    `docs has ${pages.length} pages; extend one instead of adding one`,
+  );
 });

@@ -58,7 +58,7 @@ export interface Recovery {
 /**
  * Turns a stopped node's data directory into a new single-node cluster. This is `drafty recover` for any
  * state machine, without the confirmation prompt. **Writes that only other nodes have are lost**, so use it
- * only after permanent loss of quorum (`docs/guides/state-machines.md`).
+ * only after permanent loss of quorum (`docs/guides/embedding.md`).
  *
  * @example A recovery script, run with a data directory and the UID from `drafty check`
  * ```ts

@@ -1,5 +1,5 @@
 /**
- * Rejects Deno versions on which a node is known to fail (docs/internals/decisions/runtime-versions.md).
+ * Rejects Deno versions on which a node is known to fail (docs/internals/ARCHITECTURE.md).
  *
  * @module
  */

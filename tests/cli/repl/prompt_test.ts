@@ -325,17 +325,17 @@ promptTest("the REPL has help for every client command", async (server) => {
   }
 });
 
-// --------------------------------------------------------------------------------------- docs/guides/repl.md
+// --------------------------------------------------------------------------------------- docs/guides/cli.md
 
-/** The blocks of docs/guides/repl.md that show what is typed and what comes out, as lines. */
+/** The blocks of docs/guides/cli.md that show what is typed and what comes out, as lines. */
 function shownInDocument(): string[][] {
-  const text = Deno.readTextFileSync(new URL("../../../docs/guides/repl.md", import.meta.url));
+  const text = Deno.readTextFileSync(new URL("../../../docs/guides/cli.md", import.meta.url));
   return [...text.matchAll(/^```text\n([\s\S]*?)^```/gm)].map(([, block = ""]) =>
     block.trimEnd().split("\n")
   );
 }
 
-promptTest("docs/guides/repl.md matches a real session", async (server, cluster) => {
+promptTest("docs/guides/cli.md matches a real session", async (server, cluster) => {
   const [started, greeting = "", connected = "", ...lines] = shownInDocument()[0] ?? [];
   assertEquals(started, "$ drafty client");
   const { terminal, exited } = await prompt(server);
@@ -356,7 +356,7 @@ promptTest("docs/guides/repl.md matches a real session", async (server, cluster)
   assertEquals(await exited, 0);
 });
 
-promptTest("docs/guides/repl.md matches the JSON output", async (server) => {
+promptTest("docs/guides/cli.md matches the JSON output", async (server) => {
   const entries = (shownInDocument()[1] ?? []).map((line) => line.split(/ {2,}/));
   const { out } = await piped(server, entries.map(([typed]) => typed).join("\n"), "--json");
   assertEquals(out.trimEnd().split("\n"), entries.map(([, output]) => output));

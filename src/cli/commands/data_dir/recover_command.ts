@@ -63,7 +63,7 @@ async function recover(path: string, { io, print, confirm }: Output): Promise<Re
   if (machineName !== undefined) {
     throw new IdentityError(
       `${path} belongs to state machine "${machineName}"; call recoverDirectory() from the program ` +
-        "that implements it (docs/guides/state-machines.md)",
+        "that implements it (docs/guides/embedding.md)",
     );
   }
   const survivor = withReadProgress(io, (files) => readSurvivor(files, path, new Store()));
