@@ -11,10 +11,12 @@ import { parseArgs } from "@std/cli/parse-args";
 import { interrupts } from "../src/cli/commands/demo/local_cluster.ts";
 import { readLines } from "../src/cli/terminal/lines.ts";
 import { build } from "../tools/build.ts";
+import { findFileSystem } from "./suite/host.ts";
 import { run, type Sample, type Settings } from "./suite/measurement.ts";
 import { PARTS } from "./suite/parts.ts";
 import { formatForTerminal, renderFiles } from "./suite/report.ts";
 import { addSample, formatValue, type PartResult, type Results } from "./suite/results.ts";
+import { addTargets } from "./suite/targets.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const RESULTS_PATH = "bench/results/latest.json";
@@ -26,9 +28,9 @@ const PART_LINES = Object.entries(PARTS).map(([name, { title, optIn }]) =>
 );
 const HELP = `Usage: deno task bench [NAME...] [OPTIONS]
 
-Measures the named parts, and keeps the results of the others.
+Measures the named parts, and keeps the results of the others. The nodes keep their data in $TMPDIR.
 
-  --etcd PATH        the etcd binary (default: etcd on the PATH)
+  --etcd PATH        the etcd binary, with etcdctl next to it (default: etcd on the PATH)
   --baseline PATH    another drafty executable, to compare with in "etcd-api" and "kubernetes"
   --rounds N         interleaved rounds (default: ${DEFAULTS.rounds})
   --seconds N        duration of each load, excluding its warm-up (default: ${DEFAULTS.seconds})
@@ -90,13 +92,14 @@ async function prepareEtcd({ programs, folder }: Settings): Promise<string | und
   return version;
 }
 
-async function describeRun({ rounds, timing, keys }: Settings) {
+async function describeRun({ rounds, timing, keys, folder }: Settings) {
   const git = (...args: string[]) => run("git", ["-C", ROOT, ...args]);
   const changes = await git("status", "--porcelain", "--", "*.ts", "*.go");
   return {
     date: new Date().toISOString().slice(0, 10),
     commit: await git("rev-parse", "--short=8", "HEAD") + (changes === "" ? "" : "-dirty"),
     host: `${cpus()[0]?.model}, ${navigator.hardwareConcurrency} cores, Deno ${Deno.version.deno}`,
+    fileSystem: await findFileSystem(folder),
     method: `Options: \`--rounds ${rounds} --seconds ${timing.seconds} --keys ${keys}\`. ` +
       `Load average before the run: ${Deno.loadavg()[0]?.toFixed(1)}`,
   };
@@ -149,7 +152,7 @@ async function publish(results: Results, out: string): Promise<void> {
   };
   // One line per row keeps the file short and its diffs readable.
   write(RESULTS_PATH, `${JSON.stringify(results, null, 2).replace(/\n {8,}|\n {6}(?=\})/g, " ")}\n`);
-  const files = renderFiles(results, (path) => Deno.readTextFileSync(ROOT + path));
+  const files = renderFiles(addTargets(results), (path) => Deno.readTextFileSync(ROOT + path));
   for (const [path, text] of Object.entries(files)) write(path, text);
   const documents = Object.keys(files).filter((path) => path.endsWith(".md")).map((path) => `${out}/${path}`);
   await run(Deno.execPath(), ["fmt", "--config", `${ROOT}deno.json`, ...documents]);
@@ -177,6 +180,13 @@ async function main(): Promise<void> {
   for (const signal of interrupts()) Deno.addSignalListener(signal, () => Deno.exit(130));
   const settings = parseSettings(flags, folder);
   const provenance = await describeRun(settings);
+  if (!provenance.fileSystem.journaled && flags.out === undefined) {
+    exitWithUsage(
+      `${
+        dirname(folder)
+      } has no journal, which flatters writes: set TMPDIR to a journaled ext4 or XFS, or pass --out`,
+    );
+  }
   log("building drafty");
   await build(settings.programs.drafty, log);
 
@@ -196,7 +206,7 @@ async function main(): Promise<void> {
         }
       }
       if (result.rows.length > 0) results[name] = result;
-      console.log(`\n${formatForTerminal(result)}\n`);
+      console.log(`\n${formatForTerminal(addTargets({ [name]: result })[name]!)}\n`);
       await publish(results, out);
       if (result.errors.length > 0) failed.push(name);
     } catch (error) {

@@ -1,5 +1,5 @@
 // A closed-loop load generator for the etcd API. bench/suite/drafty_cluster.ts has the native equivalents.
-// Prints one JSON object, or exits with 1 if a request fails or a response is wrong.
+// Prints one JSON value, or exits with 1 if a request fails or a response is wrong.
 package main
 
 import (
@@ -13,6 +13,7 @@ import (
 	"math/rand"
 	"os"
 	"sort"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,13 +30,15 @@ const (
 	podCount          = 2000
 	rangeLimit        = 500
 	backgroundWriters = 8
+	clockTickUs       = 10000
 )
 
 var (
 	endpoints     = flag.String("endpoints", "127.0.0.1:2379", "comma-separated addresses of all nodes")
+	pids          = flag.String("pids", "", "the process of each endpoint, to measure the leader's CPU time")
 	follower      = flag.Bool("follower", false, "send the load to a follower instead of the leader")
 	tlsFolder     = flag.String("tls", "", "a folder with ca.pem, client-bench.pem and client-bench.key")
-	operation     = flag.String("operation", "put", "put, get, mixed, txn, range, watch, lock, preload, preload-pods or wait")
+	operation     = flag.String("operation", "put", "put, get, mixed, txn, range, watch, lock, preload, preload-pods, first-puts or wait")
 	inflight      = flag.Int("inflight", 1, "concurrent requests, watches or lock contenders")
 	connections   = flag.Int("connections", 1, "number of connections")
 	seconds       = flag.Float64("seconds", 1, "duration of the measurement")
@@ -45,6 +48,7 @@ var (
 
 	ctx     = context.Background()
 	clients []*clientv3.Client
+	leader  int // an index into the endpoints
 	value   string
 	pod     = strings.Repeat("y", 2048)
 )
@@ -88,6 +92,12 @@ func main() {
 		preload(*keys, formatKey, value)
 	case "preload-pods":
 		preload(podCount, formatPodKey, pod)
+	case "first-puts":
+		start := time.Now()
+		for key := 0; key < *keys; key++ {
+			must(clients[0].Put(ctx, formatKey(key), value))
+		}
+		fmt.Println(time.Since(start).Seconds() * 1000)
 	case "wait": // for the cluster to start, which it now has
 	default:
 		log.Fatalf("unknown -operation %s; see -help", *operation)
@@ -107,12 +117,15 @@ func connect(endpoint string) *clientv3.Client {
 // Waits until every node has caught up, which a linearizable read shows, and returns one with the requested role.
 func chooseEndpoint() (chosen string) {
 	for chosen == "" {
-		for _, endpoint := range strings.Split(*endpoints, ",") {
+		for i, endpoint := range strings.Split(*endpoints, ",") {
 			client := connect(endpoint)
 			for _, err := client.Get(ctx, "connect"); err != nil; _, err = client.Get(ctx, "connect") {
 				time.Sleep(time.Second) // the client has logged the error
 			}
 			status := must(client.Status(ctx, endpoint))
+			if status.Leader == status.Header.MemberId {
+				leader = i
+			}
 			if (status.Leader != status.Header.MemberId) == *follower {
 				chosen = endpoint
 			}
@@ -245,6 +258,8 @@ func measure(workers int, step func(worker int) time.Duration) {
 			results <- latenciesMs
 		}(i)
 	}
+	beforeUs := readLeaderCpuUsAt(from)
+	cpuUs := readLeaderCpuUsAt(end) - beforeUs
 	var all []float64
 	for i := 0; i < workers; i++ {
 		all = append(all, <-results...)
@@ -254,10 +269,22 @@ func measure(workers int, step func(worker int) time.Duration) {
 	}
 	sort.Float64s(all)
 	check(json.NewEncoder(os.Stdout).Encode(map[string]float64{
-		"perSecond": float64(len(all)) / *seconds,
-		"p50Ms":     all[(len(all)-1)/2],
-		"p99Ms":     all[(len(all)*99-1)/100],
+		"perSecond":   float64(len(all)) / *seconds,
+		"p50Ms":       all[(len(all)-1)/2],
+		"p99Ms":       all[(len(all)*99-1)/100],
+		"leaderCpuUs": cpuUs / float64(len(all)),
 	}))
+}
+
+// Waits until the given time, and returns the user and system time of all the leader's threads.
+func readLeaderCpuUsAt(when time.Time) float64 {
+	if *pids == "" {
+		log.Fatal("a measurement needs -pids; see -help")
+	}
+	time.Sleep(time.Until(when))
+	stat := string(must(os.ReadFile("/proc/" + strings.Split(*pids, ",")[leader] + "/stat")))
+	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:])
+	return float64(must(strconv.Atoi(fields[11]))+must(strconv.Atoi(fields[12]))) * clockTickUs
 }
 
 func formatKey(number int) string {

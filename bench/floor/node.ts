@@ -23,6 +23,11 @@ import {
 const CLIENT_BUFFER_BYTES = 256 * 1024;
 const FOLLOWER_BUFFER_BYTES = 1024 * 1024;
 const MAX_BATCHES_IN_FLIGHT = 2;
+/** The log is a preallocated ring, because growing a file would also commit the file system's journal. */
+const LOG_BYTES = 16 * 1024 * 1024;
+const PAGE_BYTES = 4_096;
+
+let logOffset = 0;
 
 interface Batch {
   /** Responses to send once the batch commits. */
@@ -32,6 +37,8 @@ interface Batch {
 }
 
 function append(file: Deno.FsFile, bytes: Uint8Array): void {
+  if (logOffset + bytes.length > LOG_BYTES) logOffset = file.seekSync(0, Deno.SeekMode.Start);
+  logOffset += bytes.length;
   for (let offset = 0; offset < bytes.length;) offset += file.writeSync(bytes.subarray(offset));
   file.syncDataSync();
 }
@@ -161,6 +168,8 @@ async function connect(port: number): Promise<Deno.Conn> {
 const [port, path, ...followerPorts] = Deno.args;
 if (path === undefined) throw new RangeError("usage: node.ts PORT FILE [FOLLOWERPORT...]");
 const file = Deno.openSync(path, { write: true, create: true, truncate: true });
+while (logOffset < LOG_BYTES) logOffset += file.writeSync(new Uint8Array(PAGE_BYTES));
+file.syncDataSync();
 if (followerPorts.length === 0) await follow(Number(port), file);
 else {
   const followers = await Promise.all(followerPorts.map((port) => connect(Number(port))));

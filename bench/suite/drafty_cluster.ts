@@ -3,11 +3,15 @@
  *
  * @module
  */
-import { LoadClients, preload, runLoad } from "../../src/cli/commands/bench/load/mod.ts";
+import { benchKey, LoadClients, preload, runLoad } from "../../src/cli/commands/bench/load/mod.ts";
 import { type Client, connect, createClient } from "../../src/client/mod.ts";
 import { TestCluster, type TestClusterOptions } from "../../tests/support/processes/cluster.ts";
+import { sleep } from "../../tests/support/waiting.ts";
+import { runGoLoad, timeFirstGoPutsMs } from "./etcd_cluster.ts";
+import { readCpuMs, waitForSnapshots } from "./host.ts";
 import {
   type Cluster,
+  FIRST_PUTS,
   type Load,
   measureLoop,
   type Settings,
@@ -28,6 +32,10 @@ export class DraftyCluster extends TestCluster implements Cluster {
     for (const node of this.nodes) node.executable = programs.drafty;
   }
 
+  get pids(): number[] {
+    return this.nodes.map(({ pid }) => pid);
+  }
+
   async findLeader() {
     await this.waitForEqualApplied(TIMEOUT_MS);
     const node = this.node(await this.waitForLeader());
@@ -45,15 +53,31 @@ export class DraftyCluster extends TestCluster implements Cluster {
     await preload(clients, keys, value);
   }
 
+  async timeFirstPutsMs(): Promise<number> {
+    await using client = await connect({ servers: [(await this.findLeader()).server] });
+    await client.get("connect");
+    return await timeMs(async () => {
+      for (let key = 0; key < FIRST_PUTS; key++) await client.put(benchKey(key), VALUE);
+    });
+  }
+
   async load(load: Load): Promise<Statistics> {
     const { operation, connections } = load;
-    const servers = [(await this.findLeader()).server];
+    const { server, pid } = await this.findLeader();
+    const servers = [server];
     if (operation === "put" || operation === "get") {
       using clients = new LoadClients(servers, connections);
       for (const client of clients.all) await client.get("connect");
-      const result = await runLoad(clients, { ...load, operation, keys: this.#keys, value: VALUE });
+      const readCpuAfter = (seconds: number) => sleep(seconds * 1_000).then(() => readCpuMs(pid));
+      const [beforeMs, afterMs, result] = await Promise.all([
+        readCpuAfter(load.warmUpSeconds),
+        readCpuAfter(load.warmUpSeconds + load.seconds),
+        runLoad(clients, { ...load, operation, keys: this.#keys, value: VALUE }),
+      ]);
       if (result.errors > 0) throw new Error(`${result.errors} requests failed: ${result.firstError}`);
-      return summarize(result);
+      if (operation === "put" && load.inflight > 1) await waitForSnapshots(this.pids);
+      const leaderCpuUs = (afterMs - beforeMs) * 1_000 / (result.perSecond * load.seconds);
+      return { ...summarize(result), leaderCpuUs };
     }
     await using stack = new AsyncDisposableStack();
     const clients: Client[] = [];
@@ -65,6 +89,25 @@ export class DraftyCluster extends TestCluster implements Cluster {
     await this.#writer.close();
     await super[Symbol.asyncDispose]();
     if (this.unexpectedExits.length > 0) throw new Error(`${this.unexpectedExits}\n${this.lastLines()}`);
+  }
+}
+
+/** Gets its keys from etcd's client, so they have history. */
+export class EtcdApiCluster extends DraftyCluster {
+  readonly #settings: Settings;
+  readonly #endpoints = this.nodes.map(({ address }) => `${address.host}:${address.httpPort}`);
+
+  constructor(settings: Settings) {
+    super(settings);
+    this.#settings = settings;
+  }
+
+  override async preload(): Promise<void> {
+    await runGoLoad(this.#settings, this.#endpoints, { operation: "preload" });
+  }
+
+  override timeFirstPutsMs(): Promise<number> {
+    return timeFirstGoPutsMs(this.#settings, this.#endpoints);
   }
 }
 

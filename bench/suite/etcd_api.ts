@@ -7,16 +7,17 @@
 import { readLines } from "../../src/cli/terminal/lines.ts";
 import { TestCluster } from "../../tests/support/processes/cluster.ts";
 import { buildSlowFsync, Disk } from "../../tests/support/processes/slow_disk.ts";
-import { readCpuTimeNs, readMemoryBytes } from "../../tests/support/processes/process_usage.ts";
+import { readMemoryBytes } from "../../tests/support/processes/process_usage.ts";
 import { TlsFiles } from "../../tests/support/tls_files.ts";
 import { EtcdProcesses, type GoLoad, runGoLoad } from "./etcd_cluster.ts";
-import { compare, loadMetrics, run, type Settings } from "./measurement.ts";
+import { readCpuMs, waitForSnapshots } from "./host.ts";
+import { compare, loadMetrics, run, type Settings, type Statistics } from "./measurement.ts";
 
 type Side = keyof Settings["programs"];
 type Setup = "default" | "slowDisk" | "tls";
 
-/** The target is a ratio to etcd's throughput. */
-type Row = readonly [name: string, load: GoLoad, target?: number];
+/** The guide shows the `main` statistics, by default the throughput. */
+type Row = readonly [name: string, load: GoLoad, main?: (keyof Statistics)[]];
 
 interface Nodes {
   readonly endpoints: readonly string[];
@@ -30,37 +31,31 @@ const MANY_CLIENTS = { inflight: 256, connections: 256 };
 /** Each setup gets new clusters. Concurrent loads come first, because they warm the code up fastest. */
 const ROWS: ReadonlyMap<Setup, readonly Row[]> = new Map<Setup, readonly Row[]>([
   ["default", [
-    ["Put, pipelined", { operation: "put", ...PIPELINED }, 1.4],
-    ["Put, 256 clients", { operation: "put", ...MANY_CLIENTS }, 1.1],
-    ["Get, pipelined", { operation: "get", ...PIPELINED }, 1.5],
-    ["Get, 256 clients", { operation: "get", ...MANY_CLIENTS }, 1.5],
-    ["Kubernetes transaction", { operation: "txn", inflight: 64, connections: 4 }, 1.1],
-    ["Range of 500 × 2 kB", { operation: "range", inflight: 4, connections: 4 }, 1],
-    ["Watch fan-out", { operation: "watch", inflight: 1_000, connections: 100 }, 1],
-    ["Put, 1 client", { operation: "put" }, 0.85],
-    ["Get, 1 client", { operation: "get" }, 0.85],
-    ["Lock hand-over", { operation: "lock", inflight: 8, connections: 8 }],
+    ["Put, pipelined", { operation: "put", ...PIPELINED }, ["perSecond", "leaderCpuUs"]],
+    ["Put, 256 clients", { operation: "put", ...MANY_CLIENTS }],
+    ["Get, pipelined", { operation: "get", ...PIPELINED }, ["perSecond", "leaderCpuUs"]],
+    ["Get, 256 clients", { operation: "get", ...MANY_CLIENTS }],
+    ["Kubernetes transaction", { operation: "txn", inflight: 64, connections: 4 }],
+    ["Range of 500 × 2 kB", { operation: "range", inflight: 4, connections: 4 }],
+    ["Watch fan-out", { operation: "watch", inflight: 1_000, connections: 100 }],
+    ["Put, 1 client", { operation: "put" }, ["p50Ms", "leaderCpuUs"]],
+    ["Get, 1 client", { operation: "get" }, ["p50Ms", "leaderCpuUs"]],
+    ["Lock hand-over", { operation: "lock", inflight: 8, connections: 8 }, ["p50Ms"]],
     ["Put through a follower", { operation: "put", ...PIPELINED, follower: true }],
     ["Get through a follower", { operation: "get", ...PIPELINED, follower: true }],
   ]],
   ["slowDisk", [
-    [
-      `Get during puts, ${FSYNC_DELAY_MS} ms fsync`,
-      { operation: "mixed", inflight: 64, connections: 4 },
-      1.7,
-    ],
+    [`Get during puts, ${FSYNC_DELAY_MS} ms fsync`, { operation: "mixed", inflight: 64, connections: 4 }],
   ]],
   ["tls", [
-    ["Put, mutual TLS", { operation: "put", ...PIPELINED }, 1.2],
-    ["Get, mutual TLS", { operation: "get", ...PIPELINED }, 1.2],
+    ["Put, mutual TLS", { operation: "put", ...PIPELINED }],
+    ["Get, mutual TLS", { operation: "get", ...PIPELINED }],
   ]],
 ]);
 
 /** Multiples of `--seconds`. V8 optimizes a path only after tens of thousands of requests. */
 const JIT_WARM_UP_FACTOR = 3;
 const STEADY_PHASE_FACTOR = 20;
-/** The most that Kubernetes supports. Tail latency and memory have targets only at this size. */
-const MAX_PODS = 150_000;
 
 export async function measureEtcdApi(settings: Settings): Promise<void> {
   const { folder, rounds, timing: { seconds } } = settings;
@@ -69,20 +64,21 @@ export async function measureEtcdApi(settings: Settings): Promise<void> {
   for (const [setup, rows] of ROWS) {
     await using stack = new AsyncDisposableStack();
     const tls = setup === "tls" ? `${folder}/tls` : "";
-    const sides: Record<string, Nodes & { hasJit: boolean }> = {};
+    const sides: Record<string, Nodes & { isDrafty: boolean }> = {};
     for (const side of listSides(settings)) {
       const nodes = await startNodes(stack, settings, side, setup);
       await runGoLoad(settings, nodes.endpoints, { operation: "preload", tls });
       if (setup === "default") await runGoLoad(settings, nodes.endpoints, { operation: "preload-pods" });
-      sides[side] = { ...nodes, hasJit: side !== "etcd" };
+      sides[side] = { ...nodes, isDrafty: side !== "etcd" };
     }
     for (let round = 0; round < rounds; round++) {
-      for (const [name, load, ratio] of rows) {
-        const main = load.operation === "lock" ? "p50Ms" : "perSecond";
-        const metrics = loadMetrics(name, main, ratio ? { ratio } : undefined);
-        await compare(round, sides, metrics, async ({ endpoints, hasJit }) => {
-          const warmUpSeconds = seconds * (hasJit && round === 0 ? JIT_WARM_UP_FACTOR : 1);
-          return JSON.parse(await runGoLoad(settings, endpoints, { ...load, tls, seconds, warmUpSeconds }));
+      for (const [name, load, main = ["perSecond" as const]] of rows) {
+        const isBurst = load.inflight !== undefined && ["put", "txn"].includes(load.operation);
+        await compare(round, sides, loadMetrics(name, ...main), async ({ endpoints, pids, isDrafty }) => {
+          const warmUpSeconds = seconds * (isDrafty && round === 0 ? JIT_WARM_UP_FACTOR : 1);
+          const output = await runGoLoad(settings, endpoints, { ...load, pids, tls, seconds, warmUpSeconds });
+          if (isDrafty && isBurst) await waitForSnapshots(pids);
+          return JSON.parse(output);
         });
       }
     }
@@ -90,14 +86,13 @@ export async function measureEtcdApi(settings: Settings): Promise<void> {
 }
 
 export async function measureKubernetes(settings: Settings): Promise<void> {
-  const atFullSize = (ratio: number) => settings.pods >= MAX_PODS ? { ratio } : undefined;
   const pods = settings.pods.toLocaleString("en-US");
   const metrics = {
-    writeP50Ms: { name: "Pod write, p50", unit: "ms", target: { ratio: 1.5 } },
-    writeP99Ms: { name: "Pod write, p99", unit: "ms", target: atFullSize(1) },
-    listMs: { name: `List of ${pods} pods in pages of 500`, unit: "ms", target: { ratio: 1.5 } },
-    cpuSeconds: { name: "CPU time of all nodes", unit: "s", target: { ratio: 1 } },
-    peakMb: { name: "Peak RSS of the largest node", unit: "MB", target: atFullSize(0.4) },
+    writeP50Ms: { name: "Pod write, p50", unit: "ms" },
+    writeP99Ms: { name: "Pod write, p99", unit: "ms" },
+    listMs: { name: `List of ${pods} pods in pages of 500`, unit: "ms" },
+    cpuSeconds: { name: "CPU time of all nodes", unit: "s" },
+    peakMb: { name: "Peak RSS of the largest node", unit: "MB" },
   } as const;
   const sides = Object.fromEntries(listSides(settings).map((side) => [side, side]));
   for (let round = 0; round < settings.rounds; round++) {
@@ -118,7 +113,7 @@ async function runControlPlane(settings: Settings, side: Side) {
   // The program prints a line at the end of each phase.
   const [preload, steady] = await Array.fromAsync(readLines(child.stdout), (line) => ({
     ...JSON.parse(line),
-    cpuNs: pids.reduce((sum, pid) => sum + readCpuTimeNs(pid), 0),
+    cpuMs: readCpuMs(...pids),
   }));
   const { code } = await child.status;
   if (steady === undefined) throw new Error(`the load exited with code ${code}`);
@@ -130,7 +125,7 @@ async function runControlPlane(settings: Settings, side: Side) {
     writeP50Ms: steady.classes.pod_write.p50_ms,
     writeP99Ms: steady.classes.pod_write.p99_ms,
     listMs: steady.classes.list_by_500.p50_ms,
-    cpuSeconds: (steady.cpuNs - preload.cpuNs) / 1e9,
+    cpuSeconds: (steady.cpuMs - preload.cpuMs) / 1_000,
     peakMb: Math.max(...pids.map((pid) => readMemoryBytes(pid, "VmHWM"))) / 1e6,
   };
 }
@@ -165,7 +160,7 @@ async function startNodes(
     const tls = setup === "tls" ? `${folder}/tls` : undefined;
     const etcd = stack.use(new EtcdProcesses(programs.etcd, { tls, wrappers: [wrapper, wrapper, wrapper] }));
     await etcd.startAll();
-    return { endpoints: etcd.endpoints, pids: etcd.nodes.map(({ child }) => child!.pid) };
+    return { endpoints: etcd.endpoints, pids: etcd.pids };
   }
   const cluster = stack.use(new TestCluster({ hasHttp: true }));
   stack.defer(() => {

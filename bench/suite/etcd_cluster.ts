@@ -7,6 +7,7 @@ import { freePorts } from "../../src/runtime/deno/net/free_ports.ts";
 import { eventually, sleep } from "../../tests/support/waiting.ts";
 import {
   type Cluster,
+  FIRST_PUTS,
   type Load,
   run,
   type Settings,
@@ -27,7 +28,17 @@ interface EtcdNode {
 
 /** The flags of `bench/etcd/main.go`. */
 export interface GoLoad extends Partial<Omit<Load, "operation">> {
-  readonly operation: Load["operation"] | "txn" | "range" | "mixed" | "preload" | "preload-pods" | "wait";
+  readonly operation:
+    | Load["operation"]
+    | "txn"
+    | "range"
+    | "mixed"
+    | "preload"
+    | "preload-pods"
+    | "first-puts"
+    | "wait";
+  /** The process of each endpoint, to measure the leader's CPU time. */
+  readonly pids?: readonly number[];
   readonly follower?: boolean;
   readonly tls?: string;
 }
@@ -40,6 +51,10 @@ export function runGoLoad(
 ): Promise<string> {
   const flags = { ...load, endpoints, keys, valueBytes: VALUE.length };
   return run(`${folder}/etcd-load`, Object.entries(flags).map(([name, value]) => `-${name}=${value}`));
+}
+
+export async function timeFirstGoPutsMs(settings: Settings, endpoints: readonly string[]): Promise<number> {
+  return Number(await runGoLoad({ ...settings, keys: FIRST_PUTS }, endpoints, { operation: "first-puts" }));
 }
 
 interface EtcdOptions {
@@ -87,6 +102,10 @@ export class EtcdProcesses implements AsyncDisposable {
 
   get endpoints(): string[] {
     return this.nodes.map(({ httpAddress }) => httpAddress);
+  }
+
+  get pids(): number[] {
+    return this.nodes.map(({ child }) => child!.pid);
   }
 
   startAll(): Promise<void> {
@@ -145,8 +164,12 @@ export class EtcdCluster extends EtcdProcesses implements Cluster {
     await runGoLoad(this.#settings, this.endpoints, { operation: "preload" });
   }
 
+  timeFirstPutsMs(): Promise<number> {
+    return timeFirstGoPutsMs(this.#settings, this.endpoints);
+  }
+
   async load(load: Load): Promise<Statistics> {
-    return JSON.parse(await runGoLoad(this.#settings, this.endpoints, load));
+    return JSON.parse(await runGoLoad(this.#settings, this.endpoints, { ...load, pids: this.pids }));
   }
 }
 

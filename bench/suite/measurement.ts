@@ -6,6 +6,7 @@
 import { benchValue, LatencyHistogram } from "../../src/cli/commands/bench/load/mod.ts";
 
 export const VALUE = benchValue(256);
+export const FIRST_PUTS = 300;
 /** Only meant to stop a measurement that hangs. */
 export const TIMEOUT_MS = 60_000;
 
@@ -33,7 +34,13 @@ export interface Load extends Timing {
   readonly connections: number;
 }
 
-export type Statistics = Readonly<Record<"perSecond" | "p50Ms" | "p99Ms", number>>;
+export interface Statistics {
+  readonly perSecond: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  /** Per operation. */
+  readonly leaderCpuUs?: number;
+}
 
 /** Three nodes of drafty or etcd. */
 export interface Cluster extends AsyncDisposable {
@@ -46,16 +53,16 @@ export interface Cluster extends AsyncDisposable {
   write(): Promise<void>;
   /** Writes each key once. */
   preload(): Promise<void>;
+  /** The duration of `FIRST_PUTS` sequential puts on an open connection, without a warm-up. */
+  timeFirstPutsMs(): Promise<number>;
   /** Uses the system's own client. */
   load(load: Load): Promise<Statistics>;
 }
 
 export interface Metric {
   readonly name: string;
-  /** Higher is better for "/s", and lower for the others. */
-  readonly unit: "/s" | "ms" | "s" | "MB" | "×";
-  /** A bound on drafty's value, or on its ratio to etcd or the Deno KV file. */
-  readonly target?: { readonly value: number } | { readonly ratio: number };
+  /** Higher is better for "/s", and lower for the others. A count has no unit. */
+  readonly unit: "/s" | "µs" | "ms" | "s" | "MB" | "×" | "";
   /** Shown only in the full results. */
   readonly detail?: boolean;
 }
@@ -70,31 +77,31 @@ export async function compare<Side, Field extends string>(
   round: number,
   sides: Readonly<Record<string, Side>>,
   metrics: Readonly<Record<Field, Metric>>,
-  measure: (side: Side) => Promise<Readonly<Record<NoInfer<Field>, number>>>,
+  measure: (side: Side) => Promise<Partial<Record<NoInfer<Field>, number>>>,
 ): Promise<void> {
   const report = (sample: Sample) => console.log(JSON.stringify(sample));
   const order = round % 2 === 0 ? Object.entries(sides) : Object.entries(sides).reverse();
   for (const [side, system] of order) {
     try {
       const values = await measure(system);
-      for (const field in metrics) report({ metric: metrics[field], side, value: values[field] });
+      for (const field in metrics) {
+        const value = values[field];
+        if (value !== undefined) report({ metric: metrics[field], side, value });
+      }
     } catch (error) {
       report({ error: `${Object.values<Metric>(metrics)[0]?.name}, ${side}, round ${round + 1}: ${error}` });
     }
   }
 }
 
-/** The metrics of a load. Only `main` has the target and appears outside the full results. */
-export function loadMetrics(
-  name: string,
-  main: keyof Statistics,
-  target?: Metric["target"],
-): Record<keyof Statistics, Metric> {
-  const role = (field: keyof Statistics) => field === main ? { target } : { detail: true };
+/** The metrics of a load. Only the `main` ones appear outside the full results. */
+export function loadMetrics(name: string, ...main: (keyof Statistics)[]): Record<keyof Statistics, Metric> {
+  const role = (field: keyof Statistics) => main.includes(field) ? {} : { detail: true };
   return {
     perSecond: { name, unit: "/s", ...role("perSecond") },
     p50Ms: { name: `${name}, p50`, unit: "ms", ...role("p50Ms") },
     p99Ms: { name: `${name}, p99`, unit: "ms", ...role("p99Ms") },
+    leaderCpuUs: { name: `${name}, leader CPU`, unit: "µs", ...role("leaderCpuUs") },
   };
 }
 

@@ -1,22 +1,25 @@
 /**
- * The parts of the suite, and their targets. `docs/concepts/performance.md` describes what each one measures.
+ * The parts of the suite. `docs/concepts/performance.md` describes what each one measures.
  *
  * The suite runs this file once per part, with the part's name and the settings as arguments.
  *
  * @module
  */
+import { dirname, join } from "node:path";
 import { benchValue, lowerMedian } from "../../src/cli/commands/bench/load/mod.ts";
 import { fillKv, runKvLoad } from "./kv_load.ts";
 import { connect, openKv } from "../../src/client/public.ts";
 import { sleep } from "../../tests/support/waiting.ts";
 import { FloorCluster } from "../floor/cluster.ts";
 import { readMemoryBytes } from "../../tests/support/processes/process_usage.ts";
-import { DraftyCluster } from "./drafty_cluster.ts";
+import { DraftyCluster, EtcdApiCluster } from "./drafty_cluster.ts";
 import { measureEtcdApi, measureKubernetes } from "./etcd_api.ts";
 import { EtcdCluster } from "./etcd_cluster.ts";
+import { countFlushes, waitForSnapshots } from "./host.ts";
 import {
   type Cluster,
   compare,
+  FIRST_PUTS,
   type Load,
   loadMetrics,
   measureLoop,
@@ -48,6 +51,14 @@ export const PARTS: Readonly<Record<string, Part>> = {
     needsEtcd: true,
     isLong: true,
   },
+  "kubernetes-large": {
+    title: "A Kubernetes-shaped load with ten times the pods",
+    measure: (settings) => measureKubernetes({ ...settings, pods: 10 * settings.pods }),
+    needsEtcd: true,
+    optIn: true,
+    isLong: true,
+  },
+  "cold-start": { title: "Cold nodes and the CLI", measure: measureColdStart, needsEtcd: true },
   "coordination": {
     title: "Native protocol: watches and locks",
     measure: measureCoordination,
@@ -60,28 +71,25 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "large": { title: "Large data sets", measure: measureLarge, optIn: true, isLong: true },
 };
 
-/** The target is a ratio to etcd's throughput. */
-type RequestLoad = readonly [
-  operation: "put" | "get",
-  inflight: number,
-  connections: number,
-  target?: number,
-];
+type RequestLoad = readonly [operation: "put" | "get", inflight: number, connections: number];
 
 const NATIVE_LOADS: readonly RequestLoad[] = [
   ["put", 1, 1],
   ["put", 16, 16],
   ["put", 64, 64],
-  ["put", 256, 256, 4],
+  ["put", 256, 256],
   ["put", 256, 16],
   ["get", 1, 1],
   ["get", 16, 16],
   ["get", 64, 64],
-  ["get", 256, 256, 4],
+  ["get", 256, 256],
   ["get", 256, 16],
 ];
 const IDLE_MS = 5_000;
 const KILLS_PER_ROUND = 3;
+const CLI_RUNS_PER_ROUND = 7;
+const IDLE_WORKERS = 300;
+const JOBS = 50;
 const QUEUE_PRODUCERS = 64;
 const MESSAGES_PER_PRODUCER = 25;
 
@@ -104,12 +112,13 @@ async function prepare(
 async function compareRequests(
   round: number,
   sides: Record<string, Pick<Cluster, "load">>,
-  [operation, inflight, connections, ratio]: RequestLoad,
+  [operation, inflight, connections]: RequestLoad,
   { timing }: Settings,
 ): Promise<void> {
   const clients = inflight === 1 ? "1 client" : `${inflight} clients`;
   const name = `${operation === "put" ? "Put" : "Get"}, ${inflight > connections ? "pipelined" : clients}`;
-  const metrics = loadMetrics(name, inflight === 1 ? "p50Ms" : "perSecond", ratio ? { ratio } : undefined);
+  const cpu = inflight === 1 || inflight > connections ? ["leaderCpuUs" as const] : [];
+  const metrics = loadMetrics(name, inflight === 1 ? "p50Ms" : "perSecond", ...cpu);
   await compare(round, sides, metrics, (side) => side.load({ operation, inflight, connections, ...timing }));
 }
 
@@ -123,19 +132,67 @@ async function measureNative(settings: Settings): Promise<void> {
       return summarize({ latencies, perSecond: latencies.count / load.seconds });
     },
   };
-  const compareMemory = (name: string, target: Metric["target"]) =>
-    compare(0, { drafty, etcd }, { mb: { name, unit: "MB", target } }, async (cluster) => {
+  const compareMemory = (name: string) =>
+    compare(0, { drafty, etcd }, { mb: { name, unit: "MB" } }, async (cluster) => {
       return { mb: readMemoryBytes((await cluster.findLeader()).pid) / 1e6 };
     });
   await sleep(IDLE_MS);
-  await compareMemory("Idle RSS", { value: 80 });
+  await compareMemory("Idle RSS");
   for (const side of [etcd, drafty]) await prepare(side, settings);
   for (let round = 0; round < settings.rounds; round++) {
     for (const load of NATIVE_LOADS) {
       await compareRequests(round, { drafty, etcd, ...(load[0] === "put" && { floor }) }, load, settings);
     }
   }
-  await compareMemory("Leader RSS after load", { ratio: 1 });
+  await compareMemory("Leader RSS after load");
+  const flushes: Metric = { name: "Device flushes per put and node", unit: "" };
+  await compare(0, { drafty, etcd }, { flushes }, async (cluster) => {
+    const { folder, timing: { seconds } } = settings;
+    const before = await countFlushes(folder);
+    const { perSecond } = await cluster.load({
+      operation: "put",
+      inflight: 1,
+      connections: 1,
+      seconds,
+      warmUpSeconds: 0,
+    });
+    const count = await countFlushes(folder) - before;
+    return count === 0 ? {} : { flushes: count / (perSecond * seconds) / cluster.nodes.length };
+  });
+}
+
+async function measureColdStart(settings: Settings): Promise<void> {
+  // First, because it leaves Deno's code cache filled, as it is on an installed host.
+  await measureCli(settings);
+  for (let round = 0; round < settings.rounds; round++) {
+    for (const [api, drafty] of [["native", DraftyCluster], ["etcd API", EtcdApiCluster]] as const) {
+      const totalMs: Metric = { name: `First ${FIRST_PUTS} puts, ${api}`, unit: "ms" };
+      await compare(round, { drafty, etcd: EtcdCluster }, { totalMs }, async (System) => {
+        await using cluster = await start(new System(settings));
+        return { totalMs: await cluster.timeFirstPutsMs() };
+      });
+    }
+  }
+}
+
+async function measureCli(settings: Settings): Promise<void> {
+  await using drafty = await start(new DraftyCluster(settings));
+  await using etcd = await start(new EtcdCluster(settings));
+  for (const cluster of [drafty, etcd]) await cluster.write();
+  const { programs } = settings;
+  const { host, port } = (await drafty.findLeader()).server;
+  const { httpAddress } = await etcd.findLeader();
+  const sides = {
+    drafty: () => run(programs.drafty, ["get", "probe", "--server", `${host}:${port}`]),
+    etcd: () => run(join(dirname(programs.etcd), "etcdctl"), ["get", "probe", "--endpoints", httpAddress]),
+  };
+  for (let round = 0; round < settings.rounds; round++) {
+    await compare(round, sides, { getMs: { name: "CLI get", unit: "ms" } }, async (get) => {
+      const timesMs: number[] = [];
+      while (timesMs.length < CLI_RUNS_PER_ROUND) timesMs.push(await timeMs(get));
+      return { getMs: lowerMedian(timesMs) };
+    });
+  }
 }
 
 async function measureCoordination(settings: Settings): Promise<void> {
@@ -151,8 +208,7 @@ async function measureCoordination(settings: Settings): Promise<void> {
   }
   for (let round = 0; round < settings.rounds; round++) {
     for (const [name, load] of Object.entries(loads)) {
-      const target = load.operation === "watch" ? { ratio: 1 } : undefined;
-      await compare(round, sides, loadMetrics(name, "p50Ms", target), (side) => side.load(load));
+      await compare(round, sides, loadMetrics(name, "p50Ms"), (side) => side.load(load));
     }
   }
 }
@@ -165,8 +221,7 @@ async function measureRecovery(settings: Settings): Promise<void> {
     new EtcdCluster(settings, ["--election-timeout=225", "--heartbeat-interval=45"]),
   );
   const sides = { drafty, etcd, "tuned etcd": tuned };
-  const failover: Metric = { name: "Failover", unit: "ms", target: { value: 300 } };
-  const restart: Metric = { name: "Restart", unit: "ms" };
+  const failover: Metric = { name: "Failover", unit: "ms" };
   // Failovers precede the preload, so that the killed nodes come back quickly.
   for (let round = 0; round < settings.rounds; round++) {
     await compare(
@@ -176,9 +231,15 @@ async function measureRecovery(settings: Settings): Promise<void> {
       async (cluster) => ({ failover: await timeFailoverMs(cluster) }),
     );
   }
-  for (const cluster of Object.values(sides)) await cluster.preload();
+  await using withHistory = await start(new EtcdApiCluster(settings));
+  for (const cluster of [withHistory, ...Object.values(sides)]) await cluster.preload();
+  await waitForSnapshots([...drafty.pids, ...withHistory.pids]);
   for (let round = 0; round < settings.rounds; round++) {
-    await compare(round, sides, { restart }, async (cluster) => ({ restart: await timeRestartMs(cluster) }));
+    for (const [name, side] of [["Restart", drafty], ["Restart, etcd API's keys", withHistory]] as const) {
+      await compare(round, { ...sides, drafty: side }, { restart: { name, unit: "ms" } }, async (cluster) => {
+        return { restart: await timeRestartMs(cluster) };
+      });
+    }
   }
 }
 
@@ -210,7 +271,6 @@ async function measurePartition(settings: Settings): Promise<void> {
   const metric: Metric = {
     name: "Partition until the waiter has the lock",
     unit: "ms",
-    target: { value: 2_000 },
   };
   for (let round = 0; round < settings.rounds; round++) {
     await compare(round, { drafty }, { waitMs: metric }, async () => {
@@ -236,9 +296,9 @@ async function measureDenoKv(settings: Settings): Promise<void> {
   const data = { keys: settings.keys, value: VALUE, seconds: settings.timing.seconds };
   for (const kv of [drafty, file]) await fillKv(kv, data);
   const loads = [
-    ["set", 64, loadMetrics("Set, 64 in flight", "perSecond", { ratio: 2.5 })],
-    ["get", 64, loadMetrics("Get, 64 in flight", "perSecond", { ratio: 0.6 })],
-    ["list", 1, loadMetrics("List of 100, 1 in flight", "p99Ms", { value: 10 })],
+    ["set", 64, loadMetrics("Set, 64 in flight", "perSecond")],
+    ["get", 64, loadMetrics("Get, 64 in flight", "perSecond")],
+    ["list", 1, loadMetrics("List of 100, 1 in flight", "p99Ms")],
   ] as const;
   for (const [operation, inflight] of loads) {
     for (const kv of [file, drafty]) await runKvLoad(kv, { operation, inflight, ...data }); // warm-up
@@ -246,7 +306,11 @@ async function measureDenoKv(settings: Settings): Promise<void> {
   for (let round = 0; round < settings.rounds; round++) {
     for (const [operation, inflight, metrics] of loads) {
       const load = { operation, inflight, ...data };
-      await compare(round, { drafty, file }, metrics, (kv) => runKvLoad(kv, load).then(summarize));
+      await compare(round, { drafty, file }, metrics, async (kv) => {
+        const result = await runKvLoad(kv, load);
+        if (kv === drafty && operation === "set") await waitForSnapshots(cluster.pids);
+        return summarize(result);
+      });
     }
   }
 }
@@ -266,6 +330,34 @@ async function measureQueues(settings: Settings): Promise<void> {
     });
     await compare(round, sides, latency, (deliver) => measureLoop(1, settings.timing, () => deliver(1, 1)));
   }
+  const writes: Metric = { name: `Replicated writes per job, ${IDLE_WORKERS} idle workers`, unit: "" };
+  await compare(
+    0,
+    { drafty: cluster },
+    { writes },
+    async () => ({ writes: await countWritesPerJob(cluster) }),
+  );
+}
+
+async function countWritesPerJob(cluster: DraftyCluster): Promise<number> {
+  await using stack = new AsyncDisposableStack();
+  const servers = [(await cluster.findLeader()).server];
+  let handled = Promise.withResolvers<void>();
+  for (let worker = 0; worker < IDLE_WORKERS; worker++) {
+    void stack.use(await connect({ servers })).queue("jobs").listen(() => handled.resolve());
+  }
+  const client = stack.use(await connect({ servers }));
+  const readCommitIndex = async () => {
+    await sleep(1_000); // lets the workers become idle
+    return (await client.cluster.status()).commitIndex;
+  };
+  const before = await readCommitIndex();
+  for (let job = 0; job < JOBS; job++) {
+    handled = Promise.withResolvers();
+    await Promise.all([client.queue("jobs").enqueue(job), handled.promise]);
+    await sleep(20); // or this job's acknowledgement could also claim the next
+  }
+  return (await readCommitIndex() - before) / JOBS;
 }
 
 /** Returns a function that enqueues messages and resolves to the milliseconds until the last is handled. */
@@ -304,9 +396,9 @@ async function measureLarge(settings: Settings): Promise<void> {
   const metrics = {
     runningMb: { name: `RSS while running with ${megabytes} MB`, unit: "MB" },
     peakMb: { name: "Peak RSS on restart", unit: "MB" },
-    growth: { name: "Peak on restart / running", unit: "×", target: { value: 1.1 } },
-    restartMs: { name: "All nodes killed until the first write", unit: "ms", target: { value: 5_000 } },
-    backupMs: { name: "Backup", unit: "ms", target: { value: 6_000 } },
+    growth: { name: "Peak on restart / running", unit: "×" },
+    restartMs: { name: "All nodes killed until the first write", unit: "ms" },
+    backupMs: { name: "Backup", unit: "ms" },
   } as const;
   const path = `${drafty.directory}/backup`;
   const servers = drafty.servers.map(({ host, port }) => `${host}:${port}`).join();

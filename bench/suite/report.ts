@@ -5,6 +5,7 @@
  */
 import { dirname, relative } from "node:path/posix";
 import { drawChart } from "./chart.ts";
+import { FIRST_PUTS } from "./measurement.ts";
 import {
   findRow,
   formatComparison,
@@ -17,16 +18,25 @@ import {
 
 const CHART_PATH = "docs/images/benchmarks.svg";
 const DOCUMENTS = ["README.md", "docs/concepts/performance.md", "docs/guides/etcd.md"];
-/** Each row's name, and the part that measures it on the native protocol. */
+/** Each row's label, and its part and name for the etcd API and for the native protocol. */
 const SUMMARY_ROWS = [
-  ["Put, 1 client", "native"],
-  ["Put, 256 clients", "native"],
-  ["Get, 256 clients", "native"],
-  ["Watch fan-out, p50", "coordination"],
-  ["Lock hand-over, p50", "coordination"],
+  summaryRow("Put, 1 client", "native", "Put, 1 client, p50"),
+  summaryRow("Put, 256 clients", "native"),
+  summaryRow("Get, 256 clients", "native"),
+  summaryRow("Leader CPU/put", "native", "Put, pipelined, leader CPU"),
+  summaryRow("Leader CPU/get", "native", "Get, pipelined, leader CPU"),
+  summaryRow("Watch fan-out", "coordination", "Watch fan-out, p50"),
+  summaryRow("Lock hand-over", "coordination", "Lock hand-over, p50"),
+  ["Cold node's puts", ["cold-start", `First ${FIRST_PUTS} puts, etcd API`], [
+    "cold-start",
+    `First ${FIRST_PUTS} puts, native`,
+  ]],
+  ["Restart", ["recovery", "Restart, etcd API's keys", "tuned etcd"], ["recovery", "Restart", "tuned etcd"]],
 ] as const;
-/** The sides that ratio targets refer to. */
-const PEERS = ["etcd", "file"];
+
+function summaryRow(label: string, nativePart: string, name = label) {
+  return [label, ["etcd-api", name], [nativePart, name]] as const;
+}
 
 /** Returns the contents of each generated file by path. Markdown still needs `deno fmt`. */
 export function renderFiles(results: Results, readFile: (path: string) => string): Record<string, string> {
@@ -62,21 +72,28 @@ function formatBlock(results: Results, name: string, path: string): string {
 /** Shows both APIs side by side, so that nobody takes one's results for the other's. */
 function formatSummary(results: Results): string {
   const compare = (part: string, name: string, peer?: string) =>
-    formatComparison(findRow(results, part, name), peer);
+    formatComparison(findRow(results, part, name), peer).replace("–", "not measured");
   const table = formatTable(
     [`drafty versus etcd ${results.native?.etcdVersion}`, "etcd API", "Native protocol"],
     SUMMARY_ROWS.map((
-      [name, part],
-    ) => [name.replace(", p50", ""), compare("etcd-api", name), compare(part, name)]),
+      [label, ...cells],
+    ) => [label, ...cells.map(([part, name, peer]) => compare(part, name, peer))]),
   );
-  const hasFailures = Object.values(results).some(({ etcdVersion, errors }) =>
-    etcdVersion && errors.length > 0
-  );
-  return `${table}\n\nRestart: ${compare("recovery", "Restart", "tuned etcd")}. ` +
+  const compared = Object.values(results).filter(({ etcdVersion }) => etcdVersion);
+  const hasFailures = compared.some(({ errors }) => errors.length > 0);
+  return `${table}\n\nCLI start: ${compare("cold-start", "CLI get")}. ` +
+    `Kubernetes-shaped writes: ${compare("kubernetes", "Pod write, p50")}. ` +
     `Memory: ${compare("native", "Idle RSS")} idle, ${
       compare("native", "Leader RSS after load")
-    } after load.` +
+    } after load. ` + formatFileSystems(compared) +
     (hasFailures ? " **Some measurements failed.**" : "");
+}
+
+function formatFileSystems(parts: readonly PartResult[]): string {
+  const names = parts.map(({ fileSystem }) =>
+    fileSystem ? `${fileSystem.journaled ? "journaled" : "unjournaled"} ${fileSystem.type}` : "not recorded"
+  );
+  return `File system: ${[...new Set(names)].join(", ")}.`;
 }
 
 /** The main rows of a part, in aligned columns. */
@@ -123,7 +140,9 @@ function tabulate(part: PartResult, view: "full" | "guide" | "terminal"): [head:
 function formatPart(part: PartResult, isFull: boolean): string {
   return [
     formatTable(...tabulate(part, isFull ? "full" : "guide")),
-    `Measured on ${part.date} at commit \`${part.commit}\`${isFull ? `. ${part.host}. ${part.method}` : ""}.`,
+    `Measured on ${part.date} at commit \`${part.commit}\`${
+      isFull ? `. ${part.host}. ${part.method}` : ""
+    }. ` + formatFileSystems([part]),
     ...part.errors.map((error) => `**Failed:** \`${error.split("\n")[0]?.replaceAll("`", "'")}\``),
   ].join("\n\n");
 }
@@ -133,10 +152,10 @@ function computeRatio(row: Row, side: string): number {
 }
 
 function formatTarget(row: Row): string {
-  const { target, unit, runs } = row;
+  const { target, unit } = row;
   if (target === undefined) return "";
   const [actual, bound, boundUnit] = "ratio" in target
-    ? [computeRatio(row, PEERS.find((side) => side in runs) ?? ""), target.ratio, "×" as const]
+    ? [computeRatio(row, "etcd"), target.ratio, "×" as const]
     : [median(row, "drafty"), target.value, unit];
   const [sign, isMet] = unit === "/s" ? ["≥", actual >= bound] : ["≤", actual <= bound];
   const outcome = Number.isNaN(actual) ? "not measured" : isMet ? "met" : "missed";

@@ -4,9 +4,12 @@
  * @module
  */
 import { lowerMedian } from "../../src/cli/commands/bench/load/mod.ts";
+import type { FileSystem } from "./host.ts";
 import type { Metric, Sample } from "./measurement.ts";
 
 export interface Row extends Metric {
+  /** A bound on drafty's value, or on its ratio to etcd's. */
+  readonly target?: { readonly value: number } | { readonly ratio: number };
   /** The value of each round, by side. */
   readonly runs: Record<string, number[]>;
 }
@@ -17,6 +20,7 @@ export interface PartResult {
   readonly date: string;
   readonly commit: string;
   readonly host: string;
+  readonly fileSystem?: FileSystem;
   readonly method: string;
   readonly etcdVersion?: string;
   readonly rows: Row[];
@@ -52,6 +56,7 @@ export function formatComparison(row: Row | undefined, peer = "etcd"): string {
   const factor = Math.max(ratio, 1 / ratio).toFixed(1);
   if (factor === "1.0") return "level";
   if (row.unit === "MB") return `${factor}× ${ratio > 1 ? "larger" : "smaller"}`;
+  if (row.unit === "µs") return `${factor}× ${ratio > 1 ? "more" : "less"}`;
   const isFaster = row.unit === "/s" ? ratio > 1 : ratio < 1;
   return `${factor}× ${isFaster ? "faster" : "slower"}`;
 }
@@ -60,5 +65,5 @@ export function formatComparison(row: Row | undefined, peer = "etcd"): string {
 export function formatValue(value: number, unit: Metric["unit"]): string {
   if (!Number.isFinite(value)) return "–";
   const number = value.toLocaleString("en-US", { maximumSignificantDigits: 3 });
-  return unit === "/s" || unit === "×" ? number + unit : `${number} ${unit}`;
+  return ["/s", "×", ""].includes(unit) ? number + unit : `${number} ${unit}`;
 }

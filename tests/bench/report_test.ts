@@ -2,7 +2,8 @@ import { assertEquals } from "@std/assert";
 import published from "../../bench/results/latest.json" with { type: "text" };
 import type { Metric } from "../../bench/suite/measurement.ts";
 import { formatForTerminal, renderFiles } from "../../bench/suite/report.ts";
-import { addSample, formatComparison, type PartResult } from "../../bench/suite/results.ts";
+import { addSample, formatComparison, type PartResult, type Row } from "../../bench/suite/results.ts";
+import { addTargets } from "../../bench/suite/targets.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/report.golden" with { type: "text" };
 
@@ -14,11 +15,12 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
     date: "2000-01-01",
     commit: "abc",
     host: "Host",
+    fileSystem: { type: "ext4", journaled: true },
     method: "Method",
     etcdVersion: "3.5.0",
   };
   const native: PartResult = { title: "Title", ...provenance, rows: [], errors: [] };
-  const add = (metric: Metric, runs: Record<string, number[]>) => {
+  const add = (metric: Omit<Row, "runs">, runs: Record<string, number[]>) => {
     for (const [side, values] of Object.entries(runs)) {
       for (const value of values) addSample(native, { metric, side, value });
     }
@@ -34,12 +36,14 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
   );
   const etcdApi: PartResult = {
     ...native,
+    fileSystem: { type: "tmpfs", journaled: false },
     errors: [],
     rows: [{ name: "Put, 256 clients", unit: "/s", runs: { drafty: [7], etcd: [10], baseline: [2] } }],
   };
   const files = renderFiles({ native, "etcd-api": etcdApi }, () => template.join("\nkept\n"));
   golden("blocks", files["README.md"]!);
   golden("terminal", formatForTerminal(etcdApi));
+  golden("targets without results", formatForTerminal(addTargets({ recovery: etcdApi }).recovery!));
   golden("full results", files["bench/results/latest.md"]!);
   assertEquals(files["docs/images/benchmarks.svg"]!.includes("NaN"), false);
 });
@@ -51,6 +55,7 @@ Deno.test("the direction of a comparison depends on the unit", () => {
     );
   assertEquals(compare("/s"), ["2.0× slower", "level", "2.0× faster"]);
   assertEquals(compare("ms"), ["2.0× faster", "level", "2.0× slower"]);
+  assertEquals(compare("µs"), ["2.0× less", "level", "2.0× more"]);
   assertEquals(compare("MB"), ["2.0× smaller", "level", "2.0× larger"]);
 });
 
@@ -61,7 +66,7 @@ Deno.test({
     const read = (path: string) => Deno.readTextFileSync(new URL(`../../${path}`, import.meta.url));
     // deno fmt wraps lines and pads tables.
     const words = (text: string) => text.replace(/-+/g, "-").trim().split(/\s+/);
-    for (const [path, text] of Object.entries(renderFiles(JSON.parse(published), read))) {
+    for (const [path, text] of Object.entries(renderFiles(addTargets(JSON.parse(published)), read))) {
       assertEquals(words(read(path)), words(text), `${path} is out of date; run deno task bench --render`);
     }
   },
