@@ -1,5 +1,5 @@
 /**
- * A resource that clients can hold, divided among their tokens (docs/internals/design/limits.md).
+ * A resource that clients can hold, divided among their tokens (docs/internals/design/scheduling.md).
  *
  * A token may hold `limits.token_percent` of what the others leave. With the default of 75, one greedy token leaves a
  * quarter of the pool, and a second one a sixteenth.
@@ -168,6 +168,12 @@ export class Account {
   #isClosed = false;
 
   constructor(public share: Share, readonly owner?: AccountOwner) {}
+
+  static open(share: Share, bytes: number): Account {
+    const account = new Account(share);
+    account.charge(bytes);
+    return account;
+  }
 
   /** Accounts for memory that was allocated (positive) or freed (negative). */
   charge(deltaBytes: number): void {
