@@ -59,7 +59,7 @@ async function captureDashboard(
 async function capturePlayground(executablePath: string): Promise<void> {
   await using server = await startPlayground();
   await using browser = await chromium.launch({ executablePath, args: ["--disable-gpu"] });
-  const page = await browser.newPage({ viewport: { width: 1280, height: 908 } });
+  const page = await browser.newPage({ viewport: { width: 1280, height: 730 } });
   await page.goto(`${server.url}#lesson=partition`);
   await page.getByLabel("Speed").selectOption("1");
   for (let i = 0; i < 2; i++) await page.getByRole("button", { name: "Continue" }).click();

@@ -24,7 +24,7 @@ function doubleVote(c: LessonContext, hasBug: boolean): void {
   c.advance(1.6 * DELAY_MS);
   c.explain(
     hasBug
-      ? "Node 2 voted for node 3 as well. Term 1 has two leaders, and each is writing its own entries at the same indexes."
+      ? "Node 2 voted for node 3 as well. Term 1 has two leaders, and each is writing its own entries at the same positions in the log."
       : "Node 2 rejected node 3, because it had already voted. Term 1 has one leader.",
     () => c.role(1) === "leader" && c.role(3) === (hasBug ? "leader" : "candidate") && c.term(3) === 1,
   );
@@ -98,8 +98,8 @@ function uncheckedAppend(c: LessonContext, hasBug: boolean): void {
   c.heal();
   c.explain(
     hasBug
-      ? `Node 1 ignored prevLogTerm, kept its own entry ${index} and applied it. The replicas have diverged: it has x=lost and the others have x=old.`
-      : `Node 1 rejected the request because prevLogTerm did not match. The leader went back and replaced entry ${index}.`,
+      ? `Node 1 accepted new entries without checking that the one before them matches the leader's. It kept its own entry ${index} and applied it. The copies now disagree: it has x=lost and the others have x=old.`
+      : `Node 1 rejected the new entries, because the one before them did not match the leader's. The leader went back and replaced entry ${index}.`,
     () => c.hasCaughtUp(1) && c.x(1) === (hasBug ? "lost" : "old") && c.x(3) === "old",
   );
 }
@@ -124,7 +124,7 @@ function staleRead(c: LessonContext, hasBug: boolean): void {
   c.explain(
     hasBug
       ? "Node 1 served the read from its own state. The client got x=old after x=new was acknowledged."
-      : "Node 1 could not confirm its leadership with a majority. It stepped down and failed the read instead of returning a stale value.",
+      : "Node 1 could not confirm its leadership with a majority. It stepped down and failed the read instead of returning an outdated value.",
     () => read.response !== undefined && read.value === (hasBug ? "old" : undefined),
   );
 }
@@ -137,6 +137,7 @@ export const BUGS: readonly Lesson[] = [
     section: "§5.2",
     rule: "A node votes for at most one candidate per term.",
     nodes: 3,
+    needs: ["votes"],
     run: doubleVote,
   },
   {
@@ -151,7 +152,7 @@ export const BUGS: readonly Lesson[] = [
     name: "no-consistency-check",
     title: "Unchecked append",
     section: "§5.3",
-    rule: "A follower rejects AppendEntries unless its entry at prevLogIndex has prevLogTerm.",
+    rule: "A follower accepts entries only if its entry just before them matches the leader's log.",
     nodes: 3,
     run: uncheckedAppend,
   },
@@ -167,7 +168,7 @@ export const BUGS: readonly Lesson[] = [
     ...FIGURE_8,
     name: "commits-old-terms",
     title: "Old-term commit",
-    rule: "A leader commits by counting replicas only for entries of its current term.",
+    rule: "A leader commits by counting copies only for entries of its current term.",
   },
   {
     name: "reads-without-quorum",

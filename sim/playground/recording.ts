@@ -31,7 +31,12 @@ export interface LessonInfo {
   readonly rule?: string;
   /** The code of that rule. */
   readonly source?: RuleSource;
+  /** What the captions refer to. The page hides the other parts until the user asks for all controls. */
+  readonly needs?: readonly Part[];
 }
+
+/** A group of controls, by its label, or the Raft variables that are shown next to the logs. */
+export type Part = "Partition" | "Node" | "Disk" | "Link" | "Bug" | "Client" | "votes" | "indexes";
 
 export interface RuleSource {
   /** Relative to the repository root. */

@@ -10,6 +10,7 @@ export const SANDBOX: Lesson = {
   name: "sandbox",
   title: "Sandbox",
   nodes: 5,
+  needs: ["Partition", "Bug", "Client"],
   run(c) {
     c.clear();
     c.advance(400);
@@ -31,41 +32,45 @@ function whyRaft(c: LessonContext): void {
   const allHave = (value: string) => [1, 2, 3].every((node) => c.x(node) === value);
   c.prepare(2);
   c.explain(
-    "Data on one server is out of reach when that server fails, so these three nodes each keep a copy: x=old. The problem is to keep the copies in agreement while nodes crash and messages get lost.",
+    "Data on one server is out of reach when that server fails, so these three servers, called nodes, each keep a copy: x=old. The problem is to keep the copies in agreement while nodes crash and messages get lost.",
     () => allHave("old"),
+  );
+  c.explain(
+    "Each node also keeps a log: a numbered list of changes. The first two entries are Raft's own. “no-op” is an empty entry that marks a new leader, the node in charge. “config” lists the nodes of the cluster. Entry 3 is the write that set x.",
+    () => allHave("old") && c.terms(1).length === 3,
   );
   c.startPut("x", "cat", { at: 1 });
   c.advance(DELAY_MS / 2);
   c.startPut("x", "dog", { at: 1 });
   c.explain(
-    "Two writes are on their way: x=cat and x=dog. If one copy applied x=cat last and another x=dog, they would disagree from then on. Agreeing on one order, despite failures, is called consensus.",
+    "Clients send two writes: x=cat and x=dog. If one copy applied x=cat last and another x=dog, they would disagree from then on. Agreeing on one order, despite failures, is called consensus.",
     () => allHave("old"),
   );
   c.explain(
-    "In Raft, one node is the leader. It numbers the writes in a log, which the others copy. The same writes in the same order give the same result: x=dog everywhere. But what if the leader fails?",
+    "The leader decides the order. It adds each write to its log, which the others, its followers, copy. The same writes in the same order give the same result: x=dog everywhere. But what if the leader fails?",
     () => allHave("dog"),
   );
   c.crash(1);
   c.until("node 2 leads", () => c.leader === 2);
   const read = c.startGet("x", { at: 2 });
   c.explain(
-    "The other two elected a new leader, and the client still reads x=dog. As long as a majority can communicate, the cluster acts like one server that does not fail. The next lessons show how.",
-    () => read.value === "dog",
+    "The other two elected a new leader, which began term 2: its period in charge. The client still reads x=dog. As long as a majority (more than half) can communicate, the cluster acts like one server that does not fail.",
+    () => read.value === "dog" && c.term(2) === 2,
   );
 }
 
 function election(c: LessonContext): void {
   c.advance(300);
   c.explain(
-    "Every node starts as a follower. The ring around it is its election timer, set to a random length. Node 1 has the shortest.",
+    "Every node starts as a follower. The ring around it is its election timer, set to a random length. If that runs out with no message from a leader, the node tries to become one. Node 1 has the shortest.",
     () => FIVE.every((node) => c.role(node) === "follower"),
   );
   c.explain(
-    "Node 1 timed out. It first checks whether the others would vote for it. This pre-vote changes no term, so a node that cannot win disrupts nothing.",
+    "Node 1 timed out. It first checks whether the others would vote for it. This pre-vote is only a poll, so a node that cannot win disrupts nothing.",
     () => c.role(1) === "preCandidate" && c.term(1) === 0,
   );
   c.explain(
-    "A majority agreed. Node 1 becomes a candidate: it starts term 1, votes for itself and sends RequestVote. Click a message to see its fields, or to drop it.",
+    "A majority agreed. Node 1 becomes a candidate: it votes for itself and asks the others for their votes (RequestVote). Every election starts a new numbered period, here term 1. Click a message to look inside, or to drop it.",
     () => c.role(1) === "candidate" && c.term(1) === 1,
   );
   c.explain(
@@ -73,12 +78,12 @@ function election(c: LessonContext): void {
     () => FIVE.every((node) => c.view(node)?.votedFor === 1),
   );
   c.explain(
-    "Three votes out of five are enough: node 1 is the leader. It appends a no-op entry and, as the first leader, the cluster's configuration.",
+    "Three votes out of five are enough: node 1 is the leader. Like every new leader, it adds an empty entry (“no-op”) to its log. As the first one, it also adds the list of nodes (“config”).",
     () => c.role(1) === "leader" && c.terms(1).length === 2,
   );
   c.advance(250);
   c.explain(
-    "Heartbeats keep resetting the followers' timers, so there is no further election. Your turn: crash node 1 and press Play.",
+    "The leader keeps sending small messages, called heartbeats. They reset the followers' timers, so there is no further election. Your turn: crash node 1 and press Play (▶).",
     () => FIVE.every((node) => c.view(node)?.leader === 1 && c.term(node) === 1),
   );
 }
@@ -90,21 +95,21 @@ function replication(c: LessonContext): void {
   const write = c.startPut("x", "new", { at: 1 });
   c.explain("Two of the five nodes are down. The client sends x=new to the leader.", () => c.leader === 1);
   c.explain(
-    `The leader appends entry ${index} and sends it in AppendEntries. The cell is dashed because the entry is not committed.`,
+    `The leader adds the write to its log as entry ${index} and sends it to the followers (AppendEntries). The entry is dashed because it is not committed yet: it could still be lost.`,
     () => c.terms(1).length === index && c.commitIndex(1) < index,
   );
   c.explain(
-    "Nodes 2 and 3 write the entry to disk and acknowledge it. Every state machine still has x=old.",
+    "Nodes 2 and 3 write the entry to disk and acknowledge it: they reply that they have it. No node has applied it to its data, so all still show x=old.",
     () => [1, 2, 3].every((node) => c.terms(node).length === index && c.x(node) === "old"),
   );
   c.explain(
-    `The leader's matchIndex for both, the line under their logs, reaches ${index}. Three copies are a majority, so it commits the entry, applies it and responds to the client.`,
+    `The green line shows how much each follower has confirmed (matchIndex). Three copies of entry ${index} are a majority, so the leader commits it, which makes it permanent. It sets x=new and responds to the client.`,
     () =>
       [2, 3].every((node) => progress(c, node)?.matchIndex === index) && c.commitIndex(1) === index &&
       c.x(1) === "new",
   );
   c.explain(
-    "The followers learn of the commit from leaderCommit in the next heartbeat, and apply the entry too. Next, nodes 4 and 5 restart.",
+    "The followers learn of the commit from the next heartbeat, and apply the entry too. Next, nodes 4 and 5 restart.",
     () => write.isDone && c.x(2) === "new" && c.x(3) === "new",
   );
   c.restart(4, 5);
@@ -120,7 +125,7 @@ function slowDisk(c: LessonContext): void {
   c.perform("slow-disk 3");
   const first = c.startPut("x", "1", { at: 1 });
   c.explain(
-    `A node acknowledges an entry only after an fsync, so that a power cut cannot erase it. On node 3, that now takes ${SLOW_SYNC_MS} ms. Entry ${index} is striped while it is not yet on disk.`,
+    `A node acknowledges an entry only once it is safely on disk (fsync), so that a power cut cannot erase it. On node 3, that now takes ${SLOW_SYNC_MS} ms. Entry ${index} is striped while it is not yet on disk.`,
     () => c.terms(3).length === index && !c.isDurable(3) && c.isDurable(2),
   );
   c.explain(
@@ -134,7 +139,7 @@ function slowDisk(c: LessonContext): void {
   c.explain(
     `Both followers have entry ${
       index + 1
-    }, and nextIndex (▲) has moved on. But matchIndex (the line) waits for their disks, and so does the client.`,
+    }, so the marker for what to send next (▲) has moved on. But they cannot confirm it (the green line) until it is on disk, so the client waits.`,
     () =>
       !second.isDone &&
       [2, 3].every((node) =>
@@ -210,7 +215,7 @@ function partition(c: LessonContext): void {
   const index = c.terms(1).length + 1;
   const lost = c.startPut("x", "lost", { at: 1 });
   c.explain(
-    "A partition leaves the leader with only node 2. The client, which can reach every node, sends it x=lost.",
+    "The network has split in two, which is called a partition. The leader can reach only node 2. The client, which can reach every node, sends it x=lost.",
     () => c.role(1) === "leader",
   );
   c.advance(4 * DELAY_MS);
@@ -224,12 +229,12 @@ function partition(c: LessonContext): void {
   );
   const kept = c.startPut("x", "new", { at: 4 });
   c.explain(
-    "Node 4 has committed x=new. Node 1 has stepped down for lack of a quorum. Watch its log when the partition heals.",
+    "Node 4 has committed x=new. Node 1 has given up leading, because it cannot reach a majority (a quorum). Watch its log when the partition heals.",
     () => kept.isDone && c.role(1) !== "leader",
   );
   c.heal();
   c.explain(
-    "Nodes 1 and 2 replaced x=lost with the new leader's entries. That is safe, because the write was never acknowledged.",
+    "Nodes 1 and 2 replaced x=lost with the new leader's entries. That is safe, because the client never got an OK for that write.",
     () => !lost.isDone && FIVE.every((node) => c.x(node) === "new" && c.terms(node)[index - 1] === c.term(4)),
   );
 }
@@ -239,21 +244,21 @@ function logRepair(c: LessonContext): void {
   c.advance(400);
   const matches = (node: number) => c.terms(node).join() === c.terms(1).join();
   c.explain(
-    "These are the logs of Figure 7, after a series of crashes. Compared with node 1, the others lack entries, have extra ones, or both.",
+    "These are the logs of Figure 7 in the Raft paper, after a series of crashes. Compared with node 1, the others lack entries, have extra ones, or both.",
     () => c.nodes.filter(matches).length === 1,
   );
   c.explain(
-    "Node 1 wins term 8, although nodes 4 and 5 have newer logs and reject it. It starts every nextIndex (▲) at 11, so its AppendEntries names the preceding entry: index 10, term 6.",
+    "Node 1 wins term 8, although nodes 4 and 5 have newer logs and reject it. It sends each follower entry 11 (▲), with a condition: accept this only if your entry 10 is from term 6, like mine.",
     () =>
       progress(c, 2)?.nextIndex === 11 && c.role(1) === "leader" && c.term(1) === 8 &&
       c.view(4)?.votedFor === 0 && c.view(5)?.votedFor === 0,
   );
   c.explain(
-    "Nodes 4 and 5 have that entry, so they replace what follows it. The others fail the consistency check, and the leader will retry further back.",
+    "Nodes 4 and 5 have that entry, so they replace what follows it. The others fail this consistency check, and the leader will retry further back.",
     () => c.nodes.filter(matches).join() === "1,4,5",
   );
   c.explain(
-    "Each rejection moved that node's nextIndex (▲) back. It is only a guess, whereas matchIndex (the line) is what a node has confirmed. So far, only nodes 4 and 5 have confirmed anything.",
+    "Each rejection moved the next entry to send (▲, nextIndex) back. That is only a guess, whereas the green line (matchIndex) is what a node has confirmed. So far, only nodes 4 and 5 have confirmed anything.",
     () =>
       [2, 3, 6, 7].every((node) => (progress(c, node)?.nextIndex ?? 11) < 11) &&
       c.nodes.filter((node) => progress(c, node)?.matchIndex).join() === "4,5",
@@ -278,14 +283,14 @@ export const FIGURE_8: Lesson = {
     c.perform("partition 1 2");
     c.startPut("x", "new", { at: 1 });
     c.explain(
-      `Is an entry safe once a majority has it? (a) Node 1 has replicated entry ${index} only to node 2, and is about to crash.`,
+      `Is an entry safe once a majority has it? (a) Node 1 has copied entry ${index} only to node 2, and is about to crash.`,
       () => termAt(2) === 1 && termAt(3) === undefined,
     );
     c.crash(1);
     c.until("node 5 leads", () => c.role(5) === "leader");
     c.perform("partition 5");
     c.explain(
-      `(b) Nodes 3 and 4 elect node 5. It appends a different entry ${index}, in term 2, and will crash without replicating it.`,
+      `(b) Nodes 3 and 4 elect node 5. It appends a different entry ${index}, in term 2, and will crash before sending it.`,
       () => termAt(5) === 2,
     );
     c.crash(5);
@@ -309,7 +314,7 @@ export const FIGURE_8: Lesson = {
       `Node 5 has overwritten entry ${index}, although a majority had it. ` +
         (hasBug
           ? "A committed entry is lost: node 1 has x=new and all others have x=old."
-          : "No node had applied it. This is why a leader counts replicas only for entries of its own term."),
+          : "No node had applied it. This is why a leader counts copies only for entries of its own term."),
       () =>
         [2, 3, 4].every((node) => termAt(node) === 2 && c.hasCaughtUp(node) && c.x(node) === "old") &&
         c.x(1) === (hasBug ? "new" : "old"),
@@ -319,12 +324,26 @@ export const FIGURE_8: Lesson = {
 
 export const TOUR: readonly Lesson[] = [
   { name: "why-raft", title: "Why Raft?", section: "§2", nodes: 3, run: whyRaft },
-  { name: "election", title: "Election", section: "§5.2", nodes: 5, run: election },
-  { name: "replication", title: "Replication", section: "§5.3", nodes: 5, run: replication },
-  { name: "slow-disk", title: "Slow disk", section: "§5.3", nodes: 3, run: slowDisk },
-  { name: "split-vote", title: "Split vote", section: "§5.2", nodes: 4, run: splitVote },
+  { name: "election", title: "Election", section: "§5.2", nodes: 5, needs: ["votes", "Node"], run: election },
+  {
+    name: "replication",
+    title: "Replication",
+    section: "§5.3",
+    nodes: 5,
+    needs: ["indexes", "Node", "Client"],
+    run: replication,
+  },
+  {
+    name: "slow-disk",
+    title: "Slow disk",
+    section: "§5.3",
+    nodes: 3,
+    needs: ["indexes", "Disk", "Client"],
+    run: slowDisk,
+  },
+  { name: "split-vote", title: "Split vote", section: "§5.2", nodes: 4, needs: ["votes"], run: splitVote },
   { name: "partition", title: "Partition", section: "§5.1 to §5.3", nodes: 5, run: partition },
-  { name: "log-repair", title: "Log repair", section: "§5.3", nodes: 7, run: logRepair },
+  { name: "log-repair", title: "Log repair", section: "§5.3", nodes: 7, needs: ["indexes"], run: logRepair },
   FIGURE_8,
-  { name: "retry", title: "Retry", section: "§8", nodes: 3, run: retry },
+  { name: "retry", title: "Retry", section: "§8", nodes: 3, needs: ["Client"], run: retry },
 ];

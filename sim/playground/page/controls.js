@@ -5,8 +5,8 @@
  */
 import { h } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { button, card, dropdown, findLeader, formatTime, termClass } from "./widgets.js";
-/** @import { NodeState, Recording } from "../recording.ts" */
+import { button, card, dropdown, findLeader, formatTime, isShown, termClass } from "./widgets.js";
+/** @import { NodeState, Part, Recording } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 
 const SPEEDS =
@@ -25,6 +25,17 @@ function nodeOptions(nodes, prefix = "") {
 /** @param {View} view */
 function hasEnded({ recording, player }) {
   return recording.isFinal && player.nowMs >= recording.endMs;
+}
+
+/**
+ * A lesson offers its controls from its last caption, which invites the user to try them.
+ *
+ * @param {View} view @param {Part} part
+ */
+function isOffered(view, part) {
+  const { recording: { captions }, player } = view;
+  const isScriptOver = player.link.has("do") || captions.every(({ atMs }) => atMs <= player.nowMs);
+  return view.showsAll || isScriptOver && isShown(view, part);
 }
 
 /** @param {View} view */
@@ -57,9 +68,9 @@ export function Faults(view) {
   const bugs = recording.lessons.filter(({ rule }) => rule).map((
     { name, title },
   ) => /** @type {const} */ ([name, title]));
-  /** @param {string} label @param {import("preact").ComponentChildren[]} controls */
+  /** @param {Part} label @param {import("preact").ComponentChildren[]} controls */
   const row = (label, ...controls) =>
-    h(
+    isOffered(view, label) && h(
       "div",
       { class: "row", role: "group", "aria-label": `${label} controls` },
       h("b", null, label),
@@ -77,7 +88,7 @@ export function Faults(view) {
     { class: "card faults", disabled: hasEnded(view), "aria-label": "Faults" },
     row(
       "Partition",
-      h("div", { class: "row" }, nodes.map(groupToggle)),
+      view.showsAll && h("div", { class: "row" }, nodes.map(groupToggle)),
       button(`Isolate ${chosen.join(", ") || "the leader"}`, isolate, {
         disabled: !group || chosen.length === nodes.length,
       }),
@@ -136,10 +147,12 @@ export function Client(view) {
     void player.perform(verb === "get" ? `get ${node} ${key}` : `put ${node} ${key} ${value}`);
   };
   const submit = { class: "quiet", name: "verb", disabled: hasEnded(view) };
+  const hasForm = recording.lesson && isOffered(view, "Client");
+  if (!hasForm && frame.operations.length === 0) return null;
   return card(
     "client",
     "Client",
-    recording.lesson &&
+    hasForm &&
       h(
         "form",
         { class: "row", onSubmit },
@@ -174,7 +187,7 @@ export function Client(view) {
 }
 
 /** @param {View} view */
-export function Playback({ player, recording }) {
+export function Playback({ player, recording, showsAll }) {
   const [isCopied, setCopied] = useState(false);
   const copy = async () => {
     player.seek(player.nowMs);
@@ -199,11 +212,11 @@ export function Playback({ player, recording }) {
   return h(
     "section",
     { class: "card playback", "aria-label": "Playback" },
-    control("Step back", "←", "M3 2h2v12H3zM14 2v12L5 8z", () => player.stepBack()),
+    showsAll && control("Step back", "←", "M3 2h2v12H3zM14 2v12L5 8z", () => player.stepBack()),
     player.isPlaying
       ? control("Pause", "Space", "M3 2h4v12H3zM9 2h4v12H9z", () => player.toggle(), "")
       : control("Play", "Space", "M4 1v14l11-7z", () => player.toggle(), ""),
-    control("Step forward", "→", "M11 2h2v12h-2zM2 2v12l9-6z", () => player.stepForward()),
+    showsAll && control("Step forward", "→", "M11 2h2v12h-2zM2 2v12l9-6z", () => player.stepForward()),
     h(
       "div",
       { class: "scrubber" },
@@ -223,7 +236,7 @@ export function Playback({ player, recording }) {
       h("span", { class: "clock" }, time),
     ),
     dropdown("Speed", player.speed, SPEEDS, (speed) => player.speed = speed),
-    button(isCopied ? "Copied" : "Copy link", copy),
+    showsAll && button(isCopied ? "Copied" : "Copy link", copy),
   );
 }
 

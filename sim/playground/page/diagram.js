@@ -5,7 +5,7 @@
  * @module
  */
 import { h } from "preact";
-import { formatRole, isSelected, messageClass, termClass } from "./widgets.js";
+import { formatRole, isSelected, isShown, messageClass, termClass } from "./widgets.js";
 /** @import { Message, NodeState } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 /** @typedef {{ x: number, y: number }} Point */
@@ -71,7 +71,8 @@ function link({ frame: { links }, select }, a, b, locate) {
 }
 
 /** @param {View} view @param {NodeState} state @param {Point} at */
-function node({ player, recording, selection, select }, state, at) {
+function node(view, state, at) {
+  const { player, recording, selection, select } = view;
   const { id, role, isPaused, hasSlowDisk, currentTerm, timeoutAtMs = 0, votes } = state;
   const timeLeft = (timeoutAtMs - player.nowMs) / recording.maxTimeoutMs;
   const labelY = at.y < -1 ? -61 : 56;
@@ -83,7 +84,7 @@ function node({ player, recording, selection, select }, state, at) {
       onClick: () => select({ node: id }),
     },
     h("circle", {
-      class: selection.node === id && recording.lesson ? "halo selected" : "halo",
+      class: selection.node === id && recording.lesson && isShown(view, "Node") ? "halo selected" : "halo",
       r: TIMER_RADIUS + 7,
     }),
     timeLeft > 0 &&

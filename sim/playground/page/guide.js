@@ -6,7 +6,7 @@
 import { h } from "preact";
 import { findViolations } from "./player.js";
 import { button, card, findLeader } from "./widgets.js";
-/** @import { LessonInfo, Recording } from "../recording.ts" */
+/** @import { LessonInfo, Recording, RuleSource } from "../recording.ts" */
 /** @import { View } from "./widgets.js" */
 
 /** @param {{ recording: Recording }} props */
@@ -14,12 +14,17 @@ export function Lessons({ recording: { lessons, lesson } }) {
   /** @param {LessonInfo} info */
   const link = ({ name, title }) =>
     h("a", { href: `#lesson=${name}`, "aria-current": name === lesson?.name ? "page" : undefined }, title);
-  return h(
-    "nav",
-    { "aria-label": "Lessons" },
-    h("p", null, h("b", null, "Tour"), lessons.filter(({ rule }) => !rule).map(link)),
-    h("p", null, h("b", null, "Bugs"), lessons.filter(({ rule }) => rule).map(link)),
-  );
+  /** @param {{ currentTarget: HTMLElement }} event */
+  const onClick = ({ currentTarget }) => currentTarget.hidePopover();
+  return [
+    h("button", { class: "quiet", popovertarget: "lessons" }, "Lessons"),
+    h(
+      "nav",
+      { id: "lessons", class: "card", popover: "auto", "aria-label": "Lessons", onClick },
+      h("p", null, h("b", null, "Tour"), lessons.filter(({ rule }) => !rule).map(link)),
+      h("p", null, h("b", null, "Bugs"), lessons.filter(({ rule }) => rule).map(link)),
+    ),
+  ];
 }
 
 /** @param {View} view */
@@ -29,10 +34,10 @@ export function Guide(view) {
   const isLesson = lesson?.section !== undefined;
   const hasIntervened = isLesson && player.link.has("do");
   const text = hasIntervened && count === captions.length
-    ? "You have taken over from the script. Play on, or step back and try something else."
+    ? "You have taken over. Press Play (▶) to see what happens, or drag the timeline back and try something else."
     : suggestNextStep(view) ?? captions[isLesson ? count - 1 : 0]?.text ??
       "The cluster is being set up for the lesson.";
-  const { rule, section } = lessons.find(({ name }) => name === frame.bug) ?? lesson ?? {};
+  const { rule, section, source } = lessons.find(({ name }) => name === frame.bug) ?? lesson ?? {};
   const [previous, next] = [captions[count - 2], captions[count]];
   const nextLesson = lessons[lessons.findIndex(({ name }) => name === lesson?.name) + 1] ?? lessons[0];
   const isFixed = player.link.has("fixed");
@@ -41,13 +46,16 @@ export function Guide(view) {
   const primary = { class: "" };
   return card(
     "guide",
-    isLesson && !hasIntervened ? `Raft ${lesson.section} · ${count} of ${captions.length}` : "Guide",
+    isLesson && !hasIntervened
+      ? `Step ${count} of ${captions.length} · ${lesson.section} of the Raft paper`
+      : "Guide",
     h("p", { class: "caption", "aria-live": "polite" }, text),
     lesson && h(
       "div",
       { class: "row" },
       isLesson && button("Previous", () => player.seek(previous?.atMs ?? 0), { disabled: !previous }),
-      hasIntervened ? button("Restart the lesson", open(lesson.name)) : !isLesson
+      hasIntervened && button("Restart the lesson", open(lesson.name)),
+      !isLesson
         ? [
           button(player.isPlaying ? "Pause" : "Continue", () => player.toggle(), primary),
           button("Start the tour", open(`${nextLesson?.name}`)),
@@ -64,26 +72,29 @@ export function Guide(view) {
           open(`${lesson.name}${isFixed ? "" : "&fixed"}`),
         ),
     ),
-    rule &&
-      h("p", { class: "rule" }, h("b", null, `${frame.bug ? "Broken rule" : "Rule"} (${section}): `), rule),
-    alarm(view),
+    source && h(
+      "div",
+      { class: "rule" },
+      h("p", null, h("b", null, `${frame.bug ? "Broken rule" : "Rule"} (${section}): `), rule),
+      h("button", { class: "quiet", popovertarget: "source" }, "Show the code"),
+      sourcePopover(source, frame.bug !== undefined),
+    ),
   );
 }
 
-/** The code of the rule that the current bug breaks. @param {View} view */
-export function Source({ frame, recording: { lesson, lessons } }) {
-  const { source } = lessons.find(({ name }) => name === frame.bug) ?? lesson ?? {};
-  if (source === undefined) return null;
+/** The code of the rule that the current bug breaks. @param {RuleSource} source @param {boolean} hasBug */
+function sourcePopover(source, hasBug) {
   /** @param {string} line */
   const item = (line) => h("li", { class: /^\s*[/*]/.test(line) ? "aside" : "" }, line);
   const [rule, ...helpers] = source.excerpts.map(({ firstLine, lines }) =>
     h("ol", { start: firstLine }, lines.map(item))
   );
-  return card(
-    "source",
-    `The rule in ${source.path}`,
+  return h(
+    "div",
+    { id: "source", class: "card source", popover: "auto" },
+    h("h2", null, `The rule in ${source.path}`),
     rule,
-    frame.bug &&
+    hasBug &&
       h("p", null, "The bug replaces it with ", h("code", { class: "is-bug" }, source.replacement)),
     helpers,
   );
@@ -97,7 +108,7 @@ export function Source({ frame, recording: { lesson, lessons } }) {
 function suggestNextStep({ recording, frame }) {
   if (recording.lesson?.name !== "sandbox") return undefined;
   if (findViolations(recording).some(({ atMs }) => atMs <= frame.atMs)) {
-    return "An invariant is violated. Continue to see what follows from it, or step back to see how it happened.";
+    return "One of Raft's guarantees is broken. Continue to see what follows from it, or go back to see how it happened.";
   }
   const { nodes, links, bug, operations } = frame;
   const leader = findLeader(frame);
@@ -134,7 +145,7 @@ function reveal(element) {
  *
  * @param {View} view
  */
-function alarm({ player, recording, frame }) {
+export function Alarm({ player, recording, frame }) {
   const violations = findViolations(recording).filter(({ atMs }) => atMs <= player.nowMs);
   const [first] = violations;
   // Of simultaneous violations, the one listed first usually leads to the others.

@@ -7,15 +7,16 @@ import { Fragment, h, render } from "preact";
 import { useMemo } from "preact/hooks";
 import { AddMember, Client, Faults, Playback } from "./controls.js";
 import { Diagram } from "./diagram.js";
-import { Guide, Lessons, Source } from "./guide.js";
+import { Alarm, Guide, Lessons } from "./guide.js";
 import { Events, Headline, Inspector, Invariants, Logs, Step } from "./panels.js";
 import { Player } from "./player.js";
-import { card } from "./widgets.js";
+import { button, card } from "./widgets.js";
 /** @import { Selection, View } from "./widgets.js" */
 
 const player = new Player(draw);
 /** @type {Selection} */
 let selection = { node: 1, peer: 2, message: undefined };
+let wantsAll = false;
 
 /** @param {Partial<Selection>} change */
 function select(change) {
@@ -26,13 +27,20 @@ function select(change) {
 
 /** @param {View} view */
 function Panels(view) {
+  const { showsAll, recording: { lesson, captions } } = view;
   // While playing, only the diagram, the guide and the timeline change between the recording's frames.
-  const [headline, faults, logs, source, client, invariants, step, events] = useMemo(
+  const [headline, faults, logs, client, invariants, step, events] = useMemo(
     () =>
-      [Headline, Faults, Logs, Source, Client, Invariants, Step, Events].map((panel) =>
+      [Headline, Faults, Logs, Client, Invariants, Step, Events].map((panel) =>
         h(panel, { ...view, key: `${panel.name} ${player.openCount}` })
       ),
-    [view.frame, view.selection, player.nowMs >= view.recording.endMs],
+    [
+      view.frame,
+      view.selection,
+      showsAll,
+      captions.findLast(({ atMs }) => atMs <= player.nowMs),
+      player.nowMs >= view.recording.endMs,
+    ],
   );
   const kinds = ["vote", "entries", "heartbeat", "client", "other"];
   const legend = h(
@@ -41,37 +49,28 @@ function Panels(view) {
     kinds.map((kind) => h("span", null, h("i", { class: `message is-${kind}` }), kind)),
     h("span", null, h("i", { class: "message reply" }), "reply"),
     h("span", null, h("i", { class: "message reply rejected" }), "rejection"),
-    view.recording.lesson && h("span", null, "Click a message to inspect or drop it."),
   );
+  const addMember = showsAll && lesson && h(AddMember, view);
   return h(
     "main",
     null,
-    h(Playback, view),
-    h(
-      "div",
-      { class: "column" },
-      h(Guide, view),
-      logs,
-      view.recording.lesson?.rule ? [source, client] : [client, source],
-      invariants,
-      step,
-    ),
+    h("div", { class: "column" }, h(Guide, view), logs, client),
     h(
       "div",
       { class: "column left" },
-      card(
-        "cluster",
-        "Cluster",
-        view.recording.lesson && h(AddMember, view),
-        h(Diagram, view),
-        headline,
-        legend,
-      ),
-      view.recording.lesson && faults,
-      events,
+      card("cluster", "Cluster", addMember, h(Diagram, view), showsAll && headline, legend),
+      h(Alarm, view),
+      lesson && faults,
     ),
+    h(Playback, view),
+    showsAll && [invariants, events, step],
     h(Inspector, view),
   );
+}
+
+function toggleAll() {
+  wantsAll = !wantsAll;
+  draw();
 }
 
 function draw() {
@@ -79,16 +78,20 @@ function draw() {
   const frame = recording?.frames.findLast(({ atMs }) => atMs <= player.nowMs);
   const title = recording?.title ?? (error ? "Cannot run this link" : "Simulating…");
   document.title = `${title} · drafty playground`;
+  // A run of the simulator is opened to debug it, and has no captions to follow.
+  const showsAll = wantsAll || recording?.lesson === undefined;
   const page = h(
     Fragment,
     null,
     h(
       "header",
       null,
-      h("div", null, h("p", { class: "brand" }, h("b", null, "drafty"), " playground"), h("h1", null, title)),
+      h("p", { class: "brand" }, h("b", null, "drafty"), " playground"),
+      h("h1", null, title),
       recording && h(Lessons, { recording }),
+      recording?.lesson && button("All controls", toggleAll, { "aria-pressed": showsAll }),
     ),
-    recording && frame ? h(Panels, { player, recording, frame, selection, select }) : h(
+    recording && frame ? h(Panels, { player, recording, frame, showsAll, selection, select }) : h(
       "main",
       null,
       error &&

@@ -13,6 +13,7 @@ import {
   formatRole,
   formatTime,
   isSelected,
+  isShown,
   messageClass,
   termClass,
 } from "./widgets.js";
@@ -27,7 +28,8 @@ const MAX_EVENTS = 50;
 const MINOR_EVENTS = ["message", "lost", "arrival", "note"];
 
 /** @param {View} view */
-export function Logs({ frame }) {
+export function Logs(view) {
+  const { frame } = view;
   const { nodes } = frame;
   const leader = findLeader(frame);
   const lastIndex = Math.max(0, ...nodes.map(({ log }) => log.at(-1)?.index ?? 0));
@@ -56,23 +58,23 @@ export function Logs({ frame }) {
           h(
             "tr",
             null,
-            h("th", null, "index"),
+            h("th", null, "entry"),
             indexes.map((index) => h("th", null, index)),
           ),
         ),
-        h("tbody", null, nodes.map((node) => logRow(node, indexes, leader))),
+        h("tbody", null, nodes.map((node) => logRow(view, node, indexes))),
       ),
     ),
     h(
       "p",
       { class: "legend" },
-      h("span", null, "Each entry shows its term."),
+      h("span", null, "Number and colour: term"),
       ["uncommitted", "committed", "applied"].map((state) =>
         h("span", null, h("i", { class: `cell term-1 ${state}` }), state)
       ),
       h("span", null, h("i", { class: "cell term-1 applied unsynced" }), "not on disk"),
     ),
-    h(
+    isShown(view, "indexes") && h(
       "p",
       { class: "legend" },
       h("span", null, leader ? `Leader ${leader.id} tracks:` : "A leader tracks:"),
@@ -132,8 +134,9 @@ function logCell({ role, commitIndex, lastApplied, durableIndex, log }, index) {
   );
 }
 
-/** @param {NodeState} node @param {number[]} indexes @param {NodeState | undefined} leader */
-function logRow(node, indexes, leader) {
+/** @param {View} view @param {NodeState} node @param {number[]} indexes */
+function logRow(view, node, indexes) {
+  const leader = isShown(view, "indexes") ? findLeader(view.frame) : undefined;
   const { id, role, currentTerm, votedFor, commitIndex, lastApplied, values } = node;
   const { nextIndex = 0, matchIndex = 0 } = leader?.progress.find((each) => each.id === id) ?? {};
   const title = `node ${id}: matchIndex ${matchIndex}, nextIndex ${nextIndex}`;
@@ -160,8 +163,10 @@ function logRow(node, indexes, leader) {
         " ",
         values && h("code", { title: `State machine: ${values}` }, values),
       ),
-      h("small", null, `term ${currentTerm} · ${votedFor ? `voted for ${votedFor}` : "no vote"}`),
-      h("small", null, role === "down" ? "on disk" : `commit ${commitIndex} · applied ${lastApplied}`),
+      isShown(view, "votes") &&
+        h("small", null, `term ${currentTerm} · ${votedFor ? `voted for ${votedFor}` : "no vote"}`),
+      isShown(view, "indexes") &&
+        h("small", null, role === "down" ? "on disk" : `commit ${commitIndex} · applied ${lastApplied}`),
     ),
     cells,
   );

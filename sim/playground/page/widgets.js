@@ -5,7 +5,7 @@
  */
 import { h } from "preact";
 /** @import { ComponentChildren } from "preact" */
-/** @import { Frame, Message, NodeState, Recording } from "../recording.ts" */
+/** @import { Frame, Message, NodeState, Part, Recording } from "../recording.ts" */
 /** @import { Player } from "./player.js" */
 
 /**
@@ -14,6 +14,7 @@ import { h } from "preact";
  * @property {Player} player
  * @property {Recording} recording
  * @property {Frame} frame
+ * @property {boolean} showsAll whether every control and panel is shown
  * @property {Selection} selection
  * @property {(change: Partial<Selection>) => void} select
  */
@@ -45,6 +46,11 @@ export function dropdown(label, value, options, onChange) {
     { "aria-label": label, value, onInput },
     options.map(([value, text]) => h("option", { value }, text)),
   );
+}
+
+/** @param {View} view @param {Part} part */
+export function isShown({ showsAll, recording }, part) {
+  return showsAll || recording.lesson?.needs?.includes(part) === true;
 }
 
 /** The leader with the highest term. @param {Frame} frame */

@@ -2,6 +2,8 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import type { Page } from "playwright-core";
 import { findMutant } from "../../../sim/mutants/mod.ts";
+import { BUGS } from "../../../sim/playground/bugs.ts";
+import { TOUR } from "../../../sim/playground/tour.ts";
 import { findScenario, runScenario } from "../../../sim/scenarios/mod.ts";
 import { serveFile } from "../../../src/api/web/mod.ts";
 import { PERMISSIONS } from "../../../tools/permissions.ts";
@@ -76,6 +78,7 @@ browserTest(
     await see("tr.leader .uncommitted", "x=1");
     await see(".caption", "cannot commit");
 
+    await press("All controls");
     await page.keyboard.press("ArrowRight");
     const before = await read();
     await page.keyboard.press("ArrowRight");
@@ -88,7 +91,7 @@ browserTest(
     const link = await page.evaluate<string>("navigator.clipboard.readText()");
     await page.goto("about:blank");
     await page.goto(link);
-    await see("h1", "Sandbox");
+    await press("All controls");
     assertEquals(await read(), before);
 
     await stepUntil(page.getByRole("button", { name: /^AppendEntries 1/ }));
@@ -129,6 +132,7 @@ browserTest(
       await see(panel, text);
     }
 
+    await press("Lessons");
     await page.getByRole("link", { name: "Stale candidate" }).press("Enter");
     for (const position of [1, 2]) {
       await see(".guide", `${position} of 3`);
@@ -179,7 +183,7 @@ async function buildSite(prefix: string): Promise<Map<string, string>> {
 }
 
 browserTest(
-  "on a static site under a sub-path, a keyboard user drops a reply and shares the retry",
+  "on a static site under a sub-path, every lesson fits a laptop screen and a keyboard user shares a retry",
   async (browser) => {
     const site = await buildSite("/drafty/");
     const missing: string[] = [];
@@ -196,7 +200,22 @@ browserTest(
 
     await page.goto(base);
     await see("h1", "Why Raft?");
+    assertEquals(await page.locator(":is(a, button, input, select):visible").count(), 7);
+    // The second caption explains these.
+    assertEquals(await page.locator("tr.leader .cell span").allTextContents(), ["no-op", "config", "x=old"]);
+    await assertAccessible(page, "first lesson");
 
+    await page.setViewportSize({ width: 1366, height: 768 });
+    for (const { title } of [...TOUR, ...BUGS]) {
+      await see("h1", title);
+      await page.getByLabel("Timeline").press("End"); // the last step shows the most
+      assertEquals(await page.evaluate("document.documentElement.scrollHeight - innerHeight"), 0, title);
+      const hasControls = await page.locator(".faults button, .client button").count() > 0;
+      assertEquals(hasControls, (await page.locator(".caption").innerText()).includes("Your turn"), title);
+      await page.getByText(/^Next: /).press("Enter");
+    }
+
+    await button("All controls").press("Enter");
     await page.goto(`${base}#do=1000+put+1+x+1&t=1100`);
     await page.getByRole("img", { name: "node 2: matchIndex 3, nextIndex 4" }).waitFor();
     await button("Put reply 1 → client").press("Enter");
@@ -214,7 +233,11 @@ browserTest(
     await see(".retry-note", "Entry 4 is a retry of entry 3");
     await button("Start the tour").press("Enter");
     await see("h1", "Why Raft?");
+    await button("Lessons").press("Enter");
+    await assertAccessible(page, "list of lessons");
     await page.getByRole("link", { name: "Double vote" }).press("Enter");
+    await button("Show the code").press("Enter");
+    await assertAccessible(page, "code of a rule");
     await see(".source li", "mayVoteFor: (candidate: NodeId, votedFor: NodeId): boolean =>");
     await see(".source code", "mayVoteFor: () => true");
     assertEquals(missing, []);
