@@ -125,7 +125,8 @@ export async function createBundle(entry = PROGRAM, ...flags: string[]): Promise
 }
 
 /**
- * Writes a shell/JavaScript polyglot: Deno sees the first two lines as comments.
+ * Writes a shell/JavaScript polyglot: Deno sees the first two lines as comments. macOS has no /bin/true, so its
+ * error is discarded.
  *
  * @param deno a shell word that expands to the path of Deno
  */
@@ -143,7 +144,7 @@ export async function writeScript(path: string, bundle: string, deno: string): P
   ];
   await Deno.writeTextFile(
     path,
-    `#!/bin/sh\n//bin/true; ${launcher(deno, flags)}\n${bundle.slice(RESERVED_LINES.length)}`,
+    `#!/bin/sh\n//bin/true 2>/dev/null; ${launcher(deno, flags)}\n${bundle.slice(RESERVED_LINES.length)}`,
   );
   await Deno.chmod(path, 0o755);
 }

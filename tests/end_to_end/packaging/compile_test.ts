@@ -5,7 +5,7 @@
  * only inspected.
  */
 import { VARIABLES } from "../../../tools/permissions.ts";
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { createBundle } from "../../../tools/build.ts";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
 import { readCompiledProgram } from "./compiled_program.ts";
@@ -23,9 +23,19 @@ testOnProcesses(
     const folder = await Deno.makeTempDir({ prefix: "drafty-compile-" });
     try {
       await deno(["task", "build", `${folder}/drafty`, Deno.build.target], { DENORT_BIN: STAND_IN });
-      const { metadata, files } = readCompiledProgram(await Deno.readFile(`${folder}/drafty`));
-      assertEquals(files, ["drafty.js"]);
+      const binary = await Deno.readFile(`${folder}/drafty`);
+      const { metadata, files } = readCompiledProgram(binary);
       const bundle = await createBundle();
+      // Most of the code is in comments, which transpiling would strip.
+      assertEquals(files.map(({ File: { n, o, m } }) => [n, o[1], m]), [[
+        "drafty.js",
+        bundle.length,
+        undefined,
+      ]]);
+      assert(
+        new TextDecoder("latin1").decode(binary).includes(bundle),
+        "the bundle is not embedded verbatim",
+      );
       assertEquals(bundle.match(TEST_CODE), null);
       // A library that calls require() adds such an import, which doubles the startup time of every command.
       assertEquals(bundle.match(/^import .* from "node:.*/gm), null);

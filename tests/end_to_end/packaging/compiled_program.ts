@@ -7,11 +7,6 @@
  * (JSON).
  *
  * @module
- *
- * ```
- * at the end of the runtime:  "d3n0l4nd" twice, then for each part its length (u64, little-endian) and its bytes:
- * how it runs (JSON), npm packages, other modules; at last the files (JSON, a tree)
- * ```
  */
 const MAGIC = "d3n0l4ndd3n0l4nd";
 
@@ -21,15 +16,13 @@ export interface Metadata {
   readonly entrypoint_key: string;
 }
 
-type FileNode =
-  | { readonly Dir: { readonly n: string; readonly e: readonly FileNode[] } }
-  | { readonly File: { readonly n: string } }
-  | { readonly Symlink: unknown };
-
 export interface CompiledProgram {
   readonly metadata: Metadata;
-  /** Paths of the embedded files, relative to the project root. */
-  readonly files: readonly string[];
+  /**
+   * The root of the file tree. `n` is a name, `o` the offset and length of the original bytes, and `m` those of a
+   * transpiled copy, which the runtime would load instead.
+   */
+  readonly files: readonly { readonly File: { n: string; o: [number, number]; m?: [number, number] } }[];
 }
 
 export function readCompiledProgram(bytes: Uint8Array): CompiledProgram {
@@ -40,18 +33,11 @@ export function readCompiledProgram(bytes: Uint8Array): CompiledProgram {
   const treeAt = text.indexOf('[{"File"', metadataAt + metadata.length) - 8;
   return {
     metadata: JSON.parse(metadata),
-    files: listFiles(JSON.parse(readSection(bytes, treeAt)), ""),
+    files: JSON.parse(readSection(bytes, treeAt)),
   };
 }
 
 function readSection(bytes: Uint8Array, at: number): string {
   const length = Number(new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(at, true));
   return new TextDecoder().decode(bytes.subarray(at + 8, at + 8 + length));
-}
-
-function listFiles(nodes: readonly FileNode[], parent: string): string[] {
-  return nodes.flatMap((node) => {
-    if ("Dir" in node) return listFiles(node.Dir.e, `${parent}${node.Dir.n}/`);
-    return "File" in node ? [`${parent}${node.File.n}`] : [];
-  });
 }
