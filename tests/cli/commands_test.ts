@@ -54,7 +54,7 @@ const NOT_RUN = /^(serve|dev|demo|bench|playground|console|client|adopt|recover|
 const LINES =
   `history enable; history status; put k v; set k v; putrnd; get k; list k; increment n; touch k --ttl 1h
 watch k --initial --limit 1; history show k; revert n --to 2 --yes; atomic; export DIR/keys; import DIR/keys
-backup DIR/backup; delete k; delete --all; history compact 2; history disable; put k v --db d; db list; db drop d
+export DIR/keys; backup DIR/keys; delete k; delete --all; history compact 2; history disable; put k v --db d; db list; db drop d
 lock l true; locks; lease list; lease revoke 1; machine submit x; machine query x; status; explain; ping; snapshot
 queue enqueue q 1; queue stats; queue list q; queue retry q --all; queue cancel q 000000000000002a0000; queue purge q
 init --hosts a,b --dir DIR/c; config; permissions; token add t --role read; token rotate t; token rotate t; token list
@@ -133,6 +133,24 @@ testOnLoopback("commands that destroy several items ask first, and say how many"
   await answer("delete --prefix d --yes", "n");
   await answer("db drop shop", "shop");
   assertEquals([await client.count(), await client.databases()], [2, []]);
+});
+
+testOnLoopback("backup and export ask before they replace a file, but only on a terminal", async () => {
+  await using node = await HttpNode.start();
+  using cleanup = new DisposableStack();
+  const path = cleanup.adopt(Deno.makeTempFileSync(), Deno.removeSync);
+  for (const command of ["backup", "export"]) {
+    const replaces = async (canPrompt: boolean, answer: string, ...flags: string[]) => {
+      Deno.writeTextFileSync(path, "old");
+      const args = [command, path, "--server", `127.0.0.1:${node.clientPort}`, "--timeout", "1m", ...flags];
+      const { exitCode } = await runWith({ canPrompt, prompt: () => answer }, ...args);
+      return [exitCode, Deno.readTextFileSync(path) !== "old"];
+    };
+    assertEquals(await replaces(true, "n"), [1, false]);
+    assertEquals(await replaces(true, "y"), [0, true]);
+    assertEquals(await replaces(true, "n", "--yes"), [0, true]);
+    assertEquals(await replaces(false, "n"), [0, true]);
+  }
 });
 
 testOnLoopback("the command that delete suggests undoes it", async () => {

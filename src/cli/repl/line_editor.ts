@@ -29,6 +29,9 @@ export interface LineEditorOptions {
 
 export const HISTORY_SIZE = 1_000;
 const CTRL_C = "\x03";
+const CTRL_D = "\x04";
+/** Ctrl-E, Ctrl-U and Enter. */
+const SUBMIT_EMPTY_LINE = "\x05\x15\r";
 const CLEAR_FROM_HERE = "\r\x1b[J";
 
 /** Undocumented members of Node's `Interface`, which Deno also has. */
@@ -47,6 +50,7 @@ export class LineEditor implements Disposable {
   /** Input not yet passed to readline. */
   #pendingInput = "";
   #isClosed = false;
+  #isQuestion = false;
   #resolveLine: ((line: string | undefined) => void) | undefined;
 
   static async open(terminal: Terminal, options: LineEditorOptions = {}): Promise<LineEditor> {
@@ -110,8 +114,12 @@ export class LineEditor implements Disposable {
     void this.#listen();
   }
 
-  /** Reads one line without its newline. Resolves to undefined on EOF (Ctrl-D or a hangup). */
-  read(prompt: string): Promise<string | undefined> {
+  /**
+   * Reads one line without its newline. Resolves to undefined on EOF (Ctrl-D or a hangup). At a `question`, Ctrl-D
+   * gives an empty answer instead, and the editor stays open.
+   */
+  read(prompt: string, { question = false } = {}): Promise<string | undefined> {
+    this.#isQuestion = question;
     return new Promise((resolve) => {
       this.#resolveLine = resolve;
       if (this.#isClosed) return this.#settle(undefined);
@@ -158,9 +166,11 @@ export class LineEditor implements Disposable {
   }
 
   #feed(): void {
-    const line = /^[^\r\n]*(?:\r\n?|\n)?/.exec(this.#pendingInput)?.[0] ?? "";
+    let line = /^[^\r\n]*(?:\r\n?|\n)?/.exec(this.#pendingInput)?.[0] ?? "";
+    const isDeclined = this.#isQuestion && line.includes(CTRL_D);
+    if (isDeclined) line = line.slice(0, line.indexOf(CTRL_D) + 1);
     this.#pendingInput = this.#pendingInput.slice(line.length);
-    if (line !== "") this.#writeInput(line);
+    if (line !== "") this.#writeInput(isDeclined ? SUBMIT_EMPTY_LINE : line);
   }
 
   #interrupt(): void {

@@ -106,6 +106,21 @@ editorTest(
   },
 );
 
+editorTest(
+  "Ctrl-D at a question discards the answer and keeps the editor open",
+  {},
+  async (editor, terminal) => {
+    const answer = editor.read("? ", { question: true });
+    terminal.type("y");
+    await terminal.until("y");
+    terminal.type("\x04\x04next\r\x04");
+    assertEquals(await answer, "");
+    assertEquals(await editor.read("? ", { question: true }), "");
+    assertEquals(await editor.read("> "), "next");
+    assertEquals(await editor.read("> "), undefined);
+  },
+);
+
 editorTest("a terminal hangup signals EOF", {}, async (editor, terminal) => {
   const read = editor.read("> ");
   terminal.type("half a li");

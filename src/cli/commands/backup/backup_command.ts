@@ -9,7 +9,7 @@ import { decodeHeaderPage } from "../../../state_machine/mod.ts";
 import { type ClientContext, defineClientCommand, LONG_TIMEOUT_MS } from "../../command.ts";
 import { UsageError } from "../../errors.ts";
 import { formatSize, formatTime } from "../../formats/render.ts";
-import { STALE } from "../../options.ts";
+import { STALE, YES } from "../../options.ts";
 import type { Result } from "../../output.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { probeOptions } from "../client/connection.ts";
@@ -26,7 +26,7 @@ export default [defineClientCommand({
   longRunning: true,
   timeoutMs: LONG_TIMEOUT_MS,
   unavailableInRepl: "it would block the prompt while writing",
-  options: { stale: STALE },
+  options: { stale: STALE, yes: YES },
   details:
     `Streams a checksummed snapshot from any node while the cluster keeps serving. Requires the admin role. FILE
 appears only once the backup is complete; - writes to standard output. Verify it with drafty check. Get
@@ -59,7 +59,7 @@ async function backUp(context: ClientContext<{ stale: typeof STALE }>): Promise<
       note: "waiting for the cluster: no leader; if the quorum is lost, --stale saves one node's state",
     });
   }
-  using output = await openOutput(path, io);
+  using output = await openOutput(path, context);
   using progress = new Progress(io, { log: true });
   let [bytes, chunkCount, writtenMs] = [0, 0, 0];
   const { version, ageMs } = await client.admin.backup((chunk) => {

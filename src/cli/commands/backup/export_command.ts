@@ -17,7 +17,7 @@ import { suggestion, UsageError } from "../../errors.ts";
 import { jsonLine } from "../../formats/json.ts";
 import { selectedDatabase } from "../../formats/key_syntax.ts";
 import { printable } from "../../formats/render.ts";
-import { DATABASE } from "../../options.ts";
+import { DATABASE, YES } from "../../options.ts";
 import type { Result } from "../../output.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { ignoreForbidden, requireCluster } from "../client/connection.ts";
@@ -36,7 +36,7 @@ export interface ExportHeader {
   readonly databases_remaining: number;
 }
 
-const OPTIONS = { db: DATABASE, all: flag("export the plain keys and all databases") };
+const OPTIONS = { db: DATABASE, all: flag("export the plain keys and all databases"), yes: YES };
 
 export default [defineClientCommand({
   name: "export",
@@ -68,7 +68,7 @@ async function exportEntries(context: ClientContext<typeof OPTIONS>): Promise<Re
     await hasQueuedMessages(context, args.all ? undefined : selectedDatabase(args)).catch(ignoreForbidden)
       ? "queued messages were not exported; use drafty backup to include them"
       : undefined;
-  using output = await openOutput(path, io);
+  using output = await openOutput(path, context);
   const progress = new Progress(io, { log: true });
   const headers: ExportHeader["export"][] = [];
   for (const [i, database] of databases.entries()) {

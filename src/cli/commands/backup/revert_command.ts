@@ -301,7 +301,7 @@ async function prepareResume(
     }
     if (usedBytes + bytes <= quotaBytes) return { advice };
     const savedPath = `drafty-revert-${Date.now()}.backup`;
-    using output = await openOutput(savedPath, io);
+    using output = await openOutput(savedPath, context);
     await client.admin.backup((chunk) => output.write(chunk));
     // The backup has the earlier state only if the cluster still does.
     await readFromHistory(context, { ...scope, ...keyBounds(steps[0]!.key) }, livePoint);

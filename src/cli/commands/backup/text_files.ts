@@ -3,6 +3,8 @@
  *
  * @module
  */
+import { formatSize } from "../../formats/render.ts";
+import { IRREVERSIBLE, type Output } from "../../output.ts";
 import { type CliIo, IoError, writeAllSync } from "../../terminal/io.ts";
 import { onExitSignal } from "../serve/stop_signals.ts";
 
@@ -26,11 +28,19 @@ export interface FileOutput extends Disposable {
   finish(): void;
 }
 
-/** Follows symlinks and writes directly to pipes and devices, because a rename would replace them. */
-export async function openOutput(requestedPath: string, io: CliIo): Promise<FileOutput> {
+/**
+ * Confirms before it replaces a file. Follows symlinks and writes directly to pipes and devices, because a rename would
+ * replace them.
+ */
+export async function openOutput(requestedPath: string, { io, confirm }: Output): Promise<FileOutput> {
   if (requestedPath === "-") return { write: (data) => io.out(data), finish() {}, [Symbol.dispose]() {} };
   const path = await Deno.realPath(requestedPath).catch(() => requestedPath);
-  const isFile = await Deno.lstat(path).then((found) => found.isFile, () => true);
+  const { isFile, size } = await Deno.lstat(path).catch(() => ({ isFile: true, size: 0 }));
+  if (isFile && size > 0) {
+    await confirm({
+      describe: () => `This replaces ${requestedPath} (${formatSize(size)}). ${IRREVERSIBLE}`,
+    });
+  }
   // The pid keeps concurrent exports to the same path apart.
   const tempPath = `${path}.${Deno.pid}.unfinished`;
   const options = { write: true, create: true, truncate: true, mode: 0o600 };
