@@ -18,6 +18,7 @@ import { openOutput } from "./text_files.ts";
 /** A node sends the file's header, a page header and then the state's header page, each as one result. */
 const HEADER_PAGE_CHUNK = 2;
 const RECORD_TIMEOUT_MS = 30_000;
+const OPTIONS = { stale: STALE, yes: YES };
 
 export default [defineClientCommand({
   name: "backup",
@@ -26,7 +27,7 @@ export default [defineClientCommand({
   longRunning: true,
   timeoutMs: LONG_TIMEOUT_MS,
   unavailableInRepl: "it would block the prompt while writing",
-  options: { stale: STALE, yes: YES },
+  options: OPTIONS,
   details:
     `Streams a checksummed snapshot from any node while the cluster keeps serving. Requires the admin role. FILE
 appears only once the backup is complete; - writes to standard output. Verify it with drafty check. Get
@@ -39,7 +40,7 @@ keys back from it with drafty revert, or the whole cluster with drafty restore.`
   run: backUp,
 })];
 
-async function backUp(context: ClientContext<{ stale: typeof STALE }>): Promise<Result> {
+async function backUp(context: ClientContext<typeof OPTIONS>): Promise<Result> {
   const { client, rpc, io, args, print, words: [path = "-"] } = context;
   if (path === "-" && args.json) {
     throw new UsageError(
