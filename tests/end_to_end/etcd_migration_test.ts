@@ -3,7 +3,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { PROGRAM_PATH, shellLine } from "../support/processes/program.ts";
 import { countFromEnvironment, testOnProcesses } from "../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
-import { readCodeBlocks, Sandbox, sandboxProblem } from "./packaging/sandbox.ts";
+import { readCodeBlocks, Sandbox, sandboxProblem } from "../support/processes/sandbox.ts";
 
 const MEGABYTES = await countFromEnvironment("DRAFTY_MIGRATION_MEGABYTES", 2);
 const IS_ACCEPTANCE = MEGABYTES > 2;

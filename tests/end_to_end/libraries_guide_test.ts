@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import { programProblem, testOnProcesses } from "../support/registration.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
 import { installNpmClient, run } from "../support/api/kv_clients.ts";
-import { readCodeBlocks } from "./packaging/sandbox.ts";
+import { readCodeBlocks } from "../support/processes/sandbox.ts";
 
 /** The clock is frozen, so that no window or TTL ends by accident. */
 const PRELUDE = `import assert from "node:assert/strict";

@@ -4,7 +4,13 @@
  */
 import { assert, assertEquals, assertNotMatch } from "@std/assert";
 import { testOnProcesses } from "../../support/registration.ts";
-import { CHECKOUT, type Container, readShellBlocks, Sandbox, sandboxProblem } from "./sandbox.ts";
+import {
+  CHECKOUT,
+  type Container,
+  readShellBlocks,
+  Sandbox,
+  sandboxProblem,
+} from "../../support/processes/sandbox.ts";
 
 /** The values of the lines that start with `prefix`. */
 function readDirectives(file: string, prefix: string): string[] {

@@ -5,7 +5,7 @@
 import { assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { shellLine, writeBundle } from "../../support/processes/program.ts";
 import { testOnProcesses } from "../../support/registration.ts";
-import { readShellBlocks, Sandbox, sandboxProblem } from "./sandbox.ts";
+import { readShellBlocks, Sandbox, sandboxProblem } from "../../support/processes/sandbox.ts";
 
 const UID = 900;
 const HOSTS = [1, 2, 3, 4, 5, 6, 7].map((host) => `host${host}`);

@@ -4,12 +4,7 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import {
-  CHECKOUT,
-  readShellBlocks,
-  type Sandbox,
-  sandboxProblem,
-} from "../../end_to_end/packaging/sandbox.ts";
+import { CHECKOUT, readShellBlocks, type Sandbox, sandboxProblem } from "../../support/processes/sandbox.ts";
 import { shellLine } from "../../support/processes/program.ts";
 
 /** Kept between runs. Delete it after changing the packages. */

@@ -6,7 +6,7 @@
  */
 import { assert } from "@std/assert";
 import { createBundle } from "../../../tools/build.ts";
-import { CHECKOUT, Sandbox } from "../../end_to_end/packaging/sandbox.ts";
+import { CHECKOUT, Sandbox } from "../../support/processes/sandbox.ts";
 import { followComposeGuide } from "./compose.ts";
 import { Lab, labProblem } from "./lab.ts";
 import { followSystemdGuide } from "./systemd.ts";
@@ -21,9 +21,18 @@ if (problem !== undefined) {
 } else {
   await using sandbox = await Sandbox.create();
   await using lab = new Lab(sandbox);
+  const interrupted = new Promise((_, reject) => {
+    for (const signal of ["SIGINT", "SIGTERM"] as const) {
+      Deno.addSignalListener(signal, () => reject(new Error(`stopped by ${signal}`)));
+    }
+  });
+  await Promise.race([followGuide(lab), interrupted]);
+}
+
+async function followGuide(lab: Lab): Promise<void> {
   await lab.prepare();
   const writer = await createBundle(`${CHECKOUT}tests/stress/deploy/writer.ts`);
-  await Deno.writeTextFile(`${sandbox.directory}/local/writer.js`, writer);
+  await Deno.writeTextFile(`${lab.sandbox.directory}/local/writer.js`, writer);
   const workstation = await lab.startWorkstation();
   const hostMb = Math.max(...await followSystemdGuide(lab, workstation));
   const containerMb = Math.max(...await followComposeGuide(lab, workstation));

@@ -57,6 +57,9 @@ export async function followSystemdGuide(lab: Lab, workstation: Host): Promise<n
     await (await createHost(4, installNew!)).run(installNew!);
     for (const change of changes) await workstation.run(change);
     await cluster.assertVoters(1, 2, 4);
+    // Host 2 keeps the outdated list of nodes, which must work too.
+    await copy("admin/cluster.toml", first);
+    await first.run("sudo cp cluster.toml /etc/drafty");
     // Now under the same name. The host that joined must resync without a token.
     await lab.destroy("host4");
     await (await createHost(4, installNew!)).run(installNew!);

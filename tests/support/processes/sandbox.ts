@@ -5,9 +5,9 @@
  */
 import { assert } from "@std/assert";
 import { fileURLToPath } from "node:url";
-import { shellLine } from "../../support/processes/program.ts";
-import { programProblem } from "../../support/registration.ts";
-import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
+import { shellLine } from "./program.ts";
+import { programProblem } from "../registration.ts";
+import { eventually, WAIT_TIMEOUT_MS } from "../waiting.ts";
 
 export const CHECKOUT = fileURLToPath(new URL("../../../", import.meta.url));
 
