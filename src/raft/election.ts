@@ -290,6 +290,7 @@ function orRemoved(state: ServerState, from: NodeId, rejection: VoteRejection): 
  * arrive in time unless the timeout is lengthened.
  */
 export function announcementDueMs(state: ServerState): number {
+  if (state.currentTerm === 0) return Infinity; // it has nothing to lose, and a request with term 0 is malformed
   const { min } = state.options.electionTimeoutMs;
   return state.electionTimeout.minMs > min && !isRemoved(state) ? state.announcedMs + min : Infinity;
 }

@@ -8,7 +8,7 @@ import {
   HEARTBEAT_MS,
   TestServer,
 } from "../../support/raft/harness.ts";
-import { appendRequest, findEvents, findSent } from "../../support/raft/messages.ts";
+import { appendRequest, findEvents, findSent, rejoinResponse } from "../../support/raft/messages.ts";
 import { RejoinFixture } from "../rejoin/fixture.ts";
 
 const VOTERS = [1, 2, 3];
@@ -125,4 +125,17 @@ Deno.test("a leader's lengthened timeout does not make a rejoining node look lik
     readRound: 0,
   });
   assertEquals(findSent(ready, "RejoinResponse").map(({ message }) => message.isDuplicate), [false]);
+});
+
+Deno.test("a new node whose first write is slow sends no request with term 0", () => {
+  const node = new RejoinFixture("empty");
+  node.respond(2, 0, "empty");
+  const message = rejoinResponse({ term: 0, round: node.round, diskState: "empty" });
+  node.server.step({ kind: "message", from: 3, message });
+  const sent = Array.from({ length: 4 }, () => node.wait(ELECTION_MAX_MS)).flat();
+  assertEquals(node.server.electionTimeoutMs, 2 * ELECTION_MAX_MS);
+  assertEquals(
+    new Set(sent.filter(({ type }) => type === "PreVoteRequest").map(({ term }) => term)),
+    new Set([1]),
+  );
 });

@@ -25,8 +25,8 @@ import { statusTable } from "../cluster/status_command.ts";
 import { type LocalCluster, withLocalCluster } from "./local_cluster.ts";
 
 const NODE_COUNT = 3;
-/** Steps normally take a fraction of a second. */
-const STEP_TIMEOUT_MS = 10_000;
+/** Steps normally take a fraction of a second, but the first waits for three processes to start on a host that may be busy. */
+const STEP_TIMEOUT_MS = 60_000;
 const POLL_MS = 10;
 const INITIAL_WRITES = 200;
 const WRITES_WHILE_DOWN = 100;
