@@ -1,14 +1,15 @@
 # From the repository root: docker build -f deploy/Dockerfile -t drafty:0.1.0 .
 # Not distroless: the launcher, `drafty lock` and `drafty elect` need /bin/sh.
-FROM denoland/deno:debian-2.9.6 AS base
+ARG BASE=denoland/deno:debian-2.9.6
 
-FROM base AS build
+# The script is the same on every architecture, so it need not be built under emulation.
+FROM --platform=${BUILDPLATFORM:-linux} $BASE AS build
 WORKDIR /src
 COPY . .
 # Without a runtime to embed, the build writes its single-file script, which runs on the image's Deno.
 RUN DENORT_BIN=/nonexistent deno task build /usr/local/bin/drafty
 
-FROM base
+FROM $BASE
 COPY --from=build /usr/local/bin/drafty /usr/local/bin/drafty
 COPY --from=build /src/src/api/web/licenses.txt /usr/share/doc/drafty/licenses.txt
 RUN install -d -o 65532 -g 65532 -m 700 /data

@@ -31,6 +31,8 @@ x-environment: &environment
   DRAFTY_TLS_CA: /etc/drafty/ca.pem
   DRAFTY_TLS_CERT: /etc/drafty/node-{node}.pem
   DRAFTY_TLS_KEY: /etc/drafty/node-{node}.key
+  # Docker passes its proxy settings on, and health checks would obey them.
+  NO_PROXY: "*"
 
 services:
   node1:

@@ -31,3 +31,9 @@ chmod -R go= /etc/drafty
 install -m 644 "$units"/drafty*.service "$units/drafty-backup.timer" /etc/systemd/system/
 systemctl daemon-reload
 systemctl enable --now drafty
+# systemd reports success before the node has read its configuration or opened its ports.
+sleep 3
+if systemctl is-failed --quiet drafty; then
+  echo "install.sh: the node is installed, but did not start; see journalctl -u drafty -p err" >&2
+  exit 1
+fi

@@ -23,15 +23,19 @@ const SUMMARY_ROWS = [
   summaryRow("Put, 1 client", "native", "Put, 1 client, p50"),
   summaryRow("Put, 256 clients", "native"),
   summaryRow("Get, 256 clients", "native"),
-  summaryRow("Leader CPU/put", "native", "Put, pipelined, leader CPU"),
-  summaryRow("Leader CPU/get", "native", "Get, pipelined, leader CPU"),
+  summaryRow("Leader CPU/put, pipelined", "native", "Put, pipelined, leader CPU"),
+  summaryRow("Leader CPU/get, pipelined", "native", "Get, pipelined, leader CPU"),
   summaryRow("Watch fan-out", "coordination", "Watch fan-out, p50"),
   summaryRow("Lock hand-over", "coordination", "Lock hand-over, p50"),
   ["Cold node's puts", ["cold-start", `First ${FIRST_PUTS} puts, etcd API`], [
     "cold-start",
     `First ${FIRST_PUTS} puts, native`,
   ]],
-  ["Restart", ["recovery", "Restart, etcd API's keys", "tuned etcd"], ["recovery", "Restart", "tuned etcd"]],
+  ["Restart after idling", ["recovery", "Restart, etcd API's keys", "tuned etcd"], [
+    "recovery",
+    "Restart",
+    "tuned etcd",
+  ]],
 ] as const;
 
 function summaryRow(label: string, nativePart: string, name = label) {
