@@ -8,7 +8,6 @@
  */
 import { assert } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
-import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { connect } from "../../../src/client/public.ts";
 import type { TestCluster } from "../../support/processes/cluster.ts";
 import { stopAndVerify } from "../../support/processes/agreement.ts";
@@ -147,14 +146,6 @@ async function soakTraffic(
 
   await traffic.stop();
   for (const counter of traffic.counters) console.log(await counter.check());
-  await eventually(
-    "the queue to drain",
-    WAIT_TIMEOUT_MS,
-    async () => {
-      await client.queue("jobs").purge({ state: "failed" });
-      return await client.database(QUEUE_DATABASE).count() === 0;
-    },
-  );
   await client.close();
   await checkReleased(survivor);
   await survivor[Symbol.asyncDispose]();

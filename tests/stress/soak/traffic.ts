@@ -6,6 +6,7 @@
  * @module
  */
 import { assert } from "@std/assert";
+import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import type { Client } from "../../../src/client/public.ts";
 import type { TestCluster } from "../../support/processes/cluster.ts";
 import { eventually, sleep, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
@@ -29,6 +30,7 @@ export class Traffic {
   readonly #survivor: Connections;
   readonly #client: Client;
   readonly #stopped = new AbortController();
+  readonly #drained = new AbortController();
   readonly #longWatches = new Map<string, ReturnType<Watch>>();
   readonly #undelivered = new Set<string>();
 
@@ -53,7 +55,7 @@ export class Traffic {
     void this.#client.queue<string>("jobs").listen((id) => {
       if (id === "poison") throw new Error("poison message");
       this.#undelivered.delete(id);
-    }, { claimTtlMs: TTL_MS, onError: () => {} });
+    }, { claimTtlMs: TTL_MS, signal: this.#drained.signal, onError: () => {} });
     for (const workload of this.workloads) void workload.run(rate, this.#stopped.signal);
   }
 
@@ -73,6 +75,14 @@ export class Traffic {
       WAIT_TIMEOUT_MS,
       () => this.#undelivered.size === 0,
     );
+    await eventually("the queue to drain", WAIT_TIMEOUT_MS, async () => {
+      const queue = this.#client.queue("jobs");
+      await queue.purge({ state: "failed" });
+      const { ready, delayed, claimed } = await queue.stats();
+      // An idle consumer has a record too, until it stops.
+      if (ready + delayed + claimed === 0) this.#drained.abort();
+      return await this.#client.database(QUEUE_DATABASE).count() === 0;
+    });
   }
 
   #add(name: string, perSecond: number, operation: () => Promise<unknown>): void {
