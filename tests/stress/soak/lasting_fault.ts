@@ -15,6 +15,7 @@ import type { Deployment } from "./deployment.ts";
 import type { Fault } from "./faults.ts";
 import {
   AUDIT_LINES_PER_MINUTE,
+  fillWatchBuffer,
   findExcess,
   findGrowth,
   MAX_RATES,
@@ -85,6 +86,7 @@ async function measureFault(
   await cluster.startAll();
   await cluster.waitForEqualApplied(WAIT_TIMEOUT_MS);
   const admin = stack.use(await connect({ servers: cluster.servers, ...PATIENT, ...deployment.credentials }));
+  if (fault.isWritable) await fillWatchBuffer(admin, cluster.config.watchBufferBytes);
   const clients = stack.use(new Clients(deployment, cluster, fault));
   if (!fault.hasWrongCredentials) await clients.waitForSuccess();
   await transferLeadership(stack.use(cluster.client(PATIENT)), 1);

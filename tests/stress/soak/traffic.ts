@@ -12,6 +12,7 @@ import type { TestCluster } from "../../support/processes/cluster.ts";
 import { eventually, sleep, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { ALL_KEYS } from "../../support/api/etcd_client.ts";
 import { type Connections, type Ports, startProxy, type Watch, WATCHES } from "./connections.ts";
+import { fillWatchBuffer } from "./usage.ts";
 import { Counter, Workload } from "./workload.ts";
 
 const KEY_COUNT = 100;
@@ -47,11 +48,9 @@ export class Traffic {
     for (const [api, watch] of Object.entries(WATCHES)) this.#addWatches(api, watch);
   }
 
-  /** Fills the watch buffer first, because its growth would look like a leak. */
   async start(rate: number): Promise<void> {
-    for (let bytes = 0; bytes < this.#cluster.config.watchBufferBytes; bytes += KEY_COUNT * VALUE.length) {
-      await Promise.all(Array.from({ length: KEY_COUNT }, (_, i) => this.#client.put(`keys/${i}`, VALUE)));
-    }
+    await fillWatchBuffer(this.#client, this.#cluster.config.watchBufferBytes);
+    await Promise.all(Array.from({ length: KEY_COUNT }, (_, i) => this.#client.put(`keys/${i}`, VALUE)));
     void this.#client.queue<string>("jobs").listen((id) => {
       if (id === "poison") throw new Error("poison message");
       this.#undelivered.delete(id);

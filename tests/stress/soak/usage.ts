@@ -4,6 +4,7 @@
  * @module
  */
 import { once } from "node:events";
+import type { Client } from "../../../src/client/public.ts";
 import { freePorts } from "../../../src/runtime/deno/net/free_ports.ts";
 import type { SupervisedNode } from "../../support/processes/supervised_node.ts";
 import { WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
@@ -48,6 +49,15 @@ export function findExcess(periods: readonly Pick<Usage, Rate>[], limits = MAX_R
 export function averageRate(periods: readonly Pick<Usage, Rate>[], name: Rate): number {
   const measured = periods.slice(WARM_UP_PERIODS);
   return measured.reduce((sum, period) => sum + period[name], 0) / measured.length;
+}
+
+/** The watch buffer is allocated as it fills, which would look like a leak. */
+export async function fillWatchBuffer(client: Client, sizeBytes: number): Promise<void> {
+  const value = new Uint8Array(60_000);
+  await Promise.all(
+    Array.from({ length: Math.ceil(sizeBytes / value.length) }, () => client.put("filler", value)),
+  );
+  await client.delete("filler");
 }
 
 /** The node must not have started yet. */
