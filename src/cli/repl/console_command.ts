@@ -21,6 +21,7 @@ import { ConsoleSession } from "./console_session.ts";
 const TIMEOUT_MS = 3_000;
 /** An attached console is local, and holds the terminal for this long after its node has died. */
 const ATTACHED_TIMEOUT_MS = 1_000;
+const CONNECT_TIMEOUT_MS = 10_000;
 
 const OPTIONS = {
   config: CONFIG,
@@ -71,6 +72,8 @@ async function runConsole({ args, io, words }: Context<typeof OPTIONS>): Promise
   if (words.length > 0) return await runLines(session, [words.join(" ")], io);
   if (io.terminal === undefined) return await runLines(session, readLines(io.stream()), io);
   const { runInteractiveConsole } = await import("./console_prompt.ts");
+  // A first TLS handshake can exceed the attached timeout on a busy host. The terminal is not held yet.
+  if (isAttached) await client.status({ timeoutMs: CONNECT_TIMEOUT_MS });
   const { terminal } = io;
   // A shell restores the terminal when its child is killed, but here its child is the node, not the console.
   using _signals = isAttached ? onExitSignal(() => terminal.setRaw(false)) : undefined;
