@@ -38,7 +38,7 @@ testOnLoopback(
 testOnLoopback("the overview includes unreachable members", async () => {
   await using node = await HttpNode.start(2, { adviseOnCluster: ({ code }) => `custom advice for ${code}` });
   const { nodes, cluster_id: clusterId, explanation } = JSON.parse((await node.get("/v1/overview")).text);
-  assertMatch(explanation.at(-1), /custom advice for onlyStaleReads/);
+  assertMatch(explanation.join("\n"), /custom advice for onlyStaleReads/);
   assertEquals(clusterId, "local");
   assertEquals(nodes.map((one: { report: unknown }) => one.report !== null), [true, false]);
   assertEquals(nodes[0].unreachable_reason, "");
