@@ -50,7 +50,7 @@ export class LineEditor implements Disposable {
   /** Input not yet passed to readline. */
   #pendingInput = "";
   #isClosed = false;
-  #isQuestion = false;
+  #isConfirmation = false;
   #resolveLine: ((line: string | undefined) => void) | undefined;
 
   static async open(terminal: Terminal, options: LineEditorOptions = {}): Promise<LineEditor> {
@@ -115,11 +115,11 @@ export class LineEditor implements Disposable {
   }
 
   /**
-   * Reads one line without its newline. Resolves to undefined on EOF (Ctrl-D or a hangup). At a `question`, Ctrl-D
-   * gives an empty answer instead, and the editor stays open.
+   * Reads one line without its newline. Resolves to undefined on EOF (Ctrl-D or a hangup). At a `confirmation`, Ctrl-D
+   * gives an empty line instead, and the editor stays open.
    */
-  read(prompt: string, { question = false } = {}): Promise<string | undefined> {
-    this.#isQuestion = question;
+  read(prompt: string, { confirmation = false } = {}): Promise<string | undefined> {
+    this.#isConfirmation = confirmation;
     return new Promise((resolve) => {
       this.#resolveLine = resolve;
       if (this.#isClosed) return this.#settle(undefined);
@@ -167,7 +167,7 @@ export class LineEditor implements Disposable {
 
   #feed(): void {
     let line = /^[^\r\n]*(?:\r\n?|\n)?/.exec(this.#pendingInput)?.[0] ?? "";
-    const isDeclined = this.#isQuestion && line.includes(CTRL_D);
+    const isDeclined = this.#isConfirmation && line.includes(CTRL_D);
     if (isDeclined) line = line.slice(0, line.indexOf(CTRL_D) + 1);
     this.#pendingInput = this.#pendingInput.slice(line.length);
     if (line !== "") this.#writeInput(isDeclined ? SUBMIT_EMPTY_LINE : line);

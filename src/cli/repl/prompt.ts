@@ -112,7 +112,7 @@ async function runInteractive(
   const ask = async (text: string) => {
     const lastLineAt = text.lastIndexOf("\n") + 1;
     editor.print(text.slice(0, lastLineAt));
-    return (await editor.read(text.slice(lastLineAt), { question: true }))?.trim();
+    return (await editor.read(text.slice(lastLineAt), { confirmation: true }))?.trim();
   };
   for (;;) {
     const line = await editor.read(PROMPT);

@@ -107,15 +107,15 @@ editorTest(
 );
 
 editorTest(
-  "Ctrl-D at a question discards the answer and keeps the editor open",
+  "Ctrl-D at a confirmation discards the line and keeps the editor open",
   {},
   async (editor, terminal) => {
-    const answer = editor.read("? ", { question: true });
+    const answer = editor.read("? ", { confirmation: true });
     terminal.type("y");
     await terminal.until("y");
     terminal.type("\x04\x04next\r\x04");
     assertEquals(await answer, "");
-    assertEquals(await editor.read("? ", { question: true }), "");
+    assertEquals(await editor.read("? ", { confirmation: true }), "");
     assertEquals(await editor.read("> "), "next");
     assertEquals(await editor.read("> "), undefined);
   },

@@ -26,14 +26,14 @@ const CANCELLED = new HttpError("notDone", "the request was cancelled");
 type Recipient = Pick<HttpRequest, "connection" | "holder" | "isClosed" | "onClose" | "onProgress" | "abort">;
 
 export class Outputs {
-  readonly #queues = new Map<Share, Turns>();
+  readonly #queues = new Map<Share, ResponseQueue>();
 
   constructor(readonly clock: Clock, readonly pool: ResponsePool) {}
 
   open(request: Recipient): Output {
     const share = this.pool.share(request.holder);
     let queue = this.#queues.get(share);
-    if (queue === undefined) this.#queues.set(share, queue = new Turns(this.clock, this.pool, share));
+    if (queue === undefined) this.#queues.set(share, queue = new ResponseQueue(this.clock, this.pool, share));
     return new Output(request, queue);
   }
 
@@ -44,7 +44,7 @@ export class Outputs {
 }
 
 /** One token's large responses, which take turns. */
-class Turns {
+class ResponseQueue {
   builder: Output | undefined;
   readonly waiters = new Map<Output, (error?: HttpError) => void>();
   readonly #bytesByConnection = new WeakMap<ConnectionHandle, number>();
@@ -113,14 +113,14 @@ function noCapacity(reason: string): HttpError {
 
 /** The unsent output of one request. All of it is released when the request closes. */
 export class Output implements ResponsePermit {
-  readonly #queue: Turns;
+  readonly #queue: ResponseQueue;
   #account: Account | undefined;
   #turn: Promise<void> | undefined;
   #largeBytes = 0;
   #expectedBytes = 0;
   #eventBytes = 0;
 
-  constructor(readonly request: Recipient, queue: Turns) {
+  constructor(readonly request: Recipient, queue: ResponseQueue) {
     this.#queue = queue;
   }
 
