@@ -6,8 +6,8 @@
  * time left in this turn, and otherwise waits in that priority's FIFO queue.
  *
  * **How late a heartbeat can be.** Raft's timers, and a peer's lone message, wait for nothing but the end of the turn.
- * After `DEADLINE_MS`, only the unused shares run, so no step starts later than 6 + 10 = 16 ms into a turn. Each priority
- * can overrun by one step: about a millisecond, or `APPLY_STEP_MS` for applying. That is 30 ms with every priority
+ * After `DEADLINE_MS`, only the unused shares run, so no step starts later than 10 + 8 = 18 ms into a turn. Each priority
+ * can overrun by one step: about a millisecond, or `APPLY_STEP_MS` for applying. That is 32 ms with every priority
  * saturated, against an election timeout of 150. docs/internals/design/scheduling.md lists the few longer steps.
  * The wait between turns (`Platform.afterPoll`) delays only queued work, since timers and lone messages run during it.
  *
@@ -17,23 +17,24 @@ import { Fifo } from "../../../packraft/mod.ts";
 import type { ApplyGate } from "../../state_machine/mod.ts";
 import type { Platform } from "../platform.ts";
 
-const DEADLINE_MS = 6;
+/** With 6 ms, batches of pipelined puts were split, and each put took a tenth more CPU time. */
+const DEADLINE_MS = 10;
 
 /**
- * In the order in which they are served. Each gets its share of every turn, so that none starves, and an urgent one
- * continues until the deadline. The others don't, because a put takes several turns and would wait in each.
+ * In the order in which they are served. Each gets its share of every turn, so that none starves, and up to its
+ * maximum until the deadline. Bulk and background work get no more, because a put takes several turns and waits in each.
  */
 const PRIORITIES = {
   /** Peer connections and their messages. */
-  raft: { shareMs: 2, isUrgent: true },
+  raft: { shareMs: 2, maxMs: 6 },
   /** Small requests and responses. */
-  request: { shareMs: 2, isUrgent: true },
+  request: { shareMs: 2, maxMs: 6 },
   /** Pipelined or large input, large responses, and watch events. */
-  bulk: { shareMs: 3, isUrgent: false },
+  bulk: { shareMs: 3, maxMs: 3 },
   /** Snapshots and new client connections. */
-  background: { shareMs: 2, isUrgent: false },
+  background: { shareMs: 2, maxMs: 2 },
   /** Committed entries and confirmed reads. Last, so that waiting readers run between two long commands. */
-  apply: { shareMs: 3, isUrgent: true },
+  apply: { shareMs: 3, maxMs: 6 },
 };
 export type Priority = keyof typeof PRIORITIES;
 
@@ -49,13 +50,13 @@ class Lane {
   readonly queue = new Fifo<() => void>();
   usedMs = 0;
 
-  constructor(readonly shareMs: number, readonly isUrgent: boolean) {}
+  constructor(readonly shareMs: number, readonly maxMs: number) {}
 }
 
 export class Scheduler {
   readonly #platform: Pick<Platform, "now" | "after" | "afterPoll">;
   readonly #lanes = Object.fromEntries(
-    Object.entries(PRIORITIES).map(([name, { shareMs, isUrgent }]) => [name, new Lane(shareMs, isUrgent)]),
+    Object.entries(PRIORITIES).map(([name, { shareMs, maxMs }]) => [name, new Lane(shareMs, maxMs)]),
   ) as Record<Priority, Lane>;
   /** The lane whose work is running. */
   #current: Lane | undefined;
@@ -119,8 +120,8 @@ export class Scheduler {
     if ((this.#spentBytes += bytes) >= CLOCK_CHECK_BYTES) this.#charge();
   }
 
-  #hasTime({ usedMs, shareMs, isUrgent }: Lane): boolean {
-    return usedMs < shareMs || (isUrgent && this.#usedMs < DEADLINE_MS);
+  #hasTime({ usedMs, shareMs, maxMs }: Lane): boolean {
+    return usedMs < shareMs || (usedMs < maxMs && this.#usedMs < DEADLINE_MS);
   }
 
   #runIn(lane: Lane, work: () => void): void {
@@ -144,9 +145,7 @@ export class Scheduler {
     lane.usedMs += costMs;
     this.#usedMs += costMs;
     // Halfway, so that the next turn usually starts before anything waits. A timer per input would cost 5% of CPU time.
-    if (2 * this.#usedMs >= DEADLINE_MS || (!lane.isUrgent && 2 * lane.usedMs >= lane.shareMs)) {
-      this.#endTurn();
-    }
+    if (2 * this.#usedMs >= DEADLINE_MS || 2 * lane.usedMs >= lane.maxMs) this.#endTurn();
   }
 
   #endTurn(): void {

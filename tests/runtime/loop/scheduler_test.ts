@@ -17,14 +17,14 @@ function setUp() {
   return { clock, scheduler, served, job, nextTurn: () => clock.advance(0) };
 }
 
-Deno.test("a turn takes at most 16 ms and serves every priority, whichever floods it first", () => {
+Deno.test("a turn takes at most 18 ms and serves every priority, whichever floods it first", () => {
   fc.assert(fc.property(fc.shuffledSubarray(PRIORITIES, { minLength: 1 }), (priorities) => {
     const { scheduler, served, job, nextTurn } = setUp();
     for (const priority of priorities) {
       for (let i = 0; i < 100; i++) scheduler.run(priority, job(priority, 1));
     }
     for (let turn = 0; turn < 5; turn++, nextTurn()) {
-      assertLessOrEqual(served.length, 16);
+      assertLessOrEqual(served.length, 18);
       assertEquals(new Set(served.splice(0)), new Set(priorities));
     }
   }));
