@@ -7,7 +7,7 @@ export { BatchCursor, BatchWriter, splitBatch, splitBatches } from "./messages/b
 export { ByteArena } from "./bytes/byte_arena.ts";
 export { compareBytes, isBeforeEnd, isBetween, isSingleKey, nextKey, prefixEnd } from "./bytes/byte_order.ts";
 export { ByteReader } from "./bytes/byte_reader.ts";
-export { ByteWriter } from "./bytes/byte_writer.ts";
+export { ByteWriter, varintBytes } from "./bytes/byte_writer.ts";
 export {
   findIssuers,
   isIssuedBy,

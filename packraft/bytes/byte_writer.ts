@@ -280,7 +280,17 @@ export class ByteWriter {
   }
 }
 
-function varintBytes(value: number): number {
+/**
+ * The number of bytes that `ByteWriter.varint` writes for a non-negative integer.
+ *
+ * @example
+ * ```ts
+ * import { assertEquals } from "@std/assert";
+ *
+ * assertEquals([varintBytes(127), varintBytes(128)], [1, 2]);
+ * ```
+ */
+export function varintBytes(value: number): number {
   let count = 1;
   for (let bound = 128; value >= bound; bound *= 128) count++;
   return count;

@@ -4,6 +4,7 @@
  * @module
  */
 import { DEFAULT_CLIENT_PORT, splitAddress } from "../../packraft/mod.ts";
+import { formatHost } from "./addresses/host_normalization.ts";
 import type { ClusterConfig } from "./cluster_config.ts";
 import { ConfigError } from "./errors.ts";
 import { SETTINGS } from "./settings.ts";
@@ -78,7 +79,7 @@ export function readSetting(config: ClusterConfig, name: string): unknown {
   }
   if (name === "nodes") {
     return config.nodes.map(({ id, host, peerPort, clientPort, httpPort }) =>
-      [`${id}=${host.includes(":") ? `[${host}]` : host}`, peerPort, clientPort, httpPort ?? []].flat().join(
+      [`${id}=${formatHost(host)}`, peerPort, clientPort, httpPort ?? []].flat().join(
         ":",
       )
     ).join();

@@ -6,7 +6,7 @@
  */
 import { type DescMessage, fromBinary } from "@bufbuild/protobuf";
 import { WireType } from "@bufbuild/protobuf/wire";
-import { ByteWriter, MAX_COMMAND_BYTES } from "../../../packraft/mod.ts";
+import { ByteWriter, MAX_COMMAND_BYTES, varintBytes } from "../../../packraft/mod.ts";
 import { countFields } from "../http/limits/protobuf.ts";
 import { type Fields, readU32 } from "../../net/http/mod.ts";
 import { GrpcError } from "./errors.ts";
@@ -148,9 +148,7 @@ function addBytes(bytes: Uint8Array | Encoded | Deferred): number {
 
 function addVarint(value: number, at = tokenCount++): number {
   tokens[at] = value;
-  let count = 1;
-  for (let bound = 128; value >= bound; bound *= 128) count++;
-  return count;
+  return varintBytes(value);
 }
 
 function writeTokens(writer: ByteWriter): void {

@@ -26,6 +26,7 @@ import {
   MAX_UNDELIVERED_KEYS,
   type ReadResult,
   type StoredEntry,
+  varintBytes,
 } from "../../../packraft/mod.ts";
 import { badRequest } from "../../net/http/mod.ts";
 import {
@@ -148,9 +149,9 @@ function writeBytes(writer: ByteWriter, field: number, bytes: Uint8Array): void 
   writer.raw(bytes);
 }
 
-/** Its tag, its length in groups of seven bits, and its content. An empty field is omitted. */
+/** Its tag, its length and its content. An empty field is omitted. */
 function countFieldBytes(length: number): number {
-  return length && 1 + Math.ceil((32 - Math.clz32(length)) / 7) + length;
+  return length && 1 + varintBytes(length) + length;
 }
 
 function countEntryBytes({ key, value }: StoredEntry): number {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ByteWriter } from "../../../packraft/mod.ts";
+import { ByteWriter, varintBytes } from "../../../packraft/mod.ts";
 import { TAG, WRITTEN_VERSION } from "./v8_tags.ts";
 
 const INITIAL_BUFFER_BYTES = 64;
@@ -100,10 +100,4 @@ function tryEncodeLatin1(text: string): Uint8Array | undefined {
     bytes[i] = unit;
   }
   return bytes;
-}
-
-function varintBytes(value: number): number {
-  let count = 1;
-  for (let bound = 0x80; value >= bound; bound *= 0x80) count++;
-  return count;
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { createSite, serveFile, type Site } from "../../../api/web/mod.ts";
+import { formatHost } from "../../../config/mod.ts";
 import { type Arguments, flag, option } from "../../arguments.ts";
 import { type Context, defineCommand } from "../../command.ts";
 import { UsageError } from "../../errors.ts";
@@ -58,7 +59,7 @@ async function runPlayground({ args, io }: Context<typeof OPTIONS>): Promise<num
   }
   const host = args.bind ?? "127.0.0.1";
   const server = listen(site, host, args.port);
-  const url = `http://${host.includes(":") ? `[${host}]` : host}:${server.addr.port}/${fragment}`;
+  const url = `http://${formatHost(host)}:${server.addr.port}/${fragment}`;
   io.out(`Open the playground at ${url}\nPress Ctrl-C to stop.\n`);
   await server.finished;
   return 0;

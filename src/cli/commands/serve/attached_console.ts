@@ -8,6 +8,7 @@
  */
 import type { MemberAddress } from "../../../client/mod.ts";
 import { isWildcardAddress } from "../../../config/addresses/mod.ts";
+import { formatHost } from "../../../config/mod.ts";
 import type { Log } from "../../../observability/console/mod.ts";
 import { EXIT_CODES } from "../../errors.ts";
 import { selfCommand } from "../../self.ts";
@@ -29,7 +30,7 @@ export class AttachedConsole {
   /** `options` are passed to `drafty console`. */
   constructor({ host, clientPort }: MemberAddress, options: readonly string[], env: Record<string, string>) {
     const reachable = isWildcardAddress(host) ? "127.0.0.1" : host;
-    const server = reachable.includes(":") ? `[${reachable}]:${clientPort}` : `${reachable}:${clientPort}`;
+    const server = `${formatHost(reachable)}:${clientPort}`;
     const { program, args } = selfCommand(["console", "--attached", "--server", server, ...options]);
     this.#process = new Deno.Command(program, {
       args: [...args],
