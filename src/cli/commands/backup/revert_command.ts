@@ -267,11 +267,13 @@ async function applySteps(
   };
   // A failure closes the shared generator, which stops the other writers.
   const batches = splitIntoBatches(steps);
+  const writers = Array.from({ length: CONCURRENT_BATCHES }, async () => {
+    for (const batch of batches) await write(batch);
+  });
   try {
-    await Promise.all(Array.from({ length: CONCURRENT_BATCHES }, async () => {
-      for (const batch of batches) await write(batch);
-    }));
+    await Promise.all(writers);
   } catch (error) {
+    await Promise.allSettled(writers); // a second run would report a late write as a conflict
     reportIncomplete();
     throw error;
   }
