@@ -66,7 +66,7 @@ const { background = [], latency = [], separate = [], grouped = [] } = Object.gr
 // Few processes, because each has to JIT-compile the simulator. Mutants deoptimize it.
 const backgroundJobs = groupJobs(
   background,
-  (path) => `tests/sim, ${/mutants|\bseeds|scenario|regression/.exec(path) ?? "others"}`,
+  (path) => `tests/sim, ${/mutants|\bseeds|scenario|slow/.exec(path) ?? "others"}`,
 )
   .map((job) => ({ ...job, env: BUNDLED, isBackground: true, timeoutMs: BACKGROUND_TIMEOUT_MS }));
 const parallelJobs = [

@@ -12,15 +12,24 @@ const MAX_SEEDS = 200;
  * costs time. `deno task sim --mutants` prints the current ones.
  */
 const KILLING_SEEDS: Readonly<Record<string, number>> = {
-  "counts-old-terms": 40,
-  "counts-replies": 6,
-  "promoted-too-early": 8,
-  "reads-before-own-commit": 4,
-  "reads-compacted-revision": 3,
-  "response-buffer-reused": 4,
-  "sends-a-truncated-batch": 2,
-  "vote-needs-both": 43,
-  "votes-twice": 4,
+  "acknowledgement-kept": 5,
+  "always-truncates": 3,
+  "changes-while-changing": 3,
+  "counts-old-terms": 48,
+  "fixed-election-timeout": 11,
+  "leader-calls-itself-current": 3,
+  "no-range-checks": 3,
+  "old-configuration-used": 3,
+  "one-session-for-a-batch": 6,
+  "promoted-too-early": 3,
+  "reads-before-own-commit": 3,
+  "retry-with-new-id": 9,
+  "service-renumbers-write": 3,
+  "snapshot-needed-one-too-late": 7,
+  "staleness-unconfirmed": 3,
+  "vote-needs-both": 10,
+  "votes-twice": 15,
+  "watch-skips": 3,
 };
 
 Deno.test("MUTANTS has at least 25 bugs, each with a unique name, a summary and an origin", () => {

@@ -3,6 +3,7 @@ import type { InvariantName } from "../../sim/checkers/invariants.ts";
 import type { Mutant } from "../../sim/mutant.ts";
 import { type RunOptions, type RunResult, runSeed } from "../../sim/run.ts";
 import { shrink, type ShrinkResult } from "../../sim/report/shrink.ts";
+import { NO_ASYNC_CLIENTS } from "../../sim/settings.ts";
 
 interface TestMutant extends Mutant {
   /** The violation to search for. A bug can violate several invariants, depending on the history. */
@@ -26,8 +27,15 @@ export const LENIENT_VOTERS: TestMutant = {
   origin: "this test",
   violates: "leader-completeness",
   rules: { isUpToDate: (candidate, own) => candidate.lastLogIndex + 1 >= own.lastLogIndex },
-  // Leader isolation is off, so that the failure depends on faults in the plan.
-  settings: { nodes: 3, spares: 0, leaderIsolation: 0, faults: { kill: 20, partition: 20, powerCut: 10 } },
+  // Leader isolation is off, so that the failure depends on faults in the plan. A short run shrinks in seconds.
+  settings: {
+    ...NO_ASYNC_CLIENTS,
+    safetyMs: 4_000,
+    nodes: 3,
+    spares: 0,
+    leaderIsolation: 0,
+    faults: { kill: 20, partition: 20, powerCut: 10 },
+  },
 };
 
 interface Failing {
