@@ -36,7 +36,7 @@ async function followGuide(lab: Lab): Promise<void> {
   const workstation = await lab.startWorkstation();
   const hostMb = Math.max(...await followSystemdGuide(lab, workstation));
   const containerMb = Math.max(...await followComposeGuide(lab, workstation));
-  const memory = `an idle node uses up to ${hostMb} MB on a host, and ${containerMb} MB in a container`;
+  const memory = `idle anonymous memory is ${hostMb} MB on a host, and ${containerMb} MB in a container`;
   assert(hostMb <= MAX_IDLE_MB && containerMb <= hostMb + MAX_DIFFERENCE_MB, memory);
   console.log(`passed: ${memory}`);
 }

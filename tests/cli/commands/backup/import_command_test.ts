@@ -5,7 +5,7 @@ import { testOnLoopback } from "../../../support/loopback.ts";
 import { runWith } from "../../../support/cli/capture.ts";
 import { readAll } from "../../../support/client/raw_reads.ts";
 import { goldenFile } from "../../../support/golden.ts";
-import expected from "./testdata/import_action.golden" with { type: "text" };
+import expected from "./testdata/import_command.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

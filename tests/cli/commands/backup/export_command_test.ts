@@ -1,6 +1,6 @@
 import { formatVersions } from "../../../../src/cli/commands/backup/export_command.ts";
 import { goldenFile } from "../../../support/golden.ts";
-import expected from "./testdata/export_action.golden" with { type: "text" };
+import expected from "./testdata/export_command.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

@@ -9,7 +9,7 @@ import { createFile } from "../../../support/formats/etcd_snapshot_files.ts";
 import { HttpCluster } from "../../../support/api/http_node.ts";
 import { testOnLoopback } from "../../../support/loopback.ts";
 import { type Captured, runWith, SILENT_IO } from "../../../support/cli/capture.ts";
-import expected from "./testdata/revert_action.golden" with { type: "text" };
+import expected from "./testdata/revert_command.golden" with { type: "text" };
 import { slowTest } from "../../../support/slow.ts";
 
 const golden = goldenFile(import.meta, expected);
