@@ -284,13 +284,20 @@ export class HistorySource implements ChangeSource<Change> {
     return this.#wantsPrevious && kind !== CREATED && revision > this.#compactedRevision;
   }
 
+  /** The oldest position that `readEvent` uses for the change at `position`. A revision can change a key twice. */
+  findOldestNeeded(position: number): number {
+    const { log } = this.#findHistory()!;
+    if (!this.#wantsPrevious || position < log.readableStart) return position;
+    return log.positionAfter("revision", log.at(position).revision - 1, log.readableStart);
+  }
+
   /** Valid until the next write. */
   readEvent(change: Change) {
     const history = this.#findHistory()!;
     let prevKv = this.includesPrevious(change) ? parsePrevious(change) : undefined;
     if (prevKv?.modRevision === change.revision) {
-      const { log } = history;
-      prevKv = history.get(change.key, log.positionAfter("revision", change.revision - 1, log.readableStart));
+      prevKv = history.get(change.key, this.findOldestNeeded(change.position));
+      if (prevKv?.modRevision === change.revision) prevKv = undefined; // the revision's start has been trimmed
     }
     return { kind: EVENT_KINDS[change.kind] ?? "set", kv: history.getWritten(change), prevKv };
   }

@@ -37,6 +37,8 @@ export interface BatchEvents<Event> {
 interface Fragment {
   readonly start: number;
   end: number;
+  /** The log is retained from here, so that the events are read again exactly as they were measured. */
+  oldestNeeded?: number;
   readonly size: ReadSize;
 }
 
@@ -76,7 +78,8 @@ export class EventBatch<Event extends { readonly length: number }> {
   /** Call before yielding: the cursor has moved on, and no longer keeps these changes. */
   retain(): void {
     const [first] = this.#fragments;
-    this.#release ??= first && this.store.replica.machine.retainHistory(ETCD_DATABASE, first.start);
+    this.#release ??= first &&
+      this.store.replica.machine.retainHistory(ETCD_DATABASE, this.#oldestNeeded(first));
   }
 
   /** Undefined if there are no events. */
@@ -112,14 +115,19 @@ export class EventBatch<Event extends { readonly length: number }> {
     return (isDeletion(kind) ? this.request.noDelete : this.request.noPut) === true;
   }
 
-  #reread({ start, end, size }: Fragment): RetainedRead<RevisionEvent> {
+  #oldestNeeded(fragment: Fragment): number {
+    return fragment.oldestNeeded ??= this.source.findOldestNeeded(fragment.start);
+  }
+
+  #reread(fragment: Fragment): RetainedRead<RevisionEvent> {
+    const { start, end, size } = fragment;
     const readSlice = readEach(start, end, estimateEventBytes, ({ log }, position) => {
       const change = log.at(position);
       return this.source.watches(change.key) && !this.#isFiltered(change)
         ? this.source.readEvent(change)
         : undefined;
     });
-    return new RetainedRead(this.store, start, readSlice, size);
+    return new RetainedRead(this.store, this.#oldestNeeded(fragment), readSlice, size);
   }
 }
 

@@ -3,6 +3,8 @@ import { assert, assertEquals, assertLess } from "@std/assert";
 import { ByteReader, DEFAULT_RETENTION, type Watch, WATCH_EVENTS } from "../../../packraft/mod.ts";
 import { MAX_RETAINED_BYTES, MAX_UNREAD_MS } from "../../../src/kv/history/retention.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
+import { EventBatch } from "../../../src/service/etcd/event_batch.ts";
+import { EventCache } from "../../../src/service/store_watch.ts";
 import { Random } from "../../../sim/platform/mod.ts";
 import { format } from "../../../sim/etcd/checker.ts";
 import { bytes } from "../../support/kv/commands.ts";
@@ -65,6 +67,36 @@ Deno.test("a comparison of a large range sees one revision", async () => {
   assertEquals(await store.etcd.txn({ compare }), { revision: 1_001, succeeded: true, responses: [] });
   assertEquals((await store.etcd.txn({ compare, success: [{ deleteRange: ALL }] })).succeeded, false);
 });
+
+for (const [when, expected] of [["before", undefined], ["after", bytes("old")]] as const) {
+  Deno.test(`compaction ${when} an event is measured exposes no value from within its transaction`, async () => {
+    const store = new Harness();
+    const key = bytes("k");
+    const { revision } = await store.etcd.put({ key, value: bytes("old") });
+    await store.etcd.txn({ success: [{ put: { key, value: bytes("within") } }, { deleteRange: ALL }] });
+    const spec = { database, from: key, before: bytes("l"), afterRevision: revision, includePrevious: true };
+    const cursor = store.machine.watchHistory(spec, () => {});
+    const sink = {
+      cache: new EventCache<string>(() => 0),
+      encode: () => "x",
+      measure: () => 1,
+      tryCharge: () => false,
+    };
+    const batch = new EventBatch(store.calls, sink, cursor.source, { noPut: true });
+    const addNext = () => {
+      const change = cursor.peek();
+      assert(typeof change !== "string");
+      batch.add(change);
+      cursor.advance(change);
+    };
+    addNext();
+    if (when === "before") compact(store);
+    addNext();
+    using events = batch.finish()!.streamed![0]!;
+    if (when === "after") compact(store);
+    assertEquals(events.take()!.map(({ prevKv }) => prevKv?.value), [expected]);
+  });
+}
 
 slowTest("a watcher gets a trimmed revision of any size, unless it stops reading", async () => {
   const store = new Harness();
