@@ -110,11 +110,11 @@ editorTest(
   "Ctrl-D at a confirmation discards the line and keeps the editor open",
   {},
   async (editor, terminal) => {
-    const answer = editor.read("? ", { confirmation: true });
+    const line = editor.read("? ", { confirmation: true });
     terminal.type("y");
     await terminal.until("y");
     terminal.type("\x04\x04next\r\x04");
-    assertEquals(await answer, "");
+    assertEquals(await line, "");
     assertEquals(await editor.read("? ", { confirmation: true }), "");
     assertEquals(await editor.read("> "), "next");
     assertEquals(await editor.read("> "), undefined);
