@@ -225,13 +225,11 @@ export class Host {
     });
     this.hasDisk = true;
     this.#status = "up";
-    const [peer, client] = [
-      streams.open(process, listenAddress.peerPort),
-      streams.open(process, listenAddress.clientPort),
-    ];
+    const peer = streams.open(process, listenAddress.peerPort);
+    const client = streams.open(process, listenAddress.clientPort);
     client.wrap = this.#hooks.clientStream;
     node.listen({ peer, client });
-    if (settings.etcdClients > 0) this.service = new HostService(node.local, process, this.#hooks);
+    if (settings.etcdClients > 0) this.service = new HostService(node.dispatcher, process, this.#hooks);
   }
 
   #createReplica(process: Process, ...[options, output, nowMs, monotonicMs]: Parameters<ReplicaFactory>) {

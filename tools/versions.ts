@@ -118,10 +118,8 @@ async function measurePair({ other, tokens, loads, warmUpMs, rounds }: Plan): Pr
     for (const [at, load] of loads.entries()) {
       const first = round % 2 === 0 ? now : before;
       const second = first === now ? before : now;
-      const [a, b] = [
-        await first.load({ ...load, forMs: SLICE_MS }),
-        await second.load({ ...load, forMs: SLICE_MS }),
-      ];
+      const a = await first.load({ ...load, forMs: SLICE_MS });
+      const b = await second.load({ ...load, forMs: SLICE_MS });
       costs[at]?.push(first === now ? [a, b] : [b, a]);
     }
   }

@@ -39,7 +39,8 @@ const VALUE = new Uint8Array(256).fill(120);
 
 async function importCheckout(checkout: string) {
   const load = (path: string) => import(`${checkout}/src/${path}`);
-  const [client, self] = [await load("client/mod.ts"), await load("cli/self.ts")];
+  const client = await load("client/mod.ts");
+  const self = await load("cli/self.ts");
   // The baseline revision, 930d3957, has other paths and names.
   const isBaseline = existsSync(`${checkout}/src/cli/local_cluster.ts`);
   const { LocalCluster } = await load(`cli/${isBaseline ? "" : "commands/demo/"}local_cluster.ts`);

@@ -50,9 +50,15 @@ function coordinationPanel(api: string, part: string): Panel {
   };
 }
 
-const [WIDTH, HEIGHT, MARGIN] = [880, 786, 28];
-const [PANEL_WIDTH, HEADING_HEIGHT, ROW_HEIGHT] = [424, 62, 38];
-const [LABEL_WIDTH, BAR_WIDTH, BAR_HEIGHT] = [128, 204, 13];
+const WIDTH = 880;
+const HEIGHT = 786;
+const MARGIN = 28;
+const PANEL_WIDTH = 424;
+const HEADING_HEIGHT = 62;
+const ROW_HEIGHT = 38;
+const LABEL_WIDTH = 128;
+const BAR_WIDTH = 204;
+const BAR_HEIGHT = 13;
 
 /** The background is opaque, because a page's theme can differ from the color scheme that an image sees. */
 const STYLE = `

@@ -59,7 +59,8 @@ export class CommittedMembers {
   record(entry: Entry): void {
     if (entry.kind !== "configuration" || entry.index <= this.newest.index) return;
     const next = decodeConfiguration(entry);
-    const [before, after] = [votersIn(this.newest), votersIn(next)];
+    const before = votersIn(this.newest);
+    const after = votersIn(next);
     const changed = [
       ...before.filter((id) => !after.includes(id)),
       ...after.filter((id) => !before.includes(id)),

@@ -46,7 +46,9 @@ export class StoreModel {
   /** Runs a command, and undoes it if it grew the store beyond the quota. */
   withinQuota<Result>(quotaBytes: number, run: () => Result): Result | "quotaExceeded" {
     if (quotaBytes === Infinity) return run();
-    const [entries, changes, oldBytes] = [this.entries, [...this.#changes], this.#measure()];
+    const entries = this.entries;
+    const changes = [...this.#changes];
+    const oldBytes = this.#measure();
     const result = run();
     if (this.#measure() <= Math.max(quotaBytes, oldBytes)) return result;
     this.entries = entries;

@@ -450,7 +450,8 @@ export class ScenarioContext {
 
   /** Fails unless both values serialize to the same JSON. */
   expectEqual(description: string, actual: unknown, expected: unknown): void {
-    const [seen, wanted] = [JSON.stringify(actual), JSON.stringify(expected)];
+    const seen = JSON.stringify(actual);
+    const wanted = JSON.stringify(expected);
     if (seen !== wanted) this.#onFailedExpectation(`${description}: expected ${wanted}, got ${seen}`);
   }
 
@@ -523,7 +524,8 @@ class ClientSteps {
       onConnect: (stream) => stream.write(gets.view()),
       onError: () => {},
     });
-    const [firstCount, untilMs] = [world.requestCount, world.queue.nowMs + forMs];
+    const firstCount = world.requestCount;
+    const untilMs = world.queue.nowMs + forMs;
     let maxPerIteration = 0;
     for (let before = firstCount; world.step(untilMs); before = world.requestCount) {
       maxPerIteration = Math.max(maxPerIteration, world.requestCount - before);

@@ -243,7 +243,8 @@ export class StoreSteps {
 
   /** Counts a node's keys with a full, paginated scan. */
   countKeys({ at }: { readonly at: NodeId }): number {
-    let [count, isComplete] = [0, false];
+    let count = 0;
+    let isComplete = false;
     this.#world.send(0, at, { type: "DataRequest", mode: "leader" }, (response) => {
       if (response === "refused" || response.type !== "DataResponse") return;
       count += response.entries.length;

@@ -97,7 +97,8 @@ export class EtcdChecker {
       view.now.elapsedMs < now.elapsedMs - MAX_COMPACTION_DELAY_MS
     );
     const overdue = Math.min(...this.#states.slice(Math.max(0, start)).map(({ dueRevision }) => dueRevision));
-    const [min, max] = [Math.max(compactedRevision, overdue), Math.max(compactedRevision, compactable)];
+    const min = Math.max(compactedRevision, overdue);
+    const max = Math.max(compactedRevision, compactable);
     if (actual < min || actual > max) {
       fail(`the compacted revision after entry ${now.index} is ${actual}; expected ${min} to ${max}`);
     }

@@ -5,25 +5,26 @@
  */
 import type { RevisionEvent } from "../../src/calls/mod.ts";
 import type { Process } from "../platform/mod.ts";
-import { EventCache, LocalReplica } from "../../src/service/mod.ts";
+import { EventCache, ReplicaReader } from "../../src/service/mod.ts";
 import type { MutantHooks } from "../mutant.ts";
 import { VirtualClientPlatform } from "../workload/library_platform.ts";
-import type { LocalRequests } from "../../src/service/requests/mod.ts";
+import type { RequestDispatcher } from "../../src/service/requests/mod.ts";
 
 export class HostService {
   readonly platform: VirtualClientPlatform;
-  readonly replica: LocalReplica;
+  readonly replica: ReplicaReader;
   readonly events = new EventCache<RevisionEvent & { length: number }>(() => this.platform.now());
   readonly hooks: MutantHooks;
   /** The log index of the last write that it acknowledged. */
   acknowledgedIndex = 0;
 
-  constructor(node: LocalRequests, process: Process, hooks: MutantHooks) {
+  constructor(node: RequestDispatcher, process: Process, hooks: MutantHooks) {
     const platform = this.platform = new VirtualClientPlatform(process);
     this.hooks = hooks;
-    hooks.localRequests?.(node);
+    hooks.dispatcher?.(node);
     // Promises continue between the process's iterations, so their requests must start one.
-    const [write, readIndex] = [node.write.bind(node), node.readIndex.bind(node)];
+    const write = node.write.bind(node);
+    const readIndex = node.readIndex.bind(node);
     node.write = (...args) => process.handle(() => write(...args));
     node.readIndex = (onDone) => process.handle(() => readIndex(onDone));
     // A reader that had to wait resolves its promise from the node's own timer.
@@ -33,7 +34,7 @@ export class HostService {
         platform.hasPendingEvents = true;
         work();
       });
-    this.replica = new LocalReplica(node, {
+    this.replica = new ReplicaReader(node, {
       now: platform.now,
       random: () => process.random(),
       randomBytes: (count) => process.randomBytes(count),

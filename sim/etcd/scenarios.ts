@@ -9,7 +9,7 @@ import { ANONYMOUS, type Identity } from "../../src/auth/mod.ts";
 import {
   EventCache,
   FlatTransaction,
-  type LocalReplica,
+  type ReplicaReader,
   StoreService,
   WatchSession,
 } from "../../src/service/mod.ts";
@@ -23,7 +23,7 @@ const OPTIONS = { nodes: 3, source: "etcd's API guarantees", settings: { etcdCli
 const put = (key: string) => ({ put: { key: new TextEncoder().encode(key) } });
 
 /** Starts the first write of a session. The returned list gets the type of its outcome. */
-function write({ node }: LocalReplica, identity: Identity, command: Uint8Array): string[] {
+function write({ node }: ReplicaReader, identity: Identity, command: Uint8Array): string[] {
   const outcomes: string[] = [];
   const session = { clientId: new Uint8Array(16).fill(7), sequence: 1, acknowledgedUpTo: 0 };
   const limits = { deadlineMs: Infinity, signal: new AbortController().signal };

@@ -64,7 +64,8 @@ export const SLICED_SCENARIOS: readonly Scenario[] = [
     description: "a long deletion causes no election, and no read, watch or status shows a part of it",
   }, (c) => {
     c.elect(1);
-    const [after, term] = [fill(c), c.term(1)];
+    const after = fill(c);
+    const term = c.term(1);
     startDelete(c);
     const expectCounts = startReads(c, 2);
     const statuses = c.store.send({ type: "StatusRequest", includeActivity: false }, { at: 2 });

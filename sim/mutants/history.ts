@@ -28,9 +28,9 @@ function inject(tamper: (machine: KeyValueMachine) => void): Pick<Mutant, "hooks
 
 function alterForwarded(alter: (request: ProposeRequest) => ProposeRequest): Mutant["hooks"] {
   return () => ({
-    localRequests({ proposals }) {
-      const receive = proposals.receive.bind(proposals);
-      proposals.receive = (from, message) =>
+    dispatcher({ writeRouter }) {
+      const receive = writeRouter.receive.bind(writeRouter);
+      writeRouter.receive = (from, message) =>
         receive(from, message.type === "ProposeRequest" ? alter(message) : message);
     },
   });
@@ -175,7 +175,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     summary: "the service reads the local store without a ReadIndex",
     origin: "a direct path to the store",
     settings,
-    hooks: () => ({ localRequests: (node) => void (node.readIndex = (onDone) => onDone(undefined)) }),
+    hooks: () => ({ dispatcher: (node) => void (node.readIndex = (onDone) => onDone(undefined)) }),
   },
   {
     name: "service-renumbers-write",

@@ -131,7 +131,8 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     hooks: () => ({
       createStore: storeWith((machine) => {
         const { slicer } = machine;
-        const [restore, whenFinished] = [machine.restore.bind(machine), slicer.whenFinished.bind(slicer)];
+        const restore = machine.restore.bind(machine);
+        const whenFinished = slicer.whenFinished.bind(slicer);
         let restoreCount = 0;
         machine.restore = (...args) => (restoreCount++, restore(...args));
         slicer.whenFinished = (wake, count = restoreCount) =>

@@ -242,10 +242,12 @@ export class SimDisk implements FileSystem {
   /** Runs an operator's file operations, which injected faults do not affect. */
   withoutFaults(run: () => void): void {
     const { beforeOperation, faults: { syncError } } = this;
-    [this.beforeOperation, this.faults.syncError] = [undefined, 0];
+    this.beforeOperation = undefined;
+    this.faults.syncError = 0;
     this.isTampered = true;
     run();
-    [this.beforeOperation, this.faults.syncError] = [beforeOperation, syncError];
+    this.beforeOperation = beforeOperation;
+    this.faults.syncError = syncError;
   }
 
   /** Erases everything, as if the disk had been replaced. */

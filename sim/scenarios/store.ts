@@ -146,7 +146,8 @@ export const STORE_SCENARIOS = [
   }, (c) => {
     c.elect(1);
     c.settle();
-    const [atLeader, atFollower] = [c.store.startWatch({ at: 1 }), c.store.startWatch({ at: 2 })];
+    const atLeader = c.store.startWatch({ at: 1 });
+    const atFollower = c.store.startWatch({ at: 2 });
     const ends = () => [atLeader.endedWith, atFollower.endedWith];
     c.advance(20_000);
     c.expectEqual("the list of watch errors while idle", ends(), [undefined, undefined]);

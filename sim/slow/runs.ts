@@ -102,7 +102,8 @@ class SlowRun {
     const c = this.#c;
     const delayMs = this.#isOneDisk ? 0 : this.#delayMs;
     const leader = this.#awaitLeader();
-    const [term, startMs] = [c.term(leader), c.store.elapsedMs(leader)];
+    const term = c.term(leader);
+    const startMs = c.store.elapsedMs(leader);
     const periodMs = 4_000 + 10 * delayMs;
     c.advance(periodMs);
     // A pause that is longer than any before it may still cause an election, and does not count as elapsed time.

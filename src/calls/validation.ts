@@ -101,7 +101,8 @@ function isSimilar(a: string, b: string): boolean {
   if (Math.min(a.length, b.length) >= 3 && (a.includes(b) || b.includes(a))) return true;
   let at = 0;
   while (at < a.length && a[at] === b[at]) at++;
-  const [x, y] = [a.slice(at), b.slice(at)];
+  const x = a.slice(at);
+  const y = b.slice(at);
   return x.slice(1) === y.slice(1) || x.slice(1) === y || x === y.slice(1) ||
     x.charAt(1) + x.charAt(0) + x.slice(2) === y;
 }

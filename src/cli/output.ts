@@ -60,7 +60,8 @@ export function createOutput(io: CliIo, args: Readonly<Record<string, unknown>>)
       if (note !== undefined) io.err(`${note}\n`);
     },
     async printEach(items, { json, text, lines, live, limit }) {
-      let [chunk, count] = ["", 0];
+      let chunk = "";
+      let count = 0;
       for await (const item of items) {
         if (!args.json) chunk += text(item);
         else chunk += lines ? jsonLine(json(item)) : (count === 0 ? "[\n" : ",\n") + jsonText(json(item));

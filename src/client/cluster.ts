@@ -5,7 +5,7 @@
  * @module
  */
 import type { MembersResponse } from "../../packraft/mod.ts";
-import type { RpcClient } from "./client.ts";
+import type { RpcClient } from "./rpc_client.ts";
 import { CALL_OPTIONS, type CallOptions, type OptionSchema, validateOptions } from "../calls/mod.ts";
 
 /** Where a node listens. */

@@ -4,7 +4,7 @@
  * @module
  */
 export * from "./public.ts";
-export { RpcClient } from "./client.ts";
+export { RpcClient } from "./rpc_client.ts";
 export { CLIENT_OPTIONS } from "./options.ts";
 export { RpcCalls } from "./store/rpc_calls.ts";
 export { formatServerAddress, isSameServer, withConnect, writeAll } from "./transport/platform.ts";
@@ -17,7 +17,7 @@ export { pause } from "./store/pause.ts";
 export { RetryPolicy } from "./routing/retry_policy.ts";
 export type { EventPlatform } from "./transport/event_platform.ts";
 export { Caller } from "./routing/caller.ts";
-export { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "./session/writes.ts";
+export { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "./session/write.ts";
 export type { Outcome } from "./transport/connection.ts";
 export { WaitMonitor } from "./routing/wait_monitor.ts";
 export { ResumableWatch } from "./store/watch.ts";

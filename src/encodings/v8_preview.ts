@@ -193,7 +193,8 @@ class Formatter {
       case TAG.stringObject:
         return this.#writeNonJson(`[String: ${JSON.stringify(this.#readName())}]`);
       case TAG.regExp: {
-        const [source, flags] = [this.#readName(), input.varint()];
+        const source = this.#readName();
+        const flags = input.varint();
         return this.#writeNonJson(
           `/${source}/${REG_EXP_FLAGS.filter((_, bit) => flags >> bit & 1).join("")}`,
         );
@@ -256,7 +257,9 @@ class Formatter {
       );
     };
     if (!input.skipTag(TAG.view)) return write("ArrayBuffer", contents);
-    const [tag, offset, length] = [input.byte(), input.varint(), input.varint()];
+    const tag = input.byte();
+    const offset = input.varint();
+    const length = input.varint();
     const flags = input.version >= VIEW_FLAGS_VERSION ? input.varint() : 0;
     const end = flags & VIEW_TRACKS_LENGTH ? undefined : offset + length;
     const referent = this.#addReferent();

@@ -209,7 +209,8 @@ class V8Reader {
 
   #resizableBuffer(): ArrayBuffer {
     const input = this.#input;
-    const [byteLength, maxByteLength] = [input.varint(), input.varint()];
+    const byteLength = input.varint();
+    const maxByteLength = input.varint();
     if (byteLength > maxByteLength) throw input.malformed("buffer exceeds its maxByteLength");
     const bytes = input.raw(byteLength);
     const buffer = new ArrayBuffer(byteLength, { maxByteLength });

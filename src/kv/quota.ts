@@ -83,8 +83,10 @@ export function checkQuotaResult(result: Uint8Array): ClientResponse | undefined
 }
 
 function formatTooManyFailures(reader: ByteReader): string {
-  const [failedBytes, maxBytes] = [reader.varint(), reader.varint()];
-  const [database, name] = [NAME.read(reader), NAME.read(reader)];
+  const failedBytes = reader.varint();
+  const maxBytes = reader.varint();
+  const database = NAME.read(reader);
+  const name = NAME.read(reader);
   const queue = JSON.stringify(name) + (database && ` in database ${JSON.stringify(database)}`);
   return `queue ${queue} accepts no new messages: its failed messages use ${failedBytes} B, and their share of the ` +
     `storage quota is ${maxBytes} B; fix the cause and retry them with retryAll(), or purge unneeded ones with ` +
@@ -93,7 +95,9 @@ function formatTooManyFailures(reader: ByteReader): string {
 }
 
 function formatStoreFull(reader: ByteReader): string {
-  const [usedBytes, growthBytes, quotaBytes] = [reader.varint(), reader.varint(), reader.varint()];
+  const usedBytes = reader.varint();
+  const growthBytes = reader.varint();
+  const quotaBytes = reader.varint();
   const compactableBytes = reader.varint();
   const fix = compactableBytes >= growthBytes
     ? `old revisions use ${compactableBytes} B, so compact history that you no longer need (docs/guides/history.md)`

@@ -65,7 +65,8 @@ export class ReadBuffers {
   /** They must no longer be in use. */
   release(held: Uint8Array[], keptCount = 0): void {
     while (held.length > keptCount) {
-      const [buffer, size] = [held.pop()!, this.#sizes[held.length]!];
+      const buffer = held.pop()!;
+      const size = this.#sizes[held.length]!;
       if (++size.leftCount < Infinity) size.free.push(buffer);
     }
   }

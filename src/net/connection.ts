@@ -11,9 +11,9 @@ import type { Credentials, Identity } from "../auth/mod.ts";
 import {
   Account,
   type ByteStream,
-  type Holder,
   type Pool,
   type Scheduler,
+  type ShareHolder,
   type StreamHandler,
   type Timers,
   UNAUTHENTICATED,
@@ -159,7 +159,7 @@ export class Connection implements StreamHandler {
   }
 
   /** Moves this connection's memory to the shares of another token. */
-  chargeTo(holder: Holder): void {
+  chargeTo(holder: ShareHolder): void {
     for (const account of [this.account, this.outputAccount]) {
       account.moveTo(account.share.pool.share(holder));
     }

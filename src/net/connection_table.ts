@@ -11,10 +11,10 @@
  * @module
  */
 import {
-  type Holder,
   Pool,
   selectGreediest,
   type Share,
+  type ShareHolder,
   type Timers,
   toRateLimitKey,
 } from "../runtime/mod.ts";
@@ -88,7 +88,10 @@ export class ConnectionTable {
   readonly #newByAddress = new Map<string, Set<Connection>>();
   readonly #byAddress = new Map<string, Set<Connection>>();
   readonly #byToken = new Map<string, Set<Connection>>();
-  readonly #admissions = new Map<Connection, { readonly holder: Holder; readonly socketCount: number }>();
+  readonly #admissions = new Map<
+    Connection,
+    { readonly holder: ShareHolder; readonly socketCount: number }
+  >();
   readonly #pool: Pool;
   #acceptedCount = 0;
   readonly #closedCounts: Record<CloseKind, number> = { capacity: 0, idle: 0, incomplete: 0, stalled: 0 };
@@ -147,13 +150,13 @@ export class ConnectionTable {
    * Charges a connection to the token that it authenticated with. At a limit, evicts the idlest of those it may replace. If all
    * are busy, returns the reason with which the caller must reject this one.
    */
-  admit(connection: Connection, holder: Holder, socketCount = 1): string | undefined {
+  admit(connection: Connection, holder: ShareHolder, socketCount = 1): string | undefined {
     this.#release(connection);
     return this.#connections.has(connection) ? this.#charge(connection, holder, socketCount) : undefined;
   }
 
   /** The connections whose slots a token at its limit may take: its own and, for an admin, those of the greediest. */
-  findReplaceable({ name, role }: Holder): Set<Connection>[] {
+  findReplaceable({ name, role }: ShareHolder): Set<Connection>[] {
     const own = this.#byToken.get(name) ?? new Set<Connection>();
     const largest = this.#byToken.values().reduce((a, b) => b.size > a.size ? b : a, own);
     return largest === own || role !== "admin" ? [own] : [largest, own];
@@ -171,8 +174,9 @@ export class ConnectionTable {
     }`;
   }
 
-  #charge(connection: Connection, holder: Holder, socketCount: number): string | undefined {
-    const [own, shared] = [this.#pool.share(holder), this.#options.sharedPool.share(holder)];
+  #charge(connection: Connection, holder: ShareHolder, socketCount: number): string | undefined {
+    const own = this.#pool.share(holder);
+    const shared = this.#options.sharedPool.share(holder);
     const check = (share: Share, count: number, setting: string) =>
       count > Math.max(0, share.available) ? share.describeLimit("connections", setting) : undefined;
     const detail = check(own, 1, `limits.${this.#options.name} (capped by ulimit -n)`) ??

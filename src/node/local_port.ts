@@ -150,7 +150,8 @@ class LocalPipe implements ByteStream {
   }
 
   #toNode(): void {
-    const [buffer, write] = [this.#nodeBuffer, this.#clientWrite];
+    const buffer = this.#nodeBuffer;
+    const write = this.#clientWrite;
     if (buffer === undefined || write === undefined) return;
     this.#nodeBuffer = this.#clientWrite = undefined;
     const count = copyBytes(write.bytes, buffer);
@@ -159,7 +160,8 @@ class LocalPipe implements ByteStream {
   }
 
   #toClient(): void {
-    const [bytes, read] = [this.#nodeBytes, this.#clientRead];
+    const bytes = this.#nodeBytes;
+    const read = this.#clientRead;
     if (bytes === undefined || read === undefined) return;
     this.#clientRead = undefined;
     const count = copyBytes(bytes, read.bytes);

@@ -184,7 +184,9 @@ function mergeBatches(batches: Persist[]): Persist[] {
   const merged: Persist[] = [];
   let hardState: HardState | undefined;
   let entries: Entry[] = [];
-  let [bytes, firstIndex, commitIndex] = [0, Infinity, 0];
+  let bytes = 0;
+  let firstIndex = Infinity;
+  let commitIndex = 0;
   for (const batch of batches) {
     hardState = batch.hardState ?? hardState;
     for (const entry of batch.entries) entries.push(entry);
@@ -199,7 +201,10 @@ function mergeBatches(batches: Persist[]): Persist[] {
     if (isLast && commitIndex >= firstIndex) {
       merged.push({ sequence, hardState: undefined, entries: [], commitIndex });
     }
-    [hardState, entries, bytes, firstIndex] = [undefined, [], 0, Infinity];
+    hardState = undefined;
+    entries = [];
+    bytes = 0;
+    firstIndex = Infinity;
   }
   return merged;
 }

@@ -16,7 +16,7 @@ export { EtcdService } from "./etcd/service.ts";
 export type * from "./etcd/requests.ts";
 export { FlatTransaction } from "./etcd/transaction.ts";
 export { type WatchMessage, WatchSession } from "./etcd/watch_session.ts";
-export { LocalReplica, REQUEST_TIMEOUT_MS } from "./local_replica.ts";
+export { ReplicaReader, REQUEST_TIMEOUT_MS } from "./replica_reader.ts";
 export { claimMessage } from "./queue_claims.ts";
 export type { QueryPages } from "./query_pages.ts";
 export { type ResponsePermit, SMALL_RESPONSE_BYTES, StoreService } from "./store_service.ts";

@@ -5,10 +5,13 @@
  */
 import type { QueryResult } from "../calls/mod.ts";
 import { paginate, PAUSE } from "../state_machine/mod.ts";
-import type { LocalReplica } from "./local_replica.ts";
+import type { ReplicaReader } from "./replica_reader.ts";
 
 /** See `StoreService`. */
-type Store = Pick<LocalReplica, "machine"> & { readonly replica: LocalReplica; readonly closed: AbortSignal };
+type Store = Pick<ReplicaReader, "machine"> & {
+  readonly replica: ReplicaReader;
+  readonly closed: AbortSignal;
+};
 
 /** Holds a read view until it ends or `return` is called. Not a generator, which would retain its previous page. */
 export class QueryPages implements AsyncIterableIterator<QueryResult> {

@@ -34,7 +34,7 @@ import {
   WriteWindow,
 } from "../calls/mod.ts";
 import { PAUSE } from "../state_machine/mod.ts";
-import { type Keyspace, type LocalReplica, REQUEST_TIMEOUT_MS } from "./local_replica.ts";
+import { type Keyspace, type ReplicaReader, REQUEST_TIMEOUT_MS } from "./replica_reader.ts";
 import { QueryPages } from "./query_pages.ts";
 import { StoreWatch, type WatchEncoder } from "./store_watch.ts";
 import type { WriteOutcome } from "./requests/mod.ts";
@@ -53,14 +53,14 @@ type QueryOptions = ReadOptions & { readonly permit?: ResponsePermit };
 
 export class StoreService extends StoreCalls {
   readonly identity: Identity;
-  readonly replica: LocalReplica;
+  readonly replica: ReplicaReader;
   readonly #closing = new AbortController();
   readonly #timeoutMs: number;
   /** The session. It bounds the writes in flight, so that the cluster has the result of any that is retried. */
   #window: WriteWindow;
 
   constructor(
-    replica: LocalReplica,
+    replica: ReplicaReader,
     identity: Identity,
     { timeoutMs = REQUEST_TIMEOUT_MS, clientId }: {
       readonly timeoutMs?: number;
@@ -85,7 +85,7 @@ export class StoreService extends StoreCalls {
   }
 
   /** Throws if the identity has been revoked since a read was authorized. */
-  get machine(): LocalReplica["machine"] {
+  get machine(): ReplicaReader["machine"] {
     this.closed.throwIfAborted();
     return this.replica.machine;
   }

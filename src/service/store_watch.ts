@@ -9,7 +9,7 @@ import { clientClosed, CompactedError, encodeQuery, toClientError } from "../cal
 import type { LoggedChange, WatchCursor, WatchSubscription } from "../kv/mod.ts";
 import { Watch, WatchSet } from "../runtime/mod.ts";
 import type { WatchStream } from "../replica/mod.ts";
-import type { LocalReplica } from "./local_replica.ts";
+import type { ReplicaReader } from "./replica_reader.ts";
 
 const CACHE_BYTES = 4 * 1024 * 1024;
 const CACHE_ENTRY_BYTES = 256;
@@ -32,7 +32,7 @@ export interface WatchEncoder<Message> {
 }
 
 export class StoreWatch<Message extends object | boolean | number> extends Watch<Message> {
-  readonly #replica: LocalReplica;
+  readonly #replica: ReplicaReader;
   readonly #stream: WatchStream;
   readonly #encoder: WatchEncoder<Message>;
   readonly #set: WatchSet<0, Message>;
@@ -40,7 +40,7 @@ export class StoreWatch<Message extends object | boolean | number> extends Watch
 
   /** @param keepAliveMs how long it may stay silent, or longer on a node with very many watches */
   constructor(
-    replica: LocalReplica,
+    replica: ReplicaReader,
     identity: Identity,
     query: WatchQuery,
     encoder: WatchEncoder<Message>,
@@ -79,11 +79,13 @@ export class StoreWatch<Message extends object | boolean | number> extends Watch
   }
 
   override read(isProgressDue: boolean): Message | undefined {
-    const [stream, encoder] = [this.#stream, this.#encoder];
+    const stream = this.#stream;
+    const encoder = this.#encoder;
     const { cursor } = stream.subscription as WatchSubscription;
     if (cursor.isClosed) return void this.close();
     this.#replica.node.scheduler.spend(MESSAGE_COST_BYTES);
-    let [change, count] = [cursor.peek(), 0];
+    let change = cursor.peek();
+    let count = 0;
     for (; typeof change === "object" && count < SLICE_CHANGES; change = cursor.peek(), count++) {
       if (encoder.add === undefined) cursor.advance(change);
       else if (!encoder.add(change, cursor)) break;

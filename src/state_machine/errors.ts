@@ -55,7 +55,8 @@ export class LevelMismatchError extends DraftyError {
   readonly knownLevels: readonly string[];
 
   constructor(program: string, levels: readonly string[], knownLevels: readonly string[]) {
-    const [logged, known] = [JSON.stringify(levels), JSON.stringify(knownLevels)];
+    const logged = JSON.stringify(levels);
+    const known = JSON.stringify(knownLevels);
     super(
       `feature level mismatch: the log has ${logged}, but this build of ${program} has ${known}; ` +
         "levels must start with the log's list, and requiredLevel() must match it (the data is intact)",

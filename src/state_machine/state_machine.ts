@@ -82,7 +82,8 @@ export interface CommandContext extends EntryContext {
  *   }
  * }
  *
- * const [original, copy] = [new Register(), new Register()];
+ * const original = new Register();
+ * const copy = new Register();
  * original.apply(Uint8Array.of(7));
  * copy.restore(original.snapshot());
  * console.log(copy.digest); // 7

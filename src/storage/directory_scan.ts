@@ -64,7 +64,8 @@ export function scanDirectory(fileSystem: FileSystem, path: string): DirectorySc
   const temporary: string[] = [];
   const unknown: string[] = [];
   for (const name of names) {
-    const [sequence, index] = [segmentSequence(name), snapshotIndex(name)];
+    const sequence = segmentSequence(name);
+    const index = snapshotIndex(name);
     if (sequence !== undefined) {
       const file = readHeader(fileSystem, `${path}/${name}`, decodeSegmentHeader);
       segments.push({

@@ -309,7 +309,8 @@ const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
       }),
     ),
   aliasedLeases(fields) {
-    const [database, alias] = [fields.knownDatabase(), fields.pick([0n, 1n])];
+    const database = fields.knownDatabase();
+    const alias = fields.pick([0n, 1n]);
     if (alias === 0n) fields.wholeDatabase();
     return query(
       encodeStoreQuery("aliasedLeases", { database, alias, ranges: fields.list(() => fields.range()) }),

@@ -132,7 +132,8 @@ for (const limits of [{ maxClients: 6 }, { maxBytes: 6 * 428 }]) {
   Deno.test(`at ${limit}, a write leaves other identities' sessions unchanged, and the total stays bounded`, () => {
     fc.assert(
       fc.property(fc.array(WRITE, { minLength: 20, maxLength: 60 }), (writes) => {
-        const [sessions, restored] = [new Sessions(limits), new Sessions(limits)];
+        const sessions = new Sessions(limits);
+        const restored = new Sessions(limits);
         for (const [index, write] of writes.entries()) {
           const snapshot = (source: Sessions, except?: string) =>
             [...sessionPages([...source.snapshot()].filter(([, { owner }]) => owner !== except))].map((

@@ -60,7 +60,9 @@ Deno.test("WriteWindow spans at most 1,024 sequences from the oldest pending wri
     assertEquals(startWrite(window).sequence, sequence);
     if (sequence <= 1_000) window.finish(sequence, true);
   }
-  const [first, second, third] = [queueWrite(window), queueWrite(window), queueWrite(window)];
+  const first = queueWrite(window);
+  const second = queueWrite(window);
+  const third = queueWrite(window);
   assertEquals(first, [], "1,025 would be 1,024 ahead of 1");
   window.finish(1_002, true);
   assertEquals(first, []);
@@ -154,7 +156,8 @@ Deno.test("WriteWindow keeps about a second of throughput in flight, from 4 to 1
   const time = new FakeTime();
   const window = new WriteWindow(CLIENT_ID, time);
   const sizeBytes = 1024 * 1024;
-  let [startedCount, finishedCount] = [0, 0];
+  let startedCount = 0;
+  let finishedCount = 0;
   for (let i = 0; i < 200; i++) {
     window.add({ deadlineMs: 1e9, urgent: false, sizeBytes, start: () => startedCount++, expire: fail });
   }

@@ -45,9 +45,7 @@ Deno.test("variant spellings of a known option are rejected", async () => {
 });
 
 Deno.test("-h requests help unless it is an option value", async () => {
-  const [help, value] = [
-    await parseArguments(["-h"], OPTIONS),
-    await parseArguments(["--prefix", "-h"], OPTIONS),
-  ];
+  const help = await parseArguments(["-h"], OPTIONS);
+  const value = await parseArguments(["--prefix", "-h"], OPTIONS);
   assertEquals([help.wantsHelp, value.wantsHelp, value.args.prefix], [true, false, "-h"]);
 });

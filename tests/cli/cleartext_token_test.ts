@@ -14,7 +14,9 @@ Deno.test({
     const folder = Deno.makeTempDirSync();
     using cleanup = new DisposableStack();
     cleanup.defer(() => Deno.removeSync(folder, { recursive: true }));
-    const [token, config, server] = [`${folder}/token`, `${folder}/cluster.toml`, "192.0.2.1:2"];
+    const token = `${folder}/token`;
+    const config = `${folder}/cluster.toml`;
+    const server = "192.0.2.1:2";
     Deno.writeTextFileSync(token, "secret");
     for (const command of ["client get k", "client status", "db list", "explain", "console help", "bench"]) {
       const { exitCode, err } = await run(...command.split(" "), "--server", server, "--token-file", token);

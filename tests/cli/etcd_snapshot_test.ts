@@ -15,7 +15,9 @@ testOnLoopback(
   async () => {
     await using stack = new AsyncDisposableStack();
     const folder = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
-    const [path, directory, config] = [`${folder}/etcd.db`, `${folder}/1`, `${folder}/cluster.toml`];
+    const path = `${folder}/etcd.db`;
+    const directory = `${folder}/1`;
+    const config = `${folder}/cluster.toml`;
     Deno.writeTextFileSync(
       config,
       '[cluster]\nid = "local"\n[storage]\nquota_bytes = 2_000_000\n[[nodes]]\nid = 1\nhost = "127.0.0.1"\npeer_port = 1\nclient_port = 2',

@@ -86,7 +86,8 @@ slowTest("the lock behaves like a FIFO queue when contenders time out, abort, cl
   );
   await fc.assert(
     fc.asyncProperty(steps, async (steps) => {
-      const [store, model] = [new VirtualStore(), new QueueModel()];
+      const store = new VirtualStore();
+      const model = new QueueModel();
       const contenders: Contender[] = [];
       const checkSafety = createSafetyCheck(contenders);
       for (const [step, { action, choice }] of steps.entries()) {
@@ -174,7 +175,8 @@ slowTest(
 Deno.test("a contender that is paused at any point of acquiring never keeps a lost lock", async () => {
   for (let pauseAtMs = 0; pauseAtMs < 12; pauseAtMs++) {
     const store = new VirtualStore();
-    const [paused, other] = [new Contender(store), new Contender(store)];
+    const paused = new Contender(store);
+    const other = new Contender(store);
     const check = createSafetyCheck([paused, other]);
     await store.run(pauseAtMs, check);
     const hadLock = paused.lock !== undefined;
@@ -186,7 +188,8 @@ Deno.test("a contender that is paused at any point of acquiring never keeps a lo
 
 Deno.test("a partitioned holder's signal is aborted before the next holder starts", async () => {
   const store = new VirtualStore();
-  const [first, second] = [new Contender(store), new Contender(store)];
+  const first = new Contender(store);
+  const second = new Contender(store);
   const check = () => assert(second.lock === undefined || first.lock?.signal.aborted);
   await store.run(100, check);
   first.host.partitioned = true;
@@ -224,7 +227,9 @@ Deno.test("the releasing entry hands the lock over without another read or write
 Deno.test("a waiter that is paused during the hand-over renews, or queues again if it is too late", async () => {
   for (const [pauseMs, state] of [[0.78 * TTL_MS, "holding"], [2 * TTL_MS, "waiting"]] as const) {
     const store = new VirtualStore();
-    const [holder, paused, last] = [new Contender(store), new Contender(store), new Contender(store)];
+    const holder = new Contender(store);
+    const paused = new Contender(store);
+    const last = new Contender(store);
     const check = createSafetyCheck([holder, paused, last]);
     await store.run(100, check);
     paused.host.pause(pauseMs);

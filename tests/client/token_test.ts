@@ -89,7 +89,8 @@ Deno.test({
   async fn() {
     await using all = new Servers();
     for (const code of ["unauthenticated", "forbidden"] as const) {
-      const [first, second] = [all.serve(() => errorResponse(code)), all.serve(() => NOT_FOUND)];
+      const first = all.serve(() => errorResponse(code));
+      const second = all.serve(() => NOT_FOUND);
       using client = createClient("secret", first, second);
       const error = await assertRejects(() => client.put("a", "b"), ClientError);
       assertEquals([error.code, error.mayHaveTakenEffect, second.requests.length], [code, false, 0]);
@@ -162,7 +163,8 @@ Deno.test({
         ? { type: "PingResponse", node: 1, role: "leader", leader: 1 }
         : { type: "RedirectResponse", leader: 1, host, clientPort: 1 };
     });
-    const [runtime, hosts] = [runtimePlatform(), new Set<string>()];
+    const runtime = runtimePlatform();
+    const hosts = new Set<string>();
     const platform = withConnect(runtime, (address, signal) => {
       hosts.add(address.host);
       return runtime.connect(address, signal);

@@ -3,7 +3,7 @@ import { Readable } from "node:stream";
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type Client, connect, openKv, ProtocolError, TimeoutError } from "../../src/client/mod.ts";
 import { Reconnector } from "../../src/client/store/watch.ts";
-import { WriteBarriers } from "../../src/client/session/writes.ts";
+import { WriteBarriers } from "../../src/client/session/write.ts";
 import { encodeStoreQuery } from "../support/kv/store_commands.ts";
 import { testOnLoopback, until } from "../support/loopback.ts";
 import { errorResponse } from "../support/client/fake_server.ts";

@@ -195,7 +195,8 @@ function toVersions(items: Item[]): Map<string, string> {
 
 /** Like a controller, it resumes its watch after any failure, and lists again only when told to. */
 function startReflector(sandbox: Sandbox) {
-  let [isStopped, version] = [false, ""];
+  let isStopped = false;
+  let version = "";
   const reflector = { versions: toVersions([]), [Symbol.asyncDispose]: () => (isStopped = true, running) };
   const running = (async () => {
     while (!isStopped) {

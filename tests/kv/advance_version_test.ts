@@ -55,7 +55,8 @@ Deno.test("advanceVersion is bounded, and versions stay exact beyond the bound",
 });
 
 Deno.test("snapshots and the digest include the version offset", () => {
-  const [machine, restored] = [createMachine(advance(2 ** 32 + 1)), createMachine()];
+  const machine = createMachine(advance(2 ** 32 + 1));
+  const restored = createMachine();
   assertNotEquals(restored.digest, machine.digest);
   restored.restore([...machine.snapshot()], 1);
   assertEquals(restored.digest, machine.digest);

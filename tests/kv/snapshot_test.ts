@@ -207,7 +207,8 @@ Deno.test("restore() rejects malformed snapshots", () => {
   const otherMachine = changed(header, sessionsAt + 4, "k".charCodeAt(0), "K".charCodeAt(0));
   // The second result: a byte each for its sequence and its index, the digest, and the length of an empty result.
   const sameSequence = changed(sessions, -7, 2, 1);
-  const [firstEntry, secondEntry] = [entries.subarray(4, 10), entries.subarray(10)];
+  const firstEntry = entries.subarray(4, 10);
+  const secondEntry = entries.subarray(10);
   const swapped = Uint8Array.of(...entries.subarray(0, 4), ...secondEntry, ...firstEntry);
   const wrong: Record<string, Uint8Array[]> = {
     "no header": [sessions, ...headers, entries],

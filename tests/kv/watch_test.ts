@@ -63,12 +63,10 @@ const set = (key: string, value = "", rest = {}) => mutation("set", key, value, 
 
 Deno.test("a watch reports changes to its keys and is not woken by others", () => {
   const machine = new KeyValueMachine();
-  const [key, prefix, all, other] = [
-    new Watcher(machine, { keys: [bytes("b1"), bytes("x")] }),
-    new Watcher(machine, { ranges: [{ from: bytes("b"), before: bytes("c") }] }),
-    new Watcher(machine, {}),
-    new Watcher(machine, { database: "other" }),
-  ];
+  const key = new Watcher(machine, { keys: [bytes("b1"), bytes("x")] });
+  const prefix = new Watcher(machine, { ranges: [{ from: bytes("b"), before: bytes("c") }] });
+  const all = new Watcher(machine, {});
+  const other = new Watcher(machine, { database: "other" });
   apply(machine, 5, atomic([set("a", "1"), set("b1", "2"), set("b1", "3"), set("b2", "4", { ttlMs: 10 })]));
   apply(
     machine,
@@ -133,7 +131,8 @@ Deno.test("a watch resumed on another node has no gaps or duplicates", () => {
     const nodes = [new KeyValueMachine(), new KeyValueMachine(7)];
     const watch = { ranges: [{ from: bytes(from), before: bytes("c") }] };
     const first = nodes.map((machine) => new Watcher(machine, watch));
-    let [node, watcher] = [0, first[0]];
+    let node = 0;
+    let watcher = first[0];
     const received: string[] = [];
     const expected: string[] = [];
     const model = new Set<string>();
@@ -176,7 +175,8 @@ Deno.test("a watch behind the watch buffer reports compaction and can resume fro
   assertEquals(rest.events.every(({ more }) => !more), true);
 
   const copy = new KeyValueMachine();
-  const [behind, ahead] = [new Watcher(copy, { afterVersion: 90 }), new Watcher(copy, { afterVersion: 100 })];
+  const behind = new Watcher(copy, { afterVersion: 90 });
+  const ahead = new Watcher(copy, { afterVersion: 100 });
   copy.restore(machine.snapshot(), 100);
   assertEquals([behind.take(), behind.calls], [["compacted up to 100"], 1]);
   apply(copy, 101, atomic([set("new")]));
@@ -382,7 +382,8 @@ Deno.test("the watch buffer is retained for a connected watcher up to the backlo
     for (let i = 0; i < count; i++) apply(machine, ++index, atomic([set("k", "v".repeat(60_000))]));
   };
   const isCompacted = (watcher: Watcher) => watcher.take().length === 1 && watcher.isDone;
-  const [fast, stalled] = [new Watcher(machine, {}), new Watcher(machine, {})];
+  const fast = new Watcher(machine, {});
+  const stalled = new Watcher(machine, {});
   for (let burst = 0; burst < 2; burst++) {
     write(60); // seven times the watch buffer size
     assertEquals(fast.take().length, 60);

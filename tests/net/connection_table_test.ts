@@ -222,11 +222,9 @@ Deno.test("ConnectionTable.shedConnections() acts once per burst of failures", (
 
 Deno.test("ConnectionTable bounds the bytes of incomplete frames by evicting the oldest", () => {
   const fixture = new Fixture();
-  const [old, done, young] = [
-    fixture.add("old"),
-    fixture.add("done"),
-    fixture.add("young"),
-  ];
+  const old = fixture.add("old");
+  const done = fixture.add("done");
+  const young = fixture.add("young");
   done.recordRead(false, 600);
   done.recordRead(true, 0);
   fixture.nowMs = 1;
@@ -260,7 +258,8 @@ Deno.test("an IPv6 /64 counts as one address", () => {
 
 Deno.test("a token's share of the connections covers both ports", () => {
   const capacity = createCapacity(NO_TIMEOUTS, { limits: { ...FALLBACK_LIMITS, connections: 16 } });
-  const [first, second] = [new Fixture(100, { capacity }), new Fixture(100, { capacity })];
+  const first = new Fixture(100, { capacity });
+  const second = new Fixture(100, { capacity });
   while (first.admit("greedy"));
   assertEquals([second.admit("greedy"), second.admit("normal")?.luid], [undefined, "normal"]);
   first.listener.close(0, () => {});
@@ -297,11 +296,9 @@ Deno.test(
   "a large frame may exceed the frame timeout while it arrives at a reasonable rate",
   () => {
     const fixture = new Fixture(100, { maxIncompleteBytes: Infinity });
-    const [slow, trickling, stopped] = [
-      fixture.add("slow"),
-      fixture.add("trickling"),
-      fixture.add("stopped"),
-    ];
+    const slow = fixture.add("slow");
+    const trickling = fixture.add("trickling");
+    const stopped = fixture.add("stopped");
     stopped.recordRead(false, 2_000_000);
     for (let second = 1; second <= 10; second++) {
       slow.recordRead(false, second * 100_000);

@@ -20,7 +20,8 @@ const createPut = (value: Uint8Array) =>
 const respondWith = (result: Uint8Array): ClientResponse[] => [createResponse(1, result)];
 
 Deno.test("fragmented packets are reassembled in order", () => {
-  const [port, value] = [new ClientPort(), patternBytes(200_000)];
+  const port = new ClientPort();
+  const value = patternBytes(200_000);
   const received: unknown[] = [];
   port.onRequest = (_, request) =>
     received.push("value" in request && request.value.toHex() === value.toHex());
@@ -96,14 +97,16 @@ Deno.test("a connection stops reading behind a blocked write, and resumes when i
 
 Deno.test("an exception in a session closes only its connection", () => {
   const port = new ClientPort();
-  const [failing, other] = [port.connect(), port.connect()];
+  const failing = port.connect();
+  const other = port.connect();
   port.onRequest = () => JSON.parse("");
   port.request(failing);
   assertEquals([failing.isClosed, other.isClosed, port.warnings], [true, false, ["internal"]]);
 });
 
 function createPeerPort() {
-  const [port, received] = [new ManualPort(), [] as string[]];
+  const port = new ManualPort();
+  const received = [] as string[];
   const context = createListenerContext(port);
   createPeerListener({
     ...context,

@@ -87,7 +87,9 @@ class Mutator {
     if (bytes.length === 0) return Uint8Array.of(this.below(256));
     const at = this.below(bytes.length);
     const to = Math.min(bytes.length, at + 1 + this.below(8));
-    const [head, chunk, tail] = [bytes.subarray(0, at), bytes.subarray(at, to), bytes.subarray(to)];
+    const head = bytes.subarray(0, at);
+    const chunk = bytes.subarray(at, to);
+    const tail = bytes.subarray(to);
     switch (this.below(7)) {
       case 0: // flip a bit
         return concat([head, Uint8Array.of((bytes[at] ?? 0) ^ 1 << this.below(8)), bytes.subarray(at + 1)]);

@@ -27,7 +27,8 @@ class SlowFollower extends Fixture {
 
   /** Fills the window on each iteration. Returns the longest wait for an acknowledgement, in iterations. */
   feed(iterations: number, commits: "outsideQuorum" | "inQuorum", window = WINDOW): number {
-    let [waited, longest] = [0, 0];
+    let waited = 0;
+    let longest = 0;
     for (let iteration = 0; iteration < iterations; iteration++) {
       this.leaderCommit = Math.max(
         this.leaderCommit + (commits === "inQuorum" ? 0 : WINDOW),

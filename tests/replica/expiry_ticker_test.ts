@@ -173,7 +173,8 @@ Deno.test("bootstrap, downtime and slow drift are not clock jumps, and a warning
 
 Deno.test("the estimate of the elapsed time advances without log entries", () => {
   const { replica, pass: advance } = clusterOfOne();
-  const [{ lastLogIndex }, startMs] = [replica.view(), replica.store.estimateElapsedMs()];
+  const { lastLogIndex } = replica.view();
+  const startMs = replica.store.estimateElapsedMs();
   advance(30_000);
   assert(Math.abs(replica.store.estimateElapsedMs() - startMs - 30_000) <= 1);
   assertEquals(replica.view().lastLogIndex, lastLogIndex);

@@ -32,7 +32,8 @@ function start(disk: SimDisk, snapshotAfterBytes = Infinity) {
     { ...INSTANT_DISK, send() {}, respond() {}, emit() {}, hasTime: () => false },
     0,
   );
-  let [nowMs, sequence] = [0, 0];
+  let nowMs = 0;
+  let sequence = 0;
   const wait = (ms: number) => advanceTime(replica, nowMs, nowMs += ms);
   const keyed = (key: number) => ({
     clientId: new Uint8Array(16),

@@ -49,7 +49,8 @@ function afterFirstPage(respond: () => Iterable<unknown>): number {
   });
 }
 
-const [long, short] = [storeWith(3, 1024 * 1024), storeWith(5_000, 100)];
+const long = storeWith(3, 1024 * 1024);
+const short = storeWith(5_000, 100);
 const list = encodeStoreQuery("read", { database: "", ranges: [range()] });
 const key = new ByteWriter();
 KEY.write(key, bytes("k1"));

@@ -102,7 +102,8 @@ Deno.test("an fsync covers only the batches before it, and the later ones share 
 });
 
 Deno.test("batches that share an fsync persist the latest term and vote, whichever of them has it", () => {
-  const [term, vote] = [{ currentTerm: 2, votedFor: 0 }, { currentTerm: 2, votedFor: 3 }];
+  const term = { currentTerm: 2, votedFor: 0 };
+  const vote = { currentTerm: 2, votedFor: 3 };
   for (
     const hardStates of [[vote, undefined], [undefined, vote], [term, vote, undefined], [
       term,
@@ -191,7 +192,8 @@ Deno.test("a leader stays after spikes, and when all disks are slow", () => {
 });
 
 Deno.test("a busy event loop's delay counts once towards the disk's latency, not once per call", () => {
-  const [turnMs, syncMs] = [30, 2];
+  const turnMs = 30;
+  const syncMs = 2;
   let nowMs = 0;
   const state = createReplicaState({
     storage: createStubStorage({ append: () => nowMs += turnMs, sync: () => nowMs += turnMs + syncMs }),

@@ -34,7 +34,9 @@ async function setUp() {
 
 Deno.test("a cancelled waiter leaves the queue, and the next one still waits for the holder", async () => {
   const { node, join, release, listQueue } = await setUp();
-  const [first, second, third] = [await join(3n), await join(1n), await join(2n)];
+  const first = await join(3n);
+  const second = await join(1n);
+  const third = await join(2n);
   assertEquals(node.watchCount, 2);
   await second.cancel();
   assertEquals([first.state, second.state, third.state, await listQueue()], ["won", "cancelled", "waiting", [

@@ -10,7 +10,8 @@ const { isAllowed, named } = await permitted("run", "read", "write");
 
 slowTest("runSeed() is deterministic", async () => {
   for (let seed = 1; seed <= 12; seed++) {
-    const [first, second] = [await runSeed({ seed }), await runSeed({ seed })];
+    const first = await runSeed({ seed });
+    const second = await runSeed({ seed });
     assertEquals(second.traceHash, first.traceHash, `deno task sim --seed ${seed}`);
     assertEquals(second, first);
   }
@@ -18,10 +19,8 @@ slowTest("runSeed() is deterministic", async () => {
 
 slowTest("recording a trace does not change the run, and the trace text is deterministic", async () => {
   const silent = await runSeed({ seed: 3 });
-  const [first, second] = [
-    await runSeed({ seed: 3, recordTrace: true }),
-    await runSeed({ seed: 3, recordTrace: true }),
-  ];
+  const first = await runSeed({ seed: 3, recordTrace: true });
+  const second = await runSeed({ seed: 3, recordTrace: true });
   assertEquals(first.traceHash, silent.traceHash);
   assertEquals(second.lines, first.lines);
 });

@@ -22,7 +22,8 @@ const BUSY: SettingsOverride = {
 slowTest(
   "histories observed through the client library are linearizable under faults",
   async () => {
-    let [done, unknown] = [0, 0];
+    let done = 0;
+    let unknown = 0;
     for (let seed = SEEDS.from; seed <= SEEDS.upTo; seed++) {
       const run = await runSeed({ seed, override: BUSY });
       assertEquals(run.failure, undefined, `seed ${seed}`);

@@ -86,7 +86,8 @@ class Application {
       timeoutMs: DRAIN_LIMIT_MS,
     });
     if (timesRequests) {
-      const [submit, query] = [rpc.submit.bind(rpc), rpc.query.bind(rpc)];
+      const submit = rpc.submit.bind(rpc);
+      const query = rpc.query.bind(rpc);
       rpc.submit = (...args) => this.#time(submit(...args));
       rpc.query = (...args) => this.#time(query(...args));
     }
@@ -224,7 +225,8 @@ function checkDeliveries({ id, dueMs, deliveries }: Message, faults: Faults): vo
   let failureCount = 0;
   for (const [at, delivery] of deliveries.entries()) {
     const { job, worker, startMs, endMs = Infinity, outcome, isReportedLost } = delivery;
-    const [label, next] = [`delivery ${at + 1} of ${id}`, deliveries[at + 1]];
+    const label = `delivery ${at + 1} of ${id}`;
+    const next = deliveries[at + 1];
     assertEquals(job.id, id);
     assert(startMs >= dueMs - CLOCK_ERROR_MS, `${label} was ${dueMs - startMs} ms early`);
     if (faults === "none") {

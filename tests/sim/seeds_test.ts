@@ -76,7 +76,8 @@ Deno.test({
     const { disk, ...others } = report.faults;
     const ofDisks = Object.entries(disk).map(([kind, count]) => [`disk.${kind}`, count] as const);
     const faults = Object.fromEntries([...Object.entries(others), ...ofDisks]);
-    const [seconds, simulatedSeconds] = [report.wall_ms / 1_000, report.simulated_ms / 1_000];
+    const seconds = report.wall_ms / 1_000;
+    const simulatedSeconds = report.simulated_ms / 1_000;
     console.log(
       `${seeds} seeds in ${seconds.toFixed(1)} s: ${(seeds / seconds).toFixed(1)} seeds/s, ` +
         `${(simulatedSeconds / 3_600).toFixed(1)} h simulated, ` +

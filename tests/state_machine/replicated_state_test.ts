@@ -194,7 +194,8 @@ slowTest("a batch is equivalent to its individual commands, including duplicates
 });
 
 Deno.test("the digest covers results, even if the state machine digests are equal", () => {
-  const [a, b] = [stateAfter("a"), stateAfter("a")];
+  const a = stateAfter("a");
+  const b = stateAfter("a");
   assertEquals(a.digest, b.digest);
   a.apply(createEntry(2, "b"));
   b.machine.runs = 5; // diverges, then returns to the same digest

@@ -17,7 +17,8 @@ Deno.test("ResultCache behaves like a sorted map, and its copies are independent
     const results = new ResultCache<string>();
     let model: [number, string][] = [];
     for (const [i, step] of steps.entries()) {
-      const [copy, before] = [results.copy(), [...model]];
+      const copy = results.copy();
+      const before = [...model];
       if (step === "shift") assertEquals(results.shift(), model.shift()?.[1]);
       else {
         assertEquals(results.get(step), new Map(model).get(step));

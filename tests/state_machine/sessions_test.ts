@@ -97,7 +97,8 @@ Deno.test("once() treats an unknown client that acknowledges results as evicted"
 });
 
 Deno.test("once() is deterministic across nodes", () => {
-  const [a, b] = [new Fixture(), new Fixture()];
+  const a = new Fixture();
+  const b = new Fixture();
   const writes: [number, number, number][] = [
     [1, 1, 0],
     [2, 1, 0],
@@ -162,7 +163,8 @@ Deno.test("restored sessions keep their size accounting", () => {
 
 Deno.test("a retry gets the exact original result, also after a restore", () => {
   const result = Uint8Array.from({ length: 1_024 }, (_, at) => at);
-  const [before, after] = [new Fixture({}, result), new Fixture()];
+  const before = new Fixture({}, result);
+  const after = new Fixture();
   const first = before.write(1, 1);
   for (const page of sessionPages(before.sessions.snapshot())) readSessions(page, after.sessions);
   assertEquals([before.write(1, 1), after.write(1, 1)], [first, first]);

@@ -166,7 +166,8 @@ Deno.test("inspectDirectory() reports missing segments, unreadable headers, copi
 Deno.test("inspectDirectory() does not treat a lock file zeroed by a power loss as damage", () => {
   const disk = createDirectory();
   // The power fails between the write and its fsync.
-  const [written, lock] = [disk.read("d/lock"), disk.openAppend("d/lock", { create: false })];
+  const written = disk.read("d/lock");
+  const lock = disk.openAppend("d/lock", { create: false });
   lock.truncate(0);
   lock.append(written);
   disk.faults.loseSector = 1;

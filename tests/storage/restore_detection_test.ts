@@ -41,7 +41,8 @@ function exerciseLog(disk: SimDisk): void {
  * or a clock reading, which includes stamping a file. `stallAt` is one slow step, or makes every disk operation slow.
  */
 function killDuringExercise(killAt: number, stallAt: number | "operations"): SimDisk | undefined {
-  let [nowMs, step] = [1_000_000, 0];
+  let nowMs = 1_000_000;
+  let step = 0;
   let image: { bytes: Uint8Array; changedMs: number; path: string }[] | undefined;
   const advance = () => {
     if (step === stallAt) nowMs += STALL_MS;
@@ -175,7 +176,8 @@ for (const restored of ["all files", "only the log"]) {
       const { storage } = open(disk);
       appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
       storage.preallocate();
-      const [backup, oldLog] = [saveDirectory(disk, "d"), disk.read(path)];
+      const backup = saveDirectory(disk, "d");
+      const oldLog = disk.read(path);
       appendAndSync(storage, persist(undefined, entry(2, 3, 10)));
       if (when === "after a clean stop") storage.close();
       nowMs += 10_000;

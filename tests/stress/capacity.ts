@@ -269,9 +269,11 @@ export class CapacityCluster extends TestCluster {
     step: () => Promise<unknown>,
   ): Promise<void> {
     const readBytes = () => Deno.build.os === "linux" ? readMemoryBytes(pid) : NaN;
-    const [startMs, startBytes] = [performance.now(), readBytes()];
+    const startMs = performance.now();
+    const startBytes = readBytes();
     await step();
-    const [seconds, bytes] = [(performance.now() - startMs) / 1_000, readBytes()];
+    const seconds = (performance.now() - startMs) / 1_000;
+    const bytes = readBytes();
     this.report(
       `node ${id}: ${count} ${what} in ${seconds.toFixed(1)} s, ` +
         `${((bytes - startBytes) / count / 1_000).toFixed(1)} kB each, RSS ${Math.round(bytes / 1e6)} MB`,
@@ -297,7 +299,8 @@ if (import.meta.main) {
     const roles = await Promise.all(
       cluster.nodes.map((node) => cluster.readMetric(node, 'role{role="leader"}')),
     );
-    const [leader, follower] = [cluster.nodes[roles.indexOf(1)]!, cluster.nodes[roles.indexOf(0)]!];
+    const leader = cluster.nodes[roles.indexOf(1)]!;
+    const follower = cluster.nodes[roles.indexOf(0)]!;
     const term = await cluster.readMetric(leader, "term");
     const sizes = { connections: Number(connections), watches: Number(watches) };
     await cluster.checkWatches(selected, sizes, [follower, leader], () => follower.kill());

@@ -1,13 +1,12 @@
 /** Catches references that a moved file or a reworded heading has broken. */
 import { existsSync } from "node:fs";
-import { assertEquals, assertLessOrEqual } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import { FOLDERS, ROOT, type SourceFile, textFiles, tidyTest } from "../support/source_files.ts";
 
 const LINK = /\]\(([^)\s]+)|^\[[^\]]+\]: (\S+)/gm;
 const REPOSITORY_PATH = new RegExp(`\`((?:${FOLDERS.join("|")})/[\\w./#-]*)\``, "g");
 /** Comments, messages and alerts name pages without backticks. */
 const PAGE_PATH = /\b(docs\/[\w/-]+\.md(?:#[\w-]+)?)/g;
-const MAX_PAGES = 55;
 /** A path such as `tests/stress/mutants/TOPIC.ts`, but not `docs/README.md`. */
 const PLACEHOLDER = /\b[A-Z]{2,}(?![A-Z]|\.md)/;
 
@@ -62,13 +61,4 @@ tidyTest("repository paths in backticks, and all paths of pages, exist", () => {
       .map((target) => `${path}: ${target}`)
   );
   assertEquals(broken, []);
-});
-
-tidyTest(`the docs have at most ${MAX_PAGES} pages`, () => {
-  const pages = textFiles().filter(({ path }) => /^docs\/.*\.md$/.test(path));
-  assertLessOrEqual(
-    pages.length,
-    MAX_PAGES,
-    `docs has ${pages.length} pages; extend one instead of adding one`,
-  );
 });

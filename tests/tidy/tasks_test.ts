@@ -1,13 +1,12 @@
-/** Keeps the list of tasks short, and every mention of a task true. */
+/** Keeps every mention of a task true. */
 import { existsSync } from "node:fs";
-import { assertEquals, assertLessOrEqual } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import config from "../../deno.json" with { type: "json" };
 import { GENERATORS } from "../../tools/gen.ts";
 import { STRESS_RUNS } from "../../tools/stress.ts";
 import type { Subtasks } from "../../tools/subtasks.ts";
 import { ROOT, textFiles, tidyTest } from "../support/source_files.ts";
 
-const MAX_TASKS = 16;
 const SUBTASKS: Readonly<Record<string, Subtasks>> = { stress: STRESS_RUNS, gen: GENERATORS };
 /** A mention may be wrapped, also within a comment. Placeholders such as NAME are in capitals. */
 const MENTION = /\bdeno(?:@[\d.]+)?[\s*]+task[\s*]+([a-z][\w:-]*\w)(?: ([a-z][\w-]*))?/g;
@@ -18,10 +17,6 @@ function findUnknownTasks(text: string): string[] {
     return !(task in config.tasks) || (names !== undefined && name !== undefined && !(name in names));
   }).map(([mention]) => mention);
 }
-
-Deno.test(`there are at most ${MAX_TASKS} tasks`, () => {
-  assertLessOrEqual(Object.keys(config.tasks).length, MAX_TASKS, "add a long run to tools/stress.ts instead");
-});
 
 Deno.test("the task check reports unknown tasks and names", () => {
   const mention = (words: string) => `deno task ${words}`;

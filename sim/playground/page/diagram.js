@@ -54,7 +54,8 @@ export function Diagram(view) {
 /** @param {View} view @param {number} a @param {number} b @param {(id: number) => Point} locate */
 function link({ frame: { links }, select }, a, b, locate) {
   const fault = links[`${a}-${b}`] ?? links[`${b}-${a}`] ?? "";
-  const [from, to] = [locate(a), locate(b)];
+  const from = locate(a);
+  const to = locate(b);
   const d = `M${from.x} ${from.y}L${to.x} ${to.y}`;
   return h(
     "g",
@@ -145,7 +146,8 @@ function message({ player, frame, selection, select }, message, from, to) {
  */
 function along(from, to, fraction, offset) {
   const length = Math.hypot(to.x - from.x, to.y - from.y) || 1;
-  const [dx, dy] = [(to.x - from.x) / length, (to.y - from.y) / length];
+  const dx = (to.x - from.x) / length;
+  const dy = (to.y - from.y) / length;
   const distance = CLEARANCE + (length - 2 * CLEARANCE) * fraction;
   return { x: from.x + dx * distance - dy * offset, y: from.y + dy * distance + dx * offset };
 }

@@ -38,7 +38,8 @@ export function Guide(view) {
     : suggestNextStep(view) ?? captions[isLesson ? count - 1 : 0]?.text ??
       "The cluster is being set up for the lesson.";
   const { rule, section, source } = lessons.find(({ name }) => name === frame.bug) ?? lesson ?? {};
-  const [previous, next] = [captions[count - 2], captions[count]];
+  const previous = captions[count - 2];
+  const next = captions[count];
   const nextLesson = lessons[lessons.findIndex(({ name }) => name === lesson?.name) + 1] ?? lessons[0];
   const isFixed = player.link.has("fixed");
   /** @param {string} lesson */

@@ -41,7 +41,7 @@ export const AUTH_METHODS = [
 ];
 
 /** Only an admin sees the other identities. */
-function listVisible({ member, principal: { identity } }: Call, field: "name" | "role"): string[] {
+function listVisible({ member, caller: { identity } }: Call, field: "name" | "role"): string[] {
   const visible = identity.role === "admin" ? member.access.grants ?? [] : [identity];
   return [...new Set(visible.map((each) => each[field]))].sort();
 }

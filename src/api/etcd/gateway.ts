@@ -14,7 +14,7 @@ import {
   type HttpAuthenticator,
   mayBeForged,
 } from "../http/authenticator.ts";
-import type { Principal } from "../http/gateway/principals.ts";
+import type { HttpCaller } from "../http/gateway/callers.ts";
 import type { GatewayResources } from "../http/gateway/resources.ts";
 import {
   type ByteParts,
@@ -23,7 +23,7 @@ import {
   type HttpResponse,
   textResponse,
 } from "../../net/http/mod.ts";
-import { readBody } from "../http/limits/bodies.ts";
+import { readBody } from "../http/limits/body_reader.ts";
 import { getHttpScheme } from "../http/members.ts";
 import type { Route } from "../http/route.ts";
 import type { Gateway } from "../http/router.ts";
@@ -51,7 +51,7 @@ import { MessageStream } from "./stream.ts";
 import { StreamedResponse } from "./streaming.ts";
 import { WATCH } from "./watch.ts";
 
-/** The gateway serves it itself, since it has no principal. */
+/** The gateway serves it itself, since it has no caller. */
 const AUTHENTICATE = { name: "Auth/Authenticate", paths: ["auth/authenticate"] };
 const METHODS = new Map(
   [
@@ -104,7 +104,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     protocol,
     {
       events: new EventCache<Encoded>(() => this.#options.clock.now()),
-      calls: new WeakMap<Principal, Call>(),
+      calls: new WeakMap<HttpCaller, Call>(),
     },
   ]));
 
@@ -151,12 +151,12 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
       );
     }
     if (!("input" in method)) return this.#authenticate(request, protocol);
-    const principal = this.#options.resources.principals.find(request);
-    if (principal === undefined) return this.#handleUnauthenticated(request, protocol, method);
+    const caller = this.#options.resources.callers.find(request);
+    if (caller === undefined) return this.#handleUnauthenticated(request, protocol, method);
     const start = () =>
       "serve" in method
-        ? this.#openStream(request, protocol, method, principal)
-        : this.#callUnary(request, protocol, method, principal);
+        ? this.#openStream(request, protocol, method, caller)
+        : this.#callUnary(request, protocol, method, caller);
     return requiresLeader(request) ? this.#startWithLeader(request, method, start) : start();
   }
 
@@ -224,13 +224,13 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     request: HttpRequest,
     protocol: Protocol,
     method: UnaryMethod,
-    principal: Principal,
+    caller: HttpCaller,
   ): Promise<HttpResponse> {
     const { resources } = this.#options;
     const wantedMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
     const maxMs = requiresLeader(request) ? REQUIRE_LEADER_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
     const timeoutMs = Math.min(Math.max(wantedMs, MIN_TIMEOUT_MS), maxMs);
-    const call = this.#getCall(principal, protocol);
+    const call = this.#getCall(caller, protocol);
     const permit = resources.outputs.open(request);
     const options = { timeoutMs, permit, streamer: new KeyValueStreamer(protocol, request) };
     // A write's error must not suggest that it had no effect.
@@ -262,13 +262,13 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     request: HttpRequest,
     protocol: Protocol,
     method: StreamMethod,
-    principal: Principal,
+    caller: HttpCaller,
   ): Promise<HttpResponse> {
     const { node } = this.#options.replica;
     if (method.isWatch && node.cannotServe) throw etcdError("cannotServe");
     const report = (error: unknown) => this.#report(request, error);
     const unsent = this.#options.resources.outputs.open(request);
-    const account = principal.streams.open(request, unsent, () => stream.end(etcdError("clientClosed")));
+    const account = caller.streams.open(request, unsent, () => stream.end(etcdError("clientClosed")));
     const stream: MessageStream<DescMessage> = new MessageStream({
       input: method.input,
       output: method.output,
@@ -291,7 +291,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
       if (method.isWatch && node.cannotServe) end("cannotServe");
       else if (requiresLeader(request) && !this.#member.hasLeader) end("noLeader");
     });
-    method.serve(stream, this.#getCall(principal, protocol)).catch((error) => {
+    method.serve(stream, this.#getCall(caller, protocol)).catch((error) => {
       // Go clients close all their watches after "no leader", and reconnect after a timeout.
       const shouldRetry = error instanceof NoLeaderError && (!requiresLeader(request) || node.cannotServe);
       stream.end(shouldRetry ? etcdError("timeout") : error);
@@ -315,13 +315,13 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     });
   }
 
-  #getCall(principal: Principal, protocol: Protocol): Call {
+  #getCall(caller: HttpCaller, protocol: Protocol): Call {
     const { events, calls } = this.#contexts.get(protocol)!;
-    let call = calls.get(principal);
+    let call = calls.get(caller);
     if (call === undefined) {
-      const etcd = new EtcdService(principal.store, createEntryEncoder(protocol));
-      const elections = new Elections(principal.store, etcd);
-      calls.set(principal, call = { principal, protocol, etcd, elections, events, member: this.#member });
+      const etcd = new EtcdService(caller.store, createEntryEncoder(protocol));
+      const elections = new Elections(caller.store, etcd);
+      calls.set(caller, call = { caller, protocol, etcd, elections, events, member: this.#member });
     }
     return call;
   }

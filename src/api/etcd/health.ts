@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { readBody } from "../http/limits/bodies.ts";
+import { readBody } from "../http/limits/body_reader.ts";
 import type { HttpRequest, HttpResponse } from "../../net/http/mod.ts";
 import { GrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";

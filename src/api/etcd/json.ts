@@ -75,7 +75,8 @@ function formatError({ code, message, httpStatus }: GrpcError, isStream = false)
 
 /** Also enforces the limits on fields and nesting. */
 function findEnd(bytes: Uint8Array): number | undefined {
-  let [depth, fieldCount] = [0, 0];
+  let depth = 0;
+  let fieldCount = 0;
   for (let at = 0; at < bytes.length; at++) {
     const byte = bytes[at];
     if (byte === QUOTE) {

@@ -88,7 +88,8 @@ export const KV_METHODS = [
 ];
 
 function parseRange(request: pb.RangeRequest): RangeRequest {
-  const [sortOrder, sortTarget] = [SORT_ORDERS[request.sortOrder], SORT_TARGETS[request.sortTarget]];
+  const sortOrder = SORT_ORDERS[request.sortOrder];
+  const sortTarget = SORT_TARGETS[request.sortTarget];
   if (sortOrder === undefined || sortTarget === undefined) throw etcdError("invalidSort");
   return {
     key: request.key,
@@ -117,7 +118,8 @@ function parseTxn({ compare, success, failure }: pb.TxnRequest): TxnRequest {
 
 function parseCompare(compare: pb.Compare): Compare {
   const { key, rangeEnd, value } = compare;
-  const [target, operator] = [COMPARE_TARGETS[compare.target], OPERATORS[compare.result]];
+  const target = COMPARE_TARGETS[compare.target];
+  const operator = OPERATORS[compare.result];
   if (target === undefined || operator === undefined) {
     throw new GrpcError(
       "InvalidArgument",

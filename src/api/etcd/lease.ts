@@ -71,9 +71,9 @@ export const LEASE_METHODS = [
     output: pb.LeaseTimeToLiveResponseSchema,
     readOnly: true,
     async handle({ ID, keys }, call, options) {
-      const { etcd, member, principal } = call;
+      const { etcd, member, caller } = call;
       if (keys) await takeTurn(call, options);
-      const lease = await etcd.timeToLive(ID, keys && findReadableRanges(principal.identity), options);
+      const lease = await etcd.timeToLive(ID, keys && findReadableRanges(caller.identity), options);
       const encoded = await encodeInSlices(call, pb.LeaseTimeToLiveResponseSchema.field.keys, lease.keys);
       return { ...toLeaseResponse(lease, member), grantedTTL: lease.grantedTtlSeconds, keys: encoded };
     },
@@ -105,7 +105,7 @@ async function takeTurn({ etcd }: Call, options: CallOptions & { permit: Respons
 }
 
 async function encodeInSlices(
-  { principal, protocol }: Call,
+  { caller, protocol }: Call,
   field: DescField,
   items: readonly unknown[],
   convert = (item: unknown) => item,
@@ -113,7 +113,7 @@ async function encodeInSlices(
   const encoded = [];
   for (let at = 0; at < items.length; at += ITEMS_PER_SLICE) {
     const encode = () => protocol.encodeItems(field, items.slice(at, at + ITEMS_PER_SLICE).map(convert));
-    encoded.push(await principal.store.replica.runSlice("bulk", encode));
+    encoded.push(await caller.store.replica.runSlice("bulk", encode));
   }
   return encoded;
 }

@@ -5,14 +5,14 @@
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { Elections, EtcdOptions, EtcdService, EventCache } from "../../service/mod.ts";
-import type { Principal } from "../http/gateway/principals.ts";
+import type { HttpCaller } from "../http/gateway/callers.ts";
 import type { LocalMember } from "./local_member.ts";
 import type { Deferred, Encoded, Protocol } from "./protocol.ts";
 import type { MessageStream } from "./stream.ts";
 
-/** What a principal's calls over one protocol share. */
+/** What a caller's calls over one protocol share. */
 export interface Call {
-  readonly principal: Principal;
+  readonly caller: HttpCaller;
   readonly protocol: Protocol;
   readonly etcd: EtcdService<Encoded | Deferred>;
   readonly elections: Elections;

@@ -20,8 +20,8 @@ export const WATCH = defineMethod({
   input: pb.WatchRequestSchema,
   output: pb.WatchResponseSchema,
   isWatch: true,
-  async serve(stream, { principal, protocol, events, member }) {
-    const session = new WatchSession(principal.store, {
+  async serve(stream, { caller, protocol, events, member }) {
+    const session = new WatchSession(caller.store, {
       cache: events,
       encode: (event) => encodeEvent(protocol, event),
       measure: (event) => protocol.measureItems(EVENTS, [toEvent(event)]),

@@ -20,7 +20,7 @@ export async function* streamHistory<Name extends "readHistory" | "keyHistory">(
 ) {
   const at = request.at ?? { revision: request.integer("revision") };
   for await (
-    const page of request.principal.store.queryStream(name, query, { signal, ...request.readOptions })
+    const page of request.caller.store.queryStream(name, query, { signal, ...request.readOptions })
   ) {
     if (page.results.length > 0) yield decodePastPages(page, at);
   }
@@ -28,7 +28,7 @@ export async function* streamHistory<Name extends "readHistory" | "keyHistory">(
 
 /** Streams a range as of the request's `at`, or else as it is now. */
 export function streamRange(request: ApiRequest, range: Range, signal?: AbortSignal) {
-  const { database, at, principal: { store } } = request;
+  const { database, at, caller: { store } } = request;
   return at === undefined
     ? store.readStream({ database, ranges: [range] }, { signal, ...request.readOptions })
     : streamHistory(request, "readHistory", toPastRead(database, range, at), signal);
@@ -36,7 +36,7 @@ export function streamRange(request: ApiRequest, range: Range, signal?: AbortSig
 
 /** Like `streamRange`, for a range that is known to be small. */
 export async function readRange(request: ApiRequest, range: Range, call?: CallOptions) {
-  const { database, at, principal: { store } } = request;
+  const { database, at, caller: { store } } = request;
   const options = { ...call, ...request.readOptions };
   if (at !== undefined) return await readPast(store, database, range, at, options);
   const { version, ranges: [found] } = await store.read({ database, ranges: [range] }, options);

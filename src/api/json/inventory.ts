@@ -58,7 +58,7 @@ export const INVENTORY_OPERATIONS: readonly Operation[] = [{
   handle: (request) => request.scan((signal) => listLocks(request, signal)),
 }];
 
-async function listDatabases({ principal: { identity: { scopes }, store } }: ApiRequest): Promise<Reply> {
+async function listDatabases({ caller: { identity: { scopes }, store } }: ApiRequest): Promise<Reply> {
   const readHistory = async (database: string) => {
     const report = await new HistoryClient(store, database).status();
     return report === undefined
@@ -82,7 +82,7 @@ async function listDatabases({ principal: { identity: { scopes }, store } }: Api
   return jsonReply({ databases });
 }
 
-async function listLeases({ principal: { store } }: ApiRequest, signal: AbortSignal): Promise<Reply> {
+async function listLeases({ caller: { store } }: ApiRequest, signal: AbortSignal): Promise<Reply> {
   const leases = await store.leases({ signal });
   const parts: string[] = [];
   for (let at = 0; at < leases.length; at += LEASES_PER_SLICE) {
@@ -95,7 +95,7 @@ async function listLeases({ principal: { store } }: ApiRequest, signal: AbortSig
 
 async function revokeLease(request: ApiRequest): Promise<Reply> {
   const lease = request.integer("id") ?? 0;
-  const { result } = await request.principal.store.command("revokeLease", { lease }, {
+  const { result } = await request.caller.store.command("revokeLease", { lease }, {
     requestId: await request.requestId(),
   });
   if (result.rejection === "noSuchLease") {
@@ -106,7 +106,7 @@ async function revokeLease(request: ApiRequest): Promise<Reply> {
 }
 
 async function listLocks(
-  { principal: { identity, store } }: ApiRequest,
+  { caller: { identity, store } }: ApiRequest,
   signal: AbortSignal,
 ): Promise<Reply> {
   const ranges = [

@@ -3,4 +3,4 @@
  *
  * @module
  */
-export { JsonApi } from "./service.ts";
+export { JsonApi } from "./json_api.ts";

@@ -9,9 +9,9 @@
 import { DEFAULT_DATABASE, MAX_TOKEN_BYTES } from "../../../packraft/mod.ts";
 import { parseBearerToken } from "../../auth/mod.ts";
 import type { HttpAudit } from "../http/audit.ts";
-import type { Principal, PrincipalsOptions } from "../http/gateway/principals.ts";
+import type { HttpCaller, HttpCallersOptions } from "../http/gateway/callers.ts";
 import { GatewayResources } from "../http/gateway/resources.ts";
-import type { ChargeBytes } from "../http/limits/bodies.ts";
+import type { ChargeBytes } from "../http/limits/body_reader.ts";
 import {
   badRequest,
   HttpError,
@@ -37,7 +37,7 @@ const DATA_VERSIONS = ["2", "3"];
 const MESSAGE_HEADERS = Object.freeze({ "content-type": "application/x-protobuf" });
 const WATCH_HEADERS = { "content-type": "application/octet-stream" };
 
-export interface KvConnectOptions extends PrincipalsOptions {
+export interface KvConnectOptions extends HttpCallersOptions {
   /** A UUID that is the same on every node and never changes. */
   readonly databaseId: string;
   readonly failover?: Failover;
@@ -89,12 +89,12 @@ export class KvConnectGateway implements Gateway {
   }
 
   /** @throws {HttpError} if authentication fails */
-  #authenticate(request: HttpRequest): Principal {
+  #authenticate(request: HttpRequest): HttpCaller {
     const { authenticator } = this.#options;
-    const principal = this.#resources.principals.find(request);
+    const caller = this.#resources.callers.find(request);
     // Required even with authentication off, as CSRF protection: the header forces a CORS preflight.
     const token = parseBearerToken(request.headers.get("authorization"));
-    if (principal !== undefined && token !== undefined) return principal;
+    if (caller !== undefined && token !== undefined) return caller;
     if (!authenticator.access.isOpen) {
       throw new HttpError(
         "unauthenticated",
@@ -103,7 +103,7 @@ export class KvConnectGateway implements Gateway {
     }
     throw new HttpError(
       "unauthenticated",
-      principal === undefined
+      caller === undefined
         ? "remote access is disabled because this cluster has no tokens; create one and set DENO_KV_ACCESS_TOKEN"
         : `missing or malformed access token; set DENO_KV_ACCESS_TOKEN to any 1 to ${MAX_TOKEN_BYTES} ASCII characters without spaces`,
     );
@@ -124,23 +124,23 @@ export class KvConnectGateway implements Gateway {
         },
       );
     }
-    const principal = this.#authenticate(request);
+    const caller = this.#authenticate(request);
     if (route.call !== "metadata") this.#checkDatabase(request.headers);
     return this.#resources.bodies.withBody(
       request,
-      (body, chargeBytes) => this.#dispatch(route, principal, request, body, chargeBytes),
+      (body, chargeBytes) => this.#dispatch(route, caller, request, body, chargeBytes),
       { readOnly: route.call !== "atomic_write" },
     );
   }
 
   async #dispatch(
     { call, database }: Route,
-    principal: Principal,
+    caller: HttpCaller,
     request: HttpRequest,
     body: Uint8Array,
     chargeBytes: ChargeBytes,
   ): Promise<HttpResponse> {
-    const { identity, store } = principal;
+    const { identity, store } = caller;
     const output = this.#resources.outputs.open(request);
     switch (call) {
       case "metadata": {
@@ -170,7 +170,7 @@ export class KvConnectGateway implements Gateway {
         return {
           status: 200,
           headers: WATCH_HEADERS,
-          body: await this.#watches.open(principal, database, body, request, output),
+          body: await this.#watches.open(caller, database, body, request, output),
         };
     }
   }

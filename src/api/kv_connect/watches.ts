@@ -14,7 +14,7 @@ import {
   type StoreWatch,
   type WatchEncoder,
 } from "../../service/mod.ts";
-import type { Principal } from "../http/gateway/principals.ts";
+import type { HttpCaller } from "../http/gateway/callers.ts";
 import type { Output } from "../http/limits/output.ts";
 import { badRequest, type ConnectionHandle, type HttpRequest, MAX_STREAMS } from "../../net/http/mod.ts";
 import { isFromProxy } from "../http/authenticator.ts";
@@ -45,7 +45,7 @@ export class Watches {
 
   /** Starts a watch and returns its response body, whose first frame is the current state. */
   async open(
-    { store, streams }: Principal,
+    { store, streams }: HttpCaller,
     database: string,
     message: Uint8Array,
     request: HttpRequest,

@@ -11,7 +11,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { createEnqueue, RequestError, versionToCheck } from "../../calls/mod.ts";
 import type { StoreService } from "../../service/mod.ts";
-import type { ChargeBytes } from "../http/limits/bodies.ts";
+import type { ChargeBytes } from "../http/limits/body_reader.ts";
 import { badRequest, type HttpError } from "../../net/http/mod.ts";
 import { type Check, type Enqueue, type Mutation, MutationType, ValueEncoding } from "./datapath_pb.ts";
 import { checkWrite, type WriteMessage } from "./limits.ts";

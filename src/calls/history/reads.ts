@@ -146,7 +146,8 @@ export async function findWatchStart(
 
 /** For a watch that starts after a version that the cluster has not reached. */
 export function aheadError(version: number, currentVersion: number): CompactedError {
-  const [own, current] = [formatVersionstamp(version), formatVersionstamp(currentVersion)];
+  const own = formatVersionstamp(version);
+  const current = formatVersionstamp(currentVersion);
   return new CompactedError(
     own,
     `watch version ${own} is ahead of the cluster's version ${current} (was a backup restored?)`,

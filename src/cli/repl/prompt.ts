@@ -71,7 +71,9 @@ configuration error, 6 I/O error or disk full, 7 token rejected or wrong cluster
 
 async function runLines(session: PromptSession, io: CliIo, isJson: boolean): Promise<number> {
   if (!isJson) session.watch((message) => io.err(`${message}\n`), false);
-  let [count, failure, hasNegativeResult] = [0, 0, false];
+  let count = 0;
+  let failure = 0;
+  let hasNegativeResult = false;
   for await (const line of readLines(io.stream())) {
     count++;
     const exitCode = await runLine(line, session, io, isJson, `line ${count}: `).catch((error) => {

@@ -22,7 +22,8 @@ export async function* readLines(
   { maxLength = MAX_LINE_LENGTH, isStrict = false }: LineOptions = {},
 ): AsyncGenerator<string, void> {
   const decoder = new TextDecoder("utf-8", { fatal: isStrict });
-  let [partial, line] = ["", 1];
+  let partial = "";
+  let line = 1;
   const decode = (bytes?: Uint8Array) => {
     try {
       return decoder.decode(bytes, { stream: bytes !== undefined });
@@ -38,7 +39,8 @@ export async function* readLines(
       // Include the newline, so that a truncated character is attributed to this line.
       const text = partial + decode(chunk.subarray(from, end + 1));
       yield text.slice(0, text.endsWith("\r\n") ? -2 : -1);
-      [partial, from] = ["", end + 1];
+      partial = "";
+      from = end + 1;
       line++;
     }
     partial += decode(chunk.subarray(from));

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { StoredEntry } from "../../../packraft/mod.ts";
+import type { KeyRange, StoredEntry } from "../../../packraft/mod.ts";
 import { toListedEntry } from "./entries.ts";
-import { checkedSelector, type KeyRange, Selection } from "./selector.ts";
+import { checkedSelector, Selection } from "./selector.ts";
 import type { KvEntry, KvListOptions, KvListSelector } from "./types.ts";
 
 const DEFAULT_BATCH = 100;

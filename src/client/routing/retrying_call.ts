@@ -246,7 +246,8 @@ export class RetryingCall {
   #recordError(server: ServerAddress, attempt: Attempt): void {
     const { platform, attemptErrors } = this.#shared;
     const { limits } = this.#call;
-    const [name, nowMs] = [formatServerAddress(server), platform.now()];
+    const name = formatServerAddress(server);
+    const nowMs = platform.now();
     const isCutShort = attempt.kind === "noResponse" && nowMs >= limits.deadlineMs &&
       nowMs - this.#attemptStartMs < SIGNIFICANT_WAIT_MS;
     if (!isCutShort || !attemptErrors.hasFailedSince(callStartMs(limits), name)) {

@@ -4,13 +4,13 @@
  * @module
  */
 import { DEFAULT_CLIENT_PORT, splitAddress } from "../../../packraft/mod.ts";
-import { RpcClient } from "../client.ts";
+import { RpcClient } from "../rpc_client.ts";
 import { type OptionSchema, RequestError, validateOptions } from "../../calls/mod.ts";
 import { CLIENT_OPTIONS, type ClientOptions } from "../options.ts";
 import type { ServerAddress } from "../transport/platform.ts";
 import { runtimePlatform } from "../transport/runtimes.ts";
 import { RpcCalls } from "./rpc_calls.ts";
-import { Client } from "./store.ts";
+import { Client } from "./client.ts";
 
 /**
  * Connects to a cluster, and resolves once a node responds.

@@ -212,7 +212,8 @@ export class QueueConsumer<T> {
 
   /** Neither a hung handler nor an outage may block a shutdown. Unsettled claims will lapse. */
   async #limitShutdown(): Promise<void> {
-    const [{ platform }, { signal }] = [this.#calls, this.#finished];
+    const { platform } = this.#calls;
+    const { signal } = this.#finished;
     const { shutdownTimeoutMs = DEFAULT_SHUTDOWN_TIMEOUT_MS } = this.#options;
     this.#wake();
     if (this.#held.size > 0) await pause(platform, shutdownTimeoutMs, signal);
@@ -428,7 +429,8 @@ export class QueueConsumer<T> {
   }
 
   async #watchEventLoop(): Promise<void> {
-    const [{ platform }, { signal }] = [this.#calls, this.#finished];
+    const { platform } = this.#calls;
+    const { signal } = this.#finished;
     while (this.#held.size + this.#outcomes.length > 0 && !signal.aborted) {
       this.#tickMs = platform.now();
       await pause(platform, Math.min(TICK_MS, this.#ttlMs / 4), signal);

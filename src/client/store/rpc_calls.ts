@@ -22,7 +22,7 @@ import {
   type SubmitOptions,
   type WatchResponse,
 } from "../../calls/mod.ts";
-import type { RpcClient } from "../client.ts";
+import type { RpcClient } from "../rpc_client.ts";
 import type { StateMachineCallOptions } from "../options.ts";
 import type { ResponseStream, StreamOptions } from "../routing/page_stream.ts";
 import type { ClientPlatform } from "../transport/platform.ts";

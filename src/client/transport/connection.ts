@@ -29,7 +29,9 @@ import type { ServerAddress } from "./platform.ts";
 
 const DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz";
 const RADIX = DIGITS.length;
-const [ZERO, NINE, A] = ["0".charCodeAt(0), "9".charCodeAt(0), "a".charCodeAt(0)];
+const ZERO = "0".charCodeAt(0);
+const NINE = "9".charCodeAt(0);
+const A = "a".charCodeAt(0);
 
 const INITIAL_SLOTS = 16;
 const MAX_SLOTS = 1_024;

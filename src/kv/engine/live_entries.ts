@@ -24,7 +24,8 @@ export function quickCount(entries: EntryStore, range: ScanRange, now: StoreTime
 
 /** Counts live keys by scanning. Yields undefined after each step, and finally the count. */
 export function* slowCount(scan: Iterable<EntryView>, now: StoreTime): Generator<number | undefined> {
-  let [count, scanned] = [0, 0];
+  let count = 0;
+  let scanned = 0;
   for (const { expiry } of scan) {
     if (expiry?.isExpired(now) !== true) count++;
     if (++scanned % MAX_SKIPPED === 0) yield undefined;

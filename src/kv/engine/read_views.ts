@@ -168,7 +168,8 @@ export class ReadViews {
 
   /** The number of open views older than this one. */
   #openBefore({ epoch }: ReadView): number {
-    let [low, high] = [0, this.#open.length];
+    let low = 0;
+    let high = this.#open.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((this.#open[middle]?.epoch ?? epoch) < epoch) low = middle + 1;

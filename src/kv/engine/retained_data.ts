@@ -16,7 +16,8 @@ export class RetainedData<Store extends { readonly readViewMemory: ReadViewMemor
    * Approximate memory that views hold beyond one copy of the current data or of the largest viewed store.
    */
   retainedBytes(currentCopyBytes = 0): number {
-    let [sumBytes, allowedBytes] = [0, currentCopyBytes];
+    let sumBytes = 0;
+    let allowedBytes = currentCopyBytes;
     for (const { readViewMemory: { heldBytes, copyBytes } } of this.withOpenViews) {
       sumBytes += heldBytes;
       allowedBytes = Math.max(allowedBytes, copyBytes);

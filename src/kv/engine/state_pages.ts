@@ -172,7 +172,8 @@ export function loadPages(pages: Iterable<Uint8Array>, state: KeyValueState): vo
   const version = header.varint();
   if (version !== VERSION) throw malformed(`unsupported version ${version}, expected ${VERSION}`);
   state.advance({ timeMs: header.varint(), elapsedMs: header.varint(), index: 0 });
-  const [leaseCount, databaseCount] = [header.varint(), header.varint()];
+  const leaseCount = header.varint();
+  const databaseCount = header.varint();
   state.versionOffset = header.varint();
   state.lastBackupMs = header.varint();
   const cutoffs: ExpiryCutoff[] = [];
@@ -203,7 +204,8 @@ function loadHistory(next: () => Uint8Array, { histories, leases }: KeyValueStat
   history.loadHeader(header);
   for (const store of history.stores) {
     const counts = new ByteReader(next());
-    const [digest, size] = [counts.varint(), counts.varint()];
+    const digest = counts.varint();
+    const size = counts.varint();
     requireEnd(counts);
     // The undo log adds its own fields to keys and values of the maximum size.
     loadItems(size, next, (reader, page) => loadEntry(reader, page, store, leases, MAX_PAGE_BYTES));
@@ -213,7 +215,9 @@ function loadHistory(next: () => Uint8Array, { histories, leases }: KeyValueStat
 }
 
 function loadLease(reader: ByteReader, leases: Leases): void {
-  const [id, ttlMs, expiresAtMs] = [reader.varint(), reader.varint(), reader.varint()];
+  const id = reader.varint();
+  const ttlMs = reader.varint();
+  const expiresAtMs = reader.varint();
   if (leases.get(id) !== undefined) throw malformed("duplicate lease id");
   const lease = new Lease(id, reader.text(MAX_IDENTITY_NAME_BYTES), ttlMs, expiresAtMs, int64.read(reader));
   if (lease.alias !== 0n) lease.extendedMs = reader.varint();
@@ -224,7 +228,8 @@ function loadLease(reader: ByteReader, leases: Leases): void {
 function loadDatabase(next: () => Uint8Array, { databases, leases, now }: KeyValueState): void {
   const header = new ByteReader(next());
   const name = header.text(MAX_DATABASE_NAME_BYTES);
-  const [digest, size] = [header.varint(), header.varint()];
+  const digest = header.varint();
+  const size = header.varint();
   requireEnd(header);
   const database = databases.open(name);
   if (database === undefined || database.entries.size > 0 || size === 0) {

@@ -83,7 +83,9 @@ export function* listKeyHistory(
   { database, key, upToRevision, limit }: StoreQueries["keyHistory"],
   getState: () => KeyValueState,
 ): Generator<Uint8Array> {
-  let [revision, count, hasMore] = [0, 0, true];
+  let revision = 0;
+  let count = 0;
+  let hasMore = true;
   let next = upToRevision;
   const readPage = (): Pick<HistoryPage, "status" | "entries" | "compactedRevision" | "timeMs"> => {
     const history = getState().histories.get(database);
@@ -170,7 +172,8 @@ function findCandidates(
   { database, alias, ranges }: AliasQuery,
   state: KeyValueState,
 ): IterableIterator<Pick<EntryView, "bytes" | "expiry">> {
-  const [lease, entries] = [state.leases.getByAlias(alias), state.findEntries(database)];
+  const lease = state.leases.getByAlias(alias);
+  const entries = state.findEntries(database);
   if (!lease || !entries || ranges.length === 0 || lease.isExpired(state.now)) return [].values();
   if (lease.keyCount > MAX_SORTED_LEASE_KEYS) return entries.scan();
   return entries.expiries.sortAttachedTo(lease).map((expiry) => (

@@ -73,7 +73,8 @@ export class RangeRead {
 
   /** Returns a read of the same entries. Its bounds are copies, so that a slow response does not retain its request. */
   repeat(changes: Partial<Pick<HistoryRead, "select" | "skipCount">>): RangeRead {
-    const [from, before] = [this.#read.from.slice(), this.#read.before.slice()];
+    const from = this.#read.from.slice();
+    const before = this.#read.before.slice();
     return new RangeRead({
       ...this.#read,
       ...changes,

@@ -44,7 +44,8 @@ export function importState({ databases, histories, leases }: KeyValueState, sou
     leases.add(new Lease(leases.count + 1, NO_OWNER, ttlMs, remainingMs, alias));
   }
   const version = leases.count + 1;
-  const [history, { entries }] = [histories.use(ETCD_DATABASE)!, databases.open(ETCD_DATABASE)!];
+  const history = histories.use(ETCD_DATABASE)!;
+  const { entries } = databases.open(ETCD_DATABASE)!;
   const writer = new ByteWriter(MAX_METADATA_BYTES);
   entries.observer = undefined; // it would assign new revisions
   for (const { key, value, createRevision, modRevision, writeCount, lease: alias } of source.entries) {

@@ -205,7 +205,8 @@ export class UndoLog {
 
   /** The position of the first change after a revision, version or time. */
   positionAfter(clock: keyof ChangeTime, value: number, start = this.start): number {
-    let [low, high] = [start, this.end];
+    let low = start;
+    let high = this.end;
     while (low < high) {
       const middle = low + Math.floor((high - low) / 2);
       if (this.at(middle)[clock] <= value) low = middle + 1;

@@ -227,7 +227,8 @@ export class HistorySource implements ChangeSource<Change> {
   }
 
   attach(cursor: WatchCursor): void {
-    [cursor.position, cursor.upTo] = [0, this.#findHistory()?.log.end ?? 0];
+    cursor.position = 0;
+    cursor.upTo = this.#findHistory()?.log.end ?? 0;
     this.#selection.add(cursor);
   }
 

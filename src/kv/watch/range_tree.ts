@@ -7,13 +7,8 @@
  *
  * @module
  */
+import type { KeyRange } from "../../../packraft/mod.ts";
 import { compareBytes, isBeforeEnd } from "../../../packraft/bytes/byte_order.ts";
-
-/** A half-open key range. An empty bound means unbounded. */
-export interface KeyRange {
-  readonly from: Uint8Array;
-  readonly before: Uint8Array;
-}
 
 export interface RangeNode<Value> extends KeyRange {
   readonly value: Value;

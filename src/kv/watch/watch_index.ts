@@ -4,9 +4,10 @@
  *
  * @module
  */
+import type { KeyRange } from "../../../packraft/mod.ts";
 import { removeWatcher, type Watcher, withWatcher } from "./watcher_set.ts";
 import { entryKey } from "../engine/entry_records.ts";
-import { type KeyRange, RangeTree } from "./range_tree.ts";
+import { RangeTree } from "./range_tree.ts";
 
 const FILTER_BITS = 16;
 const FULL = 0xffff;

@@ -4,12 +4,12 @@
  *
  * @module
  */
-import type { Watch } from "../../../packraft/mod.ts";
+import type { KeyRange, Watch } from "../../../packraft/mod.ts";
 import { compareBytes, isBeforeEnd } from "../../../packraft/bytes/byte_order.ts";
 import type { ChangeFilter } from "./change_log.ts";
 import { keyHash } from "../engine/key_index.ts";
 import { keyLengthAt, keyPrefixBytes } from "../engine/entry_records.ts";
-import { disjoint, type KeyRange } from "./range_tree.ts";
+import { disjoint } from "./range_tree.ts";
 
 const ALL: KeyRange = { from: new Uint8Array(), before: new Uint8Array() };
 const encoder = new TextEncoder();

@@ -209,7 +209,10 @@ class BufferSource implements ChangeSource<Change> {
     if (cursor.after === 0) return;
     this.#isCompacted = cursor.after < log.compactedVersion;
     const position = log.positionAfter(cursor.after);
-    if (position < log.end) [cursor.position, cursor.upTo] = [position, log.end - 1];
+    if (position < log.end) {
+      cursor.position = position;
+      cursor.upTo = log.end - 1;
+    }
   }
 
   detach(cursor: WatchCursor): void {
@@ -218,7 +221,8 @@ class BufferSource implements ChangeSource<Change> {
 
   restart(cursor: WatchCursor, compactedVersion: number): void {
     cursor.catchUp();
-    [cursor.position, cursor.upTo] = [Infinity, -1];
+    cursor.position = Infinity;
+    cursor.upTo = -1;
     if (cursor.after >= compactedVersion) return;
     this.#isCompacted = true;
     cursor.wake();
@@ -263,7 +267,8 @@ class BufferSource implements ChangeSource<Change> {
   }
 
   readEvent({ kind, encoding, entry, revisions }: Change): WatchEvent {
-    const [pair, numbers] = [new ByteReader(entry), revisions && new ByteReader(revisions)];
+    const pair = new ByteReader(entry);
+    const numbers = revisions && new ByteReader(revisions);
     const kv = {
       key: pair.raw(pair.varint()),
       value: kind === SET ? pair.raw(pair.varint()) : NO_BYTES,

@@ -4,7 +4,7 @@
  * @module
  */
 import { ByteArena, ByteWriter } from "../../../packraft/mod.ts";
-import { Account, type Holder, type Share } from "../../runtime/mod.ts";
+import { Account, type Share, type ShareHolder } from "../../runtime/mod.ts";
 import type { Session } from "../mod.ts";
 import { HttpError } from "./http_error.ts";
 import {
@@ -66,7 +66,7 @@ export class Exchange implements HttpRequest {
   readonly contentLength: number | undefined;
   readonly connection: SessionHost;
   onProgress: (() => void) | undefined;
-  holder: Holder | undefined;
+  holder: ShareHolder | undefined;
   isLongLived = false;
   /** Whether the handler has started to read the body. */
   hasReader = false;

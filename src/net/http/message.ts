@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Holder, Scheduler, Share } from "../../runtime/mod.ts";
+import type { Scheduler, Share, ShareHolder } from "../../runtime/mod.ts";
 import type { HttpCertificate } from "../mod.ts";
 
 /** Header or trailer fields, with lowercase names. Frozen ones are validated and encoded only once. */
@@ -39,7 +39,7 @@ export interface RequestHead {
 export interface HttpRequest extends RequestHead {
   readonly connection: ConnectionHandle;
   /** Whose shares of the pools it uses. This does not replace authentication. */
-  readonly holder?: Holder | undefined;
+  readonly holder?: ShareHolder | undefined;
   /** Turns it into a long-lived stream, whose memory in the transport is charged to `memory` instead. */
   keepOpen(memory: Share): void;
   /**

@@ -144,7 +144,8 @@ export class PeerLink implements StreamHandler {
 
   #connect(): void {
     const { platform, host, port, stallMs } = this.#options;
-    const [startMs, timeoutMs] = [platform.now(), stallMs * CONNECT_FACTOR];
+    const startMs = platform.now();
+    const timeoutMs = stallMs * CONNECT_FACTOR;
     const cleanUp = () => {
       this.#openedMs = platform.now();
       cancelTimeout();

@@ -23,7 +23,7 @@ import {
 } from "../../../packraft/mod.ts";
 import { type Cluster, formatClusterName, isSameCluster, senderMachineName } from "../../replica/mod.ts";
 import type { AuditLog } from "../audit_log.ts";
-import { type ByteStream, type Holder, isLoopback, isSameHost } from "../../runtime/mod.ts";
+import { type ByteStream, isLoopback, isSameHost, type ShareHolder } from "../../runtime/mod.ts";
 import { ReadBuffers } from "../buffers.ts";
 import { checkPeerIdentity, type TrustConfig } from "../certificate_policy.ts";
 import type { Connection } from "../connection.ts";
@@ -35,7 +35,7 @@ const IDLE_TIMEOUT_MS = 5_000;
 /** A seven-node cluster needs six, or one per in-flight message in one-shot mode. */
 const MAX_CONNECTIONS = 256;
 /** The caller of a forwarded write is not known until its frame is complete. */
-const FORWARDERS: Holder = { name: "(forwarded writes)", role: "write" };
+const FORWARDERS: ShareHolder = { name: "(forwarded writes)", role: "write" };
 
 export interface PeerListenerOptions extends ListenerContext {
   /** This node's cluster. The UID is empty until known. */

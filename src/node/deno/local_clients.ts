@@ -66,7 +66,8 @@ export async function forward(connection: LocalConnection, node: number, signal:
       connection,
       encodePacket({ family: "request", envelope: { transactionId: "forward" }, message }),
     );
-    const [reader, buffer] = [new PacketReader(), new Uint8Array(1_024)];
+    const reader = new PacketReader();
+    const buffer = new Uint8Array(1_024);
     for (let count = await connection.read(buffer); count !== null; count = await connection.read(buffer)) {
       reader.push(buffer.subarray(0, count));
       const response = reader.next()?.message;

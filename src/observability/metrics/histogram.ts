@@ -110,7 +110,8 @@ export function quantileMs(buckets: Buckets, quantile: number): number | undefin
   const rank = quantile * total;
   let below = 0;
   for (const [at, count] of buckets.entries()) {
-    const [from, to] = [BOUNDS_MS[at - 1] ?? 0, BOUNDS_MS[at]];
+    const from = BOUNDS_MS[at - 1] ?? 0;
+    const to = BOUNDS_MS[at];
     if (count > 0 && below + count >= rank) {
       return to === undefined ? from : from + (to - from) * ((rank - below) / count);
     }

@@ -116,7 +116,8 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   }
 
   onFlushed(log: LogProgress): void {
-    const [startMs, endMs] = [this.#startMs, this.#options.now()];
+    const startMs = this.#startMs;
+    const endMs = this.#options.now();
     this.#queuedCount += this.#timed.write?.count ?? 0;
     if (this.#queuedMs !== undefined && (log.role !== "leader" || log.lastLogIndex > this.#lastLogIndex)) {
       // A flush proposes either all queued writes or none.

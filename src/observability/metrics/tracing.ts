@@ -91,7 +91,8 @@ export class WriteTracer implements ReplicaObserver<object> {
 
   /** The first traced write among these entries. */
   #findWriteSpan(entries: readonly Entry[]): Span | undefined {
-    const [first, last] = [entries[0], entries.at(-1)];
+    const first = entries[0];
+    const last = entries.at(-1);
     if (first === undefined || last === undefined) return undefined;
     const upTo = lastIndexOf(last);
     const logged = this.#logged.find(({ index }) => index >= first.index && index <= upTo);

@@ -91,7 +91,8 @@ export class EntryList {
 
   /** Counts the entries whose term is at most `term`. Terms never decrease along the log. */
   countUpToTerm(term: number): number {
-    let [low, high] = [0, this.length];
+    let low = 0;
+    let high = this.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((this.#terms.at(middle) ?? Infinity) <= term) low = middle + 1;

@@ -9,7 +9,7 @@ import type { ClientRequestOf } from "../../../packraft/mod.ts";
 import type { MemberChange, Rejected, Transferred } from "../../raft/mod.ts";
 import { type ClusterRequest, WAIT_DESCRIPTIONS } from "./request_context.ts";
 import { membersResponse, shuttingDown, validateMember } from "./responses.ts";
-import { type PendingRequestInfo, Writes } from "./pending_writes.ts";
+import { EntryWrites, type PendingRequestInfo } from "./pending_writes.ts";
 import type { ReplicaState } from "../state.ts";
 
 export class ClusterRequests<Requester> {
@@ -73,10 +73,10 @@ export class ClusterRequests<Requester> {
   }
 
   /** Once a membership change is in the log, it is tracked as a pending write. */
-  takeAsWrites(token: number): Writes<Requester> | undefined {
+  takeAsWrites(token: number): EntryWrites<Requester> | undefined {
     const pending = this.#take(token);
     if (pending === undefined) return undefined;
-    const writes = new Writes<Requester>();
+    const writes = new EntryWrites<Requester>();
     writes.add(pending.requester, pending.type);
     return writes;
   }

@@ -6,7 +6,7 @@
 import { type ClientRequest, Fifo } from "../../../packraft/mod.ts";
 
 /** The requests whose commands share one log entry, in order, as parallel arrays. */
-export class Writes<Requester> {
+export class EntryWrites<Requester> {
   readonly requesters: Requester[] = [];
   readonly types: ClientRequest["type"][] = [];
   /** The cumulative command count at the end of each request. */
@@ -35,7 +35,7 @@ export class Writes<Requester> {
 }
 
 /** A request whose commands have all been applied, or overwritten by another leader. */
-export interface AppliedWrite<Requester> extends Pick<Writes<Requester>, "term" | "resultIndexes"> {
+export interface AppliedWrite<Requester> extends Pick<EntryWrites<Requester>, "term" | "resultIndexes"> {
   readonly requester: Requester;
   readonly type: ClientRequest["type"] | undefined;
 }
@@ -50,7 +50,7 @@ export interface PendingRequestInfo<Requester> {
 
 export class PendingWrites<Requester> {
   /** In log order. */
-  readonly #queue = new Fifo<Writes<Requester>>();
+  readonly #queue = new Fifo<EntryWrites<Requester>>();
   #size = 0;
 
   /** The number of pending commands. */
@@ -75,7 +75,7 @@ export class PendingWrites<Requester> {
   }
 
   /** @throws RangeError if writes are added out of order; a leader's log is append-only */
-  add(writes: Writes<Requester>): void {
+  add(writes: EntryWrites<Requester>): void {
     const { last } = this.#queue;
     if (last !== undefined && last.index + last.commandCount > writes.index) {
       throw new RangeError(`pending write out of order: entry ${writes.index} after entry ${last.index}`);
@@ -105,7 +105,7 @@ export class PendingWrites<Requester> {
     return taken;
   }
 
-  #takeNext(writes: Writes<Requester>): AppliedWrite<Requester> {
+  #takeNext(writes: EntryWrites<Requester>): AppliedWrite<Requester> {
     const { requesters, types, ends, term, resultIndexes } = writes;
     const position = writes.respondedCount++;
     writes.resultIndexes = [];

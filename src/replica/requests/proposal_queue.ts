@@ -7,7 +7,7 @@ import { BatchWriter, ByteArena, countPutBytes, countRequests } from "../../../p
 import { type NativeRequests, type Principal, writeSession } from "../../state_machine/mod.ts";
 import type { Proposal, RaftServer } from "../../raft/mod.ts";
 import type { Write } from "./request_context.ts";
-import { Writes } from "./pending_writes.ts";
+import { EntryWrites } from "./pending_writes.ts";
 
 /** A batch of this size is proposed without delay. Only a single command can make an entry larger. */
 const FULL_BATCH_BYTES = 256 * 1024;
@@ -24,14 +24,14 @@ export class ProposalQueue<Requester> {
   /** Backs the entries' data. A chunk is freed only when all entries in it are. */
   readonly #arena = new ByteArena();
   readonly #batch = new BatchWriter();
-  #writes = new Writes<Requester>();
+  #writes = new EntryWrites<Requester>();
   /** The total weight of the commands in `#batch`. */
   #weight = 0;
   #proposals: Proposal[] = [];
   #bytes = 0;
   #length = 0;
   /** Closed batches that the Raft core has not yet accepted or rejected. */
-  readonly #byToken = new Map<number, Writes<Requester>>();
+  readonly #byToken = new Map<number, EntryWrites<Requester>>();
   /** The last index of each batch in flight. */
   readonly #batchEnds: number[] = [];
 
@@ -47,7 +47,7 @@ export class ProposalQueue<Requester> {
   }
 
   /** The writes that have no log index yet. */
-  *[Symbol.iterator](): Generator<Writes<Requester>> {
+  *[Symbol.iterator](): Generator<EntryWrites<Requester>> {
     yield* this.#byToken.values();
     if (this.#writes.requesters.length > 0) yield this.#writes;
   }
@@ -95,7 +95,7 @@ export class ProposalQueue<Requester> {
   }
 
   /** Removes and returns the writes of an accepted or rejected proposal, if it came from this queue. */
-  take(token: number): Writes<Requester> | undefined {
+  take(token: number): EntryWrites<Requester> | undefined {
     const writes = this.#byToken.get(token);
     if (writes !== undefined) this.#byToken.delete(token);
     return writes;
@@ -120,7 +120,7 @@ export class ProposalQueue<Requester> {
     const { count, data } = this.#batch.take(this.#arena);
     this.#proposals.push(count === undefined ? { token, data } : { token, count, data });
     this.#byToken.set(token, this.#writes);
-    this.#writes = new Writes();
+    this.#writes = new EntryWrites();
     this.#weight = 0;
   }
 

@@ -20,7 +20,12 @@ import {
   submitResponse,
   validatePuts,
 } from "./responses.ts";
-import { type AppliedWrite, type PendingRequestInfo, PendingWrites, type Writes } from "./pending_writes.ts";
+import {
+  type AppliedWrite,
+  type EntryWrites,
+  type PendingRequestInfo,
+  PendingWrites,
+} from "./pending_writes.ts";
 import type { ReplicaState } from "../state.ts";
 
 export class WriteRequests<Requester> {
@@ -73,12 +78,12 @@ export class WriteRequests<Requester> {
   }
 
   /** Removes and returns the writes of an accepted or rejected proposal, if it came from this handler. */
-  take(token: number): Writes<Requester> | undefined {
+  take(token: number): EntryWrites<Requester> | undefined {
     return this.#proposals.take(token);
   }
 
   /** Tracks appended writes until their entry is applied. */
-  accepted(writes: Writes<Requester>, { index, term }: Accepted, nowMs: number): void {
+  accepted(writes: EntryWrites<Requester>, { index, term }: Accepted, nowMs: number): void {
     writes.index = index;
     writes.term = term;
     writes.sinceMs = nowMs;

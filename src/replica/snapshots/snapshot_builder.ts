@@ -210,7 +210,8 @@ export class SnapshotBuilder<Requester = never> {
 
   /** Tracks the cost of replaying the log, and schedules a snapshot that is cheaper once writes pause. */
   #scheduleIfPaused(): void {
-    const [previous, atMs] = [this.#checked, this.#state.now()];
+    const previous = this.#checked;
+    const atMs = this.#state.now();
     if (atMs < previous.atMs + PAUSE.intervalMs) return;
     const replayBytes = this.#replayBytes;
     this.#checked = { atMs, replayBytes };

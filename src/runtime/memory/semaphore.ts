@@ -73,7 +73,8 @@ export class Semaphore {
    */
   whenAvailable(wake: () => void, weight: number | (() => number) = 1, urgent = false): () => void {
     const getWeight = typeof weight === "number" ? () => weight : weight;
-    const [waiter, queue] = [{ getWeight, wake }, urgent ? this.#urgentWaiters : this.#waiters];
+    const waiter = { getWeight, wake };
+    const queue = urgent ? this.#urgentWaiters : this.#waiters;
     if (weight === 0 || this.canStart(getWeight(), urgent)) wake();
     else queue.add(waiter);
     return () => {

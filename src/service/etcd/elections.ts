@@ -177,7 +177,8 @@ export class Elections {
     trySend: (revision: number, kv: HistoryEntry) => Promise<boolean>,
   ): Promise<never> {
     const queue = toQueue(name);
-    let [revision, sentRevision] = [0, 0];
+    let revision = 0;
+    let sentRevision = 0;
     /** Returns what to watch next. It is a function, so that the value is not retained during the wait. */
     const sendLeader = async (): Promise<KeySpan | undefined> => {
       const { kv, ...found } = await this.#find("oldest", { ...queue, revision }, {

@@ -32,7 +32,7 @@ import {
   retryIfCompacted,
 } from "../../calls/mod.ts";
 import { Heap, type RevisionView } from "../../kv/mod.ts";
-import { cannotServeError, REQUEST_TIMEOUT_MS } from "../local_replica.ts";
+import { cannotServeError, REQUEST_TIMEOUT_MS } from "../replica_reader.ts";
 import type { StoreService } from "../store_service.ts";
 import type {
   DeleteRangeRequest,

@@ -131,7 +131,8 @@ function collectWrites(
   };
   for (const { txn } of branch) {
     if (txn === undefined) continue;
-    const [success, failure] = [collectWrites(txn.success), collectWrites(txn.failure)];
+    const success = collectWrites(txn.success);
+    const failure = collectWrites(txn.failure);
     addPuts([...success.puts, ...failure.puts]); // only one of the two runs
     deletes.push(...success.deletes, ...failure.deletes);
   }

@@ -171,7 +171,9 @@ function readContent(type: number, reader: ByteReader): RecordContent {
 }
 
 function readHardState(reader: ByteReader): HardState {
-  const [currentTerm, votedFor, incarnation] = [reader.varint(), reader.varint(), reader.varint()];
+  const currentTerm = reader.varint();
+  const votedFor = reader.varint();
+  const incarnation = reader.varint();
   const admissionTerm = incarnation === 0 ? 0 : reader.varint();
   const [index, term] = reader.remaining === 0 ? [0, 0] : [reader.varint(), reader.varint()];
   return {

@@ -240,7 +240,8 @@ export class WriteAheadLog {
    */
   *preallocate(): DiskTask {
     this.#requireUsable();
-    const [file, bytes] = [this.#current?.file, this.#preallocationBytes()];
+    const file = this.#current?.file;
+    const bytes = this.#preallocationBytes();
     if (file === undefined || bytes <= 0) return;
     try {
       yield* appendAll(file, new Uint8Array(bytes));

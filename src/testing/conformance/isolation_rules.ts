@@ -109,7 +109,8 @@ function checkOverlap(
   newer: Reader,
   endsFirst: "older" | "newer",
 ): string | undefined {
-  const [host, reference] = [context.create(), context.create()];
+  const host = context.create();
+  const reference = context.create();
   const commands = [...context.commands];
   const partLength = Math.ceil(commands.length / 5);
   const applyPart = () => {

@@ -165,7 +165,8 @@ function checkDeterminism(context: CheckContext): string | undefined {
     const results = host.applyAll(context.commands).map(hashBytes);
     return { results, state: observeState(host, context) };
   };
-  const [first, second] = [run(), withAlteredEnvironment(run)];
+  const first = run();
+  const second = withAlteredEnvironment(run);
   const at = first.results.findIndex((result, index) => result !== second.results[index]);
   if (at >= 0) return `the result of ${formatBytes(context.commands[at])} was different in a second run`;
   return diffStates(first.state, second.state, "in a second run");
@@ -190,7 +191,8 @@ function checkDigest({ create, commands }: CheckContext): string | undefined {
   const digestsByState = new Map([[hashSnapshot(host), host.machine.digest >>> 0]]);
   for (const command of commands) {
     host.apply(command);
-    const [digest, state] = [host.machine.digest >>> 0, hashSnapshot(host)];
+    const digest = host.machine.digest >>> 0;
+    const state = hashSnapshot(host);
     if ((statesByDigest.get(digest) ?? state) !== state) {
       return `after ${formatBytes(command)}, the digest matched that of an earlier, different state`;
     }
@@ -216,7 +218,8 @@ function checkSize({ create, commands }: CheckContext): string | undefined {
 
 function checkRestore(context: CheckContext): string | undefined {
   const { create, commands } = context;
-  const [host, copy] = [create(), create()];
+  const host = create();
+  const copy = create();
   const half = commands.length >>> 1;
   host.applyAll(commands.slice(0, half));
   copy.applyAll(commands.toReversed()); // state that restore() must discard
@@ -245,7 +248,8 @@ function checkDeadlineRestored({ create, commands }: CheckContext): string | und
   });
   if (firstDue === 0) return undefined;
   for (const appliedCount of [firstDue, commands.length >>> 1]) {
-    const [host, copy] = [create(), create()];
+    const host = create();
+    const copy = create();
     host.applyAll(commands.slice(0, appliedCount));
     copy.restore(host.machine.snapshot(), appliedCount);
     for (let count = appliedCount; count < commands.length; count++) {
@@ -305,7 +309,8 @@ function checkLevelRange({ create, commands }: CheckContext): string | undefined
 }
 
 function checkLevelConsistency({ create, commands }: CheckContext): string | undefined {
-  const [host, untouched] = [create(), create()];
+  const host = create();
+  const untouched = create();
   for (const command of commands) {
     const level = host.requiredLevel(command);
     if (level !== untouched.requiredLevel(command)) {
@@ -332,7 +337,8 @@ function checkQueryReadOnly(context: CheckContext): string | undefined {
 
 function checkSubscribeReadOnly(context: CheckContext): string | undefined {
   const { create, commands, subscriptionQueries } = context;
-  const [host, unwatched] = [create(), create()];
+  const host = create();
+  const unwatched = create();
   const subscriptions = subscriptionQueries.flatMap((query) => host.subscribe(query, () => {}) ?? []);
   if (subscriptions.length === 0) return undefined;
   for (const one of [host, unwatched]) one.applyAll(commands);
@@ -416,7 +422,8 @@ function checkSubscriberIsolation(
   { create, commands, subscriptionQueries }: CheckContext,
 ): string | undefined {
   for (const query of subscriptionQueries) {
-    const [quiet, busy] = [create(), create()];
+    const quiet = create();
+    const busy = create();
     const readers = [quiet, busy, busy].map((host) => {
       const reader = { isCalled: true, received: [] as Uint8Array[] };
       return Object.assign(reader, { subscription: host.subscribe(query, () => reader.isCalled = true) });

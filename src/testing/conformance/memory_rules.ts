@@ -19,7 +19,8 @@ const OVERWRITTEN = 0xa5;
 
 export function checkByteOffset(context: CheckContext): string | undefined {
   const inOwnBuffer: CopyInput = (bytes) => new Uint8Array(bytes);
-  const [alone, inside] = [recordOutcomes(context, inOwnBuffer), recordOutcomes(context, inLargerBuffer)];
+  const alone = recordOutcomes(context, inOwnBuffer);
+  const inside = recordOutcomes(context, inLargerBuffer);
   const different = alone.find(({ outcome }, at) => outcome !== inside[at]?.outcome);
   if (different === undefined) return undefined;
   // Nondeterminism is reported by another rule.
@@ -43,7 +44,8 @@ function recordOutcomes(
       return { what, outcome: "it threw" };
     }
   };
-  const [host, copy] = [create(copyInput), create(copyInput)];
+  const host = create(copyInput);
+  const copy = create(copyInput);
   return [
     ...commands.flatMap((command) => [
       attempt(`the level of ${formatBytes(command)}`, () => host.requiredLevel(command)),
@@ -90,7 +92,8 @@ export function checkCommandUnmodified({ create, commands }: CheckContext): stri
 
 export function checkCommandNotRetained(context: CheckContext): string | undefined {
   let input: Uint8Array = new Uint8Array();
-  const [host, other] = [context.create((bytes) => input = inLargerBuffer(bytes)), context.create()];
+  const host = context.create((bytes) => input = inLargerBuffer(bytes));
+  const other = context.create();
   for (const command of context.commands) {
     // A node may keep a result without copying it, so it must not alias the command.
     if (host.apply(command).buffer === input.buffer) {

@@ -232,7 +232,8 @@ slowTest(
     for (const each of [key, key, btoa("idle")]) await watch.call({ create_request: { key: each } });
     for (let i = 0; i < 25; i++) await client.json("kv/put", { key, value: "A".repeat(80_000) });
     assertLess(await readPoolBytes(), 1_000_000);
-    let [acknowledged, progressCount] = [26, 0];
+    let acknowledged = 26;
+    let progressCount = 0;
     const writers = Array.from({ length: 4 }, async () => {
       while (progressCount < 30) {
         acknowledged = Number((await client.json("kv/put", { key })).header.revision);
@@ -266,7 +267,8 @@ slowTest(
     await using stack = new AsyncDisposableStack();
     const { cluster, client } = await start(stack, 2);
     await client.grpc("kv/put", { key });
-    const [strict, patient] = [client.open("watch", { hasleader: "true" }), client.open("watch")];
+    const strict = client.open("watch", { hasleader: "true" });
+    const patient = client.open("watch");
     await strict.call({ create_request: { key } });
     await patient.call({ create_request: { key, progress_notify: true } });
     await cluster.stop(2);

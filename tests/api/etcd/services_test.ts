@@ -56,7 +56,8 @@ slowTest("lock waiters survive leader changes, and leave the queue when they giv
 slowTest("probes need no credentials, and other calls stay within the caller's rights", async () => {
   await using stack = new AsyncDisposableStack();
   const path = stack.adopt(Deno.makeTempFileSync(), Deno.removeSync);
-  const [admin, app] = [{ token: "root-secret" }, { token: "secret" }];
+  const admin = { token: "root-secret" };
+  const app = { token: "secret" };
   const root = { name: "root", role: "admin", ...admin } as const;
   await writeTokens(path, [root, { name: "app", role: "write", database: "etcd", prefix: "job/", ...app }]);
   const { cluster, client } = await start(stack, 1, `etcd_version = "3.6.1"\n[access]\ntokens = "${path}"`);

@@ -46,7 +46,8 @@ export class ModelFollower extends FakeNode {
 
   override createService() {
     const store = super.createService();
-    const [read, watch] = [store.read.bind(store), store.watch.bind(store)];
+    const read = store.read.bind(store);
+    const watch = store.watch.bind(store);
     store.read = (...args) => delay(read(...args), this.pendingReads);
     store.watch = (...args) => {
       const cursor = watch(...args);

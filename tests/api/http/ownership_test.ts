@@ -22,7 +22,8 @@ slowTest(
   async () => {
     const folder = Deno.makeTempDirSync({ prefix: "drafty-ownership-" });
     using _cleanup = { [Symbol.dispose]: () => Deno.removeSync(folder, { recursive: true }) };
-    const [tokensFile, dataDirectory] = [`${folder}/tokens.toml`, `${folder}/data`];
+    const tokensFile = `${folder}/tokens.toml`;
+    const dataDirectory = `${folder}/data`;
     await writeTokens(tokensFile, [ADMIN, SHOP, GUEST]);
     await using cluster = new HttpCluster(1, `[access]\ntokens = "${tokensFile}"`);
     await cluster.start(1, { dataDirectory });

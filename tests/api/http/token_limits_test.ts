@@ -30,7 +30,8 @@ async function startNode(limits = "") {
   const stack = new AsyncDisposableStack();
   const folder = Deno.makeTempDirSync({ prefix: "drafty-token-limits-" });
   stack.defer(() => Deno.remove(folder, { recursive: true }));
-  const [tokensFile, adminFile] = [`${folder}/tokens.toml`, `${folder}/admin.token`];
+  const tokensFile = `${folder}/tokens.toml`;
+  const adminFile = `${folder}/admin.token`;
   await writeTokens(tokensFile, [ADMIN, SHOP, GUEST]);
   Deno.writeTextFileSync(adminFile, ADMIN.token, { mode: 0o600 });
   const cluster = stack.use(new HttpCluster(1, `[access]\ntokens = "${tokensFile}"\n[limits]\n${limits}`));
@@ -64,7 +65,8 @@ async function startNode(limits = "") {
       const socket = stack.use(await Deno.connect({ hostname: "127.0.0.1", port: servers[0]?.port ?? 0 }));
       const query = encodeStoreQuery("watch", { database: "", keys: [], ranges: [], afterVersion: 0 });
       const hello = { type: "HelloRequest", clusterId: "", clusterUid: "", levels: [], token } as const;
-      const [reader, buffer] = [new PacketReader(), new Uint8Array(4_096)];
+      const reader = new PacketReader();
+      const buffer = new Uint8Array(4_096);
       for (const message of [hello, { type: "SubscribeRequest", query } as const]) {
         await socket.write(encodePacket({ family: "request", envelope: { transactionId: "t" }, message }));
         reader.push(buffer.slice(0, await socket.read(buffer) ?? 0));
@@ -168,7 +170,8 @@ testOnProcesses("HTTP connections are limited per token", async () => {
 slowTest("an admin lists locks, force-releases one and clears a removed token's leases", async () => {
   await using node = await startNode();
   const json = async (...args: string[]) => JSON.parse(successText(await node.cli(...args, "--json")));
-  const [guest, shop] = [node.connect(GUEST), node.connect(SHOP)];
+  const guest = node.connect(GUEST);
+  const shop = node.connect(SHOP);
   const options = { ttlMs: 3_600_000 };
   const held = await new Client(guest).lock("deploy", { ...options, value: "v" });
   await new Client(guest).lock("report", options);

@@ -59,7 +59,8 @@ slowTest(
 
 slowTest("a watch resumes inside a transaction on another node, and ends at shutdown", async () => {
   await using cluster = await ApiCluster.start(2);
-  const [watch, open] = [await cluster.send("GET /v1/watch"), await cluster.send("GET /v1/watch/none")];
+  const watch = await cluster.send("GET /v1/watch");
+  const open = await cluster.send("GET /v1/watch/none");
   const { version } = await setAll(cluster, ["a", "b", "c"]);
   const [{ id = "" } = {}] = await readChanges(watch, 1);
   await cluster.json("PUT /v1/kv/d?ttl=1ms");

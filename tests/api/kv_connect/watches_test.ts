@@ -144,7 +144,8 @@ Deno.test("all tokens share one watch limit, and none can take all of it", async
     while (count < 1_000 && (await send(token)).ok) count++;
     return count;
   };
-  const [first, second] = [await countUntilRejected("first"), await countUntilRejected("second")];
+  const first = await countUntilRejected("first");
+  const second = await countUntilRejected("second");
   assertEquals(Math.round(first / second), 4);
   const rejection = await send("first");
   assertEquals(rejection.status, 503);

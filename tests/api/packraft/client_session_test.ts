@@ -43,7 +43,8 @@ Deno.test("a half-closed client gets every frame of its eager and streamed respo
 });
 
 Deno.test("a streamed response is generated only as it is read, and leaves no memory behind", () => {
-  const [port, generated] = [new ClientPort(), { count: 0 }];
+  const port = new ClientPort();
+  const generated = { count: 0 };
   const client = port.connect();
   port.respond(port.request(client), flood(generated));
   port.advanceSeconds(10);
@@ -54,7 +55,8 @@ Deno.test("a streamed response is generated only as it is read, and leaves no me
 });
 
 Deno.test("a disconnect during a write ends the streamed response and frees its memory", () => {
-  const [port, pages] = [new ClientPort(), flood()];
+  const port = new ClientPort();
+  const pages = flood();
   const client = port.connect();
   const late = port.request(client);
   port.respond(port.request(client), pages);
@@ -75,7 +77,8 @@ Deno.test("reading pauses while too many requests are in flight", () => {
 });
 
 Deno.test("the streamed responses of all connections share a turn", () => {
-  const [port, generated] = [new ClientPort(), { count: 0 }];
+  const port = new ClientPort();
+  const generated = { count: 0 };
   const clients = [port.connect(), port.connect(), port.connect()];
   for (const client of clients) port.respond(port.request(client), flood(generated));
   for (let before = 0; before < 3 * PAGE_COUNT; before = generated.count, port.advance()) {
@@ -86,8 +89,10 @@ Deno.test("the streamed responses of all connections share a turn", () => {
 });
 
 Deno.test("an exhausted response pool pauses streamed responses but not small ones, until the stalled reader is evicted", () => {
-  const [port, generated] = [new ClientPort({ pools: { responseBytes: 1_000_000 } }), { count: 0 }];
-  const [stalled, waiting] = [port.connect(), port.connect()];
+  const port = new ClientPort({ pools: { responseBytes: 1_000_000 } });
+  const generated = { count: 0 };
+  const stalled = port.connect();
+  const waiting = port.connect();
   port.respond(port.request(stalled), flood());
   port.respond(port.request(waiting), flood(generated));
   port.respond(port.request(waiting), [result(7)]);
@@ -103,7 +108,8 @@ Deno.test("an exhausted response pool pauses streamed responses but not small on
 
 Deno.test("a stalled reader is closed after a minute, although it keeps sending, and a slow one is not", () => {
   const port = new ClientPort();
-  const [stalled, slow] = [port.connect(), port.connect()];
+  const stalled = port.connect();
+  const slow = port.connect();
   for (const client of [stalled, slow]) port.respond(port.request(client), flood());
   for (let second = 0; second < 180; second++, port.advance(1_000)) {
     assertEquals([stalled.isClosed, slow.isClosed], [second > 60, false]);
@@ -114,7 +120,8 @@ Deno.test("a stalled reader is closed after a minute, although it keeps sending,
 
 Deno.test("a client waiting for memory held by others is not considered stalled", () => {
   const port = new ClientPort();
-  const [client, share] = [port.connect(), port.clients.capacity.responses.share()];
+  const client = port.connect();
+  const share = port.clients.capacity.responses.share();
   port.respond(port.request(client), flood());
   share.adjust(share.capacity);
   port.drain(client);
@@ -150,7 +157,8 @@ Deno.test("the stall detector measures every page of a streamed response", () =>
 for (const pool of ["requests", "responses"] as const) {
   Deno.test(`a watching client can send one request at a time when the pool of ${pool} is exhausted`, () => {
     const port = new ClientPort();
-    const [client, share] = [port.connect(), port.clients.capacity[pool].share()];
+    const client = port.connect();
+    const share = port.clients.capacity[pool].share();
     share.adjust(share.capacity);
     port.clients.subscribe(port.request(client)!, createWatch(() => undefined));
     port.drain(client);
@@ -173,7 +181,8 @@ Deno.test("a turn bounds the small query results and events that are generated i
       },
     });
     const client = port.connect();
-    const [requester, age] = [port.request(client)!, { appliedIndex: 1, isAgeKnown: true, ageMs: 0 }];
+    const requester = port.request(client)!;
+    const age = { appliedIndex: 1, isAgeKnown: true, ageMs: 0 };
     if (isWatch) port.clients.subscribe(requester, createWatch(next));
     else port.respond(requester, respondToQuery(new Uint8Array(), machine, () => age));
     port.settle();
@@ -184,8 +193,10 @@ Deno.test("a turn bounds the small query results and events that are generated i
 });
 
 Deno.test("events overtake the pages that wait for their half of the pool", () => {
-  const [port, generated] = [new ClientPort(), { count: 0 }];
-  const [client, share] = [port.connect(), port.clients.capacity.responses.share()];
+  const port = new ClientPort();
+  const generated = { count: 0 };
+  const client = port.connect();
+  const share = port.clients.capacity.responses.share();
   share.adjust(share.capacity / 2);
   port.respond(port.request(client, "scan"), flood(generated));
   port.clients.subscribe(port.request(client)!, createWatch(() => undefined));

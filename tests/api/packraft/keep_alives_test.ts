@@ -21,13 +21,11 @@ Deno.test("keepalives go to clients that are waiting or uploading and receive no
     keepAlives.add(client);
     return client;
   };
-  const [idle, waiting, served, uploading, stalled] = [
-    add(false),
-    add(true),
-    add(true),
-    add(false, true),
-    add(false, true),
-  ];
+  const idle = add(false);
+  const waiting = add(true);
+  const served = add(true);
+  const uploading = add(false, true);
+  const stalled = add(false, true);
   for (let i = 0; i < 10; i++) {
     served.connection.writeCount++;
     uploading.connection.incomplete!.progressMs = time.now();

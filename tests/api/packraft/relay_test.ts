@@ -31,7 +31,8 @@ function createConnectedRelay() {
 
 Deno.test("a relay copies both directions intact, however reads and partial writes interleave", () => {
   const schedules = fc.array(fc.tuple(fc.nat(4), fc.integer({ min: 1, max: 9_000 })), { maxLength: 60 });
-  const [requests, responses] = [patternBytes(50_000), patternBytes(50_000, 100)];
+  const requests = patternBytes(50_000);
+  const responses = patternBytes(50_000, 100);
   fc.assert(fc.property(schedules, (schedule) => {
     const { client, target, refill } = createConnectedRelay();
     let [unreadRequests, unreadResponses]: [Uint8Array, Uint8Array] = [requests, responses];

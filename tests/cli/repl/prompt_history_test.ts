@@ -70,7 +70,8 @@ historyTest("the history file is trimmed to HISTORY_SIZE lines", (folder) => {
 historyTest(
   "a symlinked history is appended to without replacing the link or changing the target's mode",
   (folder) => {
-    const [target, path] = [`${folder}/elsewhere`, `${folder}/history`];
+    const target = `${folder}/elsewhere`;
+    const path = `${folder}/history`;
     Deno.writeTextFileSync(target, "get a\n".repeat(3 * HISTORY_SIZE));
     Deno.chmodSync(target, 0o644);
     Deno.symlinkSync(target, path);
@@ -89,7 +90,8 @@ historyTest("an unwritable history path is ignored", (folder) => {
 });
 
 historyTest("a line containing a token is never saved", (folder) => {
-  const [path, token] = [`${folder}/history`, `drafty_${"Ab".repeat(21)}c`];
+  const path = `${folder}/history`;
+  const token = `drafty_${"Ab".repeat(21)}c`;
   const history = new PromptHistory(path);
   for (const line of [token, `get a --token-file ${token}`, "get drafty_a"]) history.add(line);
   assertEquals(Deno.readTextFileSync(path), "get drafty_a\n");

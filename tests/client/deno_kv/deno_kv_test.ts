@@ -91,7 +91,8 @@ function kvTest(name: string, run: (kv: Kv, cluster: StoreCluster) => Promise<vo
 }
 
 kvTest("cancelling a watch with a buffered change unsubscribes", async (kv, cluster) => {
-  const [subscribed, unsubscribed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const subscribed = Promise.withResolvers<void>();
+  const unsubscribed = Promise.withResolvers<void>();
   cluster.intercept = ({ type }) => {
     if (type === "SubscribeRequest") subscribed.resolve();
     if (type === "UnsubscribeRequest") unsubscribed.resolve();

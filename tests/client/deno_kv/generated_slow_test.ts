@@ -195,7 +195,8 @@ denoKvTest("generated calls have the same results and error classes as in Deno K
 denoKvTest("handles and errors are instances of Deno's classes, and can be inspected", async () => {
   await using cluster = new StoreCluster();
   using kv = await openKv(cluster.addresses);
-  const [atomic, list] = [kv.atomic(), kv.list({ prefix: [] })];
+  const atomic = kv.atomic();
+  const list = kv.list({ prefix: [] });
   Deno.inspect([kv, atomic, list]);
   assertEquals([
     kv instanceof Deno.Kv,

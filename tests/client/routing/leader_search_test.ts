@@ -24,7 +24,8 @@ function paused(
 Deno.test("LeaderSearch lets one request probe while the others wait", async () => {
   const time = new FakeTime();
   const search = new LeaderSearch(toEventPlatform(time));
-  const [prober, other] = [createRequest(), createRequest()];
+  const prober = createRequest();
+  const other = createRequest();
   const first = paused(search, prober, 10, 5_000);
   const second = paused(search, other, 10, 5_000);
   assert(search.isInProgress);
@@ -40,7 +41,8 @@ Deno.test("LeaderSearch lets one request probe while the others wait", async () 
 Deno.test("LeaderSearch promotes a waiting request when the prober fails", async () => {
   const time = new FakeTime();
   const search = new LeaderSearch(toEventPlatform(time));
-  const [prober, other] = [createRequest(), createRequest()];
+  const prober = createRequest();
+  const other = createRequest();
   paused(search, prober, 10, 5_000);
   const second = paused(search, other, 10, 5_000);
   search.onRequestDone(prober);
@@ -84,7 +86,8 @@ Deno.test("LeaderSearch keeps the cached leader when another server fails", () =
 Deno.test("LeaderSearch hands a timed-out search to the request with the latest deadline and wakes aborted ones", async () => {
   const time = new FakeTime();
   const search = new LeaderSearch(toEventPlatform(time));
-  const [prober, successor] = [createRequest(100), createRequest(900)];
+  const prober = createRequest(100);
+  const successor = createRequest(900);
   const waits = [
     prober,
     createRequest(200),

@@ -72,7 +72,8 @@ Deno.test("RetryPolicy's initial backoff grows up to 20 ms", () => {
 
 Deno.test("RetryPolicy backs off further in a long outage, by at most 10% of the time waited", () => {
   const policy = write([A]);
-  let [waitedMs, attempts] = [0, 0];
+  let waitedMs = 0;
+  let attempts = 0;
   for (; waitedMs < 5_000; attempts++) {
     const decision = policy.after(A, REFUSED);
     assert(decision.kind === "pause");
@@ -166,7 +167,8 @@ Deno.test("RetryPolicy keeps mayHaveTakenEffect set across later attempts", () =
 
 Deno.test("RetryPolicy fails on a bad request, with an unknown outcome if an earlier attempt may have applied", () => {
   const bad = responded(errorResponse("badRequest"));
-  const [first, second] = [write(), write()];
+  const first = write();
+  const second = write();
   const decision = first.after(A, bad);
   assert(decision.kind === "fail");
   assertInstanceOf(decision.error, RequestError);

@@ -74,7 +74,8 @@ batchTest("only the unapplied puts of a batch are retried", async (client, serve
 batchTest("a forbidden key does not fail the rest of its batch", async (client, server) => {
   server.handler = (request) =>
     "sequence" in request && request.sequence === 3 ? errorResponse("forbidden") : done(request, server);
-  const [mine, other] = [client.put("mine", "v"), client.put("other", "v")];
+  const mine = client.put("mine", "v");
+  const other = client.put("other", "v");
   await assertRejects(() => other, ForbiddenError);
   assertEquals([await mine, takeBatchSizes(server)], [{ index: 2 }, [2]]);
 });

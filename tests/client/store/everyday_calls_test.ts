@@ -104,7 +104,8 @@ virtualTest("get() is unaffected by later changes to the key's buffer", async (c
 virtualTest("concurrent updates are all applied", async (client) => {
   await Promise.all([1, 2, 3, 4].map((by) => client.update<number>("n", (n = 0) => n + by)));
   assertEquals(await client.increment("n", 0), 10);
-  const [updated, read] = [await client.update("n", () => [1]), await client.get("n")];
+  const updated = await client.update("n", () => [1]);
+  const read = await client.get("n");
   assertEquals([updated.value, updated.version, updated.json()], [read?.value, read?.version, [1]]);
 });
 

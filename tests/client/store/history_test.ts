@@ -63,7 +63,9 @@ historyTest(
       ]]]);
       return { watch, pending: watch.next() };
     };
-    const [aborted, returned, dropped] = [await start(stop.signal), await start(), await start()];
+    const aborted = await start(stop.signal);
+    const returned = await start();
+    const dropped = await start();
     stop.abort();
     await returned.watch.return();
     assertEquals([(await aborted.pending).done, (await returned.pending).done], [true, true]);

@@ -191,7 +191,8 @@ lockTest("a waiter keeps its queue position while there is no leader", async (cl
 });
 
 lockTest("waiting for a lock survives watch buffer compaction", async (cluster, newClient) => {
-  const [client, other] = [await newClient(), await newClient()];
+  const client = await newClient();
+  const other = await newClient();
   const lock = await client.lock("deploy");
   const writer = new ByteWriter();
   WATCH_EVENTS.write(writer, { version: 9, changes: [], more: false, compactedVersion: 9 });
@@ -396,7 +397,8 @@ lockTest("a signal that outlives elect() does not retain its locks", async (_clu
 });
 
 lockTest("the lock database cannot be dropped, since that would allow two holders", async (_, newClient) => {
-  const [client, other] = [await newClient(), await newClient()];
+  const client = await newClient();
+  const other = await newClient();
   await using lock = await client.lock("deploy");
   golden(
     "drop-lock-database",
@@ -417,8 +419,10 @@ lockTest(
 );
 
 lockTest("close() fails calls immediately and resolves when all locks are released", async (_, newClient) => {
-  const [client, other] = [await newClient(), await newClient()];
-  const [held, releasing] = [await client.lock("deploy"), await client.database().lock("backup")];
+  const client = await newClient();
+  const other = await newClient();
+  const held = await client.lock("deploy");
+  const releasing = await client.database().lock("backup");
   void releasing.release();
   void client.close();
   assert(held.signal.aborted);

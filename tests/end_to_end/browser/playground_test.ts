@@ -60,7 +60,8 @@ browserTest(
     // The printed link opens the simulator's run at its failure.
     await page.goto(server.url);
     await see(".alarm", "One vote per term is violated");
-    const [scenario, mutant] = [findScenario("one-vote"), findMutant("votes-twice")];
+    const scenario = findScenario("one-vote");
+    const mutant = findMutant("votes-twice");
     assert(scenario && mutant);
     assertStringIncludes(
       await page.locator(".caption").innerText(),

@@ -96,7 +96,8 @@ testOnProcesses("drafty recover forces a new cluster from one node, which other 
     await cluster.waitForEqualApplied();
     const before = await cluster.waitForStatus(1);
     await cluster.killAll();
-    const [first, second] = [cluster.node(1), cluster.node(2)];
+    const first = cluster.node(1);
+    const second = cluster.node(2);
     const directory = `${cluster.dataDirectory}/1`;
 
     // Without a quorum the node still serves stale reads.

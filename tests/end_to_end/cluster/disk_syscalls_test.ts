@@ -35,7 +35,8 @@ async function writeUntilExit(
       deadlineMs,
       `node ${id} should have exited at ${fault.call} call ${fault.when}`,
     );
-    const [key, value] = [`k${i % KEYS}`, `${i}`.padEnd(200, ".")];
+    const key = `k${i % KEYS}`;
+    const value = `${i}`.padEnd(200, ".");
     await client.put(key, value).then(
       ({ index }) => acknowledged.push({ kind: "put", key, value, index }),
       () => {}, // outcome unknown

@@ -105,7 +105,8 @@ testOnProcesses(
       for (const id of [follower, leader]) {
         await cluster.node(id).terminate();
         const address = cluster.freshAddress(id);
-        const [here, before] = [formatAddress(address), formatAddress(cluster.node(id).address)];
+        const here = formatAddress(address);
+        const before = formatAddress(cluster.node(id).address);
         await cluster.addNode(address, ["--listen", here]).start();
         await eventually(
           `node ${id} to log an address mismatch`,

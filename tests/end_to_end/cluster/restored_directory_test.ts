@@ -83,7 +83,8 @@ testOnProcesses("a rollback is detected with every restore method and loses no w
     const methods = isInstalled("rsync") ? [...RESTORE_METHODS, RSYNC] : RESTORE_METHODS;
     for (const { name, restore, expectedLog } of methods) {
       const id = (await cluster.waitForLeader()) % 3 + 1;
-      const [node, directory] = [cluster.node(id), `${cluster.dataDirectory}/${id}`];
+      const node = cluster.node(id);
+      const directory = `${cluster.dataDirectory}/${id}`;
       const saved = `${cluster.directory}/saved-${acknowledged.length}`;
       assertEquals(await node.terminate(), 0);
       command("cp", "-a", directory, saved);
@@ -111,7 +112,8 @@ testOnProcesses("peers detect a superseded volume that was unmounted for one sta
     const acknowledged: Acknowledged[] = [];
     await putAndRecord(client, acknowledged, "key", "before");
     const id = (await cluster.waitForLeader()) % 3 + 1;
-    const [node, directory] = [cluster.node(id), `${cluster.dataDirectory}/${id}`];
+    const node = cluster.node(id);
+    const directory = `${cluster.dataDirectory}/${id}`;
     await node.terminate();
     Deno.renameSync(directory, `${directory}-mounted-elsewhere`);
     await node.start();

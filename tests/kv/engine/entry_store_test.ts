@@ -319,10 +319,8 @@ Deno.test("retained bytes include per-entry overhead and copies of the key order
 
 Deno.test("data left by a closed read view in one store is reclaimed by writes to another", () => {
   const retainedData = new RetainedData<EntryStore>();
-  const [left, busy] = [
-    new EntryStore(0, undefined, retainedData),
-    new EntryStore(0, undefined, retainedData),
-  ];
+  const left = new EntryStore(0, undefined, retainedData);
+  const busy = new EntryStore(0, undefined, retainedData);
   putAll(left, 40, 100_000);
   const { heldBytes } = left;
   const view = left.scan();

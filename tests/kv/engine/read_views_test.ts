@@ -60,7 +60,8 @@ for (const how of ["overwritten", "deleted"]) {
   Deno.test(`closing a read view hands over few of 10,000 ${how} entries; writes hand over the rest`, () => {
     const store = new EntryStore();
     putAll(store, 10_000, 1);
-    const [older, newer] = [openReader(store), store.scan()];
+    const older = openReader(store);
+    const newer = store.scan();
     if (how === "overwritten") putAll(store, 10_000, 2);
     else for (let key = 0; key < 10_000; key++) remove(store, `${key}`);
     const { heldBytes } = store.readViewMemory;
@@ -74,10 +75,8 @@ for (const how of ["overwritten", "deleted"]) {
 
 Deno.test("large old values do not pile up behind many small ones waiting to be freed", () => {
   const retainedData = new RetainedData<EntryStore>();
-  const [short, long] = [
-    new EntryStore(0, undefined, retainedData),
-    new EntryStore(0, undefined, retainedData),
-  ];
+  const short = new EntryStore(0, undefined, retainedData);
+  const long = new EntryStore(0, undefined, retainedData);
   const overwriteUnderView = (store: EntryStore, count: number, valueBytes: number) => {
     const scan = store.scan();
     putAll(store, count, valueBytes);

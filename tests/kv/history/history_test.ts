@@ -347,7 +347,8 @@ Deno.test("scopes apply to every key and range, in every branch", async () => {
 
 Deno.test("a client's watch resumes after a partition and reports progress", async () => {
   const store = new VirtualStore();
-  const [reader, writer] = [new VirtualHost(store), new VirtualHost(store).client.database(database)];
+  const reader = new VirtualHost(store);
+  const writer = new VirtualHost(store).client.database(database);
   const run = (ms: number) => store.run(ms, () => {});
   const watch = reader.client.database(database).watch({ keys: [key] }, { previous: true });
   await run(50);

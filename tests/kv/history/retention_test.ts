@@ -102,7 +102,8 @@ slowTest("a watcher gets a trimmed revision of any size, unless it stops reading
   const store = new Harness();
   const count = MAX_RETAINED_BYTES / 2 ** 20 + 2;
   fill(store, count, "x".repeat(2 ** 20));
-  const [prompt, stalled] = [store.watch(count + 1), store.watch(count + 1)];
+  const prompt = store.watch(count + 1);
+  const stalled = store.watch(count + 1);
   assertEquals([prompt(), stalled()], [[], []]);
   await store.etcd.deleteRange(ALL);
   compact(store);

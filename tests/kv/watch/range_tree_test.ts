@@ -1,8 +1,9 @@
 /** RangeTree matches a plain list and stays balanced for any insertion order. */
+import type { KeyRange } from "../../../packraft/mod.ts";
 import { assert, assertEquals } from "@std/assert";
 import fc from "../../support/fast_check.ts";
 import { isBetween } from "../../../packraft/bytes/byte_order.ts";
-import { disjoint, type KeyRange, type RangeNode, RangeTree } from "../../../src/kv/watch/range_tree.ts";
+import { disjoint, type RangeNode, RangeTree } from "../../../src/kv/watch/range_tree.ts";
 
 /** A tiny keyspace, so that bounds are often equal or empty. */
 const anyKey = fc.uint8Array({ maxLength: 2, max: 3 });

@@ -85,7 +85,7 @@ class Target {
         return { status, body: await output.build(() => body, ({ length }) => length) };
       }
       case "/watch": {
-        resources.principals.authenticate(request).streams.open(request, output, () => {});
+        resources.callers.authenticate(request).streams.open(request, output, () => {});
         const sizes = [10, 2_000];
         const build = () =>
           this.#pause().then(() => sizes.length > 0 ? LARGE_BODY.subarray(0, sizes.pop()) : undefined);

@@ -68,7 +68,8 @@ export function generateConversation(random: Random): Conversation {
     ? interleave(random, requests.map((request) => toFrames(random, request)))
     : requests.flatMap(toLines).map((line): Uint8Array => encoder.encode(line));
   for (let edits = corruption === "structure" ? 1 + random.below(3) : 0; edits > 0; edits--) {
-    const [from, to] = [random.below(units.length), random.below(units.length + 1)];
+    const from = random.below(units.length);
+    const to = random.below(units.length + 1);
     const inserted = random.pick([
       () => [isHttp2 ? generateFrame(random) : generateLine(random)],
       () => units.slice(from, from + 1),
@@ -105,8 +106,10 @@ function generateRequest(random: Random, id: number) {
     ...random.chance(0.6) && { authorization: "x" },
     ...hasLength && { "content-length": `${chunkSizes.reduce((sum, size) => sum + size, 0)}` },
   });
-  const [method, path] = [random.pick(["GET", "POST", "PUT", "HEAD"]), random.pick(PATHS)];
-  const [hasTrailers, isCancelled] = [random.chance(0.2), random.chance(0.15)];
+  const method = random.pick(["GET", "POST", "PUT", "HEAD"]);
+  const path = random.pick(PATHS);
+  const hasTrailers = random.chance(0.2);
+  const isCancelled = random.chance(0.15);
   return { id, method, path, fields, chunkSizes, hasLength, hasTrailers, isCancelled };
 }
 
@@ -159,11 +162,9 @@ function interleave(random: Random, streams: Uint8Array[][][]): Uint8Array[] {
 }
 
 function generateFrame(random: Random): Uint8Array {
-  const [id, flags, number] = [
-    random.pick([0, 1, 1, 1, 2, 3, 5, 13]),
-    random.below(64),
-    random.pick(NUMBERS),
-  ];
+  const id = random.pick([0, 1, 1, 1, 2, 3, 5, 13]);
+  const flags = random.below(64);
+  const number = random.pick(NUMBERS);
   const headers = (hex: string) =>
     raw("headers", FLAG.endHeaders | flags & FLAG.endStream, id, `828684${hex}`);
   return random.pick([

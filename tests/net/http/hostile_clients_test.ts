@@ -87,10 +87,8 @@ Deno.test("input is not read while a handler or the client is behind", async () 
 
 Deno.test("trickled headers time out, also after a first request", async () => {
   const server = new VirtualServer();
-  const [http1, http2] = [
-    await server.connect().send(GET, "GET /"),
-    await server.connect().send(PREFACE, OPEN_BLOCK),
-  ];
+  const http1 = await server.connect().send(GET, "GET /");
+  const http2 = await server.connect().send(PREFACE, OPEN_BLOCK);
   for (let second = 0; second < 6; second++) {
     await http1.send("x");
     await http2.send(frame(FRAME.continuation, 0, 1, new Uint8Array()));
@@ -145,7 +143,8 @@ Deno.test("only a connection that has been idle for a second loses its slot, and
     limits,
   });
   const slow = `GET /slow ${HEAD}\r\n`;
-  const [busy, idle] = [await server.connect().send(slow), await server.connect().send(GET)];
+  const busy = await server.connect().send(slow);
+  const idle = await server.connect().send(GET);
   const queued = await server.connect().send(GET, slow);
   for (let i = 0; i < 20; i++) await server.connect().send(i % 2 === 0 ? PROBE : "G");
   await server.run(900);

@@ -44,10 +44,8 @@ slowTest("HPACK agrees with hpack.js in both directions", async () => {
   fc.assert(
     fc.property(fc.array(fields, { maxLength: 100 }), (list) => {
       const options = { table: { maxSize: 4_096 } };
-      const [compressor, decompressor] = [
-        hpack.compressor.create(options),
-        hpack.decompressor.create(options),
-      ];
+      const compressor = hpack.compressor.create(options);
+      const decompressor = hpack.decompressor.create(options);
       const decoder = new HpackDecoder();
       // The reversed half refers to ever older entries, and then to evicted ones.
       for (const sent of [...list, ...list.toReversed()]) {

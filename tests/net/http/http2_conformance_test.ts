@@ -10,11 +10,14 @@ import { VirtualServer } from "../../support/api/virtual_server.ts";
 const { ack, endStream, endHeaders, padded, priority } = FLAG;
 const END = endStream | endHeaders;
 /** Entries of the static table: GET, http and /. */
-const [METHOD, SCHEME, PATH] = ["82", "86", "84"];
+const METHOD = "82";
+const SCHEME = "86";
+const PATH = "84";
 const GET = METHOD + SCHEME + PATH;
 const CONNECT = field(":method", "CONNECT") + field(":authority", "a:1");
 /** Adds "a: b" to the dynamic table, and refers to its newest entry. */
-const [INSERT, NEWEST] = ["4001610162", "be"];
+const INSERT = "4001610162";
+const NEWEST = "be";
 const RESERVED_BIT = 2 ** 31;
 
 const request = (block = GET, id = 1) => raw("headers", END, id, block);

@@ -5,7 +5,8 @@ import { createLeader, createSettledLeader, TestServer } from "../../support/raf
 import { appendRequest, noop } from "../../support/raft/messages.ts";
 
 Deno.test("sendOnNewConnection() is rate-limited and falls back to the existing link", () => {
-  let [nowMs, connectCount] = [0, 0];
+  let nowMs = 0;
+  let connectCount = 0;
   const platform: PeerLinksOptions["platform"] = {
     now: () => nowMs,
     after: () => () => {},

@@ -26,7 +26,8 @@ function createLogger(options: Partial<ConstructorParameters<typeof MessageLogge
 
 Deno.test("heartbeats and their responses are counted, but logged only at level all", () => {
   const messageLogger = createLogger();
-  const [some, all] = [new RecordingListener("on", false), new RecordingListener("all", false)];
+  const some = new RecordingListener("on", false);
+  const all = new RecordingListener("all", false);
   messageLogger.listeners.add(some).add(all);
   const heartbeat: PeerMessage = appendRequest({ term: 1 });
   const response: PeerMessage = appendResponse({ term: 1, success: true, matchIndex: 4 });
@@ -41,7 +42,8 @@ Deno.test("heartbeats and their responses are counted, but logged only at level 
 Deno.test("client requests are logged to subscribed listeners, except handshakes and status polls", () => {
   const lines: string[] = [];
   const messageLogger = createLogger({ log: (line) => lines.push(line), clientMsgs: true });
-  const [peersOnly, clientsOnly] = [new RecordingListener("all", false), new RecordingListener("off", true)];
+  const peersOnly = new RecordingListener("all", false);
+  const clientsOnly = new RecordingListener("off", true);
   messageLogger.listeners.add(peersOnly).add(clientsOnly);
   messageLogger.logRequest(REQUESTER, { type: "HelloRequest", clusterId: "", clusterUid: "" });
   messageLogger.logRequest(REQUESTER, { type: "StatusRequest", includeActivity: false });

@@ -216,7 +216,8 @@ slowTest("an invalid value yields exactly the error that the generic schema yiel
 Deno.test("ENTRY's fast codec matches its generic schema and names the invalid field", () => {
   const generic = genericSchema(ENTRY.shape);
   fc.assert(fc.property(arbitraryValues(ENTRY.shape), fc.nat(20), (value, cut) => {
-    const [writer, expected] = [new ByteWriter(), new ByteWriter()];
+    const writer = new ByteWriter();
+    const expected = new ByteWriter();
     ENTRY.write(writer, value as Entry);
     generic.write(expected, value);
     assertEquals(writer.view(), expected.view());

@@ -16,7 +16,8 @@ const read = (text: string) => splitPemCertificates(text).map((pem) => new X509C
 Deno.test("isIssuedBy() requires a CA's signature, not just its name", async () => {
   const isAccepted = ({ cert }: { cert: string }, ca: string) =>
     isIssuedBy(new X509Certificate(cert), read(ca));
-  const [own, forgery] = [await issueCertificate(NAME), await forgeCertificate(NAME)];
+  const own = await issueCertificate(NAME);
+  const forgery = await forgeCertificate(NAME);
   assertEquals(
     [
       isAccepted(own, FOREIGN_CA.cert + TRUSTED_CA.cert),
@@ -33,7 +34,8 @@ Deno.test("isIssuedBy() rejects an old X.509 version and an unverifiable signatu
     const certificate = { raw, publicKey: 0, verify };
     return isIssuedBy(certificate, [certificate]);
   };
-  const [current, old] = [rawOf(await issueCertificate(NAME)), rawOf(await forgeCertificate(NAME))];
+  const current = rawOf(await issueCertificate(NAME));
+  const old = rawOf(await forgeCertificate(NAME));
   const unreadable = () => {
     throw new Error("Failed to parse public key");
   };

@@ -326,7 +326,8 @@ Deno.test("a diverged learner is notified and not promoted, since as a voter it 
 });
 
 Deno.test("a learner is promoted only after reporting a matching state hash", () => {
-  const [same, silent] = [growingCluster(correctHash), growingCluster(undefined)];
+  const same = growingCluster(correctHash);
+  const silent = growingCluster(undefined);
   const membersAfter = (waitMs: number) =>
     [same, silent].map((cluster) => {
       cluster.wait(waitMs);

@@ -46,7 +46,8 @@ Deno.test("truncate() drops configurations with their entries, but never the bas
 });
 
 Deno.test("advance() keeps only the configurations that can follow the committed one", () => {
-  const [same, later] = [configurations(), configurations()];
+  const same = configurations();
+  const later = configurations();
   same.advance(configurationAt(4, 2, VOTERS));
   later.advance(configurationAt(4, 3, VOTERS));
   assertEquals([same.newest, later.newest], [

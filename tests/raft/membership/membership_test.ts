@@ -149,7 +149,8 @@ Deno.test("a moved member keeps its replication progress", () => {
 });
 
 Deno.test("a member advertises its committed address, or an uncommitted one that it listens on", () => {
-  const [old, elsewhere] = [addressOf(2), { host: "elsewhere", peerPort: 1, clientPort: 2 }];
+  const old = addressOf(2);
+  const elsewhere = { host: "elsewhere", peerPort: 1, clientPort: 2 };
   const isMoved = (member: Member) => member.id === 2 ? { ...member, ...elsewhere } : member;
   const entries = [noop(1, 1), configurationEntry(2, 1, VOTERS, [], isMoved)];
   const moved = new TestServer(2, VOTERS, { hardState: { currentTerm: 1, votedFor: 0 }, entries });

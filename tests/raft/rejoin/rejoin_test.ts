@@ -393,7 +393,8 @@ Deno.test("a node reports a duplicate id only if another process's requests repe
     return [1, 2, 3, 4].map((attempt) => {
       const { round } = node;
       ownRounds.push(round);
-      const [incarnation, admission] = [10 * attempt, admissionOf(attempt, ownRounds)];
+      const incarnation = 10 * attempt;
+      const admission = admissionOf(attempt, ownRounds);
       const members = initialConfiguration(VOTERS).members.map((member) =>
         member.id === 1 ? { ...member, incarnation, admission } : member
       );

@@ -88,7 +88,8 @@ Deno.test("a batch that claims more commands than bytes is ignored", () => {
 });
 
 Deno.test("BatchWriter omits the length prefix of a single command and gives each entry its own memory", () => {
-  const [writer, arena] = [new BatchWriter(), new ByteArena()];
+  const writer = new BatchWriter();
+  const arena = new ByteArena();
   writer.begin().u8(1);
   writer.begin().u8(2); // discards the unfinished command
   assertEquals(writer.end(), 1);

@@ -356,7 +356,8 @@ Deno.test("returning to probe mode resets the bytes in flight", () => {
 Deno.test("windows are per follower, so a slow one does not throttle the others", () => {
   const leader = leaderInPipeline({ maxInflightBytes: 100 });
   leader.receiveDurably(3, appendResponse({ term: 1, matchIndex: 1 }));
-  let [toTwo, toThree] = [0, 0];
+  let toTwo = 0;
+  let toThree = 0;
   for (let token = 0; token < 20; token++) {
     leader.step({ kind: "propose", proposals: [{ token, data: new Uint8Array(30) }] });
     const ready = leader.settle();

@@ -38,7 +38,8 @@ Deno.test("only a watched follower gets an immediate commit notification, once a
 
 Deno.test("a lagging watched follower is notified once it has acknowledged all entries", () => {
   const leader = watchedLeader();
-  const [first, second] = [write(leader), write(leader)];
+  const first = write(leader);
+  const second = write(leader);
   assertEquals([respond(leader, 2, second), respond(leader, 3, first)], [[], []]);
   assertEquals(respond(leader, 3, second), [`${second} to node 3`]);
 });

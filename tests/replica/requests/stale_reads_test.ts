@@ -279,7 +279,8 @@ function exchange(leader: Fixture, other: Fixture): void {
 }
 
 Deno.test("a follower that applies the same writes is never reported as diverged", () => {
-  const [leader, other] = [new Fixture(VOTERS), new Fixture(VOTERS)];
+  const leader = new Fixture(VOTERS);
+  const other = new Fixture(VOTERS);
   leader.lead();
   for (let sequence = 1; sequence <= 20; sequence++) {
     leader.put(`w${sequence}`, sequence, `v${sequence}`);

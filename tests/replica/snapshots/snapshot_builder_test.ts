@@ -24,7 +24,8 @@ Deno.test("a long iteration ends a snapshot slice after one page, and no page is
       for (const byte of [1, 2, 3]) yield Uint8Array.of(byte);
     },
   } as ReplicatedState;
-  let [isTaken, hasTime] = [false, true];
+  let isTaken = false;
+  let hasTime = true;
   const state = createReplicaState({
     store,
     storage: { ...createStubStorage(), beginSnapshot: () => task(() => writer) },

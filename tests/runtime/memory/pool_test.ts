@@ -25,7 +25,8 @@ Deno.test("a pool warns while a token is near its limit, without naming it", () 
 
 Deno.test("one token's overdraft and queue do not affect another", () => {
   const pool = new Pool("things", 160, 75);
-  const [greedy, normal] = [pool.share(token("greedy")), pool.share(token("normal"))];
+  const greedy = pool.share(token("greedy"));
+  const normal = pool.share(token("normal"));
   greedy.adjust(1_000);
   greedy.whenAvailable(() => {});
   normal.adjust(1);
@@ -39,7 +40,8 @@ Deno.test("one token's overdraft and queue do not affect another", () => {
 
 Deno.test("a waiter is woken by another token's release, a cancellation, or an empty share", () => {
   const pool = new Pool("things", 160, 75);
-  const [own, other] = [pool.share(token("own")), pool.share(token("other"))];
+  const own = pool.share(token("own"));
+  const other = pool.share(token("other"));
   const woken: number[] = [];
   const wait = (weight: number) => own.whenAvailable(() => woken.push(weight), weight);
   other.adjust(100);

@@ -1,12 +1,12 @@
 import { assertEquals } from "@std/assert";
-import { Account, type Holder, ResponsePool } from "../../../src/runtime/mod.ts";
+import { Account, ResponsePool, type ShareHolder } from "../../../src/runtime/mod.ts";
 import { ManualPort } from "../../support/listeners.ts";
 
 function setUp() {
   const clock = new ManualPort();
   const pool = new ResponsePool(200, { tokenPercent: 75, frameTimeoutMs: 5_000 }, clock);
   const evicted: number[] = [];
-  const open = (id: number, bytes: number, holder?: Holder) => {
+  const open = (id: number, bytes: number, holder?: ShareHolder) => {
     const account: Account = new Account(pool.share(holder), {
       evict: () => (evicted.push(id), account.close()),
     });

@@ -206,14 +206,16 @@ violates("one-voter-at-a-time", "one entry removes two voters", (checker) => {
 });
 
 allows("each entry removes one voter", (checker) => {
-  const [first, second] = [members(2, [1, 2]), members(3, [1])];
+  const first = members(2, [1, 2]);
+  const second = members(3, [1]);
   leads(checker, createLog(1), 1);
   leads(checker, [...createLog(1), first.entry], 2, first.configuration);
   leads(checker, [...createLog(1), first.entry, second.entry], 3, second.configuration);
 });
 
 violates("members-change-in-order", "a membership change starts before the last one commits", (checker) => {
-  const [first, second] = [members(2, [1, 2]), members(3, [1])];
+  const first = members(2, [1, 2]);
+  const second = members(3, [1]);
   leads(checker, createLog(1), 1);
   leads(checker, [...createLog(1), first.entry], 1, first.configuration);
   leads(checker, [...createLog(1), first.entry, second.entry], 1, second.configuration);
@@ -226,7 +228,8 @@ violates("members-change-in-order", "a leader changes membership before its firs
 });
 
 violates("promoted-when-caught-up", "a learner becomes a voter with an empty log", (checker) => {
-  const [first, second] = [members(2, [1, 2, 3], [4]), members(3, [1, 2, 3, 4])];
+  const first = members(2, [1, 2, 3], [4]);
+  const second = members(3, [1, 2, 3, 4]);
   leads(checker, createLog(1), 1);
   leads(checker, [...createLog(1), first.entry], 2, first.configuration);
   leads(checker, [...createLog(1), first.entry, second.entry], 2, second.configuration);

@@ -54,7 +54,8 @@ Deno.test("Random.chance() matches its probability, and 0 does not consume a ran
   let count = 0;
   for (let i = 0; i < 10_000; i++) if (random.chance(0.3)) count++;
   assert(Math.abs(count - 3_000) < 200, `${count}`);
-  const [a, b] = [new Random(2, "x"), new Random(2, "x")];
+  const a = new Random(2, "x");
+  const b = new Random(2, "x");
   assertEquals(a.chance(0), false);
   assertEquals(a.next(), b.next());
 });

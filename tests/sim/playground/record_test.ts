@@ -54,7 +54,8 @@ for (const { name } of BUGS) {
       const run = recordLesson(new URLSearchParams(`lesson=${name}`), 4_000, seed);
       assertEquals([findViolation(run, "expectation"), run.isFinal], [undefined, false], `seed ${seed}`);
       const cause = run.frames.find(({ events }) => events.some(({ kind }) => kind === "bug"));
-      const [harm, last] = [findViolation(run, HARM[name] ?? ""), run.captions.at(-1)];
+      const harm = findViolation(run, HARM[name] ?? "");
+      const last = run.captions.at(-1);
       assert(cause && harm && last && cause.atMs <= harm.atMs && harm.atMs <= last.atMs, `seed ${seed}`);
     }
   });

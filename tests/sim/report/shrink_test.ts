@@ -62,7 +62,8 @@ slowTest("shrink() returns options that reproduce the failure, and a recorded tr
 
 slowTest("shrink() is deterministic", async () => {
   const { options, result } = await firstFailure(LENIENT_VOTERS);
-  const [a, b] = [await shrunkFailure(LENIENT_VOTERS), await shrink(options, result)];
+  const a = await shrunkFailure(LENIENT_VOTERS);
+  const b = await shrink(options, result);
   assertEquals(a.result.traceHash, b.result.traceHash);
   assertEquals([a.runs, a.result.plan], [b.runs, b.result.plan]);
 });

@@ -90,7 +90,8 @@ Deno.test("append() rotates to a new segment when the current one is full", () =
   const operations: string[] = [];
   disk.beforeOperation = (operation, path) => operations.push(`${operation} ${path}`);
   storage.append(persist(undefined, entry(2, 3, 10)));
-  const [old, unfinished] = [PATH, `d/${segmentName(2)}.tmp`];
+  const old = PATH;
+  const unfinished = `d/${segmentName(2)}.tmp`;
   assertEquals(operations, [
     `create ${unfinished}`,
     `append ${unfinished}`,

@@ -84,7 +84,8 @@ async function prepare(system: SystemName, path: string | undefined, folder: str
 }
 
 async function publish(measured: Results): Promise<void> {
-  const [resultsPath, documentPath] = [ROOT + RESULTS_PATH, ROOT + DOCUMENT_PATH];
+  const resultsPath = ROOT + RESULTS_PATH;
+  const documentPath = ROOT + DOCUMENT_PATH;
   const results: Results = {
     ...existsSync(resultsPath) && JSON.parse(Deno.readTextFileSync(resultsPath)),
     ...measured,

@@ -127,7 +127,8 @@ function oneSlowDisk(role: "leader" | "follower", delayMs: number): Row {
 async function runSpikes(system: System, { faultMs, timeoutMs }: Timing): Promise<Finding[]> {
   await using load = await Load.start(system, timeoutMs);
   await load.run(WARM_UP_MS);
-  const [term, transfersBefore] = [await readTerm(system), system.countTransfers()];
+  const term = await readTerm(system);
+  const transfersBefore = system.countTransfers();
   for (const { disk } of system.nodes) disk.setDelay(400, 2);
   await load.run(2 * faultMs);
   requireDelays(system.nodes);
@@ -171,7 +172,8 @@ function slowLinks(roundTripMs: number): Row {
       await using load = await Load.start(system, timeoutMs);
       await load.run(faultMs);
       const samples = await load.finish();
-      const [putMs, getMs] = [medianMs(samples, "put"), medianMs(samples, "get")];
+      const putMs = medianMs(samples, "put");
+      const getMs = medianMs(samples, "get");
       // A faster put would have bypassed the proxies.
       return [judgeRequests(samples), {
         ok: putMs > 0.9 * roundTripMs,
@@ -202,7 +204,8 @@ async function runPauses(system: System, { timeoutMs }: Timing): Promise<Finding
     }));
     terms.push(await readTerm(system));
   }
-  const [first, second] = [terms[1]! - terms[0]!, terms[2]! - terms[1]!];
+  const first = terms[1]! - terms[0]!;
+  const second = terms[2]! - terms[1]!;
   return [judgeRequests(await load.finish()), {
     ok: second <= 2,
     text: `elections: ${first}, then ${second}`,

@@ -6,7 +6,7 @@ const test = "tests/api/http/freshness_test.ts";
 export default [
   {
     name: "reads skip the read index",
-    file: "src/service/local_replica.ts",
+    file: "src/service/replica_reader.ts",
     find: "this.node.readIndex((failure)",
     replace: "((onDone: (failure?: string) => void) => onDone())((failure)",
     test,
@@ -20,14 +20,14 @@ export default [
   },
   {
     name: "a read joins the barrier in flight",
-    file: "src/service/local_replica.ts",
+    file: "src/service/replica_reader.ts",
     find: "this.#conditions : this.#nextReads,",
     replace: "this.#conditions : this.#barrierReads.size > 0 ? this.#barrierReads : this.#nextReads,",
     test,
   },
   {
     name: "a stale read ignores a write that was acknowledged early",
-    file: "src/service/local_replica.ts",
+    file: "src/service/replica_reader.ts",
     find: "const version = Math.max(this.#acknowledgedVersions.etcd, this.#acknowledgedVersions[keyspace]);",
     replace: "const version = 0;",
     test: "tests/service/service_test.ts",

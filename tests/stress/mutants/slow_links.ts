@@ -53,14 +53,14 @@ export default [
   },
   {
     name: "a sent write's deadline ignores progress",
-    file: "src/client/session/writes.ts",
+    file: "src/client/session/write.ts",
     find: "if (limits.hasOwnTimeout) return",
     replace: "return",
     test: "tests/client/routing/slow_nodes_test.ts",
   },
   {
     name: "later writes keep a stuck one alive",
-    file: "src/client/session/writes.ts",
+    file: "src/client/session/write.ts",
     find: "this.#window.isOldest(this.#sequence)",
     replace: "true",
     test: "tests/client/routing/slow_nodes_test.ts",

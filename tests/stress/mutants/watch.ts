@@ -67,7 +67,7 @@ export default [
   },
   {
     name: "watch-start-delays-renewals",
-    file: "src/client/session/writes.ts",
+    file: "src/client/session/write.ts",
     find: " && !this.urgent",
     replace: "",
     test: "tests/client/watch_lifecycle_test.ts",

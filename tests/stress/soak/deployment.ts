@@ -38,7 +38,9 @@ export class Deployment implements Disposable {
     const write = (name: string, text: string) =>
       Deno.writeTextFileSync(`${directory}/${name}`, text, { mode: 0o600 });
     const validity = { nowMs: Date.now(), days: 365 };
-    const [ca, foreignCa, token] = [await createCa(validity), await createCa(validity), newToken()];
+    const ca = await createCa(validity);
+    const foreignCa = await createCa(validity);
+    const token = newToken();
     write("ca.pem", ca.cert);
     const tokenHash = await sha256(token);
     write("tokens.toml", formatTokenTable({ name: "admin", role: "admin", tokenHash, scope: undefined }));

@@ -102,12 +102,14 @@ async function measureFault(
     if (node.isRunning && !node.isPaused) samplers.set(`node ${node.id}`, usage);
   }
   for (const [name, { usage }] of clients.applications) samplers.set(name, usage);
-  const [operations, errors] = [clients.count("operations"), clients.count("errors")];
+  const operations = clients.count("operations");
+  const errors = clients.count("errors");
   const runPeriods = async (count: number) => {
     for (let i = 0; i < count; i++) await runPeriod([...samplers.values()], durationMs / PERIOD_COUNT);
   };
   await runPeriods(WARM_UP_PERIODS);
-  const [writes, failedWrites] = [clients.count("operations", "write"), clients.count("errors", "write")];
+  const writes = clients.count("operations", "write");
+  const failedWrites = clients.count("errors", "write");
   await runPeriods(PERIOD_COUNT - WARM_UP_PERIODS);
   // A few writes can succeed, as when an expired lease frees part of a full quota.
   await eventually(
@@ -119,7 +121,8 @@ async function measureFault(
       return fault.isWritable ? surplus > 0 : surplus < 0;
     },
   );
-  const [succeeded, failed] = [clients.count("operations") - operations, clients.count("errors") - errors];
+  const succeeded = clients.count("operations") - operations;
+  const failed = clients.count("errors") - errors;
   const lastLines = cluster.lastLines();
 
   ended.abort();

@@ -5,8 +5,14 @@
  */
 import { concat } from "@std/bytes";
 
-const [DATA, HEADERS, RST_STREAM, SETTINGS, PING, WINDOW_UPDATE] = [0, 1, 3, 4, 6, 8];
-const [END_STREAM, END_HEADERS] = [1, 4];
+const DATA = 0;
+const HEADERS = 1;
+const RST_STREAM = 3;
+const SETTINGS = 4;
+const PING = 6;
+const WINDOW_UPDATE = 8;
+const END_STREAM = 1;
+const END_HEADERS = 4;
 const CANCEL = 8;
 const INITIAL_WINDOW_SIZE = 4;
 const HEADER_BYTES = 9;

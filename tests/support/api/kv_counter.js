@@ -7,7 +7,10 @@ const [url, seconds] = Deno.args;
 const kv = await Deno.openKv(url);
 const LOOPS = 8;
 const endMs = performance.now() + Number(seconds) * 1_000;
-let [sums, inserts, rejected, longestMs] = [0, 0, 0, 0];
+let sums = 0;
+let inserts = 0;
+let rejected = 0;
+let longestMs = 0;
 
 async function loop(loopNumber) {
   for (let i = 0; performance.now() < endMs; i++) {

@@ -6,7 +6,7 @@
 import { setImmediate } from "node:timers/promises";
 import { ByteWriter } from "../../../packraft/mod.ts";
 import { ANONYMOUS } from "../../../src/auth/mod.ts";
-import { readBody } from "../../../src/api/http/limits/bodies.ts";
+import { readBody } from "../../../src/api/http/limits/body_reader.ts";
 import { type HttpHandler, HttpListener } from "../../../src/net/http/mod.ts";
 import { decodeLatin1 } from "../../../src/net/http/fields.ts";
 import { HpackDecoder } from "../../../src/net/http/hpack.ts";
@@ -56,7 +56,8 @@ export class VirtualServer {
   #serve = (_stream: ByteStream) => {};
 
   constructor(handle: HttpHandler = echo, options: TestListenerOptions = {}) {
-    const [queue, random] = [this.#queue, new Random(1, "http")];
+    const queue = this.#queue;
+    const random = new Random(1, "http");
     const clock = new LocalClock(queue, new WallClock(queue, random, false));
     const files = new SimDisk({ random: random.next });
     this.process = new Process({
@@ -94,7 +95,8 @@ export class VirtualServer {
   }
 
   connect({ reads = true } = {}): RawClient {
-    const [near, far] = [new Stream(this.process, this.process), new Stream(this.process, this.process)];
+    const near = new Stream(this.process, this.process);
+    const far = new Stream(this.process, this.process);
     for (const [from, to] of [[near, far], [far, near]] as const) {
       from.remote = to;
       from.hasFlowControl = true;

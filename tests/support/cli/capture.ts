@@ -39,7 +39,8 @@ export async function capture(
   overrides: IoOverrides,
   args: readonly string[],
 ): Promise<Captured> {
-  let [out, err] = ["", ""];
+  let out = "";
+  let err = "";
   const decoder = new TextDecoder();
   const io: CliIo = {
     ...SILENT_IO,

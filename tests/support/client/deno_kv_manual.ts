@@ -119,7 +119,8 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
 
   "transactions: transfers never lose funds or overdraw an account": async (kv) => {
     const transfer = async (sender: string, receiver: string, amount: number): Promise<string> => {
-      const [from, to] = [["account", sender], ["account", receiver]];
+      const from = ["account", sender];
+      const to = ["account", receiver];
       for (;;) {
         const [sent, received] = await kv.getMany<[number, number]>([from, to]);
         if (sent.value === null || received.value === null) return "no such account";
@@ -142,7 +143,8 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
 
   "secondary indexes: one to one": async (kv) => {
     const insert = (user: User) => {
-      const [primaryKey, byEmailKey] = [["users", user.id], ["users_by_email", user.email]];
+      const primaryKey = ["users", user.id];
+      const byEmailKey = ["users_by_email", user.email];
       return kv.atomic().check({ key: primaryKey, versionstamp: null })
         .check({ key: byEmailKey, versionstamp: null })
         .set(primaryKey, user).set(byEmailKey, user).commit();
@@ -280,7 +282,8 @@ export const MANUAL: Readonly<Record<string, (kv: Deno.Kv) => Promise<unknown>>>
   },
 
   "reference: an empty atomic operation gets a versionstamp": async (kv) => {
-    const [a, b] = [await kv.atomic().commit(), await kv.atomic().commit()];
+    const a = await kv.atomic().commit();
+    const b = await kv.atomic().commit();
     return a.ok && b.ok && a.versionstamp < b.versionstamp;
   },
 };

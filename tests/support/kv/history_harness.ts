@@ -31,7 +31,8 @@ export class Harness {
     this.replica.slicer.shouldPause = () => true;
     this.node.apply = (command) => this.apply(command);
     const { replica } = this.node;
-    const [read, runSlice] = [replica.read.bind(replica), replica.runSlice.bind(replica)];
+    const read = replica.read.bind(replica);
+    const runSlice = replica.runSlice.bind(replica);
     replica.read = (...args) => (this.interleave(), read(...args));
     replica.runSlice = (...args) => (this.interleave(), runSlice(...args));
   }

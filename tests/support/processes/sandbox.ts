@@ -104,7 +104,8 @@ export class Sandbox implements AsyncDisposable {
   }
 
   start({ host, command, env, user, cwd = "/", mounts }: Container): Deno.ChildProcess {
-    const [link, { pid }] = [`veth${this.#containerCount++}`, this.#network];
+    const link = `veth${this.#containerCount++}`;
+    const { pid } = this.#network;
     const variables = Object.entries({ PATH: "/usr/local/bin:/usr/bin:/bin", ...env });
     const argv = ["env", "-i", "-C", cwd, ...variables.map((variable) => variable.join("=")), ...command];
     const volumes = mounts.map(({ source, target, readOnly }) =>

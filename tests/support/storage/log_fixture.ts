@@ -82,7 +82,9 @@ export function buildSegment(batches: readonly Persist[], options: { sealed?: bo
   writer.raw(encodeSegmentHeader(FIRST_HEADER));
   const recordStarts: number[] = [];
   const batchStarts: number[] = [];
-  let [lastIndex, syncedBytes, previousCrc] = [0, 0, 0];
+  let lastIndex = 0;
+  let syncedBytes = 0;
+  let previousCrc = 0;
   const position = () => {
     recordStarts.push(writer.length);
     return { fileOffset: writer.length, syncedBytes, previousCrc };

@@ -84,7 +84,9 @@ function Chart({ kind, load, marksMs }) {
   useLayoutEffect(() => plot.current?.setData(columns), [JSON.stringify(columns)]);
   /** @param {KeyboardEvent} event */
   const onKeyDown = ({ key }) => {
-    const [chart, [times], step] = [plot.current, columns, { ArrowLeft: -1, ArrowRight: 1 }[key]];
+    const chart = plot.current;
+    const [times] = columns;
+    const step = { ArrowLeft: -1, ArrowRight: 1 }[key];
     const timeMs = step && times[(chart?.cursor.idx ?? times.length) + step];
     if (timeMs) chart?.setCursor({ left: chart.valToPos(timeMs, "x"), top: 0 });
   };

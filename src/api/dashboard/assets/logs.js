@@ -40,7 +40,8 @@ export function strip(log, range) {
   const edge = (index) => Math.max(0, Math.min(WIDTH, (index - range.first + 1) * unit));
   /** @param {string} name @param {number} after @param {number} upTo */
   const bar = (name, after, upTo) => {
-    const [from, to] = [edge(after), edge(upTo)];
+    const from = edge(after);
+    const to = edge(upTo);
     return to > from &&
       h("rect", { key: name, class: name, x: from, y: 3, width: to - from, height: HEIGHT - 6, rx: 2 });
   };

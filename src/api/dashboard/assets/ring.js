@@ -144,7 +144,9 @@ function svgPath([a, control, b]) {
 
 /** @param {[Point, Point, Point]} points @param {number} t @returns {Point} */
 function pointAt([a, c, b], t) {
-  const [u, v, w] = [(1 - t) ** 2, 2 * t * (1 - t), t ** 2];
+  const u = (1 - t) ** 2;
+  const v = 2 * t * (1 - t);
+  const w = t ** 2;
   return { x: u * a.x + v * c.x + w * b.x, y: u * a.y + v * c.y + w * b.y };
 }
 

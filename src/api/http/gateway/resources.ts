@@ -1,33 +1,33 @@
 /**
- * What the gateways on the HTTP port share: the principals, and the memory pools.
+ * What the gateways on the HTTP port share: the callers, and the memory pools.
  *
  * @module
  */
-import { BodyReader } from "../limits/bodies.ts";
+import { BodyReader } from "../limits/body_reader.ts";
 import { Outputs } from "../limits/output.ts";
-import { Principals, type PrincipalsOptions } from "./principals.ts";
+import { HttpCallers, type HttpCallersOptions } from "./callers.ts";
 
 export class GatewayResources {
-  readonly principals: Principals;
+  readonly callers: HttpCallers;
   readonly bodies: BodyReader;
   readonly outputs: Outputs;
 
-  constructor(options: PrincipalsOptions) {
+  constructor(options: HttpCallersOptions) {
     const { clock, capacity: { requests, reads, responses } } = options;
     this.bodies = new BodyReader(clock, requests, reads);
     this.outputs = new Outputs(clock, responses);
-    this.principals = new Principals(options);
+    this.callers = new HttpCallers(options);
   }
 
   /** Closes all watches gracefully and rejects new ones. */
   close(): void {
-    this.principals.close();
+    this.callers.close();
     this.bodies.close();
     this.outputs.close();
   }
 
   /** Aborts in-flight requests. */
   abort(): void {
-    this.principals.abort();
+    this.callers.abort();
   }
 }

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { Account, type Capacity, type Holder, type Share } from "../../../runtime/mod.ts";
+import { Account, type Capacity, type Share, type ShareHolder } from "../../../runtime/mod.ts";
 import { HttpError, type HttpRequest, overloaded } from "../../../net/http/mod.ts";
 import type { Output } from "../limits/output.ts";
 
@@ -20,7 +20,7 @@ export class Streams {
   readonly #open = new Map<Output, () => void>();
   #isClosed = false;
 
-  constructor(holder: Holder, { watches, limits }: Capacity) {
+  constructor(holder: ShareHolder, { watches, limits }: Capacity) {
     this.#watches = watches.share(holder);
     this.#idleTimeoutMs = limits.idleTimeoutMs;
   }

@@ -191,7 +191,8 @@ export class Output implements ResponsePermit {
 
   /** Declares that the response reads from a read view, which ends with the request. See `ResponsePool.limitViews`. */
   holdView(close: () => void): void {
-    const [{ viewReaders }, account] = [this.#queue.pool, this.#getAccount()];
+    const { viewReaders } = this.#queue.pool;
+    const account = this.#getAccount();
     viewReaders.add(account);
     this.request.onClose(() => {
       viewReaders.delete(account);

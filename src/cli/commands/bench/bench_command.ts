@@ -171,7 +171,8 @@ class Bench {
   async #measure({ operation, inflight, connections }: Workload, done: number): Promise<LoadResult> {
     const { seconds, keys, oneShot } = this.#options;
     using clients = this.#clients(connections, oneShot);
-    let [lastCompleted, lastMs] = [0, 0];
+    let lastCompleted = 0;
+    let lastMs = 0;
     return await runLoad(clients, {
       operation,
       inflight,
@@ -181,7 +182,8 @@ class Bench {
       value: this.#value,
       onTick: (completed, elapsedMs) => {
         const perSecond = Math.round((completed - lastCompleted) / (elapsedMs - lastMs) * 1_000);
-        [lastCompleted, lastMs] = [completed, elapsedMs];
+        lastCompleted = completed;
+        lastMs = elapsedMs;
         const second = Math.min(
           this.#durationSeconds(done) + elapsedMs / 1_000,
           this.#durationSeconds(done + 1),

@@ -141,9 +141,11 @@ expiry. Overflow or a value that is not an integer is an error, and changes noth
   async run(context) {
     const { args, words: [word = "", amount = "1"] } = context;
     const { database, bytes } = parseKey(args, word);
-    const [store, by, expiry] = [openDatabase(context, database), parseIncrement(database, amount), {
+    const store = openDatabase(context, database);
+    const by = parseIncrement(database, amount);
+    const expiry = {
       ttlMs: args.ttl,
-    }];
+    };
     const value = await store.increment(bytes, by as bigint, expiry); // either overload will do
     return { json: { ok: true, value: `${value}` }, text: `${value}\n` };
   },

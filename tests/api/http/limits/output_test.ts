@@ -3,7 +3,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { setImmediate } from "node:timers/promises";
 import { Outputs } from "../../../../src/api/http/limits/output.ts";
 import { HttpError } from "../../../../src/net/http/mod.ts";
-import type { Holder } from "../../../../src/runtime/mod.ts";
+import type { ShareHolder } from "../../../../src/runtime/mod.ts";
 import { createConnection, TestRequest } from "../../../support/api/test_request.ts";
 import { createCapacity } from "../../../support/listeners.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
@@ -29,7 +29,7 @@ class Fixture {
   async read(
     size: number | (() => Promise<number>),
     connection = createConnection(),
-    holder?: Holder,
+    holder?: ShareHolder,
   ): Promise<Read> {
     const read = Object.assign(new Read(undefined, {}, connection), { holder });
     const output = this.outputs.open(read);
@@ -150,9 +150,10 @@ Deno.test("queued responses are rejected on shutdown", async () => {
 
 Deno.test("a greedy token neither delays another's responses nor gets them cancelled", async () => {
   const fixture = new Fixture();
-  const read = (holder: Holder, length: number) =>
+  const read = (holder: ShareHolder, length: number) =>
     Promise.all(Array.from({ length }, () => fixture.read(POOL_BYTES / 32, undefined, holder)));
-  const [greedy, normal] = [await read(GREEDY, 40), await read(NORMAL, 2)];
+  const greedy = await read(GREEDY, 40);
+  const normal = await read(NORMAL, 2);
   assertEquals([greedy.at(-1)?.status, ...normal.map(({ status }) => status)], [0, 200, 200]);
   await fixture.advanceSeconds(6);
   assertMatch(greedy[0]?.abortReason ?? "", /greedy.*responses/);
@@ -161,8 +162,11 @@ Deno.test("a greedy token neither delays another's responses nor gets them cance
 
 Deno.test("a greedy token's events are limited, and its stalled streams yield to its others", async () => {
   const fixture = new Fixture();
-  const open = (holder: Holder = GREEDY) => fixture.outputs.open(Object.assign(new Read(), { holder }));
-  const [stalled, slow, waiting, normal] = [open(), open(), open(), open(NORMAL)];
+  const open = (holder: ShareHolder = GREEDY) => fixture.outputs.open(Object.assign(new Read(), { holder }));
+  const stalled = open();
+  const slow = open();
+  const waiting = open();
+  const normal = open(NORMAL);
   slow.tryCharge(10_000);
   while (stalled.tryCharge(10_000));
   assertEquals([

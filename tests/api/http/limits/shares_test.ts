@@ -2,9 +2,9 @@
 import { assertEquals, assertLess, assertMatch, assertRejects } from "@std/assert";
 import { concat } from "@std/bytes";
 import { setImmediate } from "node:timers/promises";
-import { BodyReader } from "../../../../src/api/http/limits/bodies.ts";
+import { BodyReader } from "../../../../src/api/http/limits/body_reader.ts";
 import { HttpError } from "../../../../src/net/http/mod.ts";
-import { type Holder, Pool } from "../../../../src/runtime/mod.ts";
+import { Pool, type ShareHolder } from "../../../../src/runtime/mod.ts";
 import { NO_WINDOW_FRAME, PREFACE, requestFrames } from "../../../support/api/http2_frames.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { hello } from "../../../support/api/test_listener.ts";
@@ -16,7 +16,7 @@ const GREEDY = { name: "greedy", role: "write", scopes: "everywhere" } as const;
 const NORMAL = { ...GREEDY, name: "normal" };
 
 const createPool = (name: string) => new Pool(name, MIB, 75);
-const createRequest = (holder: Holder) =>
+const createRequest = (holder: ShareHolder) =>
   Object.assign(new TestRequest(undefined, { headers: { "content-length": "0" } }), { holder });
 const requests = (first: number, length: number, headers: Record<string, string>) =>
   concat(Array.from({ length }, (_, at) => requestFrames(first + at, "/", headers)));
@@ -27,7 +27,7 @@ for (const [name, readOnly] of [["requests", false], ["reads", true]] as const) 
     const reader = new BodyReader(clock, createPool("requests"), createPool("reads"));
     const unblocked = Promise.withResolvers<void>();
     let startedCount = 0;
-    const send = (holder: Holder, options = {}, request = createRequest(holder)) =>
+    const send = (holder: ShareHolder, options = {}, request = createRequest(holder)) =>
       reader.withBody(request, () => (startedCount++, unblocked.promise), { readOnly, ...options });
     const calls = Array.from({ length: 200 }, () => send(GREEDY));
     const lone = createRequest(GREEDY);

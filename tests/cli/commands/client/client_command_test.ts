@@ -348,7 +348,8 @@ netTest(
 
 netTest("a node id can refer to a member added after the configuration was written", async (server) => {
   const later = new FakeServer(leader);
-  const [{ host, port }, laterAddress] = [server.address, later.address];
+  const { host, port } = server.address;
+  const laterAddress = later.address;
   const member = { role: "voter", incarnation: 0, admission: 0 } as const;
   server.handler = (request) =>
     request.type !== "MembersRequest" ? errorResponse("noLeader") : {

@@ -120,7 +120,9 @@ export interface LoadResult {
 export async function runLoad({ all }: LoadClients, options: LoadOptions): Promise<LoadResult> {
   const { operation, inflight, seconds, warmUpSeconds, keys, value, onTick } = options;
   const latencies = new LatencyHistogram();
-  let [completed, measured, errors] = [0, 0, 0];
+  let completed = 0;
+  let measured = 0;
+  let errors = 0;
   let firstError: string | undefined;
   const startMs = performance.now();
   const fromMs = startMs + warmUpSeconds * 1_000;
@@ -175,7 +177,8 @@ export async function preload(
   value: Uint8Array,
   onTick?: (written: number) => void,
 ): Promise<void> {
-  let [started, written] = [0, 0];
+  let started = 0;
+  let written = 0;
   let isDone = false;
   const ticks = onTick && setInterval(() => onTick(written), TICK_MS);
   const loop = async (client: Client) => {

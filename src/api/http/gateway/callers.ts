@@ -10,7 +10,7 @@ import { type AuthRequest, getCredentials, type HttpAuthenticator } from "../aut
 import { HttpError } from "../../../net/http/mod.ts";
 import { Streams } from "./streams.ts";
 
-export interface Principal {
+export interface HttpCaller {
   readonly identity: Identity;
   /** Empty if authentication is off. */
   readonly credentials: Credentials;
@@ -18,25 +18,25 @@ export interface Principal {
   readonly streams: Streams;
 }
 
-export interface PrincipalsOptions {
+export interface HttpCallersOptions {
   readonly authenticator: HttpAuthenticator;
   readonly capacity: Capacity;
   readonly clock: Clock;
   readonly createStore: (identity: Identity) => StoreService;
 }
 
-export class Principals {
-  readonly #options: PrincipalsOptions;
-  readonly #byIdentity = new Map<Identity, Principal>();
+export class HttpCallers {
+  readonly #options: HttpCallersOptions;
+  readonly #byIdentity = new Map<Identity, HttpCaller>();
   readonly #unsubscribe: () => void;
 
-  constructor(options: PrincipalsOptions) {
+  constructor(options: HttpCallersOptions) {
     this.#options = options;
     this.#unsubscribe = options.authenticator.access.onChange(() => this.#closeRevoked());
   }
 
   /** Returns undefined if authentication fails. */
-  find(request: AuthRequest): Principal | undefined {
+  find(request: AuthRequest): HttpCaller | undefined {
     const identity = this.#options.authenticator.authenticate(request);
     if (identity === undefined) return undefined;
     return this.#byIdentity.get(identity) ??
@@ -44,9 +44,9 @@ export class Principals {
   }
 
   /** @throws {HttpError} if authentication fails */
-  authenticate(request: AuthRequest): Principal {
-    const principal = this.find(request);
-    if (principal !== undefined) return principal;
+  authenticate(request: AuthRequest): HttpCaller {
+    const caller = this.find(request);
+    if (caller !== undefined) return caller;
     throw this.#options.authenticator.access.isOpen
       ? new HttpError(
         "forbidden",
@@ -66,16 +66,16 @@ export class Principals {
     for (const { store } of this.#byIdentity.values()) store.close();
   }
 
-  #register(identity: Identity, credentials: Credentials): Principal {
+  #register(identity: Identity, credentials: Credentials): HttpCaller {
     const { authenticator, capacity, createStore } = this.#options;
-    const principal = {
+    const caller = {
       identity,
       credentials: authenticator.access.isOpen ? {} : credentials,
       store: createStore(identity),
       streams: new Streams(identity, capacity),
     };
-    this.#byIdentity.set(identity, principal);
-    return principal;
+    this.#byIdentity.set(identity, caller);
+    return caller;
   }
 
   /** Closes the watches and stores of tokens that were revoked or changed. */

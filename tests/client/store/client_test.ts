@@ -13,7 +13,7 @@ import {
 import { SocketTime } from "../../support/client/fake_time.ts";
 import { StoreCluster } from "../../support/client/store_cluster.ts";
 import { goldenFile } from "../../support/golden.ts";
-import expected from "./testdata/store.golden" with { type: "text" };
+import expected from "./testdata/client.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 

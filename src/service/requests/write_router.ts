@@ -61,7 +61,7 @@ export interface WriteLimits {
  */
 export type OnOutcome = (outcome: WriteOutcome, isInDoubt: boolean) => void;
 
-export interface ProposalsHost {
+export interface WriteRouterHost {
   readonly platform: Pick<Platform, "now" | "after" | "random">;
   view(): Pick<RaftView, "id" | "leader" | "currentTerm" | "configuration">;
   /** Hands a write to this node's replica, charged to its principal. */
@@ -70,7 +70,7 @@ export interface ProposalsHost {
   send(to: number, message: ProposalMessage, onUnsent?: () => void): void;
 }
 
-interface Proposal {
+interface RoutedWrite {
   readonly principal: Principal | undefined;
   readonly write: Write;
   readonly limits: WriteLimits;
@@ -84,10 +84,10 @@ interface Proposal {
   retryAtMs: number;
 }
 
-export class Proposals {
-  readonly #host: ProposalsHost;
-  readonly #pending = new Set<Proposal>();
-  readonly #byAttempt = new Map<number, Proposal>();
+export class WriteRouter {
+  readonly #host: WriteRouterHost;
+  readonly #pending = new Set<RoutedWrite>();
+  readonly #byAttempt = new Map<number, RoutedWrite>();
   #pendingBytes = 0;
   #lastId: number | undefined;
   /** The leader that the pending writes were sent to. */
@@ -95,7 +95,7 @@ export class Proposals {
   #term = 0;
   #cancelSweep: (() => void) | undefined;
 
-  constructor(host: ProposalsHost) {
+  constructor(host: WriteRouterHost) {
     this.#host = host;
   }
 
@@ -152,11 +152,12 @@ export class Proposals {
   #updateLeader(): boolean {
     const { leader, currentTerm } = this.#host.view();
     if (leader === this.#leader && currentTerm === this.#term) return false;
-    [this.#leader, this.#term] = [leader, currentTerm];
+    this.#leader = leader;
+    this.#term = currentTerm;
     return true;
   }
 
-  #attempt(proposal: Proposal): void {
+  #attempt(proposal: RoutedWrite): void {
     const { platform } = this.#host;
     const { principal, write, openIds, limits } = proposal;
     proposal.retryAtMs = Infinity;
@@ -202,7 +203,7 @@ export class Proposals {
     proposal.retryAtMs = this.#host.platform.now() + outcome.retryAfterMs;
   }
 
-  #finish(proposal: Proposal, outcome: WriteOutcome): void {
+  #finish(proposal: RoutedWrite, outcome: WriteOutcome): void {
     const { openIds, write, isInDoubt } = proposal;
     this.#pending.delete(proposal);
     this.#pendingBytes -= write.command.length;

@@ -1,9 +1,9 @@
 import { assertEquals, assertMatch } from "@std/assert";
-import { pauseSync } from "../../../src/cli/terminal/pause.ts";
-import { ThrottledLog } from "../../../src/runtime/mod.ts";
-import { createLineLog } from "../../../src/platform/line_log.ts";
-import { until } from "../../support/loopback.ts";
-import { goldenFile } from "../../support/golden.ts";
+import { pauseSync } from "../../src/cli/terminal/pause.ts";
+import { ThrottledLog } from "../../src/runtime/mod.ts";
+import { createLineLog } from "../../src/platform/line_log.ts";
+import { until } from "../support/loopback.ts";
+import { goldenFile } from "../support/golden.ts";
 import goldenText from "./testdata/throttled_log.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, goldenText);

@@ -12,7 +12,7 @@ import {
 } from "../calls/mod.ts";
 import type { KeyValueMachine } from "../kv/mod.ts";
 import { type Platform, type Priority, Semaphore, type Timers } from "../runtime/mod.ts";
-import type { LocalNode } from "./requests/mod.ts";
+import type { ServiceBackend } from "./requests/mod.ts";
 
 /** Must be below typical proxy timeouts (30 s or more), whose 5xx would make clients resend a write. */
 export const REQUEST_TIMEOUT_MS = 20_000;
@@ -35,8 +35,8 @@ interface Wait {
 
 export type ServicePlatform = Timers & Pick<Platform, "random" | "randomBytes">;
 
-export class LocalReplica {
-  readonly node: LocalNode;
+export class ReplicaReader {
+  readonly node: ServiceBackend;
   readonly platform: ServicePlatform;
   /** See `EtcdService.exportState`. */
   readonly exports = new Semaphore(1);
@@ -50,7 +50,7 @@ export class LocalReplica {
   readonly #acknowledgedVersions = { etcd: 0, other: 0 };
   #cancelSweep: (() => void) | undefined;
 
-  constructor(node: LocalNode, platform: ServicePlatform) {
+  constructor(node: ServiceBackend, platform: ServicePlatform) {
     this.node = node;
     this.platform = platform;
     node.onFlush = () => this.#conditions.size > 0 && platform.soon(this.#checkConditions);

@@ -29,7 +29,7 @@ import { report } from "../support/observability/node_reports.ts";
 import { errorResponse, FakeServer, type Handler, refusingAddress } from "../support/client/fake_server.ts";
 import { getStale, readAll } from "../support/client/raw_reads.ts";
 import { goldenFile } from "../support/golden.ts";
-import expected from "./testdata/client.golden" with { type: "text" };
+import expected from "./testdata/rpc_client.golden" with { type: "text" };
 import { redact } from "../support/redact.ts";
 import { TickingTime } from "../support/client/fake_time.ts";
 import { until } from "../support/loopback.ts";

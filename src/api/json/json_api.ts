@@ -95,14 +95,14 @@ export class JsonApi implements Gateway {
     try {
       const { operation, pathParameter } = findOperation(this.#operations, method, path);
       action = `${method} ${operation.path}`;
-      const principal = resources.principals.authenticate(request);
-      checkRequest(operation, principal.identity, header);
+      const caller = resources.callers.authenticate(request);
+      checkRequest(operation, caller.identity, header);
       if (operation.role === "admin" && method !== "GET") {
         audit.onAdminAction(request, action);
       }
       const result = await resources.bodies.withBody(request, (body, chargeBytes) => {
         const parts = {
-          principal,
+          caller,
           converter: this.#converters.forRequest(request),
           pathParameter,
           query: request.query,
@@ -138,7 +138,7 @@ export class JsonApi implements Gateway {
     http: HttpRequest,
     bodyBytes: number,
   ): Promise<HttpResponse | { polling: Promise<HttpResponse> }> {
-    const { output, principal: { streams } } = request;
+    const { output, caller: { streams } } = request;
     const read = (build: () => Reply | Promise<Reply>) =>
       output.build(build, ({ body }) => body.length).then(toResponse);
     // The keys are also in the parsed parameters, the cursor and the index.

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import { setImmediate } from "node:timers/promises";
-import { BodyReader } from "../../../../src/api/http/limits/bodies.ts";
+import { BodyReader } from "../../../../src/api/http/limits/body_reader.ts";
 import { Pool } from "../../../../src/runtime/mod.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { TestRequest } from "../../../support/api/test_request.ts";
@@ -14,7 +14,8 @@ function createRequest(byteCount: number, body: BodyInit): TestRequest {
 }
 
 function createReader(budgetBytes: number) {
-  const [pool, clock] = [new Pool("requests", budgetBytes), new ManualClock()];
+  const pool = new Pool("requests", budgetBytes);
+  const clock = new ManualClock();
   return Object.assign(new BodyReader(clock, pool, pool), { pool, clock });
 }
 

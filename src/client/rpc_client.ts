@@ -52,7 +52,7 @@ import { type CallLimits, unlessAborted } from "./routing/call_limits.ts";
 import { Caller, type CallerOptions } from "./routing/caller.ts";
 import { PageStream, type ResponseStream, type StreamOptions } from "./routing/page_stream.ts";
 import { expectResponse } from "./routing/response_types.ts";
-import { DELETE, PUT, submitTo, Write, Writer } from "./session/writes.ts";
+import { DELETE, PUT, submitTo, Write, Writer } from "./session/write.ts";
 import { toEventPlatform } from "./transport/event_platform.ts";
 
 const STATUS_OPTIONS: OptionSchema = { ...CALL_OPTIONS, includeActivity: "boolean" };

@@ -12,12 +12,12 @@ import type { EventLoop, Replica, WatchStream } from "../../replica/mod.ts";
 import { type Principal, readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
 import { Account, type Scheduler } from "../../runtime/mod.ts";
 import { createRejection, estimateRequestBytes, type RequestAdmission } from "./admission.ts";
-import { type OnOutcome, Proposals, type ProposalsHost, type WriteLimits } from "./proposals.ts";
+import { type OnOutcome, type WriteLimits, WriteRouter, type WriteRouterHost } from "./write_router.ts";
 import type { RequestTiming } from "../../observability/metrics/mod.ts";
 import type { ClientAudit } from "./client_audit.ts";
 
 /** A node as `src/service` sees it. Callbacks run inside the replica, so they may only schedule work. */
-export interface LocalNode {
+export interface ServiceBackend {
   readonly store: Pick<ReplicatedState, "machine" | "slicer" | "lastApplied" | "versionAt">;
   readonly scheduler: Scheduler;
   /** As of the last flush. */
@@ -51,18 +51,18 @@ export interface LocalNode {
   countObservers(delta: 1 | -1): void;
 }
 
-export interface LocalRequester {
+export interface ServiceRequester {
   readonly luid: string;
   readonly principal: Principal | undefined;
   timed: RequestTiming | undefined;
   readonly respond: (result: ClientResponse | WatchStream) => void;
 }
 
-interface LocalRequestsOptions extends Pick<ProposalsHost, "platform" | "send"> {
+interface RequestDispatcherOptions extends Pick<WriteRouterHost, "platform" | "send"> {
   readonly access: AccessPolicy;
   readonly audit?: ClientAudit;
   readonly replica: Pick<
-    Replica<LocalRequester>,
+    Replica<ServiceRequester>,
     "store" | "view" | "cannotServe" | "readIndex" | "request" | "countObservers"
   >;
   readonly admission: RequestAdmission;
@@ -73,21 +73,21 @@ interface LocalRequestsOptions extends Pick<ProposalsHost, "platform" | "send"> 
 
 const IN_LOG = { luid: "local-request" };
 
-export class LocalRequests implements LocalNode {
+export class RequestDispatcher implements ServiceBackend {
   readonly store: ReplicatedState;
   readonly scheduler: Scheduler;
-  readonly proposals: Proposals;
+  readonly writeRouter: WriteRouter;
   watchCount = 0;
   onFlush = () => {};
-  readonly #options: LocalRequestsOptions;
+  readonly #options: RequestDispatcherOptions;
   #view: RaftView | undefined;
 
-  constructor(options: LocalRequestsOptions) {
+  constructor(options: RequestDispatcherOptions) {
     this.store = options.replica.store;
     this.scheduler = options.scheduler;
     this.#options = options;
     const { platform, send } = options;
-    this.proposals = new Proposals({ platform, send, view: () => this.view, propose: this.#propose });
+    this.writeRouter = new WriteRouter({ platform, send, view: () => this.view, propose: this.#propose });
   }
 
   get isStopped(): boolean {
@@ -104,7 +104,7 @@ export class LocalRequests implements LocalNode {
 
   endIteration(): void {
     this.#view = undefined;
-    this.proposals.followLeader();
+    this.writeRouter.followLeader();
     this.#options.admission.capacity.responses.limitViews(() =>
       readEstimate(this.store.machine, "retainedBytes")
     );
@@ -135,7 +135,7 @@ export class LocalRequests implements LocalNode {
     if (rejection !== undefined) return onOutcome(rejection, false);
     const principal = toPrincipal(identity);
     const auditResponse = this.#options.audit?.onAccepted({ identity, principal }, request);
-    this.proposals.add(principal, request, limits, (outcome, isInDoubt) => {
+    this.writeRouter.add(principal, request, limits, (outcome, isInDoubt) => {
       auditResponse?.(outcome);
       onOutcome(outcome, isInDoubt);
     });
@@ -156,7 +156,7 @@ export class LocalRequests implements LocalNode {
   }
 
   /** A write from this node's callers and one that a follower forwarded count against the same share. */
-  readonly #propose: ProposalsHost["propose"] = (principal, write, respond) => {
+  readonly #propose: WriteRouterHost["propose"] = (principal, write, respond) => {
     const { admission } = this.#options;
     const bytes = estimateRequestBytes(write);
     const holder = principal &&
@@ -174,7 +174,7 @@ export class LocalRequests implements LocalNode {
   #request(
     principal: Principal | undefined,
     request: ClientRequest,
-    respond: LocalRequester["respond"],
+    respond: ServiceRequester["respond"],
   ): void {
     const { loop, replica } = this.#options;
     const requester = { luid: IN_LOG.luid, principal, timed: undefined, respond };
