@@ -47,8 +47,6 @@ export const MAX_ENTRIES_PER_MESSAGE = 16_384;
 export const MAX_PUTS_PER_MESSAGE = 512;
 /** Maximum total key and value size of a PutManyRequest. Stays below any frame limit a node can configure. */
 export const MAX_PUT_BYTES_PER_MESSAGE = 49_152;
-/** Maximum number of key-value pairs in a DataResponse. */
-export const MAX_KEYS_PER_MESSAGE = 65_536;
 /** Maximum chunk size in an InstallSnapshotRequest. */
 export const MAX_SNAPSHOT_CHUNK_BYTES = 1024 * 1024;
 /** Maximum size of a luid or transaction id. */

@@ -41,7 +41,6 @@ export type {
   ChangeMembersRequest,
   ClientRequest,
   ConsoleRequest,
-  DataRequest,
   DeleteRequest,
   ForwardRequest,
   GetRequest,
@@ -64,7 +63,6 @@ export type {
 export type {
   ClientResponse,
   ConsoleResponse,
-  DataResponse,
   DeleteResponse,
   GetResponse,
   HelloResponse,

@@ -100,12 +100,6 @@ export type GetRequest = {
   readonly database?: string;
 };
 
-/** Lists all key-value pairs in key order, streamed as one or more DataResponses. */
-export type DataRequest = {
-  readonly type: "DataRequest";
-  readonly mode: ReadMode;
-};
-
 /** Sets a key. */
 export type PutRequest = {
   readonly type: "PutRequest";
@@ -239,7 +233,6 @@ export type ClientRequest =
   | PingRequest
   | StatusRequest
   | GetRequest
-  | DataRequest
   | PutRequest
   | PutManyRequest
   | DeleteRequest
@@ -264,7 +257,6 @@ export const CLIENT_REQUESTS: MessageTable<ClientRequest> = {
     number: 0x42,
     schema: withOptional(record({ key: KEY, mode: READ_MODE, database: DATABASE_NAME }), "database"),
   },
-  DataRequest: { number: 0x43, schema: record({ mode: READ_MODE }) },
   PutRequest: { number: 0x44, schema: record({ ...SESSION_FIELDS, key: KEY, value: VALUE }) },
   DeleteRequest: { number: 0x45, schema: record({ ...SESSION_FIELDS, key: KEY }) },
   SnapshotRequest: { number: 0x46, schema: record(NO_FIELDS) },

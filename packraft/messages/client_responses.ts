@@ -8,7 +8,6 @@ import {
   MAX_CONSOLE_TEXT_BYTES,
   MAX_EVENTS,
   MAX_HOST_BYTES,
-  MAX_KEYS_PER_MESSAGE,
   MAX_MACHINE_NAME_BYTES,
   MAX_MEMBERS,
   MAX_PUTS_PER_MESSAGE,
@@ -43,8 +42,6 @@ import {
   type ClusterFields,
   CONFIGURATION,
   type Configuration,
-  KEY_VALUE_PAIR,
-  type KeyValue,
   LEVELS,
   type Member,
   MEMBERS,
@@ -167,14 +164,6 @@ export type GetResponse =
   & KeyMetadata
   & AgeFields;
 
-/** A page of key-value pairs, in key order. */
-export type DataResponse = {
-  readonly type: "DataResponse";
-  /** Whether another DataResponse to the same request follows. */
-  readonly more: boolean;
-  readonly entries: readonly KeyValue[];
-} & AgeFields;
-
 /** The put committed at `index`. A retry returns the original index. */
 export type PutResponse = {
   readonly type: "PutResponse";
@@ -294,7 +283,6 @@ export type ClientResponse =
   | PingResponse
   | StatusResponse
   | GetResponse
-  | DataResponse
   | PutResponse
   | PutManyResponse
   | DeleteResponse
@@ -378,14 +366,6 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
   GetResponse: {
     number: 0x82,
     schema: record({ found: bool, value: VALUE, ...METADATA_FIELDS, ...AGE_FIELDS }),
-  },
-  DataResponse: {
-    number: 0x83,
-    schema: record({
-      more: bool,
-      ...AGE_FIELDS,
-      entries: list(KEY_VALUE_PAIR, { max: MAX_KEYS_PER_MESSAGE }),
-    }),
   },
   PutResponse: { number: 0x84, schema: record({ index: varint }) },
   DeleteResponse: { number: 0x85, schema: record({ index: varint, found: bool }) },

@@ -245,11 +245,16 @@ export class StoreSteps {
   countKeys({ at }: { readonly at: NodeId }): number {
     let count = 0;
     let isComplete = false;
-    this.#world.send(0, at, { type: "DataRequest", mode: "leader" }, (response) => {
-      if (response === "refused" || response.type !== "DataResponse") return;
-      count += response.entries.length;
-      isComplete = !response.more;
-    });
+    this.#world.send(
+      0,
+      at,
+      { type: "QueryRequest", mode: "leader", query: encodeQuery("data", {}) },
+      (response) => {
+        if (response === "refused" || response.type !== "QueryResponse") return;
+        count += response.results.length;
+        isComplete = !response.more;
+      },
+    );
     this.#steps.until(`node ${at} has sent all keys`, () => isComplete);
     this.#world.advance(50); // this connection reorders writes, so the last page can overtake others
     return count;

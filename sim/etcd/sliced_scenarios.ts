@@ -38,7 +38,7 @@ function startReads(c: ScenarioContext, at: number): (count: number) => void {
   const range = { from: bytes(""), before: bytes(""), limit: 0, reverse: false, select: "count" } as const;
   const query = encodeQuery("read", { database: "", ranges: [range] });
   const queries = c.store.send({ type: "QueryRequest", mode: "stale", query }, { at });
-  const lists = c.store.send({ type: "DataRequest", mode: "stale" }, { at });
+  const lists = c.store.send({ type: "QueryRequest", mode: "stale", query: encodeQuery("data", {}) }, { at });
   const { replica } = c.service(at);
   let service: number | undefined;
   replica.read({ stale: true }, () => service = [...replica.machine.entries()].length).catch(() => {});
@@ -47,7 +47,7 @@ function startReads(c: ScenarioContext, at: number): (count: number) => void {
       ...queries.map((each) =>
         each.type === "QueryResponse" && READ_RESULT.read(new ByteReader(each.results[0]!)).count
       ),
-      ...lists.map((each) => each.type === "DataResponse" && each.entries.length),
+      ...lists.map((each) => each.type === "QueryResponse" && each.results.length),
       service,
     ], [count, count, count]);
 }

@@ -27,7 +27,6 @@ const REQUIRED_ROLES: Readonly<Record<ClientRequest["type"], Role>> = {
   MembersRequest: "read",
   UnsubscribeRequest: "read",
   GetRequest: "read",
-  DataRequest: "read",
   QueryRequest: "read",
   SubscribeRequest: "read",
   PutRequest: "write",
@@ -76,8 +75,6 @@ function coversRequest(identity: Identity, request: ClientRequest, isKeyValueSto
       return coversKey(identity, "", request.key);
     case "PutManyRequest":
       return request.entries.every(({ key }) => coversKey(identity, "", key));
-    case "DataRequest":
-      return coversRange(identity, "", ALL_KEYS);
     case "BackupRequest":
       return false;
     case "SubmitRequest":

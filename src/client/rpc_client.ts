@@ -81,14 +81,13 @@ export class RpcClient {
   constructor(
     options: ClientOptions,
     onWaiting?: CallerOptions["onWaiting"],
-    attemptLocally?: CallerOptions["attemptLocally"],
   ) {
     const checked = checkedOptions(options);
     // `checked.cluster` is updated when the client learns the cluster's uid.
     this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
     this.serverCount = checked.servers.length;
     const platform = toEventPlatform(checked.platform);
-    this.#caller = new Caller({ ...checked, platform, onWaiting, attemptLocally });
+    this.#caller = new Caller({ ...checked, platform, onWaiting });
     this.readFrom = checked.readFrom;
     this.#writer = new Writer(this.#caller, options.clientId, platform);
   }

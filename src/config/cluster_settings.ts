@@ -64,8 +64,7 @@ export function createClusterConfig(settings: ClusterSettings): ClusterConfig {
     return parseRoot(new Table("", Object(toTomlKeys(settings)), SOURCE, { lineOf: () => 1 }), SOURCE);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    const problem = error.message.slice(error.message.indexOf(" ") + 1); // drops the location
-    throw new ConfigError(SOURCE, toPropertyNames(problem), { field: toPropertyNames(error.field) });
+    throw new ConfigError(SOURCE, toPropertyNames(error.problem), { field: toPropertyNames(error.field) });
   }
 }
 

@@ -42,11 +42,14 @@ export class ConfigError extends DraftyError {
   readonly source: string;
   /** The invalid setting, such as "cluster.expected_uid"; "" if no single setting is at fault. */
   readonly field: string;
+  /** The message without its location. */
+  readonly problem: string;
 
   /** Creates an error with the message `source:line: problem`. */
   constructor(source: string, problem: string, details: ConfigErrorDetails = {}) {
     super(`${source}:${details.line === undefined ? "" : `${details.line}:`} ${problem}`);
     this.source = source;
+    this.problem = problem;
     this.field = details.field ?? "";
     this.code = details.code ?? "badConfiguration";
   }

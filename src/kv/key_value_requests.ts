@@ -1,5 +1,5 @@
 /**
- * The key-value store's native packraft requests: put, delete, get and data.
+ * The key-value store's native packraft requests: put, delete and get.
  *
  * @module
  */
@@ -9,13 +9,10 @@ import {
   type NativeRead,
   type NativeRequests,
   type NativeWrite,
-  paginate,
-  PAUSE,
   type Read,
   type ReadFreshness,
 } from "../state_machine/mod.ts";
 import { writeDelete, writePut } from "./command.ts";
-import { splitEntry } from "./engine/entry_store.ts";
 import { DELETED, weighCommand } from "./command_table.ts";
 import type { KeyValueMachine } from "./key_value_machine.ts";
 import { checkQuotaResult } from "./quota.ts";
@@ -54,7 +51,6 @@ export class KeyValueRequests implements NativeRequests {
   }
 
   serveRead(request: NativeRead, freshness: () => ReadFreshness): Iterable<ClientResponse> {
-    if (request.type === "DataRequest") return this.#pages(freshness);
     // Look the key up only once: that is half the cost of a small read.
     const { database = "", key } = request;
     const entry = this.#machine.view(database, key);
@@ -89,17 +85,5 @@ export class KeyValueRequests implements NativeRequests {
 
   *#readLazily(database: string, key: Uint8Array, freshness: () => ReadFreshness): Generator<ClientResponse> {
     yield this.#createGetResponse(this.#machine.view(database, key), freshness());
-  }
-
-  #pages(freshness: () => ReadFreshness): Generator<ClientResponse> {
-    // The scan starts when the first page is pulled, so record its freshness then.
-    let scanFreshness: ReadFreshness | undefined;
-    return paginate<Uint8Array, ClientResponse>({
-      items: () => this.#machine.encodedEntries(),
-      sizeOf: (entry) => entry === PAUSE ? undefined : entry.length,
-      createPage: (entries, more) => (
-        { type: "DataResponse", more, ...(scanFreshness ??= freshness()), entries: entries.map(splitEntry) }
-      ),
-    });
   }
 }

@@ -79,7 +79,7 @@ export interface ConnectionHost {
   /** May close any connection, so it is never called from within a session. */
   enforceMemoryLimit(): void;
   evict(connection: Connection, kind: "capacity" | "stalled", detail: string): void;
-  warn(kind: string, message: string): void;
+  warn(kind: string, message: string, luid?: string): void;
 }
 
 /** Discards the input while the last output is sent. */
@@ -166,7 +166,7 @@ export class Connection implements StreamHandler {
   }
 
   warn(kind: string, message: string): void {
-    this.host.warn(kind, `${this.luid}: ${message}`);
+    this.host.warn(kind, `${this.luid}: ${message}`, this.luid);
   }
 
   // Input

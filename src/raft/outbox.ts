@@ -15,6 +15,7 @@ import type {
   ChunkToStore,
   Entry,
   HardState,
+  IgnoreCode,
   NodeId,
   Outgoing,
   PeerMessage,
@@ -160,8 +161,8 @@ export class Outbox {
     this.#transferred.push(transferred);
   }
 
-  emitIgnored(from: NodeId, type: PeerMessage["type"], reason: string): void {
-    this.emit({ kind: "ignored", from, type, reason });
+  emitIgnored(from: NodeId, type: PeerMessage["type"], code: IgnoreCode, reason: string): void {
+    this.emit({ kind: "ignored", from, type, code, reason });
   }
 
   emit(event: RaftEvent): void {

@@ -135,7 +135,7 @@ export function handleReadIndexResponse(state: ServerState, from: NodeId, respon
     for (const token of tokens) reads.confirmed.push({ token, readIndex: response.readIndex });
   } else {
     const reason = `node ${from} could not confirm a read index`;
-    state.outbox.emitIgnored(from, response.type, reason);
+    state.outbox.emitIgnored(from, response.type, "readUnconfirmed", reason);
     for (const token of tokens) state.outbox.reject({ token, reason: "notLeader" });
   }
 }

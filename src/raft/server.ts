@@ -413,8 +413,10 @@ export class RaftServer {
     const { type } = message;
     const { rules, currentTerm, log } = state;
     const own = { rules, currentTerm, lastLogIndex: log.lastIndex };
-    const problem = validateMessage(state.options, from, message) ?? checkRanges(own, message);
-    if (problem !== undefined) return state.outbox.emitIgnored(from, type, problem);
+    const malformed = validateMessage(state.options, from, message);
+    if (malformed !== undefined) return state.outbox.emitIgnored(from, type, "malformed", malformed);
+    const outOfRange = checkRanges(own, message);
+    if (outOfRange !== undefined) return state.outbox.emitIgnored(from, type, "outOfRange", outOfRange);
     if (wallMs !== undefined) state.clocks.recordWallClock(from, wallMs);
     if (level !== undefined) state.levels.set(from, level);
     this.#maybeEmitTermOutOfRange(from, message.term);
@@ -427,14 +429,15 @@ export class RaftServer {
       case "IncarnationNotice":
         return isKnown(state, from)
           ? handleIncarnationNotice(state, from, message)
-          : state.outbox.emitIgnored(from, type, "sender is not a member");
+          : state.outbox.emitIgnored(from, type, "notMember", "sender is not a member");
       default:
         break;
     }
     if (state.role.name === "rejoining") return handleWhileRejoining(state, from, type);
-    const ignoreReason = checkIncarnation(state, from, incarnation, message) ??
-      checkSender(state, from, message);
-    if (ignoreReason !== undefined) return state.outbox.emitIgnored(from, type, ignoreReason);
+    const mismatch = checkIncarnation(state, from, incarnation, message);
+    if (mismatch !== undefined) return state.outbox.emitIgnored(from, type, "otherIncarnation", mismatch);
+    const notMember = checkSender(state, from, message);
+    if (notMember !== undefined) return state.outbox.emitIgnored(from, type, "notMember", notMember);
     if (type === "AppendEntriesRequest") {
       state.electionTimeout.recordContact(message.term, state.monotonicMs);
     }

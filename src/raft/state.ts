@@ -16,6 +16,7 @@ import type { LogEnd } from "./rules.ts";
 import { StateHashes } from "./integrity/state_hashes.ts";
 import type {
   Configuration,
+  ConfigurationReason,
   Entry,
   LogPosition,
   Member,
@@ -294,7 +295,7 @@ export class ServerState {
     this.log.append(entry);
     this.outbox.persistEntry(entry);
     if (!this.configurations.append(entry)) return;
-    this.#emitConfiguration(`entry ${entry.index}`);
+    this.#emitConfiguration("appended");
   }
 
   /** Removes the entries after `after`, which conflict with the leader's. */
@@ -304,17 +305,17 @@ export class ServerState {
     this.outbox.truncateAfter(after);
     const keeps = ({ index }: Configuration) => this.rules.keepsConfiguration(index, after);
     if (this.configurations.truncate(keeps)) {
-      this.#emitConfiguration("a newer configuration was truncated");
+      this.#emitConfiguration("truncated");
     }
   }
 
   /** Adopts a committed configuration reported by a peer. */
   advanceConfiguration(configuration: Configuration): void {
     this.configurations.advance(configuration);
-    this.#emitConfiguration("reported by peers");
+    this.#emitConfiguration("reported");
   }
 
-  #emitConfiguration(reason: string): void {
+  #emitConfiguration(reason: ConfigurationReason): void {
     this.outbox.emit({ kind: "configuration", configuration: this.configurations.newest, reason });
   }
 
@@ -334,7 +335,7 @@ export class ServerState {
       this.outbox.resetLog();
       this.configurations.restart(configuration);
     }
-    if (this.configurations.newest.index !== index) this.#emitConfiguration("restored from a snapshot");
+    if (this.configurations.newest.index !== index) this.#emitConfiguration("snapshot");
     this.log.markDurable(position.index);
     this.clocks.stampedMs = this.clocks.runningMs;
     this.snapshot = position;

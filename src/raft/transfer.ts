@@ -45,7 +45,7 @@ export function handleLeadershipRequest(
     ? checkTransferTarget(state, role, from)?.detail
     : "this node is not the leader of that term";
   if (reason === undefined && role.name === "leader") return void startTransfer(state, role, from);
-  state.outbox.emitIgnored(from, request.type, reason ?? "");
+  state.outbox.emitIgnored(from, request.type, "cannotTransfer", reason ?? "");
 }
 
 /** Returns why `target` cannot take over, or undefined if it can. */
@@ -154,7 +154,7 @@ export function handleTimeoutNow(state: ServerState, from: NodeId, request: Time
     const reason = isFromLeader
       ? "this node is not eligible for election"
       : "sender is not the current leader";
-    return state.outbox.emitIgnored(from, request.type, reason);
+    return state.outbox.emitIgnored(from, request.type, "cannotTransfer", reason);
   }
   becomeCandidate(state, createRoleReason("transfer", from), true);
 }

@@ -372,7 +372,11 @@ export type RaftEvent =
   /** The cluster's feature level requires a newer version. */
   | { readonly kind: "upgradeRequired"; readonly neededVersion: string }
   /** A new configuration took effect, committed or not. */
-  | { readonly kind: "configuration"; readonly configuration: Configuration; readonly reason: string }
+  | {
+    readonly kind: "configuration";
+    readonly configuration: Configuration;
+    readonly reason: ConfigurationReason;
+  }
   /** The committed entry at `index` removed this node. */
   | { readonly kind: "removed"; readonly index: number }
   /** At an operator's request, this node sent a LeadershipRequest. */
@@ -407,8 +411,31 @@ export type RaftEvent =
     readonly kind: "ignored";
     readonly from: NodeId;
     readonly type: PeerMessage["type"];
+    readonly code: IgnoreCode;
+    /** The particulars, for people. */
     readonly reason: string;
   };
+
+/** Why a message was ignored. */
+export type IgnoreCode =
+  /** No correct server sends it. */
+  | "malformed"
+  | "outOfRange"
+  | "notMember"
+  | "otherIncarnation"
+  /** This node is rejoining. */
+  | "rejoining"
+  | "twoLeaders"
+  /** It responds to something that was never sent. */
+  | "unsolicited"
+  | "splitsBatch"
+  | "conflictsWithCommitted"
+  | "readUnconfirmed"
+  | "cannotTransfer"
+  | "diskBusy";
+
+/** Why a node switched to another configuration. */
+export type ConfigurationReason = "appended" | "truncated" | "reported" | "snapshot";
 
 /**
  * The work that is safe to do now. Anything that depends on durability is withheld until `{kind:

@@ -9,7 +9,7 @@ import type { ByteWriter, ClientRequestOf, ClientResponse, ClientResponseOf } fr
 
 export type NativeWrite = ClientRequestOf<"PutRequest" | "PutManyRequest" | "DeleteRequest">;
 export type Read = NativeRead | ClientRequestOf<"QueryRequest" | "BackupRequest">;
-export type NativeRead = ClientRequestOf<"GetRequest" | "DataRequest">;
+export type NativeRead = ClientRequestOf<"GetRequest">;
 
 /** The applied index at which a read was served, and its staleness bound. */
 export type ReadFreshness = Pick<ClientResponseOf<"GetResponse">, "appliedIndex" | "isAgeKnown" | "ageMs">;

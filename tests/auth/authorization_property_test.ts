@@ -256,17 +256,13 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
   revokeLease: () => submit(encodeStoreCommand("revokeLease", { lease: 1 })),
 };
 
-const READS: Builders<keyof StoreQueries | "GetRequest" | "DataRequest"> = {
+const READS: Builders<keyof StoreQueries | "GetRequest"> = {
   GetRequest: (fields) => ({
     type: "GetRequest",
     database: fields.database(),
     key: fields.key(),
     mode: "any",
   }),
-  DataRequest(fields) {
-    fields.wholeDatabase();
-    return { type: "DataRequest", mode: "any" };
-  },
   data(fields) {
     fields.wholeDatabase();
     return query(encodeStoreQuery("data", {}));

@@ -23,6 +23,7 @@ import { EventQueue } from "../../sim/platform/event_queue.ts";
 import { Random } from "../../sim/platform/random.ts";
 import { decodePackets } from "../../sim/workload/raw_client.ts";
 import { errorResponse } from "../support/client/fake_server.ts";
+import { encodeQuery } from "../../src/calls/mod.ts";
 
 const KEY = new Uint8Array([1]);
 export const GET = { type: "GetRequest", key: KEY, mode: "leader" } as const;
@@ -134,7 +135,7 @@ export class FakeCluster implements EventPlatform {
     if (request.mode === "leader" && node !== leader) return redirect;
     return request.type === "GetRequest"
       ? { type: "GetResponse", ...NO_METADATA, found: true, value: KEY, ...AGE }
-      : { type: "DataResponse", entries: [], more: true, ...AGE };
+      : { type: "QueryResponse", results: [], more: true, ...AGE };
   }
 
   /** Silently drops all further traffic on the currently open connections. */
@@ -173,7 +174,11 @@ export class FakeCluster implements EventPlatform {
 
   stream(mode: ReadMode, options?: CallOptions): PageQueue {
     const pages = new PageQueue();
-    this.caller.stream({ type: "DataRequest", mode }, this.caller.limits(options), pages);
+    this.caller.stream(
+      { type: "QueryRequest", mode, query: encodeQuery("data", {}) },
+      this.caller.limits(options),
+      pages,
+    );
     return pages;
   }
 

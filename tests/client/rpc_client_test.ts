@@ -27,7 +27,7 @@ import {
 } from "../../src/client/mod.ts";
 import { report } from "../support/observability/node_reports.ts";
 import { errorResponse, FakeServer, type Handler, refusingAddress } from "../support/client/fake_server.ts";
-import { getStale, readAll } from "../support/client/raw_reads.ts";
+import { encodePair, getStale, readAll } from "../support/client/raw_reads.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/rpc_client.golden" with { type: "text" };
 import { redact } from "../support/redact.ts";
@@ -145,7 +145,7 @@ netTest(
       }
       const entries = Array.from({ length: 10 }, (_, i) => new Uint8Array([0, i]))
         .map((key) => ({ key, value: valueOf(key) }));
-      return { type: "DataResponse", ...AGE, more: false, entries };
+      return { type: "QueryResponse", ...AGE, more: false, results: entries.map(encodePair) };
     });
     using client = createClient([server]);
     const keys = Array.from({ length: 200 }, (_, i) => new Uint8Array([0, i]));
@@ -189,10 +189,10 @@ netTest("put() encodes string keys and values as UTF-8", async (serve) => {
 
 netTest("call() collects response pages in order", async (serve) => {
   const page = (more: boolean, ...keys: string[]): ClientResponse => ({
-    type: "DataResponse",
+    type: "QueryResponse",
     ...AGE,
     more,
-    entries: keys.map((key) => ({ key: new TextEncoder().encode(key), value: VALUE })),
+    results: keys.map((key) => encodePair({ key: new TextEncoder().encode(key), value: VALUE })),
   });
   const server = serve(() => [page(true, "a", "b"), page(true), page(false, "c")]);
   using client = createClient([server]);
@@ -203,7 +203,7 @@ netTest("call() collects response pages in order", async (serve) => {
 netTest("get() ignores stray pages before its response", async (serve) => {
   const server = serve(
     () => [
-      { type: "DataResponse", more: true, ...AGE, entries: [] },
+      { type: "QueryResponse", more: true, ...AGE, results: [] },
       { type: "GetResponse", ...NO_METADATA, found: true, value: VALUE, ...AGE },
     ],
   );
@@ -213,10 +213,15 @@ netTest("get() ignores stray pages before its response", async (serve) => {
 
 netTest("call() restarts on another node after a failure between pages", async (serve) => {
   const entry = { key: KEY, value: VALUE };
-  const healthy = serve(() => ({ type: "DataResponse", more: false, ...AGE, entries: [entry] }));
+  const healthy = serve(() => ({
+    type: "QueryResponse",
+    more: false,
+    ...AGE,
+    results: [entry].map(encodePair),
+  }));
   const broken = serve(
     () => [
-      { type: "DataResponse", more: true, ...AGE, entries: [entry, entry] },
+      { type: "QueryResponse", more: true, ...AGE, results: [entry, entry].map(encodePair) },
       errorResponse("shuttingDown"),
     ],
   );

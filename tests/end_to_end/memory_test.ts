@@ -9,6 +9,7 @@ import type { SupervisedNode } from "../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../support/registration.ts";
 import { eventually, sleep } from "../support/waiting.ts";
 import { RawConnection, requestFrame } from "./raw_connection.ts";
+import { encodeQuery } from "../../src/calls/mod.ts";
 
 const CLIENTS = 400;
 const TIMEOUT_MS = 30_000;
@@ -101,7 +102,7 @@ testOnProcesses("twenty stalled scans do not pin twenty versions of the data", a
     using readers = new DisposableStack();
     for (let scan = 0; scan < 20; scan++) {
       const reader = readers.use(await RawConnection.open(node.address.clientPort));
-      await reader.request({ type: "DataRequest", mode: "leader" });
+      await reader.request({ type: "QueryRequest", mode: "leader", query: encodeQuery("data", {}) });
       await reader.response();
       await overwriteAll();
     }

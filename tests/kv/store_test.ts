@@ -6,6 +6,7 @@ import type { Command } from "../../src/kv/mod.ts";
 import { bytes, createEntry, put, remove, summarizeResult } from "../support/kv/commands.ts";
 import { goldenFile } from "../support/golden.ts";
 import goldenText from "./testdata/store.golden" with { type: "text" };
+import { encodeQuery } from "../../src/calls/mod.ts";
 
 const golden = goldenFile(import.meta, goldenText);
 
@@ -105,7 +106,10 @@ Deno.test("prefetching existing, deleted, missing or invalid keys changes nothin
   const { digest } = store;
   const keys = ["a", "b", "c", "", "k".repeat(3_000)].map(bytes);
   const reads = keys.map((key) => ({ type: "GetRequest", mode: "leader", key }) as const);
-  store.nativeRequests?.prefetch?.([{ type: "DataRequest", mode: "leader" }, ...reads]);
+  store.nativeRequests?.prefetch?.([
+    { type: "QueryRequest", mode: "leader", query: encodeQuery("data", {}) },
+    ...reads,
+  ]);
   assertEquals([store.digest, formatEntries(store)], [digest, [`b=${"y".repeat(2_000)}`]]);
 });
 

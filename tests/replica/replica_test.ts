@@ -2,6 +2,7 @@ import { assertEquals, assertThrows } from "@std/assert";
 import { type ClientRequest, type ClientResponse, NO_METADATA } from "../../packraft/mod.ts";
 import { Fixture } from "../support/replica/fixture.ts";
 import { appendRequest } from "../support/replica/options.ts";
+import { encodeQuery } from "../../src/calls/mod.ts";
 
 const encoder = new TextEncoder();
 
@@ -93,10 +94,10 @@ Deno.test("data is paginated, with `more` set on all but the last page", () => {
     });
   }
   fixture.replica.flush();
-  fixture.replica.request("all", { type: "DataRequest", mode: "leader" });
+  fixture.replica.request("all", { type: "QueryRequest", mode: "leader", query: encodeQuery("data", {}) });
   fixture.replica.flush();
   const pages = fixture.responses.get("all") ?? [];
-  assertEquals(pages.map((page) => page.type === "DataResponse" && [page.more, page.entries.length]), [
+  assertEquals(pages.map((page) => page.type === "QueryResponse" && [page.more, page.results.length]), [
     [true, 2],
     [true, 2],
     [false, 0],

@@ -5,7 +5,6 @@
  * @module
  */
 import { ByteWriter, KEY } from "../../packraft/mod.ts";
-import { KeyValueRequests } from "../../src/kv/key_value_requests.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { hashBytes, Sessions } from "../../src/state_machine/mod.ts";
 import { respondToQuery } from "../../src/replica/requests/query_responses.ts";
@@ -54,8 +53,7 @@ const short = storeWith(5_000, 100);
 const list = encodeStoreQuery("read", { database: "", ranges: [range()] });
 const key = new ByteWriter();
 KEY.write(key, bytes("k1"));
-const readAll = (machine: KeyValueMachine) =>
-  new KeyValueRequests(machine).serveRead({ type: "DataRequest", mode: "stale" }, readInfo);
+const readAll = (machine: KeyValueMachine) => respondToQuery(encodeStoreQuery("data", {}), machine, readInfo);
 
 /** Bytes retained by a reader of 1 MB after a snapshot replaces its database and another of 10 MB. */
 function afterRestore(respond: (machine: KeyValueMachine) => Iterable<unknown>): number {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { RequestAdmission } from "../../src/service/requests/mod.ts";
 import { concat } from "@std/bytes";
 import { type ClientRequest, type ClientResponse, encodePacket } from "../../packraft/mod.ts";
 import {
@@ -149,8 +150,13 @@ export class ClientPort extends ManualPort {
 
   constructor(options: ContextOptions & Partial<ClientListenerOptions> = {}) {
     super();
+    const context = createListenerContext(this, {
+      ...options,
+      onWarning: (kind) => this.warnings.push(kind),
+    });
     this.clients = new ClientListener({
-      ...createListenerContext(this, { ...options, onWarning: (kind) => this.warnings.push(kind) }),
+      ...context,
+      admission: new RequestAdmission(options.capacity ?? context.capacity, context.warnings),
       gate: { isPaused: false, whenFinished() {} },
       forwarding: {
         node: 1,

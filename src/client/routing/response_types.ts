@@ -14,7 +14,6 @@ const RESPONSE_TYPES: Readonly<Record<ClientRequest["type"], ClientResponse["typ
   PingRequest: "PingResponse",
   StatusRequest: "StatusResponse",
   GetRequest: "GetResponse",
-  DataRequest: "DataResponse",
   PutRequest: "PutResponse",
   PutManyRequest: "PutManyResponse",
   DeleteRequest: "DeleteResponse",
@@ -51,7 +50,6 @@ export function needsLeader(request: ClientRequest): boolean {
 export function getReadMode(request: ClientRequest): ReadMode | undefined {
   switch (request.type) {
     case "GetRequest":
-    case "DataRequest":
     case "BackupRequest":
     case "QueryRequest":
       return request.mode;

@@ -25,13 +25,6 @@ export interface ServersOptions {
   readonly cluster: ExpectedCluster;
   readonly token?: TokenSource;
   readonly platform: EventPlatform;
-  /** Lets a node take an attempt by its own process, which then needs no connection. Returns whether it did. */
-  readonly attemptLocally?: (
-    server: ServerAddress,
-    request: ClientRequest,
-    deadline: Deadline,
-    onDone: (outcome: Outcome) => void,
-  ) => boolean;
 }
 
 export class Servers {
@@ -90,8 +83,7 @@ export class Servers {
     pages?: PageQueue,
     timeoutCount = 0,
   ): void {
-    const { attemptTimeoutMs, servers, attemptLocally } = this.#options;
-    if (attemptLocally?.(server, request, deadline, onDone)) return;
+    const { attemptTimeoutMs, servers } = this.#options;
     const limitMs = Math.min(deadline.deadlineMs - this.cachedNowMs, attemptTimeoutMs);
     // Leaving a live node helps only if another one can serve the request, and that one may be just as slow.
     const hasAlternative = servers.length > 1 && !needsLeader(request);

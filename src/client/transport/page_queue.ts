@@ -7,10 +7,10 @@
 import type { ClientResponse, ClientResponseOf } from "../../../packraft/mod.ts";
 import { SlowConsumerError } from "../../calls/mod.ts";
 
-export type Page = ClientResponseOf<"DataResponse" | "QueryResponse" | "SubscribeResponse">;
+export type Page = ClientResponseOf<"QueryResponse" | "SubscribeResponse">;
 
 export function isPage(response: ClientResponse): response is Page {
-  return response.type === "DataResponse" || response.type === "QueryResponse" ||
+  return response.type === "QueryResponse" ||
     response.type === "SubscribeResponse";
 }
 

@@ -18,7 +18,7 @@
  */
 import { type Configuration, findMember, type RaftView } from "../../raft/mod.ts";
 import { PeerLink, type PeerLinkOptions } from "./peer_link.ts";
-import type { ByteStream } from "../../runtime/mod.ts";
+import type { ByteStream, ThrottledLog } from "../../runtime/mod.ts";
 
 export interface PeerAddress {
   readonly host: string;
@@ -46,9 +46,11 @@ export interface PeerLinksOptions
    * cluster.
    */
   readonly verifyPeer: (stream: ByteStream, node?: number) => string | undefined;
-  /** Called when messages are dropped. `count` is an upper bound, and `code` is the socket error's. */
-  readonly onLoss: (node: number, address: PeerAddress, reason: string, count: number, code?: string) => void;
+  readonly warnings: Pick<ThrottledLog, "warn">;
 }
+
+/** The socket errors that a stopped process causes. */
+const PEER_CLOSED: ReadonlySet<unknown> = new Set(["ECONNREFUSED", "ECONNRESET", "EPIPE"]);
 
 /** Bounds the address cache, since senders can claim any node id. */
 const MAX_CACHED_ADDRESSES = 32;
@@ -191,7 +193,7 @@ export class PeerLinks {
   }
 
   #createLink(node: number, address: PeerAddress): PeerLink {
-    const { platform, lingerMs, stallMs, maxQueuedBytes, verifyPeer, onLoss } = this.#options;
+    const { platform, lingerMs, stallMs, maxQueuedBytes, verifyPeer } = this.#options;
     return new PeerLink({
       host: address.host,
       port: address.peerPort,
@@ -202,9 +204,21 @@ export class PeerLinks {
       verifyPeer: (stream) => verifyPeer(stream, node),
       onLoss: (reason, messageCount, code) => {
         this.lostMessageCount += messageCount;
-        onLoss(node, address, reason, messageCount, code);
+        this.#warnOfLoss(node, formatMessageLoss(node, address, reason, messageCount), code);
       },
     });
+  }
+
+  /** @param code the socket error's */
+  #warnOfLoss(peer: number, text: string, code: string | undefined): void {
+    const { warnings, view } = this.#options;
+    // The nodes of a new cluster start one after another.
+    if (code === "ECONNREFUSED" && view().currentTerm === 0) {
+      warnings.warn(`awaiting ${peer}`, text, { level: "info", fields: { event: "peer_not_started", peer } });
+      return;
+    }
+    const fields = { warning: "link", peer, peer_closed: PEER_CLOSED.has(code) };
+    warnings.warn(`link ${peer}`, text, { level: "warn", fields });
   }
 }
 
@@ -219,7 +233,7 @@ function mayBeUnseenConfiguration({ role, log, commitIndex, currentTerm }: RaftV
   return index > commitIndex && !isUpToDateLeader;
 }
 
-export function formatMessageLoss(
+function formatMessageLoss(
   node: number,
   { host, peerPort }: PeerAddress,
   reason: string,

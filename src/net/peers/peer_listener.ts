@@ -12,6 +12,7 @@
  */
 import {
   encodePacket,
+  formatCertificateIdentity,
   isProposalMessage,
   MAX_NODE_ID,
   type Packet,
@@ -25,7 +26,7 @@ import { type Cluster, formatClusterName, isSameCluster, senderMachineName } fro
 import type { AuditLog } from "../audit_log.ts";
 import { type ByteStream, isLoopback, isSameHost, type ShareHolder } from "../../runtime/mod.ts";
 import { ReadBuffers } from "../buffers.ts";
-import { checkPeerIdentity, type TrustConfig } from "../certificate_policy.ts";
+import { checkPeerIdentity, NO_CERTIFICATE, type TrustConfig } from "../certificate_policy.ts";
 import type { Connection } from "../connection.ts";
 import { Listener, type ListenerContext } from "../listener.ts";
 import { PacketSession } from "../packet_session.ts";
@@ -118,6 +119,13 @@ class PeerSession extends PacketSession {
   }
 }
 
+/** The key for throttling warnings. It contains only what the CA has signed, since the sender controls the rest. */
+function classifySender({ verification }: ByteStream): string {
+  if (verification === undefined) return "plaintext";
+  if (verification === NO_CERTIFICATE) return "no certificate";
+  return verification.name === undefined ? "unverified" : formatCertificateIdentity(verification.name);
+}
+
 function rejectCertificate(
   connection: Connection,
   problem: string,
@@ -126,10 +134,9 @@ function rejectCertificate(
   const address = connection.stream.remoteHost;
   audit?.writeThrottled({ event: "authentication_failed", port: "peer", address, reason: problem });
   warnings.warn(
-    // Keep names, numbers and dates out of the throttling key, since the sender controls them.
-    `peer certificate: ${problem.split(/["\d]/)[0]}`,
+    `peer certificate: ${classifySender(connection.stream)}`,
     `${connection.luid}: rejected ${address}: ${problem}`,
-    { level: "warn", fields: { warning: "peer certificate" } },
+    { level: "warn", fields: { warning: "peer certificate", luid: connection.luid } },
   );
   const message = {
     type: "ErrorResponse",

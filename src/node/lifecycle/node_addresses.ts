@@ -5,17 +5,11 @@
  */
 import { formatMemberAddress, isSameAddress, isWildcardAddress } from "../../config/addresses/mod.ts";
 import { MAX_NODE_ID } from "../../config/mod.ts";
+import type { NodeAddresses } from "../../net/mod.ts";
 import type { MemberAddress } from "../../raft/mod.ts";
 import type { FileSystem } from "../../storage/mod.ts";
 import { UnknownNodeError } from "../errors.ts";
 import type { AddressMismatchNotice, NodeOptions } from "../node_options.ts";
-
-export interface NodeAddresses {
-  /** The host may be a wildcard address. */
-  readonly listenAddress: MemberAddress;
-  /** Defaults to the listen address. */
-  readonly advertisedAddress?: MemberAddress;
-}
 
 /**
  * Resolves the addresses from the options. Returns undefined if they must be read from the data directory.

@@ -161,7 +161,7 @@ export class Shutdown {
     const { node, dataDirectory } = this.#options;
     const limit = `${stopTimeoutMs / 1_000} s`;
     let cancel = platform.after(DISK_NOTICE_MS, () => {
-      log?.(`node ${node} is waiting up to ${limit} for its disk before it stops`, { level: "warn" });
+      log?.(`is waiting up to ${limit} for its disk before it stops`, { level: "warn", node });
       cancel = platform.after(stopTimeoutMs - DISK_NOTICE_MS, () => {
         const detail = `the disk did not finish its pending operations within ${limit}`;
         onTimeout(new StorageIoError(new FileSystemError("io", "close", dataDirectory, detail)));

@@ -95,8 +95,6 @@ export function politeRequest(request: ClientRequest): string {
       return `What is ${previewBytes(request.key)}, please?`;
     case "BackupRequest":
       return "May I have a backup, please?";
-    case "DataRequest":
-      return "Would you show me everything, please?";
     case "PutRequest":
       return `Please set ${previewBytes(request.key)} to ${previewBytes(request.value)}.`;
     case "SubmitRequest":
@@ -148,7 +146,6 @@ export function politeResponse(response: ClientResponse): string {
     case "SubscribeResponse":
     case "UnsubscribeResponse":
     case "KeepAliveResponse":
-    case "DataResponse":
     case "QueryResponse":
     case "MembersResponse":
     case "SnapshotResponse":

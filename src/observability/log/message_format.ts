@@ -129,8 +129,6 @@ export function formatClientRequest(request: ClientRequest): string {
       return `get ${previewBytes(request.key)}${READ_MODE_SUFFIXES[request.mode]}`;
     case "BackupRequest":
       return `backup${READ_MODE_SUFFIXES[request.mode]}`;
-    case "DataRequest":
-      return `get all keys${READ_MODE_SUFFIXES[request.mode]}`;
     case "PutRequest":
       return `put ${previewBytes(request.key)} = ${
         previewBytes(request.value)
@@ -164,8 +162,6 @@ export function formatClientResponse(response: ClientResponse): string {
         }`;
     case "GetResponse":
       return response.found ? `the value is ${previewBytes(response.value)}` : "no such key";
-    case "DataResponse":
-      return `${response.entries.length} keys${response.more ? ", more to come" : ""}`;
     case "PutResponse":
       return `written at entry ${response.index}`;
     case "PutManyResponse":
@@ -198,6 +194,13 @@ export function formatClientResponse(response: ClientResponse): string {
       return `${response.code}: ${response.message}`;
   }
 }
+
+const CONFIGURATION_REASONS = {
+  appended: "",
+  truncated: " (a newer configuration was truncated)",
+  reported: " (reported by peers)",
+  snapshot: " (restored from a snapshot)",
+};
 
 /** Returns a predicate that the caller prefixes with the subject, such as "node 1 ". */
 // deno-lint-ignore drafty/max-function-lines -- one flat, exhaustive switch
@@ -305,8 +308,7 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       const learners = members.filter(({ role }) => role === "learner").map(({ id }) => id);
       const voters = members.filter(({ role }) => role === "voter").map(({ id }) => id);
       const learnerList = learners.length === 0 ? "" : `; learners: ${nodeList(learners)}`;
-      // Omit a reason that only repeats the index.
-      const why = event.reason === `entry ${index}` ? "" : ` (${event.reason})`;
+      const why = CONFIGURATION_REASONS[event.reason];
       return `switched to the configuration at entry ${index}${why}; ` +
         `voters: ${nodeList(voters)}${learnerList}${formatRequiredVersion(levels)}`;
     }

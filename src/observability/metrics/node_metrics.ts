@@ -190,7 +190,6 @@ export function classifyRequest(type: string): RequestKind {
     case "SubmitRequest":
       return "write";
     case "GetRequest":
-    case "DataRequest":
     case "QueryRequest":
       return "read";
     default:

@@ -108,7 +108,7 @@ export function maybeSendRejoinRequests(state: ServerState): void {
 export function handleWhileRejoining(state: ServerState, from: NodeId, type: PeerMessage["type"]): void {
   if (state.role.name !== "rejoining") return;
   recordContact(state.role, from);
-  state.outbox.emitIgnored(from, type, "this node is rejoining");
+  state.outbox.emitIgnored(from, type, "rejoining", "this node is rejoining");
 }
 
 function recordContact({ contactedBy }: Rejoining, from: NodeId): void {

@@ -54,7 +54,7 @@ export function handleAppendEntriesRequest(
 ): void {
   if (request.term < state.currentTerm) return reject(state, from, request, "staleTerm");
   if (state.role.name === "leader") {
-    return state.outbox.emitIgnored(from, request.type, "two leaders in one term");
+    return state.outbox.emitIgnored(from, request.type, "twoLeaders", "two leaders in one term");
   }
   if (state.rules.yieldsToLeader(state.role.name)) {
     becomeFollower(state, request.term, from, createRoleReason("leaderFound", from, request.term));
@@ -284,9 +284,9 @@ function checkSolicited(
   response: AppendEntriesResponse,
 ): boolean {
   if (Math.max(response.matchIndex, response.prevLogIndex) > state.log.lastIndex) {
-    state.outbox.emitIgnored(from, response.type, "refers to entries that were never sent");
+    state.outbox.emitIgnored(from, response.type, "unsolicited", "refers to entries that were never sent");
   } else if (response.readRound > leader.reads.round) {
-    state.outbox.emitIgnored(from, response.type, "refers to a round that was never started");
+    state.outbox.emitIgnored(from, response.type, "unsolicited", "refers to a round that was never started");
   } else return true;
   return false;
 }
@@ -297,12 +297,18 @@ function checkWritable(state: ServerState, from: NodeId, index: number): boolean
     state.outbox.emitIgnored(
       from,
       "AppendEntriesRequest",
+      "splitsBatch",
       `would split the batch that contains entry ${index}`,
     );
     return false;
   }
   if (index > state.commitIndex) return true;
-  state.outbox.emitIgnored(from, "AppendEntriesRequest", `conflicts with committed entry ${index}`);
+  state.outbox.emitIgnored(
+    from,
+    "AppendEntriesRequest",
+    "conflictsWithCommitted",
+    `conflicts with committed entry ${index}`,
+  );
   recordContradiction(state, from, index);
   return false;
 }

@@ -154,7 +154,7 @@ export function handleInstallSnapshotResponse(
     ? "round that was never started"
     : undefined;
   if (neverSent !== undefined) {
-    state.outbox.emitIgnored(from, response.type, `refers to a ${neverSent}`);
+    state.outbox.emitIgnored(from, response.type, "unsolicited", `refers to a ${neverSent}`);
     return;
   }
   recordContact(state, progress);
@@ -206,7 +206,7 @@ export function handleInstallSnapshotRequest(
   }
   if (state.role.name === "leader") {
     const reason = "two leaders in one term";
-    return state.outbox.emitIgnored(from, request.type, reason);
+    return state.outbox.emitIgnored(from, request.type, "twoLeaders", reason);
   }
   if (state.rules.yieldsToLeader(state.role.name)) {
     becomeFollower(state, request.term, from, createRoleReason("leaderFound", from, request.term));

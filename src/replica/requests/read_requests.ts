@@ -100,7 +100,7 @@ export class ReadRequests<Requester> {
   }
 
   #copy(read: Read): Read {
-    if (read.type === "BackupRequest" || read.type === "DataRequest") return read;
+    if (read.type === "BackupRequest") return read;
     return read.type === "GetRequest"
       ? { type: read.type, key: this.#keys.copy(read.key), mode: read.mode, database: read.database }
       : { type: read.type, query: read.query.slice(), mode: read.mode };

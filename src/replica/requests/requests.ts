@@ -80,7 +80,6 @@ export class Requests<Requester> {
         if (this.#rejectIfWrongMachine(requester, request)) return;
         return this.reads.handle(requester, request, this.#checkAdmission());
       case "GetRequest":
-      case "DataRequest":
       case "BackupRequest":
         return this.reads.handle(requester, request, this.#checkAdmission());
       case "MembersRequest":

@@ -164,7 +164,13 @@ export class SnapshotInstaller {
     const { from, request } = chunk;
     const { raft, emit } = this.#state;
     const ignore = () =>
-      emit({ kind: "ignored", from, type: request.type, reason: "an earlier chunk is still being written" });
+      emit({
+        kind: "ignored",
+        from,
+        type: request.type,
+        code: "diskBusy",
+        reason: "an earlier chunk is still being written",
+      });
     if (this.#queuedCount >= MAX_QUEUED_CHUNKS) return ignore();
     this.#queuedCount++;
     this.#queue(this.#store(request), (nextOffset) => {

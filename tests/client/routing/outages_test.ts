@@ -117,7 +117,7 @@ Deno.test("paged and one-shot requests use the cached leader", () => {
   assertEquals(cluster.takeRecipients(), [1, 3, 3, 3]);
   cluster.stream("leader");
   cluster.pass(10);
-  assertEquals(cluster.takeRecipients("DataRequest"), [3]);
+  assertEquals(cluster.takeRecipients("QueryRequest"), [3]);
 });
 
 Deno.test("after a leader failure, a previously unresponsive server is tried last", () => {

@@ -11,8 +11,8 @@ const isAllowed = (await Deno.permissions.query({ name: "net" })).state === "gra
 const encoder = new TextEncoder();
 
 function page(key: string, more: boolean): ClientResponse {
-  const entries = [{ key: encoder.encode(key), value: encoder.encode(key) }];
-  return { type: "DataResponse", more, appliedIndex: 7, isAgeKnown: true, ageMs: 3, entries };
+  const results = [encoder.encode(key)];
+  return { type: "QueryResponse", more, appliedIndex: 7, isAgeKnown: true, ageMs: 3, results };
 }
 
 function pagesTest(
@@ -41,7 +41,7 @@ pagesTest(
   async (client) => {
     const pages = await Array.fromAsync(streamAll(client));
     assertEquals(
-      pages.map(({ entries, ...age }) => [new TextDecoder().decode(entries[0]?.key), readAge(age)]),
+      pages.map(({ results, ...age }) => [new TextDecoder().decode(results[0]), readAge(age)]),
       [
         ["a", { appliedIndex: 7, ageMs: 3 }],
         ["b", { appliedIndex: 7, ageMs: 3 }],
@@ -61,7 +61,7 @@ pagesTest(
   FIRST_PAGE,
   async (client, server) => {
     const pages = streamAll(client);
-    assertEquals((await pages.next()).value?.entries.length, 1);
+    assertEquals((await pages.next()).value?.results.length, 1);
     const next = pages.next();
     await server.stop();
     const error = await assertRejects(() => next, TimeoutError);
@@ -72,8 +72,8 @@ pagesTest(
 );
 
 pagesTest("stream() closes its connection when the consumer stops early", FIRST_PAGE, async (client) => {
-  for await (const { entries } of streamAll(client)) {
-    assertEquals(entries.length, 1);
+  for await (const { results } of streamAll(client)) {
+    assertEquals(results.length, 1);
     break;
   } // a leaked connection fails the test
 });

@@ -25,7 +25,7 @@ Deno.test("sendOnNewConnection() is rate-limited and falls back to the existing 
     committed: () => NO_CONFIGURATION,
     view: () => new TestServer(1, [1, 2]).view,
     verifyPeer: () => undefined,
-    onLoss() {},
+    warnings: { warn() {} },
   });
   for (let count = 0; count < 1_000; count++) links.sendOnNewConnection(2, Uint8Array.of(1));
   assertEquals([connectCount, links.reports()[0]?.messageCount], [16 + 1, 1_000 - 16]);
@@ -53,7 +53,7 @@ function dialedHost({ view }: TestServer, addressIndex: number): string | undefi
     committed: () => view.committedConfiguration,
     view: () => view,
     verifyPeer: () => undefined,
-    onLoss() {},
+    warnings: { warn() {} },
   });
   links.recordContact(2, { host: "advertised", peerPort: 8002, addressIndex });
   links.send(2, Uint8Array.of(1));

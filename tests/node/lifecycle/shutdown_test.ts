@@ -81,7 +81,7 @@ Deno.test("a node with a hung disk says so and exits, but keeps its directory lo
     for (const run of timers) run();
     resumeDisk();
     assertEquals(effects, [
-      "node 4 is waiting up to 20 s for its disk before it stops",
+      "is waiting up to 20 s for its disk before it stops",
       `exit: ${fatal?.message ?? "close d: the disk did not finish its pending operations within 20 s"}`,
       "closed",
     ]);

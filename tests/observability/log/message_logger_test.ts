@@ -6,6 +6,7 @@ import type { Listener, ServerMessages } from "../../../src/observability/log/me
 import { appendRequest, appendResponse } from "../../support/raft/messages.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/message_logger.golden" with { type: "text" };
+import { prefixLogText } from "../../../src/runtime/mod.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -41,7 +42,10 @@ Deno.test("heartbeats and their responses are counted, but logged only at level 
 
 Deno.test("client requests are logged to subscribed listeners, except handshakes and status polls", () => {
   const lines: string[] = [];
-  const messageLogger = createLogger({ log: (line) => lines.push(line), clientMsgs: true });
+  const messageLogger = createLogger({
+    log: (text, details) => lines.push(prefixLogText(text, details)),
+    clientMsgs: true,
+  });
   const peersOnly = new RecordingListener("all", false);
   const clientsOnly = new RecordingListener("off", true);
   messageLogger.listeners.add(peersOnly).add(clientsOnly);
@@ -62,7 +66,11 @@ Deno.test("responses pass through unwrapped when logging is off", () => {
 
 Deno.test("the classroom preset logs a repeated request twice, then suppresses it until the next event", () => {
   const lines: string[] = [];
-  const messageLogger = createLogger({ log: (line) => lines.push(line), clientMsgs: true, isPolite: true });
+  const messageLogger = createLogger({
+    log: (text, details) => lines.push(prefixLogText(text, details)),
+    clientMsgs: true,
+    isPolite: true,
+  });
   const sendRequest = () => {
     messageLogger.logRequest(REQUESTER, {
       type: "GetRequest",

@@ -133,7 +133,7 @@ Deno.test("§6 a configuration takes effect when appended, before it is durable 
     "1 2 3",
   ]);
   assertEquals(findEvents(ready, "configuration"), [
-    { kind: "configuration", configuration: configurationAt(2, 2, [1, 2, 3, 4]), reason: "entry 2" },
+    { kind: "configuration", configuration: configurationAt(2, 2, [1, 2, 3, 4]), reason: "appended" },
   ]);
   server.receiveDurably(1, appendRequest({ term: 2, prevLogIndex: 2, prevLogTerm: 2, leaderCommit: 2 }));
   assertEquals(formatMemberIds(server.view.committedConfiguration), "1 2 3 4");

@@ -8,6 +8,8 @@ import { Fixture } from "../../support/replica/fixture.ts";
 import { acknowledgement, appendRequest } from "../../support/replica/options.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/stale_reads.golden" with { type: "text" };
+import { splitEntry } from "../../../src/kv/engine/entry_store.ts";
+import { encodeQuery } from "../../../src/calls/mod.ts";
 
 const golden = goldenFile(import.meta, expected);
 
@@ -121,13 +123,17 @@ Deno.test("a single node is always current", () => {
   assertEquals(summarize(fixture.get("r1", "stale")), [undefined, lastIndex, 0]);
 });
 
-Deno.test("a stale DataRequest reports the applied index and age", () => {
+Deno.test("a stale QueryRequest reports the applied index and age", () => {
   const fixture = follower();
   receiveHeartbeat(fixture, 1);
   fixture.wait(7);
-  const response = fixture.sendRequest("all", { type: "DataRequest", mode: "stale" });
-  assert(response?.type === "DataResponse");
-  assertEquals([response.entries.length, response.appliedIndex, response.isAgeKnown, response.ageMs], [
+  const response = fixture.sendRequest("all", {
+    type: "QueryRequest",
+    mode: "stale",
+    query: encodeQuery("data", {}),
+  });
+  assert(response?.type === "QueryResponse");
+  assertEquals([response.results.length, response.appliedIndex, response.isAgeKnown, response.ageMs], [
     1,
     1,
     true,
@@ -135,14 +141,14 @@ Deno.test("a stale DataRequest reports the applied index and age", () => {
   ]);
 });
 
-Deno.test("a lazy DataResponse reports the applied index at the time it is read", () => {
+Deno.test("a lazy QueryResponse reports the applied index at the time it is read", () => {
   const fixture = follower();
   fixture.isReaderSlow = true;
-  fixture.replica.request("all", { type: "DataRequest", mode: "stale" });
+  fixture.replica.request("all", { type: "QueryRequest", mode: "stale", query: encodeQuery("data", {}) });
   receiveHeartbeat(fixture, 2);
   const [response] = [...fixture.unconsumed[0] ?? []];
-  assert(response?.type === "DataResponse");
-  const [entry] = response.entries;
+  assert(response?.type === "QueryResponse");
+  const [entry] = response.results.map(splitEntry);
   assertEquals([new TextDecoder().decode(entry?.value), response.appliedIndex], ["new", 2]);
 });
 

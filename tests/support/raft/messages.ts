@@ -151,8 +151,8 @@ export function assertReady(actual: Ready, expected: Partial<Ready>): void {
 
 /** Asserts that the server did nothing but ignore one message, and returns the reason. */
 export function assertOnlyIgnored(ready: Ready, from: number, type: PeerMessage["type"]): string {
-  const reason = ready.events.find((event) => event.kind === "ignored")?.reason ?? "";
-  assertReady(ready, { events: [{ kind: "ignored", from, type, reason }] });
+  const { code = "malformed", reason = "" } = ready.events.find((event) => event.kind === "ignored") ?? {};
+  assertReady(ready, { events: [{ kind: "ignored", from, type, code, reason }] });
   return reason;
 }
 

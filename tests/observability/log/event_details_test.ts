@@ -1,5 +1,5 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
-import { getThrottleKey } from "../../src/node/node.ts";
+import { getThrottleKey } from "../../../src/observability/log/event_details.ts";
 
 Deno.test("getThrottleKey() groups vote rejections by node and reason, regardless of term", () => {
   const rejection = { kind: "voteRejected", to: 3, term: 7, preVote: true, reason: "leaderAlive" } as const;

@@ -1,0 +1,78 @@
+/**
+ * The sizes and limits with which a node runs its replica.
+ *
+ * @module
+ */
+import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";
+import { ADDRESS_BOOK } from "../config/addresses/mod.ts";
+import type { HostInfo, ReplicaOptions } from "../replica/mod.ts";
+import { APPLY_STEP_MS, type Platform } from "../runtime/mod.ts";
+import type { ReplicatedState } from "../state_machine/mod.ts";
+import type { DurableStorage } from "../storage/mod.ts";
+import { createInitialConfiguration } from "./lifecycle/bootstrap.ts";
+import type { NodeOptions } from "./node_options.ts";
+
+const MAX_PENDING_REQUESTS = 65_536;
+/**
+ * One batch replicates while the next is assembled. More would mean smaller batches and more fsyncs and
+ * messages.
+ */
+const MAX_UNCOMMITTED_BATCHES = 2;
+const MAX_APPEND_BYTES = 1024 * 1024;
+/** Log retained after compaction, so that a briefly disconnected follower can catch up without a snapshot. */
+const RETAINED_LOG_BYTES = 8 * 1024 * 1024;
+/**
+ * Applied entries cached in memory; older ones are read from disk for lagging followers. At 2 MiB, entries
+ * were promoted to V8's old generation and caused two major GCs per second.
+ */
+export const LOG_CACHE_BYTES = 256 * 1024;
+const SNAPSHOT_CHUNK_BYTES = 512 * 1024;
+const MAX_INFLIGHT_APPENDS = 32;
+const MAX_INFLIGHT_BYTES = 16 * 1024 * 1024;
+/**
+ * Fits a full window of appends plus heartbeats. A smaller queue would drop appends while a follower catches
+ * up.
+ */
+export const MAX_QUEUED_BYTES_PER_PEER = MAX_INFLIGHT_BYTES + 4 * MAX_APPEND_BYTES;
+/**
+ * The Raft clock gets a random origin at each start, so that timestamps from different runs are not confused.
+ */
+const MAX_CLOCK_ORIGIN = 2 ** 48;
+
+export function createReplicaOptions(
+  options: NodeOptions,
+  storage: DurableStorage,
+  store: ReplicatedState,
+  platform: Pick<Platform, "random" | "randomBytes">,
+  hostInfo: () => HostInfo,
+): ReplicaOptions {
+  const { config, node, newCluster = false } = options;
+  return {
+    raft: {
+      id: node,
+      configuration: createInitialConfiguration(options),
+      codec: { encode: encodeMembership, decode: decodeMembership },
+      addresses: ADDRESS_BOOK,
+      heartbeatMs: config.heartbeatMs,
+      electionTimeoutMs: config.electionTimeoutMs,
+      maxAppendBytes: MAX_APPEND_BYTES,
+      keptLogBytes: RETAINED_LOG_BYTES,
+      loadedLogBytes: LOG_CACHE_BYTES,
+      maxInflightAppends: MAX_INFLIGHT_APPENDS,
+      maxInflightBytes: MAX_INFLIGHT_BYTES,
+      clockOrigin: 1 + Math.floor(platform.random() * MAX_CLOCK_ORIGIN),
+      random: () => platform.random(),
+      generateClusterUid: () => platform.randomBytes(16).toHex(),
+      isNewCluster: newCluster,
+    },
+    clusterId: config.clusterId,
+    storage,
+    store,
+    applyStepMs: APPLY_STEP_MS,
+    maxPendingRequests: MAX_PENDING_REQUESTS,
+    maxUncommittedBatches: MAX_UNCOMMITTED_BATCHES,
+    snapshotAfterBytes: config.snapshotAfterBytes,
+    snapshotChunkBytes: SNAPSHOT_CHUNK_BYTES,
+    hostInfo,
+  };
+}
