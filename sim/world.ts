@@ -318,6 +318,8 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
       case "moveMember":
       case "transfer":
         return; // done above
+      default:
+        fault satisfies never;
     }
   }
 

@@ -6,9 +6,39 @@
 
 export const MAX_FUNCTION_LINES = 100;
 
+const MAY_RETURN_NOTHING = /\b(void|undefined|unknown|Generator)\b|\b(Sliced|DiskTask)$/;
+
+/** The declared return type of the function that ends with `statement`, if there is one. */
+function findReturnTypeIfLast(statement: Deno.lint.SwitchStatement): Deno.lint.Node | undefined {
+  const block = statement.parent;
+  if (block.type !== "BlockStatement" || block.body.at(-1) !== statement) return undefined;
+  return (block.parent as { returnType?: Deno.lint.Node }).returnType;
+}
+
 const plugin: Deno.lint.Plugin = {
   name: "drafty",
   rules: {
+    // The compiler notices a missing case only if the function would then end without the value that it must return.
+    "exhaustive-switch": {
+      create: (context) => ({
+        SwitchStatement(node) {
+          // A test that skips a kind fails its assertions.
+          if (/(^|[\\/])tests[\\/]/.test(context.filename)) return;
+          // Kinds are strings. The tags of a binary format are an open set, and a `default` has no test.
+          const hasOnlyKinds = node.cases.every(({ test }) =>
+            test?.type === "Literal" && typeof test.value === "string"
+          );
+          if (!hasOnlyKinds) return;
+          const returnType = findReturnTypeIfLast(node);
+          if (returnType && !MAY_RETURN_NOTHING.test(context.sourceCode.getText(returnType))) return;
+          context.report({
+            node: node.discriminant,
+            message:
+              "a new kind would be skipped silently; add `default: VALUE satisfies never`, or another default",
+          });
+        },
+      }),
+    },
     "max-function-lines": {
       create(context) {
         // A test is a linear script, which splitting rarely improves.

@@ -140,7 +140,7 @@ export type Mutation = {
     | "delete"
     /** Deletes the keys in `[key, before)`. An empty bound means unbounded. */
     | "deleteRange"
-    /** Follows Deno KV: a U64 wraps around, and a BigInt or Number keeps its type. */
+    /** The Deno KV API's `sum()`: a U64 wraps around, and a BigInt or Number keeps its type. */
     | "sum"
     | "min"
     | "max"
@@ -148,7 +148,10 @@ export type Mutation = {
     | "setVersionstamped"
     /** Adds the `QueueMessage` in `value` to the queue named by `key`. It is due after `ttlMs` or at `expiresAtMs`. */
     | "enqueue"
-    /** Signed addition that rejects overflow and returns its result. An existing expiry takes precedence. */
+    /**
+     * `sum` in the client, the CLI and the JSON API: signed addition that rejects overflow and returns its result. An
+     * existing expiry takes precedence.
+     */
     | "increment"
     /** Sets an existing key to its current value with a new expiry. Must be the only mutation. */
     | "touch";

@@ -168,6 +168,7 @@ export class StoreModel {
       const stamp = new TextEncoder().encode(formatVersionstamp(this.#now.index));
       return this.#set({ ...entry, key: `${key}02${stamp.toHex()}00` });
     }
+    if (kind === "increment" || kind === "touch") throw new Error(`the model has no ${kind} mutation`);
     if (encoding !== "u64") return "operandNotU64";
     const old = this.get(database, key);
     if (old === undefined) return this.#set(entry);
@@ -235,7 +236,7 @@ function isInRange(key: string, from: string, before: string): boolean {
 }
 
 /** Operands and result are little-endian u64 values in hex. */
-function applyArithmetic(kind: string, a: string, b: string): string {
+function applyArithmetic(kind: "sum" | "min" | "max", a: string, b: string): string {
   const [x = 0n, y = 0n] = [a, b].map((hex) => new BigUint64Array(Uint8Array.fromHex(hex).buffer)[0]);
   const result = kind === "sum" ? x + y : (kind === "min") === (x < y) ? x : y;
   return new Uint8Array(BigUint64Array.of(result).buffer).toHex();

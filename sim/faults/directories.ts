@@ -178,6 +178,9 @@ export class Directories {
       case "flagLeft":
         if (fault.flag === "rejoin") this.#world.diskIntegrity.markDamaged(fault.node);
         this.#world.host(fault.node).flags[fault.flag] = fault.isLeft;
+        break;
+      default:
+        fault satisfies never;
     }
   }
 

@@ -75,6 +75,9 @@ export class OperationRecorder {
         break;
       case "delete":
         this.#operations.set(id, { ...call, kind: "delete", output: undefined });
+        break;
+      default:
+        invocation satisfies never;
     }
     return id;
   }

@@ -44,5 +44,8 @@ export function applyChange(names: Names, change: NameChange): void {
     case "rename":
       if (names.get(change.from) === change.file) names.delete(change.from);
       names.set(change.to, change.file);
+      break;
+    default:
+      change satisfies never;
   }
 }

@@ -14,6 +14,7 @@ import {
   isValidPut,
   type KeyAccess,
   parseCommand,
+  requiredCommandRole,
   tryReadFields,
 } from "../kv/mod.ts";
 import { ALL_KEYS, coversKey, coversRange, hasRole, type Identity, type Role } from "./identity.ts";
@@ -48,10 +49,8 @@ export type MissingPermission =
 /** Every request that requires `admin` is recorded in the audit log. */
 export function getRequiredRole(request: ClientRequest, isKeyValueStore: boolean): Role {
   if (isKeyValueStore && request.type === "QueryRequest") return findQueryType(request.query)?.role ?? "read";
-  const parsed = isKeyValueStore && request.type === "SubmitRequest"
-    ? parseCommand(request.command)
-    : undefined;
-  return parsed?.type.role(parsed.fields) ?? REQUIRED_ROLES[request.type];
+  if (isKeyValueStore && request.type === "SubmitRequest") return requiredCommandRole(request.command);
+  return REQUIRED_ROLES[request.type];
 }
 
 /** Returns undefined if the request is allowed. */
@@ -82,8 +81,17 @@ function coversRequest(identity: Identity, request: ClientRequest, isKeyValueSto
     case "QueryRequest":
     case "SubscribeRequest":
       return isKeyValueStore && coversQuery(identity, request.query);
-    default:
-      return true;
+    case "HelloRequest":
+    case "ForwardRequest":
+    case "PingRequest":
+    case "StatusRequest":
+    case "MembersRequest":
+    case "UnsubscribeRequest":
+    case "SnapshotRequest":
+    case "ChangeMembersRequest":
+    case "TransferRequest":
+    case "ConsoleRequest":
+      return true; // these name no keys
   }
 }
 

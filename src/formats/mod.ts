@@ -1,6 +1,5 @@
 /**
- * How data is represented outside drafty: as JSON and text, as Deno KV's keys and values (`deno_kv/`), and as etcd's
- * snapshot files (`etcd_snapshot/`). This module has the JSON and text forms, which the CLI and the JSON API share.
+ * The JSON and text forms of entries and transactions, which the CLI and the JSON API share.
  *
  * @module
  */

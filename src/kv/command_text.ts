@@ -37,7 +37,12 @@ function formatMutation({ kind, key, before, value }: Mutation, format: FormatBy
       return `delete ${formatRange(key, before, format)}`;
     case "setVersionstamped":
       return `set ${format(key)} + versionstamp = ${format(value)}`;
-    default:
+    case "set":
+    case "sum":
+    case "min":
+    case "max":
+    case "increment":
+    case "enqueue":
       return `${kind} ${format(key)} = ${format(value)}`;
   }
 }

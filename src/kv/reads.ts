@@ -111,6 +111,7 @@ function findSome(
   if (state.mayHaveExpiredKeys(store)) return undefined;
   const total = store.countIn(toScanRange(range));
   if (range.select === "count") return { entries: [], total };
+  range.select satisfies "entries" | "keys";
   const count = applyLimit(range, total);
   if (count > maxCount) return undefined;
   const maxEntryBytes = range.select === "entries" ? maxBytes - count * MIN_METADATA_BYTES : Infinity;

@@ -189,6 +189,8 @@ export class RaftServer {
       case "snapshotInstalled":
         handleSnapshotInstalled(state, input.from, input.position, input.configuration);
         break;
+      default:
+        input satisfies never;
     }
     this.#invariants.check(input.kind === "message" ? input.message.type : input.kind);
   }
@@ -503,6 +505,8 @@ export class RaftServer {
       case "RejoinResponse":
       case "IncarnationNotice":
         return; // handled before the term check
+      default:
+        message satisfies never;
     }
   }
 }

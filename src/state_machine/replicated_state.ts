@@ -243,6 +243,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     const quotas = entry.headers && decodeMemberQuotas(entry.headers);
     if (quotas !== undefined) this.quotas.update(this.#configuration?.members ?? [], quotas);
     if (entry.kind === "command") return this.#applyCommands(entry, onApplied);
+    entry.kind satisfies "noop" | "configuration";
     onApplied?.(entry.index, undefined);
   }
 

@@ -130,7 +130,7 @@ Deno.test("a message of an unexpected family is rejected from its header alone",
 });
 
 Deno.test("a body error names the field, the value and the limit", () => {
-  const session = [16, ...new Uint8Array(16), 1, 0];
+  const session = [...new Uint8Array(16), 1, 0];
   assertRejected(pingWith({ 18: 0 }), "badChecksum", "checksum");
   assertRejected(framed(0x40, Uint8Array.of(0, 1, 2)), "trailingBytes", "trailing-bytes");
   assertRejected(framed(0x40, Uint8Array.of(5, 65)), "truncated", "truncated-field");

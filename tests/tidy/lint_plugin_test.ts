@@ -8,3 +8,11 @@ Deno.test("max-function-lines reports functions, arrow functions and methods ove
     assertEquals([countErrors(MAX_FUNCTION_LINES), countErrors(MAX_FUNCTION_LINES + 1)], [0, 1], template);
   }
 });
+
+Deno.test("exhaustive-switch reports a switch whose missing case the compiler would accept", () => {
+  const countErrors = (code: string) => Deno.lint.runPlugin(plugin, "example.ts", code).length;
+  assertEquals(countErrors("function f(): void { switch (k) { case 'a': return; } }"), 1);
+  assertEquals(countErrors("function f(): number { switch (k) { case 'a': return 1; } return 2; }"), 1);
+  assertEquals(countErrors("function f(): number { switch (k) { case 'a': return 1; } }"), 0);
+  assertEquals(countErrors("function f(): void { switch (k) { default: k satisfies never; } }"), 0);
+});

@@ -47,9 +47,9 @@ export async function handleWrite(
   chargeBytes(body.length + (atomic.checks.length + atomic.mutations.length) * DECODED_ITEM_BYTES);
   const { version, result } = await store.write(atomic);
   if (result.status === "rejected") throw toMutationError(result, atomic);
-  return result.status === "done"
-    ? encodeWriteSuccess(version)
-    : encodeCheckFailure(result.failed.map(({ check }) => check));
+  if (result.status === "done") return encodeWriteSuccess(version);
+  result.status satisfies "checkFailed";
+  return encodeCheckFailure(result.failed.map(({ check }) => check));
 }
 
 function toAtomic(database: string, { checks, mutations, enqueues }: WriteMessage): Atomic {

@@ -159,6 +159,8 @@ export class RetryingCall {
         return this.#redirect(server, decision.leader, decision.server);
       case "pause":
         return this.#pause(decision.pauseMs, decision.server, attempt);
+      default:
+        decision satisfies never;
     }
   }
 

@@ -9,6 +9,7 @@ import type { RaftView, RequestedRole } from "../../raft/mod.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { formatEntries } from "./entries.ts";
 import type { MessageCounts, MessageLogger, ServerMessages } from "../log/message_logger.ts";
+import { formatCount, formatDuration } from "../../text/mod.ts";
 
 /** The state of the send queue for one peer. */
 export interface LinkReport {
@@ -138,7 +139,7 @@ export const CONSOLE_COMMANDS: readonly ConsoleCommand[] = [
       const { lastLogIndex, commitIndex, lastApplied, log, snapshot } = replica.view();
       return [
         `${
-          pluralize(lastLogIndex, "entry", "entries")
+          formatCount(lastLogIndex, "entry", "entries")
         }: ${log.durableIndex} on disk, ${commitIndex} committed, ${lastApplied} applied`,
         ...(snapshot.index === 0 ? [] : [`a snapshot covers the first ${snapshot.index}`]),
       ];
@@ -149,7 +150,7 @@ export const CONSOLE_COMMANDS: readonly ConsoleCommand[] = [
     parameters: [],
     summary: "show the state machine's size and digest",
     run: ({ replica: { store } }) => [
-      `${store.machine.itemCount === undefined ? "state" : pluralize(store.machine.itemCount, "key")}, ` +
+      `${store.machine.itemCount === undefined ? "state" : formatCount(store.machine.itemCount, "key")}, ` +
       `${store.approximateBytes} B, as of entry ${store.lastApplied}`,
       store.slicer.isPaused
         ? `no digest while entry ${store.lastApplied + 1} is being applied`
@@ -191,7 +192,7 @@ export const CONSOLE_COMMANDS: readonly ConsoleCommand[] = [
       const { lastLogIndex, commitIndex, lastApplied, log } = node.replica.view();
       return [
         ...node.links().map(({ node, messageCount, bytes }) =>
-          `to node ${node}: ${pluralize(messageCount, "message")} in flight, ${bytes} B queued`
+          `to node ${node}: ${formatCount(messageCount, "message")} in flight, ${bytes} B queued`
         ),
         `pending entries: ${lastLogIndex - log.durableIndex} to persist, ` +
         `${Math.max(0, lastLogIndex - commitIndex)} to commit, ${commitIndex - lastApplied} to apply`,
@@ -355,17 +356,7 @@ const REPLICATION_MODE_LABELS = {
 };
 
 function connectionsLine({ clients, peers }: { readonly clients: number; readonly peers: number }): string {
-  return `serving ${pluralize(clients, "client connection")} and ${pluralize(peers, "peer connection")}`;
+  return `serving ${formatCount(clients, "client connection")} and ${formatCount(peers, "peer connection")}`;
 }
 
 /** "1 message", "3 messages". */
-function pluralize(count: number, one: string, plural = `${one}s`): string {
-  return `${count} ${count === 1 ? one : plural}`;
-}
-
-/** "310 ms", "4.2 s", "12 min", "5 h". */
-function formatDuration(ms: number): string {
-  if (ms < 1_000) return `${Math.max(0, Math.round(ms))} ms`;
-  if (ms < 90_000) return `${(ms / 1_000).toFixed(1)} s`;
-  return ms < 90 * 60_000 ? `${Math.round(ms / 60_000)} min` : `${(ms / 3_600_000).toFixed(1)} h`;
-}

@@ -6,7 +6,8 @@
  */
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
 import { type DiskState, lastIndexOf } from "../../raft/mod.ts";
-import { formatClockJump, nodeList, type ReplicaEvent } from "../../replica/mod.ts";
+import { formatClockJump, type ReplicaEvent } from "../../replica/mod.ts";
+import { nodeList } from "../../text/mod.ts";
 
 const MAX_SHOWN_BYTES = 40;
 

@@ -158,6 +158,8 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
       case "snapshotRejected":
       case "sendingSnapshot":
         return this.snapshots.add(SNAPSHOT_EVENTS[event.kind]);
+      default:
+        break; // the other events have no metric
     }
   }
 

@@ -54,6 +54,8 @@ export function validateMessage(
     case "RejoinRequest":
     case "IncarnationNotice":
       return undefined;
+    default:
+      message satisfies never;
   }
 }
 

@@ -88,6 +88,8 @@ export function checkRanges(own: LocalCounters, message: PeerMessage): string | 
     case "TimeoutNowRequest":
     case "LeadershipRequest":
       return undefined;
+    default:
+      message satisfies never;
   }
 }
 

@@ -92,6 +92,8 @@ function validateChange(
         return { code: "sameAddress", detail: `node ${change.id} is already at ${addresses.format(member)}` };
       }
       return addresses.validate(change.address, change.id, members);
+    default:
+      change satisfies never;
   }
 }
 

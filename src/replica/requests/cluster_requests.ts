@@ -53,6 +53,8 @@ export class ClusterRequests<Requester> {
         });
       case "TransferRequest":
         return raft.step({ kind: "transfer", token, to: request.to });
+      default:
+        request satisfies never;
     }
   }
 

@@ -86,6 +86,8 @@ export class Requests<Requester> {
       case "ChangeMembersRequest":
       case "TransferRequest":
         return this.cluster.handle(requester, request, this.#checkAdmission());
+      default:
+        request satisfies never;
     }
   }
 

@@ -18,6 +18,7 @@ import {
 import { formatThrown, type ReadFreshness, type WriteResult } from "../../state_machine/mod.ts";
 import type { Configuration, NodeId, RaftView, Rejected } from "../../raft/mod.ts";
 import { truncateUtf8 } from "./truncate.ts";
+import { nodeList } from "../../text/mod.ts";
 
 /** The suggested backoff for retryable errors. */
 const RETRY_AFTER_MS = 20;
@@ -122,6 +123,8 @@ export function rejectionResponse(
       return error("busy", "notDone", RETRY_AFTER_MS * 5, detail, code);
     case "failedPrecondition":
       return error("failedPrecondition", mayStillSucceed === true ? "unknown" : "notDone", 0, detail, code);
+    default:
+      reason satisfies never;
   }
 }
 
@@ -361,12 +364,4 @@ function error(
   reason = "",
 ): ClientResponse {
   return { type: "ErrorResponse", code, outcome, retryAfterMs, message, reason };
-}
-
-/** "node 2", "nodes 2 and 3". */
-export function nodeList(nodes: readonly number[]): string {
-  const last = nodes.at(-1);
-  if (last === undefined) return "no nodes";
-  const rest = nodes.slice(0, -1);
-  return rest.length === 0 ? `node ${last}` : `nodes ${rest.join(", ")} and ${last}`;
 }

@@ -15,8 +15,9 @@ import {
 import { readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
 import type { RaftServer, RaftView, RoleReason } from "../../raft/mod.ts";
 import { membersBelow } from "./level_gate.ts";
-import { type HostInfo, nodeList } from "./responses.ts";
+import { type HostInfo } from "./responses.ts";
 import { truncateUtf8 } from "./truncate.ts";
+import { nodeList } from "../../text/mod.ts";
 
 export type Timings = Pick<
   ClientResponseOf<"StatusResponse">,

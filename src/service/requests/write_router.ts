@@ -137,6 +137,8 @@ export class WriteRouter {
         });
       case "ProposeRejection":
         return this.#onResponse(message.id, { ...message, type: "ErrorResponse" });
+      default:
+        message satisfies never;
     }
   }
 

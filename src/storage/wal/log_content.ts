@@ -84,6 +84,8 @@ export class LogContent {
         case "sealed":
           if (content.lastIndex === this.lastIndex) return this.#handleMark(content.mark);
           return `sealed at index ${content.lastIndex}, but the log ends at ${this.lastIndex}`;
+        default:
+          content satisfies never;
       }
     } catch (error) {
       if (error instanceof InvalidRecordError || error instanceof PackraftError) return error.message;

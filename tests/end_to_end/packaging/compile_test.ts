@@ -5,8 +5,7 @@
  * only inspected.
  */
 import { VARIABLES } from "../../../tools/permissions.ts";
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { createBundle } from "../../../tools/build.ts";
+import { assertEquals, assertGreater, assertStringIncludes } from "@std/assert";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
 import { readCompiledProgram } from "./compiled_program.ts";
 
@@ -18,31 +17,23 @@ const TEST_CODE =
   /^\/\/ ((tests|tools|bench)\/|\S*\/(axe-core|fast-check|parse-prometheus-text-format|playwright-core)\/|\S*deno-std\/[^/]+\/(assert|expect|testing)\/)\S+$/gm;
 
 testOnProcesses(
-  "the compiled binary has only the bundle and the required permissions, and no code cache",
+  "the compiled binary has only the chunks and the required permissions, and no code cache",
   async () => {
     const folder = await Deno.makeTempDir({ prefix: "drafty-compile-" });
     try {
       await deno(["task", "build", `${folder}/drafty`, Deno.build.target], { DENORT_BIN: STAND_IN });
       const binary = await Deno.readFile(`${folder}/drafty`);
       const { metadata, files } = readCompiledProgram(binary);
-      const bundle = await createBundle();
-      // Most of the code is in comments, which transpiling would strip.
-      assertEquals(files.map(({ File: { n, o, m } }) => [n, o[1], m]), [[
-        "drafty.js",
-        bundle.length,
-        undefined,
-      ]]);
-      assert(
-        new TextDecoder("latin1").decode(binary).includes(bundle),
-        "the bundle is not embedded verbatim",
-      );
+      assertEquals([...files.keys()].filter((name) => !name.endsWith(".js")), []);
+      const bundle = [...files.values()].join("\n");
+      const imported = [...bundle.matchAll(/"\.\/([\w-]+-[A-Z\d]{8}\.js)"/g)].map(([, name]) => name!);
+      assertGreater(imported.length, 0);
+      assertEquals(imported.filter((name) => !files.has(name)), [], "imported chunks that are not embedded");
       assertEquals(bundle.match(TEST_CODE), null);
       // A library that calls require() adds such an import, which doubles the startup time of every command.
       assertEquals(bundle.match(/^import .* from "node:.*/gm), null);
-      // Every command compiles what is not commented out.
-      const everyday = bundle.replaceAll(/\/\*[^]*?\*\//g, "");
-      assertEquals(everyday.match(/^\/\/ src\/(api|kv|net|node|raft\/log|replica|service)\/.*/gm), null);
-      assertStringIncludes(everyday, "// src/cli/commands/client/read_commands.ts");
+      // Every command parses the entry point, so the server must be in other chunks.
+      assertEquals(files.get("drafty.js")!.match(/^\/\/ src\/(api|kv|net|node|replica|service)\/.*/gm), null);
       assertEquals(metadata.entrypoint_key, "drafty.js");
       assertEquals(metadata.code_cache_key, null);
       const granted = Object.entries(metadata.permissions).filter(([name, value]) =>

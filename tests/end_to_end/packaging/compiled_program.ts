@@ -3,8 +3,8 @@
  * unavailable.
  *
  * The payload follows the runtime: "d3n0l4nd" twice, then sections that each have a length prefix (u64,
- * little-endian). The sections are the metadata (JSON), npm packages, other modules and finally the file tree
- * (JSON).
+ * little-endian). The sections are the metadata (JSON), npm packages, other modules, the file tree (JSON) and
+ * finally the files' contents.
  *
  * @module
  */
@@ -18,11 +18,8 @@ export interface Metadata {
 
 export interface CompiledProgram {
   readonly metadata: Metadata;
-  /**
-   * The root of the file tree. `n` is a name, `o` the offset and length of the original bytes, and `m` those of a
-   * transpiled copy, which the runtime would load instead.
-   */
-  readonly files: readonly { readonly File: { n: string; o: [number, number]; m?: [number, number] } }[];
+  /** The text of each embedded file, by name. */
+  readonly files: ReadonlyMap<string, string>;
 }
 
 export function readCompiledProgram(bytes: Uint8Array): CompiledProgram {
@@ -31,10 +28,13 @@ export function readCompiledProgram(bytes: Uint8Array): CompiledProgram {
   const metadataAt = text.indexOf(MAGIC) + MAGIC.length;
   const metadata = readSection(bytes, metadataAt);
   const treeAt = text.indexOf('[{"File"', metadataAt + metadata.length) - 8;
-  return {
-    metadata: JSON.parse(metadata),
-    files: JSON.parse(readSection(bytes, treeAt)),
-  };
+  const tree = readSection(bytes, treeAt);
+  const contentsAt = treeAt + 8 + tree.length + 8;
+  const files = new Map<string, string>();
+  for (const { File: { n: name, o: [offset, length] } } of JSON.parse(tree)) {
+    files.set(name, text.slice(contentsAt + offset, contentsAt + offset + length));
+  }
+  return { metadata: JSON.parse(metadata), files };
 }
 
 function readSection(bytes: Uint8Array, at: number): string {

@@ -32,8 +32,8 @@ export default [
   {
     name: "writers can advance versions",
     file: "src/kv/command_table.ts",
-    find: 'VERSION,\n    role: () => "admin"',
-    replace: 'VERSION,\n    role: () => "write"',
+    find: 'VERSION,\n    role: "admin"',
+    replace: 'VERSION,\n    role: "write"',
     test: "tests/cli/restore_test.ts",
   },
   {

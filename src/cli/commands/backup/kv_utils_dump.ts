@@ -83,9 +83,11 @@ function parseString(type: unknown, text: string): unknown {
     }
     case "ArrayBuffer":
       return decodeBuffer();
+    default: {
+      const View = VIEWS.find(({ name }) => name === type);
+      return View && new View(decodeBuffer());
+    }
   }
-  const View = VIEWS.find(({ name }) => name === type);
-  return View && new View(decodeBuffer());
 }
 
 function parseCollection(type: unknown, items: unknown[]): unknown {

@@ -143,6 +143,7 @@ function formatEntry(entry: Entry, machine: string): string {
     const membership = tryDecodeMembership(entry);
     return membership === undefined ? unreadable(entry) : formatMembership(membership);
   }
+  entry.kind satisfies "command";
   const write = decodeWrite(entry, machine);
   if (write === undefined) return unreadable(entry);
   const details = {

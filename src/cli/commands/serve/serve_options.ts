@@ -6,6 +6,7 @@
 import { type Arguments, flag, option } from "../../arguments.ts";
 import { CONFIG } from "../../options.ts";
 import { oneOf, parseMemberAddress, parseOwnNodeId, parseServerAddress } from "../../values.ts";
+import { LOG_LEVELS } from "../../../runtime/mod.ts";
 
 /** The options that `drafty config` also takes. */
 export const NODE_SETTINGS = {
@@ -58,7 +59,7 @@ export const NODE_SETTINGS = {
     ...option(
       "LEVEL",
       "error, warn, info (default) or debug; SIGUSR2 toggles debug",
-      oneOf(["error", "warn", "info", "debug"]),
+      oneOf(LOG_LEVELS),
     ),
     variable: "DRAFTY_LOG_LEVEL",
   },
