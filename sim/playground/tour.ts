@@ -51,10 +51,21 @@ function whyRaft(c: LessonContext): void {
     () => allHave("dog"),
   );
   c.crash(1);
-  c.until("node 2 leads", () => c.leader === 2);
+  c.explain(
+    "The leader, node 1, has crashed. The others notice only that its messages stop. The ring around each is a timer that those messages kept resetting. Watch the rings run out.",
+    () => !c.isUp(1) && [2, 3].every((node) => c.role(node) === "follower"),
+  );
+  c.explain(
+    "The timer of node 2 ran out first, so it has started an election. It votes for itself and asks the others for their votes.",
+    () => c.role(2) === "candidate",
+  );
+  c.explain(
+    "Node 3 voted for it, and two votes out of three are enough. Node 2 is the leader of term 2: its period in charge. Did the data survive? Next, a client reads x.",
+    () => c.leader === 2 && c.term(2) === 2 && c.view(3)?.votedFor === 2,
+  );
   const read = c.startGet("x", { at: 2 });
   c.explain(
-    "The other two elected a new leader, which began term 2: its period in charge. The client still reads x=dog. As long as a majority (more than half) can communicate, the cluster acts like one server that does not fail.",
+    "The client still reads x=dog. As long as a majority (more than half) can communicate, the cluster acts like one server that does not fail.",
     () => read.value === "dog" && c.term(2) === 2,
   );
 }

@@ -61,6 +61,16 @@ for (const { name } of BUGS) {
   });
 }
 
+Deno.test("the first lesson stops at the crash, the election and its result", () => {
+  const run = recordLesson(new URLSearchParams("lesson=why-raft"), 0);
+  const roles = run.captions.map(({ atMs }) => frameAt(run, atMs).nodes.map(({ role }) => role));
+  assertEquals(roles.slice(-4, -1), [
+    ["down", "follower", "follower"],
+    ["down", "candidate", "follower"],
+    ["down", "leader", "follower"],
+  ]);
+});
+
 Deno.test("a partitioned leader cannot commit, and the client retries at the new leader", () => {
   const run = play("1000 partition 1", "1001 put 1 x a b", "4500 heal", "5000 get 1 x");
   const leader = nodeAt(run, 1_300, 1);
