@@ -18,7 +18,7 @@ Flags override variables, which override the file, so a node can run without a f
 
 | Setting | Variable | Flag |
 | --- | --- | --- |
-| Any key below, such as \`cluster.heartbeat_ms\` | \`DRAFTY_CLUSTER_HEARTBEAT_MS=200\` | \`--set cluster.heartbeat_ms=200\` |
+| Any key below, such as \`cluster.heartbeat_ms\` | \`DRAFTY_CLUSTER_HEARTBEAT_MS=50\` | \`--set cluster.heartbeat_ms=50\` |
 | The node list | \`DRAFTY_NODES\` | \`--nodes\` |
 | The configuration file | \`DRAFTY_CONFIG\` | \`--config\` |
 | The node to run | \`DRAFTY_NODE\` | \`--node\` |

@@ -107,6 +107,8 @@ testOnProcesses("the operating guides set up, restore, resize and rotate a secur
   }
   await assertIntact(1, 2, 3);
 
+  await follow("security", "Security");
+  await until("drafty list shop/ --count --token-file shop.token");
   await follow("security", "Create and revoke tokens");
   await run(`
     cp -p operator.token old.token; cp tls/ca.pem old.pem

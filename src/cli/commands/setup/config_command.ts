@@ -27,7 +27,7 @@ DRAFTY_CLUSTER_HEARTBEAT_MS, and the one for --log-level is DRAFTY_LOG_LEVEL. A 
 is derived when the node starts.
 
 Exit codes: 0 success, 2 usage error, 3 configuration error.`,
-  examples: ["drafty config", "drafty config --set cluster.heartbeat_ms=200 --json"],
+  examples: ["drafty config", "drafty config --set cluster.heartbeat_ms=50 --json"],
   run({ args, io }) {
     const { config, describe } = resolveSettings(args);
     const settings = [
