@@ -1,7 +1,10 @@
 /**
  * Collects the server's outputs and returns them as one {@linkcode Ready}.
  *
- * This enforces persist-before-send. Votes, acknowledgements and terms go through
+ * Some messages must wait for the disk. If a server sent its vote and lost power before the fsync, it would
+ * restart without a record of that vote, and could elect a second leader in the same term.
+ *
+ * The outbox rules this out. Votes, acknowledgements and terms go through
  * {@linkcode Outbox.sendAfterPersist}, which holds them until `{kind: "persisted"}` covers every earlier
  * state change. The caller never sees them sooner, so it cannot send them early (bugs 1 and 5 of the original
  * systems, which replied before writing).

@@ -1,10 +1,13 @@
 /**
  * Linearizable reads without a log entry (ReadIndex; section 8, thesis 6.4).
  *
- * A deposed leader could serve stale data. The leader therefore records its commit index and confirms its
- * leadership with a numbered heartbeat round. A read is released once a quorum has acknowledged the round and
- * the recorded index is applied. Reads that arrive during a round wait for the next, because only a round
- * started after a read proves anything about it.
+ * A leader cannot simply read its own state. Suppose that node 1 is paused, and the others elect node 2 and
+ * overwrite a key. When node 1 resumes, it still believes that it leads, and would return the old value.
+ *
+ * The leader therefore records its commit index, the *read index*, and confirms its leadership with a
+ * numbered round of heartbeats. A read is released once a quorum has acknowledged the round and the read
+ * index is applied. Reads that arrive during a round wait for the next, because only a round started after a
+ * read proves anything about it.
  *
  * A follower requests the read index from the leader, which handles it like a local read, and then waits
  * until it has applied that index. One request covers all reads pending when it is sent. Its random nonce

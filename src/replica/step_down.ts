@@ -1,6 +1,11 @@
 /**
- * Moves leadership away from a node whose disk is full, hung or much slower than a quorum's, or that is still
- * replaying its log when a peer could serve clients.
+ * Moves leadership away from a node that is alive but serves badly.
+ *
+ * Raft replaces a leader only when its heartbeats stop. A leader with a full disk keeps sending them, so it
+ * would stay in office although two healthy followers could do its work. It therefore transfers leadership
+ * itself if its disk is full, hung or much slower than a quorum's, or if it is still replaying its log when a
+ * peer could serve clients. The successor may have the same problem, so attempts back off and rotate among
+ * the voters.
  *
  * @module
  */

@@ -1,6 +1,10 @@
 /**
- * Client sessions give writes exactly-once semantics. Results are cached in the replicated state, so a retry
- * gets the original result from any leader (Raft paper, section 8; thesis, 6.3).
+ * Client sessions give writes exactly-once semantics (Raft paper, section 8; thesis, 6.3).
+ *
+ * Suppose that a leader commits an increment and crashes before it responds. The client retries at the next
+ * leader, and the log now has the increment twice. Both copies carry the same client id and sequence number.
+ * Applying the first caches its result in the client's session, and the second only returns that result.
+ * Sessions are replicated state, so this works with any leader, but they cannot keep every result forever.
  *
  * Eviction must be deterministic, so it depends on counts and sizes, never on a clock:
  *

@@ -1,6 +1,12 @@
 /**
  * Multi-version concurrency control: retains the old entries that open scans still need.
  *
+ * A long scan must see one point in time while writes continue, and copying the database for it would cost
+ * too much. Suppose that a scan has reached the key "f" when a client overwrites "x". The store hands the old
+ * bytes of "x" to the scan's *read view*, where the scan finds them later. A second overwrite of "x" retains
+ * nothing, because the scan cannot see the value that it replaces. To tell the two cases apart, each record
+ * notes the *epoch* in which it was written.
+ *
  * Each read view starts a new epoch and sees exactly the writes of earlier epochs. When a visible record is
  * overwritten, the newest view retains the old bytes, and older views look them up there. On a delete, it
  * retains the whole record. A view therefore costs at most one copy of the data that existed when it opened.

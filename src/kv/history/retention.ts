@@ -1,6 +1,10 @@
 /**
- * Local copies of trimmed changes, for responses and watchers that have begun. They are not replicated: no digest,
- * snapshot, quota or command sees them, so trimming never waits for a reader.
+ * Keeps local copies of trimmed changes for the responses and watchers that still need them.
+ *
+ * Suppose that a client is halfway through downloading a range at revision 500 when another compacts to 600.
+ * Every node must trim its undo log at the same log entry, so trimming cannot wait for this reader. The
+ * reader's node copies the changes as they are trimmed instead, within a memory limit, and frees them when no
+ * reader needs them. The copies are not replicated: no digest, snapshot, quota or command sees them.
  *
  * @module
  */

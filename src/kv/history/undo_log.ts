@@ -1,6 +1,13 @@
 /**
- * The changes of a database in order, each with the entry that it replaced and a link to its key's previous change.
- * Each is an entry of an `EntryStore`, which provides the digest and the snapshot read view:
+ * The changes of a database in order, each with the entry that it replaced. A change's number is its
+ * *position*.
+ *
+ * A read of the past needs one key's first change from some position on, without scanning the changes of all
+ * other keys. Each change therefore links to its key's previous one. If a key changed at 3, 8 and 20, a read
+ * at position 5 follows the link from 20 to 8, sees that 3 is too early, and returns what 8 replaced. A
+ * second, longer link per change keeps this search logarithmic for a key that changes often.
+ *
+ * Each change is an entry of an `EntryStore`, which provides the digest and the snapshot read view:
  *
  * ```
  * key       the position (8 bytes, big-endian)

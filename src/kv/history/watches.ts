@@ -1,6 +1,13 @@
 /**
- * Watches that read a database's history. A watcher is a position in the undo log, which is replicated state, so it
- * survives restarts and snapshot installs.
+ * Watches that read a database's history.
+ *
+ * A node's watch buffer has only recent changes, and not the values that they replaced. A client that resumes
+ * from an hour ago, or asks for previous values, needs the undo log instead. Its watcher is a position in
+ * that log, and moves forward through the changes to its keys. The log is replicated state, so the watch can
+ * continue after a restart or a snapshot install.
+ *
+ * etcd's watches always read the undo log, and count in revisions (`subscribe`). drafty's own count in
+ * versions, and `open` chooses between the log and the buffer for them.
  *
  * @module
  */

@@ -2,10 +2,11 @@
  * Detects state machine divergence. Replicas that applied the same entries must be identical, but a bug or a
  * bit flip can break that, and the corrupt state must not keep serving clients.
  *
- * Each AppendEntries requests the follower's state hash at some index. On a mismatch, the leader bisects
- * between that index and the last match, and finds the first divergent entry within a few heartbeats. The
- * majority decides which state is correct: if it matches the leader, the leader notifies the follower; if it
- * agrees on another hash, the leader has diverged. A diverged server stops.
+ * Each AppendEntries requests the follower's state hash at some index. Suppose that node 2 matched the leader
+ * at index 100, but differs at 200. The leader bisects that range, and finds the first divergent entry within
+ * a few heartbeats. That does not show which of the two is wrong, so the majority decides. If node 3 has the
+ * leader's hash there, the leader notifies node 2. If it has node 2's, the leader has diverged. A diverged
+ * server stops.
  *
  * A restarted follower rebuilds its state, possibly with different code, so the search first rechecks the
  * last matching index.

@@ -2,10 +2,13 @@
  * The rejoin protocol, for a server that may have lost persistent state: its disk was damaged, replaced,
  * copied or rolled back, or the cluster has a later incarnation of it.
  *
- * Such a server could vote twice in a term, or help elect a leader that lacks an entry it acknowledged. It
- * therefore stops participating and sends RejoinRequests with a random nonce. The leader appends an entry
- * that starts a new *incarnation* of the member with that nonce, and admits the member once a quorum that
- * excludes it has committed the entry. Earlier incarnations are then fenced off (`incarnations.ts`).
+ * Suppose that nodes 1 and 3 have committed entry 90, which node 2 lacks, and node 3 then loses its disk. If
+ * it carried on, it could elect node 2, and the entry would be lost. It could also vote twice in a term.
+ *
+ * Such a server therefore stops participating and sends RejoinRequests with a random nonce. The leader
+ * appends an entry that starts a new *incarnation* of the member with that nonce, and admits the member once
+ * a quorum that excludes it has committed the entry. In the example, node 2 has entry 90 by then. Earlier
+ * incarnations are fenced off from that point (`incarnations.ts`).
  *
  * Safety argument, where L is that entry:
  *

@@ -1,6 +1,10 @@
 /**
  * Per-follower replication state and flow control (Figure 2, "volatile state on leaders").
  *
+ * Waiting for each response before sending more is slow, but sending ahead is wasted unless the follower can
+ * append what it gets. If a new leader's log ends at 100 and a follower's at 80, the follower rejects every
+ * request until the leader has gone back to 81. Each follower is therefore in one of three modes:
+ *
  * - `probe`: the initial mode. The leader sends one request at a time until it finds where the logs match.
  * - `replicate`: requests are pipelined up to the in-flight limit. A rejection indicates loss or reordering
  *   and returns to `probe`. Heartbeats include the consistency check, so a loss is detected within one

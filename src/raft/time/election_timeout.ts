@@ -1,5 +1,9 @@
 /**
- * The election timeout, which adapts to slow disks, links and hosts. The configured range is its minimum.
+ * The election timeout, which adapts to slow disks, links and hosts.
+ *
+ * No fixed timeout suits every cluster. 250 ms gives a fast failover, but if a vote takes 500 ms to fsync,
+ * each election times out before its votes arrive. The configured range is therefore only the timeout's
+ * minimum.
  *
  * It doubles when there is evidence that it is too short: an election failed, a vote took longer to write, or a peer
  * that seemed dead was only late. Unanswered pre-votes are no such evidence, so a cluster recovers from an outage at

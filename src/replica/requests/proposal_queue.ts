@@ -1,6 +1,11 @@
 /**
  * Batches writes into log entries before proposing them.
  *
+ * Replicating each write separately would cost an fsync and a round trip per write, and collecting writes on
+ * a timer would delay a lone writer. Instead, writes wait only while earlier batches are uncommitted. For
+ * example, if the limit of two batches is in flight and 50 small puts arrive, they are proposed as one entry
+ * as soon as the first batch commits.
+ *
  * @module
  */
 import { BatchWriter, ByteArena, countPutBytes, countRequests } from "../../../packraft/mod.ts";

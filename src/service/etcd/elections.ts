@@ -1,6 +1,11 @@
 /**
- * etcd's Lock and Election services. A lock is an election without values. Each contender has the key `NAME/LEASE`,
- * and the oldest key wins. The recipes in etcd's clients compete for the same keys.
+ * etcd's Lock and Election services. A lock is an election without values. Each contender has the key
+ * `NAME/LEASE`, and the oldest key wins. The recipes in etcd's clients compete for the same keys.
+ *
+ * The hard part is cancellation. A cancelled call must delete its key, but an outage can delay that delete
+ * until the client has retried on another node, with the same key, and won the lock. Each call therefore
+ * writes the key, and deletes it only if that write is still the last. See
+ * `docs/internals/design/etcd.md#locks-and-elections`.
  *
  * @module
  */

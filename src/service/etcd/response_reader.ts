@@ -1,6 +1,10 @@
 /**
- * Reads the keys of one response. A few are encoded immediately. Otherwise a first pass only measures them, because a
- * gRPC message starts with its length, and they are read again while the response is sent.
+ * Reads the keys of one response.
+ *
+ * A range of 100 MiB should not be built in memory, but a gRPC message starts with its length, so nothing can
+ * be sent until the size is known. A first pass therefore only measures the entries, and a second reads them
+ * again, slice by slice, while the response is sent. Both read the same position in history, so writes in
+ * between do not change the size. A small response skips this and is encoded immediately.
  *
  * @module
  */

@@ -1,5 +1,12 @@
 /**
- * Validates a transaction as etcd does, flattens it for the store, and builds its response from the store's result.
+ * Validates a transaction as etcd does, flattens it for the store, and builds its response from the store's
+ * result.
+ *
+ * A response can contain whole ranges, but a command's result is limited to 1,024 bytes. The store therefore
+ * returns only the transaction's position in the undo log and a number per operation, and the keys are read
+ * from history afterwards. For example, a transaction at position 100 deletes three keys with `prevKv` and
+ * then reads a range. `ResponseBuilder` asks for the previous values at position 100, and for the range at
+ * 103.
  *
  * @module
  */

@@ -1,6 +1,12 @@
 /**
- * The watches of one etcd stream. Each is a cursor into the undo log, and the stream takes responses only while it can
- * send them. Without a leader the cursors simply wait.
+ * The watches of one etcd stream.
+ *
+ * A slow client must not make events pile up in memory. Each watch is therefore only a cursor into the undo
+ * log, and the stream takes responses only while it can send them. Without a leader the cursors simply wait.
+ *
+ * The cursors advance independently, but a progress response speaks for all of them. If it reports revision
+ * 500 while one watch has yet to send an event of 499, a client that reconnects misses that event. The
+ * response is therefore a barrier: it waits until every watch has reached 500, and later events wait for it.
  *
  * @module
  */
