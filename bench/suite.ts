@@ -31,7 +31,7 @@ const HELP = `Usage: deno task bench [NAME...] [OPTIONS]
 Measures the named parts, and keeps the results of the others. The nodes keep their data in $TMPDIR.
 
   --etcd PATH        the etcd binary, with etcdctl next to it (default: etcd on the PATH)
-  --baseline PATH    another drafty executable, to compare with in "etcd-api" and "kubernetes"
+  --baseline PATH    another drafty executable, to compare with in "etcd-api", "everyday" and "kubernetes"
   --rounds N         interleaved rounds (default: ${DEFAULTS.rounds})
   --seconds N        duration of each load, excluding its warm-up (default: ${DEFAULTS.seconds})
   --keys N           number of keys (default: ${DEFAULTS.keys})

@@ -35,7 +35,7 @@ const (
 
 var (
 	endpoints     = flag.String("endpoints", "127.0.0.1:2379", "comma-separated addresses of all nodes")
-	pids          = flag.String("pids", "", "the process of each endpoint, to measure the leader's CPU time")
+	pids          = flag.String("pids", "", "the process of each endpoint, to measure CPU time")
 	follower      = flag.Bool("follower", false, "send the load to a follower instead of the leader")
 	tlsFolder     = flag.String("tls", "", "a folder with ca.pem, client-bench.pem and client-bench.key")
 	operation     = flag.String("operation", "put", "put, get, mixed, txn, range, watch, lock, preload, preload-pods, first-puts or wait")
@@ -43,6 +43,7 @@ var (
 	connections   = flag.Int("connections", 1, "number of connections")
 	seconds       = flag.Float64("seconds", 1, "duration of the measurement")
 	warmUpSeconds = flag.Float64("warmUpSeconds", 1, "duration of the warm-up")
+	pauseMs       = flag.Float64("pauseMs", 0, "how long each worker waits between requests")
 	keys          = flag.Int("keys", 100000, "number of keys")
 	valueBytes    = flag.Int("valueBytes", 256, "size of a value")
 
@@ -254,12 +255,13 @@ func measure(workers int, step func(worker int) time.Duration) {
 				if now = time.Now(); now.After(from) && now.Before(end) {
 					latenciesMs = append(latenciesMs, latency.Seconds()*1000)
 				}
+				time.Sleep(duration(*pauseMs / 1000))
 			}
 			results <- latenciesMs
 		}(i)
 	}
-	beforeUs := readLeaderCpuUsAt(from)
-	cpuUs := readLeaderCpuUsAt(end) - beforeUs
+	leaderBeforeUs, totalBeforeUs := readCpuUsAt(from)
+	leaderAfterUs, totalAfterUs := readCpuUsAt(end)
 	var all []float64
 	for i := 0; i < workers; i++ {
 		all = append(all, <-results...)
@@ -272,19 +274,27 @@ func measure(workers int, step func(worker int) time.Duration) {
 		"perSecond":   float64(len(all)) / *seconds,
 		"p50Ms":       all[(len(all)-1)/2],
 		"p99Ms":       all[(len(all)*99-1)/100],
-		"leaderCpuUs": cpuUs / float64(len(all)),
+		"leaderCpuUs": (leaderAfterUs - leaderBeforeUs) / float64(len(all)),
+		"totalCpuUs":  (totalAfterUs - totalBeforeUs) / float64(len(all)),
 	}))
 }
 
-// Waits until the given time, and returns the user and system time of all the leader's threads.
-func readLeaderCpuUsAt(when time.Time) float64 {
+// Waits until the given time, and returns the user and system time of the leader and of all nodes.
+func readCpuUsAt(when time.Time) (leaderUs, totalUs float64) {
 	if *pids == "" {
 		log.Fatal("a measurement needs -pids; see -help")
 	}
 	time.Sleep(time.Until(when))
-	stat := string(must(os.ReadFile("/proc/" + strings.Split(*pids, ",")[leader] + "/stat")))
-	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:])
-	return float64(must(strconv.Atoi(fields[11]))+must(strconv.Atoi(fields[12]))) * clockTickUs
+	for i, pid := range strings.Split(*pids, ",") {
+		stat := string(must(os.ReadFile("/proc/" + pid + "/stat")))
+		fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:])
+		cpuUs := float64(must(strconv.Atoi(fields[11]))+must(strconv.Atoi(fields[12]))) * clockTickUs
+		totalUs += cpuUs
+		if i == leader {
+			leaderUs = cpuUs
+		}
+	}
+	return leaderUs, totalUs
 }
 
 func formatKey(number int) string {

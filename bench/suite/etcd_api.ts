@@ -56,6 +56,9 @@ const ROWS: ReadonlyMap<Setup, readonly Row[]> = new Map<Setup, readonly Row[]>(
 /** Multiples of `--seconds`. V8 optimizes a path only after tens of thousands of requests. */
 const JIT_WARM_UP_FACTOR = 3;
 const STEADY_PHASE_FACTOR = 20;
+/** Also multiples of `--seconds`. Linux counts CPU time in ticks of 10 ms, so a light load needs longer. */
+const EVERYDAY_FACTORS = { measurement: 5, warmUp: 10 };
+const EVERYDAY_PAUSE_MS = 50;
 
 export async function measureEtcdApi(settings: Settings): Promise<void> {
   const { folder, rounds, timing: { seconds } } = settings;
@@ -83,6 +86,34 @@ export async function measureEtcdApi(settings: Settings): Promise<void> {
       }
     }
   }
+}
+
+/** A saturated cluster spreads the fixed cost of a commit over many writes. A lightly used one pays it for each. */
+export async function measureEveryday(settings: Settings): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const sides: Record<string, Nodes> = {};
+  for (const side of listSides(settings)) sides[side] = await startNodes(stack, settings, side, "default");
+  const put = async ({ endpoints, pids }: Nodes, factor: number, pauseMs: number) => {
+    const seconds = factor * settings.timing.seconds;
+    const load = { operation: "put", pids, seconds, warmUpSeconds: 0, pauseMs } as const;
+    return JSON.parse(await runGoLoad(settings, endpoints, load));
+  };
+  const measurePhase = async (phase: string) => {
+    const metrics = {
+      p50Ms: { name: `Put, ${phase} nodes, p50`, unit: "ms" },
+      p99Ms: { name: `Put, ${phase} nodes, p99`, unit: "ms" },
+      totalCpuUs: { name: `Put, ${phase} nodes, CPU of all nodes`, unit: "µs" },
+    } as const;
+    for (let round = 0; round < settings.rounds; round++) {
+      await compare(round, sides, metrics, (nodes) => put(nodes, EVERYDAY_FACTORS.measurement, EVERYDAY_PAUSE_MS));
+    }
+  };
+  await measurePhase("new");
+  for (const nodes of Object.values(sides)) {
+    await put(nodes, EVERYDAY_FACTORS.warmUp, 0);
+    await waitForSnapshots(nodes.pids);
+  }
+  await measurePhase("warm");
 }
 
 export async function measureKubernetes(settings: Settings): Promise<void> {

@@ -13,7 +13,7 @@ import { sleep } from "../../tests/support/waiting.ts";
 import { FloorCluster } from "../floor/cluster.ts";
 import { readMemoryBytes } from "../../tests/support/processes/process_usage.ts";
 import { DraftyCluster, EtcdApiCluster } from "./drafty_cluster.ts";
-import { measureEtcdApi, measureKubernetes } from "./etcd_api.ts";
+import { measureEtcdApi, measureEveryday, measureKubernetes } from "./etcd_api.ts";
 import { EtcdCluster } from "./etcd_cluster.ts";
 import { countFlushes, waitForSnapshots } from "./host.ts";
 import {
@@ -45,6 +45,7 @@ interface Part {
 export const PARTS: Readonly<Record<string, Part>> = {
   "native": { title: "Native protocol: puts, gets and memory", measure: measureNative, needsEtcd: true },
   "etcd-api": { title: "The etcd API", measure: measureEtcdApi, needsEtcd: true },
+  "everyday": { title: "An everyday load", measure: measureEveryday, needsEtcd: true, isLong: true },
   "kubernetes": {
     title: "A Kubernetes-shaped load",
     measure: measureKubernetes,
