@@ -193,7 +193,7 @@ export class Host {
     });
     this.#process = process;
     this.#startCount++;
-    // Every second host is a Kubernetes pod, so that each run covers both ways of detecting a restore.
+    // Every second host is a Kubernetes pod, whose file attributes change before each start.
     if (this.id % 2 === 0) this.disk.applyFsGroup(DATA_PATH);
     process.handle(() => {
       try {
@@ -242,19 +242,32 @@ export class Host {
     this.#exitReason = undefined;
     this.#isJoinDue = false;
     checker.onStart(this.id, recovered, store.digest);
-    const { truncatedBytes = 0, damage } = storage instanceof DataDirectory ? storage.report : {};
+    const { truncatedBytes = 0, damage, copied } = storage instanceof DataDirectory ? storage.report : {};
     // Rejoining would hide the loss.
     if (damage !== undefined && !this.disk.isTampered && this.disk.counts.lyingSync === 0) {
       this.#report(
         new Violation("recovery-is-exact", `node ${this.id} corrupted its own files: ${damage.problem}`),
       );
     }
+    if (
+      copied !== undefined && damage === undefined && !this.disk.hasForeignFiles &&
+      this.disk.counts.lyingSync === 0
+    ) {
+      this.#report(new Violation("recovery-is-exact", `node ${this.id} distrusts its own files: ${copied}`));
+    }
     this.#world.traceHost(this.id, 1, () => formatStartup(recovered, truncatedBytes));
     const raft = { ...options.raft, random: () => this.fixedRandom ?? options.raft.random() };
     const replica = this.#replica = new InstrumentedReplica(
       {
         ...replicaOptions({ ...options, raft }, settings, mutant, this.#startCount),
-        storage: new InstrumentedStorage(this.id, storage, altered ?? found, checker, this.#hooks),
+        storage: new InstrumentedStorage(
+          this.id,
+          storage,
+          altered ?? found,
+          checker,
+          this.#hooks,
+          () => this.disk.hasForeignFiles = false,
+        ),
         store,
       },
       { ...output, ...(this.#hooks.hasTime && { hasTime: this.#hooks.hasTime }) },
@@ -358,8 +371,8 @@ export class Host {
     this.diskFaults.clear();
     this.msPerCommand = 0;
     this.setClockRate(1);
-    // A node acts on a failed fsync only when the write beside it has ended too, so its exit may still be ahead.
-    this.#isStartDue = this.#isStopping || this.#process?.hasFailedSync === true;
+    // A node exits only when its other disk calls have ended too, so that may still be ahead.
+    this.#isStartDue = this.#isStopping || this.#process?.hasIoError === true;
     if (this.isUp) this.resume();
     else if (this.#status === "nonMember") this.join(undefined);
     else this.start();
@@ -508,7 +521,7 @@ export class Host {
 }
 
 function isSync({ method }: DiskCall): boolean {
-  return method === "sync" || method === "syncDirectory";
+  return method === "sync" || method === "syncDirectory" || method === "renameDurably";
 }
 
 /** Thrown when power is cut in the middle of a disk operation. */
@@ -522,6 +535,8 @@ class DiskFaultInjector {
   failAfter = 0;
   /** Power is cut at the n-th operation from now; 0 for never. */
   cutAfter = 0;
+  /** While set, the directory cannot be changed, but open files still work. */
+  hasWrongOwner = false;
 
   /** How long every fsync takes; `Infinity` while the disk hangs. */
   syncMs = SYNC_MS;
@@ -561,6 +576,7 @@ class DiskFaultInjector {
       renameError: 0,
     });
     this.fill(false);
+    this.hasWrongOwner = false;
     this.stall(0);
     this.syncMs = SYNC_MS;
     this.failNext = undefined;
@@ -574,6 +590,9 @@ class DiskFaultInjector {
     if (operation === this.failNext) this.failNext = undefined;
     if (isDue) throw new FileSystemError("io", operation, path, "simulated I/O error");
     if (this.cutAfter > 0 && --this.cutAfter === 0) throw new PowerCut();
+    if (this.hasWrongOwner && ["create", "rename", "remove"].includes(operation)) {
+      throw new FileSystemError("denied", operation, path, "Permission denied");
+    }
   }
 }
 

@@ -21,6 +21,7 @@ export interface FaultRates {
   readonly diskError: number;
   /** Some fsyncs fail for a while. */
   readonly syncErrors: number;
+  readonly wrongOwner: number;
   readonly diskFull: number;
   readonly bitFlip: number;
   readonly wipe: number;
@@ -146,6 +147,7 @@ export const NO_FAULTS: FaultRates = {
   stop: 0,
   inquiry: 0,
   slowApply: 0,
+  wrongOwner: 0,
 };
 
 /** Leaves only the callback clients, for runs that would merely be slowed down by the others. */
@@ -167,15 +169,7 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
     thinkMs: random.between(100, 1_500),
     inFlight: random.pick([1, 1, 3]),
     safetyMs: random.between(15_000, 60_000),
-    network: {
-      minDelayMs: 0.2,
-      meanDelayMs: random.between(0.2, 3) * random.pick([1, 1, 10]),
-      loss: randomRate(0.3),
-      duplicate: randomRate(0.5),
-      replayUpToMs: random.pick([5, 500, 5_000]),
-      straggle: randomRate(0.3),
-      straggleUpToMs: random.pick([20, 500, 3_000]),
-    },
+    network: generateNetwork(random, randomRate),
     faults: {
       ...NO_FAULTS,
       partition: randomRate(20),
@@ -194,6 +188,7 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
       wipe: randomRate(2),
       slowApply: new Random(seed, "slow").pick([0, 0, 0, 10, 60]),
       syncErrors: new Random(seed, "fsync errors").pick([0, 0, 3, 10]),
+      wrongOwner: new Random(seed, "owner").pick([0, 0, 0, 4]),
     },
     fileLossRatio: 0.5,
     // Separate random streams, so the seed's other settings are unaffected.
@@ -259,4 +254,16 @@ function mergeSettings(settings: Settings, override: SettingsOverride): Settings
     result[name] = typeof value === "object" && typeof old === "object" ? { ...old, ...value } : value;
   }
   return result as unknown as Settings;
+}
+
+function generateNetwork(random: Random, randomRate: (max: number) => number): Settings["network"] {
+  return {
+    minDelayMs: 0.2,
+    meanDelayMs: random.between(0.2, 3) * random.pick([1, 1, 10]),
+    loss: randomRate(0.3),
+    duplicate: randomRate(0.5),
+    replayUpToMs: random.pick([5, 500, 5_000]),
+    straggle: randomRate(0.3),
+    straggleUpToMs: random.pick([20, 500, 3_000]),
+  };
 }

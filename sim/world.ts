@@ -304,6 +304,9 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
         return void (this.host(fault.node).disk.faults.syncError = fault.ratio);
       case "diskFull":
         return this.host(fault.node).diskFaults.fill(fault.isFull);
+      case "wrongOwner":
+        this.host(fault.node).diskFaults.hasWrongOwner = fault.isWrong;
+        return this.host(fault.node).disk.setFileModes(DATA_PATH, 0o644);
       case "bitFlip":
         return this.flipBit(fault.node);
       case "fileLoss":

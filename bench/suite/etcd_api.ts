@@ -105,7 +105,12 @@ export async function measureEveryday(settings: Settings): Promise<void> {
       totalCpuUs: { name: `Put, ${phase} nodes, CPU of all nodes`, unit: "µs" },
     } as const;
     for (let round = 0; round < settings.rounds; round++) {
-      await compare(round, sides, metrics, (nodes) => put(nodes, EVERYDAY_FACTORS.measurement, EVERYDAY_PAUSE_MS));
+      await compare(
+        round,
+        sides,
+        metrics,
+        (nodes) => put(nodes, EVERYDAY_FACTORS.measurement, EVERYDAY_PAUSE_MS),
+      );
     }
   };
   await measurePhase("new");

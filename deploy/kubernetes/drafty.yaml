@@ -52,7 +52,7 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
-        # Preserves the file timestamps from which a node detects restored files.
+        # Keeps the files private, instead of making them group-writable at each start.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints:

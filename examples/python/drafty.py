@@ -269,7 +269,7 @@ VOTE = {
 STATUS = {
     **NODE, **LOG, "leader": INTEGER, **HOST, **CLUSTER, **MACHINE,
     "roleReasonCode": TEXT, "roleReason": TEXT, **integers("roleMs sinceLeaderContactMs durableIndex"),
-    "writeBlock": ("none", "noSpace", "noDescriptor", "fileTooLarge", "displacedFiles"),
+    "writeBlock": ("none", "noSpace", "noDescriptor", "fileTooLarge", "displacedFiles", "noPermission"),
     "configuration": {
         **integers("index term"), "clusterUid": WORD, "hasAddresses": BOOL, "members": [MEMBER, 16], **LEVELS,
     },

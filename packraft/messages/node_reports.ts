@@ -147,7 +147,9 @@ export type WriteBlock =
   /** The file size limit has been reached. */
   | "fileTooLarge"
   /** Its files were removed, moved or replaced while it ran. Its memory may hold the last copy of the data. */
-  | "displacedFiles";
+  | "displacedFiles"
+  /** It may not create files in its data directory. */
+  | "noPermission";
 /** Schema for {@linkcode WriteBlock}. */
 export const WRITE_BLOCK: Schema<WriteBlock> = oneOf(
   "none",
@@ -155,4 +157,5 @@ export const WRITE_BLOCK: Schema<WriteBlock> = oneOf(
   "noDescriptor",
   "fileTooLarge",
   "displacedFiles",
+  "noPermission",
 );

@@ -56,10 +56,6 @@ export class ForwardingStorage implements DurableStorage {
     return this.#storage.preallocate();
   }
 
-  recordIdle(): DiskTask {
-    return this.#storage.recordIdle();
-  }
-
   readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
     return this.#storage.readEntries(after, upTo);
   }

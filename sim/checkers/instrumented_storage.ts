@@ -14,6 +14,7 @@ export class InstrumentedStorage extends ForwardingStorage {
   readonly #recovered: Recovered;
   readonly #checker: Checker;
   readonly #hooks: MutantHooks;
+  readonly #onDurable: () => void;
   /** Batches appended since the last fsync. */
   #written: Persist[] = [];
 
@@ -24,12 +25,14 @@ export class InstrumentedStorage extends ForwardingStorage {
     recovered: Recovered,
     checker: Checker,
     hooks: MutantHooks,
+    onDurable: () => void,
   ) {
     super(storage);
     this.#node = node;
     this.#recovered = recovered;
     this.#checker = checker;
     this.#hooks = hooks;
+    this.#onDurable = onDurable;
   }
 
   override takeRecovered(): Recovered {
@@ -46,6 +49,7 @@ export class InstrumentedStorage extends ForwardingStorage {
     if (this.#written.some((persist) => this.#hooks.skipsSync?.(persist) ?? false)) return;
     yield* super.sync();
     for (const persist of this.#written) this.#checker.onDurable(this.#node, persist);
+    if (this.#written.length > 0) this.#onDurable();
     this.#written = [];
   }
 

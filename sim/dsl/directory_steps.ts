@@ -46,6 +46,11 @@ export class DirectorySteps {
     };
   }
 
+  /** Stops a node and zeroes the end of its log, from somewhere before its checkpoint. */
+  zeroLogEnd(node: NodeId): void {
+    this.#world.force({ kind: "fileLoss", node, files: "zeroedEnd" });
+  }
+
   /** Stops a node and removes its snapshot. */
   removeSnapshot(node: NodeId): void {
     this.#world.force({ kind: "fileLoss", node, files: "snapshot" });

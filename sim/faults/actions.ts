@@ -12,6 +12,8 @@ const LOST_FILES = {
   middleSegment: "a segment in the middle of its log",
   lastSegment: "the last segment of its log",
   allSegments: "all segments of its log",
+  zeroedEnd: "the end of its log, which reads as zeros",
+  truncatedEnd: "the end of its log, which is cut off",
   snapshot: "its snapshot",
 } as const;
 
@@ -45,9 +47,11 @@ export type Fault =
   /** This fraction of fsyncs fails, also during recovery; 0 clears the fault. */
   | { readonly kind: "syncErrors"; readonly node: NodeId; readonly ratio: number }
   | { readonly kind: "diskFull"; readonly node: NodeId; readonly isFull: boolean }
+  /** A script gives the directory to another user, or gives it back with broader file modes. */
+  | { readonly kind: "wrongOwner"; readonly node: NodeId; readonly isWrong: boolean }
   /** Flips a durable bit in one of the node's files. */
   | { readonly kind: "bitFlip"; readonly node: NodeId }
-  /** Stops the node and deletes files from its directory. */
+  /** Stops the node and deletes files from its directory, or the end of its log. */
   | { readonly kind: "fileLoss"; readonly node: NodeId; readonly files: LostFiles }
   | { readonly kind: "wipe"; readonly node: NodeId }
   /** Copies the data directory of a running node. */
@@ -171,6 +175,8 @@ function randomFault(
     }
     case "diskFull":
       return lasting({ kind: "diskFull", node, isFull: true }, { kind: "diskFull", node, isFull: false });
+    case "wrongOwner":
+      return lasting({ kind: name, node, isWrong: true }, { kind: name, node, isWrong: false });
     case "bitFlip":
     case "wipe":
     case "addMember":
@@ -192,11 +198,7 @@ function randomFault(
       return lasting({ ...wrong, of: pickOtherNode(node, nodes, random) }, { ...wrong, of: 0 });
     }
     case "impostor":
-      return lasting({ kind: "impostor", node, isPresent: true }, {
-        kind: "impostor",
-        node,
-        isPresent: false,
-      });
+      return lasting({ kind: name, node, isPresent: true }, { kind: name, node, isPresent: false });
     case "flagLeft": {
       const left = {
         kind: "flagLeft",
@@ -279,6 +281,10 @@ export function formatFault(fault: Fault): string {
       return `${fault.ratio * 100}% of the fsyncs of node ${fault.node} fail`;
     case "diskFull":
       return `the disk of node ${fault.node} ${fault.isFull ? "is full" : "has free space again"}`;
+    case "wrongOwner":
+      return `the directory of node ${fault.node} gets ${
+        fault.isWrong ? "the wrong owner" : "its owner back"
+      }`;
     case "bitFlip":
       return `a bit flips on the disk of node ${fault.node}`;
     case "fileLoss":

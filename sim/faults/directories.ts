@@ -6,20 +6,20 @@
  * lost, no term has two leaders and the other nodes stay available, *provided the rollback is detected*. It
  * is detected
  *
- * - from file metadata, if files were overwritten or replaced by copies (`directory_opening.ts`);
+ * - from the checkpoint, if files were overwritten or replaced by copies (`checkpoint.ts`);
  * - by any majority of the other nodes, if the node has had a later incarnation (`incarnations.ts`).
  *
  * Restoring a disk image within one incarnation leaves no local trace. The simulator does so only if there
  * are witnesses: a majority, excluding the node, holds every lost entry, and no vote is lost. The leader must
  * then detect the rollback or, if it was deposed, the rollback must be harmless. Without witnesses drafty
- * guarantees nothing. On a host with `fsGroup` (`host.ts`), an image also models `cp -a` over the existing files,
- * because the chmod overwrites the ctime, which is the only difference.
+ * guarantees nothing. The same goes for overwriting the files with a backup that was made since the last checkpoint.
  *
  * @module
  */
 import { imageDirectory, type Random, type SimDirectory, type SimDisk } from "../platform/mod.ts";
 import type { Configuration, HardState, NodeId } from "../../src/raft/mod.ts";
 import { foreignNodeRetentionMs } from "../../src/replica/mod.ts";
+import { CHECKPOINT_FILE_NAME } from "../../src/storage/mod.ts";
 import type { Checker } from "../checkers/checker.ts";
 import type { DiskIntegrity } from "../checkers/disk_integrity.ts";
 import { DATA_PATH } from "../host.ts";
@@ -55,15 +55,12 @@ export interface DirectoriesWorld extends ImpostorWorld {
 }
 
 interface Backup {
-  readonly atMs: number;
   readonly files: SavedFiles;
   readonly image: SimDirectory;
   /** Hard state at the time of the backup. */
   readonly hardState: HardState;
 }
 
-/** File timestamps reveal a restore only this long after the last write (`directory_opening.ts`). */
-const DETECTABLE_AFTER_MS = 1_000;
 /** Upper bound on the time a message is in flight. */
 const MAX_MESSAGE_DELAY_MS = 15_000;
 
@@ -106,18 +103,15 @@ export class Directories {
 
   /** Whether drafty's guarantees cover this fault in the current state. */
   mayApply(fault: DirectoryFault): boolean {
-    const { nodes, diskIntegrity, isBootstrapped, isChanging, queue, settings } = this.#world;
+    const { nodes, diskIntegrity, isBootstrapped, isChanging, settings } = this.#world;
     switch (fault.kind) {
-      case "backUp": {
-        const { isUp, replica } = this.#world.host(fault.node);
-        // A torn tail, from a power cut or a full disk, would hide the later modification of the file.
-        return isUp && replica?.isBlocked === false;
-      }
+      case "backUp":
+        return this.#world.host(fault.node).isUp;
       case "restore": {
         const backup = this.#backups.get(fault.node);
-        if (backup === undefined || queue.nowMs - backup.atMs < DETECTABLE_AFTER_MS) return false;
+        if (backup === undefined) return false;
         return this.#world.mayLoseData(fault.node) &&
-          (fault.as !== "image" || this.#hasWitnesses(fault.node, backup));
+          (this.#leavesTrace(fault.node, backup, fault.as) || this.#hasWitnesses(fault.node, backup));
       }
       case "otherDirectory":
         return this.#world.mayLoseData(fault.node);
@@ -223,7 +217,6 @@ export class Directories {
     if (directory === undefined) throw new RangeError(`node ${node} has no directory`);
     disk.exchange(DATA_PATH, directory);
     this.#backups.set(node, {
-      atMs: this.#world.queue.nowMs,
       files: saveDirectory(disk, DATA_PATH),
       image: imageDirectory(directory),
       hardState: this.#world.checker.diskOf(node).hardState,
@@ -235,13 +228,20 @@ export class Directories {
     if (backup === undefined) throw new RangeError(`node ${node} has no backup`);
     const { disk } = this.#world.host(node);
     this.#world.host(node).kill();
-    if (as === "image") {
-      disk.exchange(DATA_PATH, imageDirectory(backup.image));
-      return recordSilentRollback(this.#world, node);
-    }
+    const leavesTrace = this.#leavesTrace(node, backup, as);
     if (as === "copies") disk.exchange(DATA_PATH, undefined);
-    writeFiles(disk, backup.files);
-    this.#markDamaged(node);
+    if (as === "image") disk.exchange(DATA_PATH, imageDirectory(backup.image));
+    else writeFiles(disk, backup.files);
+    if (leavesTrace) this.#markDamaged(node);
+    else recordSilentRollback(this.#world, node);
+  }
+
+  #leavesTrace(node: NodeId, { files }: Backup, as: "files" | "copies" | "image"): boolean {
+    if (as !== "files") return as === "copies";
+    const { disk } = this.#world.host(node);
+    const path = `${DATA_PATH}/${CHECKPOINT_FILE_NAME}`;
+    return disk.kindOf(path) !== "file" ||
+      disk.read(path).toHex() !== files.get(CHECKPOINT_FILE_NAME)?.toHex();
   }
 
   /** Whether the other nodes hold everything that restoring this image would lose. */

@@ -1,15 +1,23 @@
 /**
- * Deletes some of a stopped node's files, as an operator might to free disk space.
+ * Deletes some of a stopped node's files, as an operator might to free disk space, or destroys the end of its log.
  *
  * @module
  */
 import type { SimDisk } from "../platform/mod.ts";
-import { LOCK_FILE_NAME, recoverLog, scanDirectory } from "../../src/storage/mod.ts";
+import {
+  decodeLockText,
+  FILE_HEADER_BYTES,
+  LOCK_FILE_NAME,
+  readEvidence,
+  recoverLog,
+  scanDirectory,
+} from "../../src/storage/mod.ts";
 import type { Fault, LostFiles } from "./actions.ts";
 import { DATA_PATH } from "../host.ts";
 import { type DirectoriesWorld, recordSilentRollback } from "./directories.ts";
 
 const LOCK_PATH = `${DATA_PATH}/${LOCK_FILE_NAME}`;
+const MAX_LOST_RECORDED_BYTES = 2_048;
 
 type FileLoss = Extract<Fault, { readonly kind: "fileLoss" }>;
 
@@ -24,12 +32,26 @@ function pathsToLose(disk: SimDisk, files: LostFiles): string[] {
   if (files === "snapshot") return survey.snapshots.map(({ path }) => path);
   const segments = survey.segments.map(({ path }) => path);
   const inner = segments.slice(1, -1);
+  const withLostEnd = findLossOffset(disk) === undefined ? [] : segments.slice(-1);
   return {
+    zeroedEnd: withLostEnd,
+    truncatedEnd: withLostEnd,
     firstSegment: segments.slice(0, 1),
     middleSegment: inner.slice(inner.length >>> 1).slice(0, 1),
     lastSegment: segments.slice(-1),
     allSegments: segments,
   }[files];
+}
+
+/** An offset in the last segment before the recorded position. A loss after that is outside drafty's guarantees. */
+function findLossOffset(disk: SimDisk): number | undefined {
+  const { recorded } = readEvidence(disk, DATA_PATH, decodeLockText(disk.read(LOCK_PATH))?.position);
+  const lastSequence = scanDirectory(disk, DATA_PATH).segments.at(-1)?.sequence;
+  if (recorded === undefined || recorded.segment !== lastSequence || recorded.offset === FILE_HEADER_BYTES) {
+    return undefined;
+  }
+  // The checksum serves as a random number. A record's last 8 bytes start with a marker that is not zero.
+  return Math.max(FILE_HEADER_BYTES, recorded.offset - 8 - recorded.crc % MAX_LOST_RECORDED_BYTES);
 }
 
 /**
@@ -53,7 +75,13 @@ export function loseFiles(world: DirectoriesWorld, { node, files }: FileLoss): v
     else recordSilentRollback(world, node);
   }
   disk.withoutFaults(() => {
-    for (const path of pathsToLose(disk, files)) disk.remove(path);
+    for (const path of pathsToLose(disk, files)) {
+      if (files === "zeroedEnd") disk.replaceFile(path, disk.read(path).fill(0, findLossOffset(disk)));
+      else if (files === "truncatedEnd") {
+        disk.replaceFile(path, disk.read(path).subarray(0, findLossOffset(disk)));
+      } else disk.remove(path);
+    }
+    disk.replaceFile(LOCK_PATH, disk.read(LOCK_PATH)); // the node may have been killed before its fsync
     disk.syncDirectory(DATA_PATH);
   });
 }

@@ -17,7 +17,7 @@ const FAMILIES: readonly Family[] = [
   MEMBERS,
   ["restore", "otherDirectory", "moveCluster", "flagLeft", "wipe", "bitFlip"],
   ["kill", "stop", "powerCut", "cutInOperation"],
-  ["diskStall", "diskError", "syncErrors", "diskFull", "slowApply"],
+  ["diskStall", "diskError", "syncErrors", "diskFull", "wrongOwner", "slowApply"],
   ["partition", "oneWay", "clog", "pause"],
   ["clockStep", "clockDrift", "newState", "transfer"],
   ["impostor", "wrongDirectory", "inquiry"],

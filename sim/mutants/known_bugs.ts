@@ -58,6 +58,7 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "read-back-unchecked": { scenario: "catch-up-from-disk", violates: "state-machine-safety" },
   "sync-lies": { scenario: "ack-before-fsync", violates: "recovery-is-exact" },
   "failed-sync-trusted": { scenario: "failed-fsync", violates: "recovery-is-exact" },
+  "checkpoint-not-synced": { scenario: "ack-before-fsync", violates: "recovery-is-exact" },
   "tail-cut-too-far": { scenario: "torn-tail", violates: "recovery-is-exact" },
   "vote-lost-at-restart": { scenario: "vote-amnesia", violates: "recovery-is-exact" },
   "term-lost-at-restart": { scenario: "vote-amnesia", violates: "recovery-is-exact" },

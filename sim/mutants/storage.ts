@@ -4,7 +4,7 @@
  * @module
  */
 import { lastIndexOf } from "../../src/raft/mod.ts";
-import { NO_POSITION, recoverLog, scanDirectory } from "../../src/storage/mod.ts";
+import { CHECKPOINT_FILE_NAME, NO_POSITION, recoverLog, scanDirectory } from "../../src/storage/mod.ts";
 import type { Mutant } from "../mutant.ts";
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
@@ -65,8 +65,11 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
         const lock = disk.lock.bind(disk);
         disk.lock = (path) => {
           const held = lock(path);
-          const { tail } = recoverLog(disk, path, scanDirectory(disk, path).segments, NO_POSITION, false);
-          return Object.assign(held, { tails: { ...held.tails, synced: tail } });
+          const { readEnd } = recoverLog(disk, path, scanDirectory(disk, path).segments, NO_POSITION, false);
+          if (readEnd === undefined) return held;
+          return Object.assign(held, {
+            position: { segment: readEnd.segment.sequence, offset: readEnd.endBytes, crc: readEnd.crc },
+          });
         };
       },
     }),
@@ -108,13 +111,29 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     settings: { faults: { wipe: 10, bitFlip: 10 } },
   },
   {
+    name: "checkpoint-not-synced",
+    summary:
+      "the checkpoint is renamed without an fsync, so a power cut makes the node distrust its own files",
+    origin: "the empty files that ext4's delayed allocation left after a rename",
+    hooks: () => ({
+      disk: (disk) => {
+        const openAppend = disk.openAppend.bind(disk);
+        disk.openAppend = (path, options) => {
+          const file = openAppend(path, options);
+          return path.includes(CHECKPOINT_FILE_NAME) ? Object.assign(file, { sync() {} }) : file;
+        };
+      },
+    }),
+    settings: { faults: { powerCut: 20 } },
+  },
+  {
     name: "missing-segment-undetected",
     summary: "a node whose last segment was deleted treats the remaining log as complete",
     origin: "drafty, before it detected missing segments",
     hooks: () => ({
       disk: (disk) => {
         const lock = disk.lock.bind(disk);
-        disk.lock = (path) => Object.assign(lock(path), { lastSegment: undefined });
+        disk.lock = (path) => Object.assign(lock(path), { position: undefined });
       },
     }),
     settings: { faults: { bitFlip: 30 }, fileLossRatio: 1, segmentBytes: 1_024, snapshotAfterBytes: 30_000 },

@@ -36,7 +36,7 @@ export interface SimDiskOptions {
   /** Returns uniform random numbers in [0, 1). */
   readonly random: () => number;
   readonly faults?: Partial<DiskFaults>;
-  /** The clock for file timestamps. */
+  /** The wall clock. */
   readonly nowMs?: () => number;
   /**
    * Writes beyond this fail with `noSpace`. Once it is exceeded, so do overwrites, as on a copy-on-write file system.
@@ -66,6 +66,8 @@ export class SimDisk implements FileSystem {
   beforeOperation: ((operation: DiskOperation, path: string) => void) | undefined;
   /** Whether anything but its process and power failures has ever changed the files. */
   isTampered = false;
+  /** Whether an operator has replaced or removed files. The host clears it once its node has written to them again. */
+  hasForeignFiles = false;
   readonly nowMs: () => number;
   readonly #random: () => number;
   readonly #directories = new Map<string, SimDirectory>();
@@ -104,7 +106,7 @@ export class SimDisk implements FileSystem {
   }
 
   makePrivate(path: string): void {
-    this.#chmod(this.#file("chmod", path), 0o600);
+    this.#file("chmod", path).mode = 0o600;
   }
 
   list(path: string): string[] {
@@ -135,13 +137,8 @@ export class SimDisk implements FileSystem {
     return this.#file("stat", path).identity;
   }
 
-  changedMsOf(path: string): number {
-    const { changedMs, chmodMs } = this.#file("stat", path);
-    return Math.max(changedMs, chmodMs);
-  }
-
-  modifiedMsOf(path: string): number {
-    return this.#file("stat", path).changedMs;
+  hasBirthTime(): boolean {
+    return true;
   }
 
   openAppend(path: string, options: { create: boolean }): AppendFile {
@@ -160,11 +157,15 @@ export class SimDisk implements FileSystem {
     if (directory !== target) {
       throw new FileSystemError("io", "rename", from, `cannot rename across directories: ${to}`);
     }
-    file.changedMs = this.nowMs();
     this.#usedBytes -= directory.names.get(toName)?.sizeBytes ?? 0;
     const change: NameChange = { kind: "rename", from: fromName, to: toName, file };
     applyChange(directory.names, change);
     directory.changes.push(change);
+  }
+
+  renameDurably(from: string, to: string): void {
+    this.rename(from, to);
+    this.syncDirectory(splitPath(to).directory);
   }
 
   remove(path: string): void {
@@ -191,13 +192,9 @@ export class SimDisk implements FileSystem {
     if (this.#locks.has(path)) throw new FileSystemError("locked", "lock", path, "by another process");
     const lockPath = `${path}/${LOCK_FILE_NAME}`;
     const file = this.#find(lockPath) ?? this.#create(lockPath);
-    const notes = new LockFileWriter(file.bytes(), 1 + this.#incarnation, () => this.nowMs(), {
-      write: (text, resize) => {
-        this.#replace(file, text);
-        // Overwriting one sector cannot tear it. Model that as an immediate writeback.
-        if (!resize) file.sync();
-      },
-      sync: () => this.#sync(lockPath, file),
+    const notes = new LockFileWriter(file.bytes(), 1 + this.#incarnation, {
+      write: (text, resize) => resize ? this.#replace(file, text) : file.write(text, 0),
+      sync: () => this.#sync(lockPath, file, () => this.#before("sync", lockPath)),
     });
     const lock: DirectoryLock = Object.assign(notes, {
       isReplaced: () => (this.#find(lockPath) ?? file) !== file,
@@ -245,6 +242,7 @@ export class SimDisk implements FileSystem {
     this.beforeOperation = undefined;
     this.faults.syncError = 0;
     this.isTampered = true;
+    this.hasForeignFiles = true;
     run();
     this.beforeOperation = beforeOperation;
     this.faults.syncError = syncError;
@@ -260,6 +258,7 @@ export class SimDisk implements FileSystem {
 
   /** Replaces or deletes a directory, which must not be in use. Returns the previous one. */
   exchange(path: string, directory: SimDirectory | undefined): SimDirectory | undefined {
+    this.hasForeignFiles = true;
     const before = this.#directories.get(path);
     if (directory === undefined) this.#directories.delete(path);
     else this.#directories.set(path, directory);
@@ -311,7 +310,12 @@ export class SimDisk implements FileSystem {
     const directory = this.#directories.get(path);
     if (directory === undefined) return;
     directory.mode |= 0o2770;
-    for (const file of directory.names.values()) this.#chmod(file, file.mode | 0o660);
+    for (const file of directory.names.values()) file.mode |= 0o660;
+  }
+
+  /** Sets the mode of every file in a directory, if it exists. */
+  setFileModes(path: string, mode: number): void {
+    for (const file of this.#directories.get(path)?.names.values() ?? []) file.mode = mode;
   }
 
   /** The bytes guaranteed to survive a crash, or undefined if the file's directory entry is not durable. */
@@ -334,16 +338,10 @@ export class SimDisk implements FileSystem {
 
   // Internals
 
-  #chmod(file: SimFile, mode: number): void {
-    file.mode = mode;
-    file.chmodMs = this.nowMs();
-  }
-
   /** The path must not exist yet. */
   #create(path: string): SimFile {
     const [directory, name] = this.#split("open", path);
     const file = new SimFile(++this.#lastIdentity);
-    file.changedMs = this.nowMs();
     directory.names.set(name, file);
     directory.changes.push({ kind: "add", name, file });
     return file;
@@ -354,7 +352,6 @@ export class SimDisk implements FileSystem {
     this.#usedBytes += bytes.length - file.sizeBytes;
     file.truncate(0);
     file.write(bytes);
-    file.changedMs = this.nowMs();
   }
 
   /** Registers a handle. Its `check` throws once it is closed or its process has been killed. */
@@ -380,16 +377,13 @@ export class SimDisk implements FileSystem {
     };
     return {
       path,
+      identity: file.identity,
       get sizeBytes() {
         return file.sizeBytes;
       },
       append: (bytes, offset = file.sizeBytes) => {
         use("append");
         return this.#append(path, file, bytes, offset);
-      },
-      read: (offset, into) => {
-        handle.check("read");
-        return file.read(offset, into);
       },
       sync: () => {
         handle.check("sync");
@@ -399,7 +393,6 @@ export class SimDisk implements FileSystem {
         use("truncate");
         this.#usedBytes += Math.min(0, sizeBytes - file.sizeBytes);
         file.truncate(sizeBytes);
-        file.changedMs = this.nowMs();
       },
       isInPlace: () => this.#find(path) === file,
       close: handle.close,
@@ -421,7 +414,6 @@ export class SimDisk implements FileSystem {
     // The kernel copies whole words, and only the end of the file can show that it stopped inside one.
     if (offset + count < sizeBytes) count = Math.min(bytes.length, count + (-(offset + count) & 7));
     file.write(count < bytes.length ? bytes.subarray(0, count) : bytes, offset);
-    file.changedMs = this.nowMs();
     this.#usedBytes += file.sizeBytes - sizeBytes;
     return count;
   }

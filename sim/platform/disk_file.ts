@@ -41,11 +41,6 @@ export class SimFile {
   /** Unique per file, like an inode number. */
   readonly identity: number;
   mode = 0o600;
-  /** The time of the last chmod. The ctime is the later of this and `changedMs`. */
-  chmodMs = 0;
-  /** The time of the last write or rename. */
-  changedMs = 0;
-  #durableChangedMs = 0;
   readonly #cache = new Contents();
   readonly #disk = new Contents();
   /** The ranges written since the last fsync, in order of writing. */
@@ -91,7 +86,6 @@ export class SimFile {
   sync(): void {
     this.#persistSize(this.sizeBytes);
     for (const { from, to } of this.#dirty.splice(0)) this.#writeBack(from, to);
-    this.#durableChangedMs = this.changedMs;
   }
 
   /** Drops the dirty data, but not the metadata changes, which a journal would still commit. */
@@ -99,13 +93,11 @@ export class SimFile {
     this.#dirty = [];
   }
 
-  /** A durable copy with the same identity and ctime, as in a disk image. */
+  /** A durable copy with the same identity, as in a disk image. */
   image(): SimFile {
     const image = new SimFile(this.identity);
     image.write(this.bytes());
-    image.changedMs = this.changedMs;
     image.mode = this.mode;
-    image.chmodMs = this.chmodMs;
     image.sync();
     return image;
   }
@@ -126,11 +118,6 @@ export class SimFile {
     // Undoing a truncation also discards everything written after it.
     const isUndone = isTruncated && shouldInject("loseNameChange");
     if (!isUndone) this.#writeBackSome(shouldInject, random);
-    // A new size is persisted together with the ctime. The ctime of an overwrite does not depend on its data.
-    const isResized = isTruncated ? !isUndone : this.#disk.sizeBytes !== oldBytes;
-    if (!isResized && this.changedMs !== this.#durableChangedMs && (isUndone || random() < 0.5)) {
-      this.changedMs = this.#durableChangedMs;
-    }
     this.#dirty = [];
     this.#truncatedTo = Infinity;
     this.#cache.resize(0);

@@ -6,7 +6,13 @@
  * @module
  */
 import type { CertificateVerification, ConnectCallbacks, Platform } from "../../src/runtime/mod.ts";
-import { type CallDisk, type DiskCall, type FileSystem, invoke } from "../../src/storage/mod.ts";
+import {
+  type CallDisk,
+  type DiskCall,
+  type FileSystem,
+  FileSystemError,
+  invoke,
+} from "../../src/storage/mod.ts";
 import type { EventQueue } from "./event_queue.ts";
 import type { LocalClock } from "./local_clock.ts";
 import type { HostId } from "./network.ts";
@@ -50,7 +56,7 @@ export class Process implements Platform {
   readonly verification: CertificateVerification | undefined;
   /** The background disk calls in flight. */
   readonly diskCalls: DiskCall[] = [];
-  hasFailedSync = false;
+  hasIoError = false;
   readonly #options: ProcessOptions;
   readonly #timers = new Set<Timer>();
   #isAlive = true;
@@ -143,7 +149,7 @@ export class Process implements Platform {
       try {
         result = invoke(call);
       } catch (error) {
-        this.hasFailedSync ||= call.method === "sync";
+        this.hasIoError ||= error instanceof FileSystemError && error.code === "io";
         return this.handle(() => onError(error));
       }
       this.handle(() => onResult(result));

@@ -65,6 +65,7 @@ export const DIRECTORY_SCENARIOS = [
       c.advance(2_000);
       c.crash(2);
       c.put("x", as, { at: 1 });
+      if (as === "files") c.advance(5_000); // a crash sooner may leave no trace of the write
       c.directories.restore(3, as);
       c.crash(1);
       c.restart(2, 3);
@@ -74,6 +75,26 @@ export const DIRECTORY_SCENARIOS = [
       c.until("node 3 has caught up", () => c.hasCaughtUp(3));
       c.expectEqual("x", c.get("x"), as);
     }
+  }),
+
+  scenario("log-end-zeroed", {
+    nodes: 3,
+    description: "a node whose log lost its durable end does not take that for a torn write",
+    source: "a disk that returns zeros for its last sectors",
+  }, (c) => {
+    c.elect(1);
+    c.settle();
+    c.crash(2);
+    c.put("x", "1", { at: 1 });
+    c.advance(5_000);
+    c.directories.zeroLogEnd(3);
+    c.crash(1);
+    c.restart(2, 3);
+    c.advance(3_000);
+    c.expectEqual("the leader while both running nodes lack a write", c.leader, 0);
+    c.restart(1);
+    c.until("node 3 has caught up", () => c.hasCaughtUp(3));
+    c.expectEqual("x", c.get("x"), "1");
   }),
 
   scenario("disk-image-restored", {

@@ -137,7 +137,7 @@ export class ClientClosedError extends ClientError {
 
 /**
  * The node cannot write, so the request had no effect. Its disk is full, unless `reason` is "noDescriptor",
- * "fileTooLarge" or "displacedFiles".
+ * "fileTooLarge", "displacedFiles" or "noPermission".
  */
 export class NoSpaceError extends ClientError {
   /** The class name. */

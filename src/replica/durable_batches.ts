@@ -22,8 +22,6 @@ const MAX_MERGED_BYTES = 1024 * 1024;
 export const MAX_UNWRITTEN_BYTES = 32 * 1024 * 1024;
 /** A disk counts as slow only if this many writes in a row were. */
 const LATENCY_SAMPLES = 3;
-/** When the storage is told of a pause. That takes an fsync, which a write should rarely have to wait for. */
-const IDLE = { afterMs: 500, afterFsyncs: 10 };
 
 interface WriteResult {
   /** The last durable batch, if any was written. */
@@ -42,7 +40,6 @@ export class DurableBatches {
   readonly #durationsMs: number[] = [0];
   #latencyMs = 0;
   #retryMs = -Infinity;
-  #idleMs = Infinity;
 
   constructor(state: ReplicaState) {
     this.#state = state;
@@ -92,20 +89,13 @@ export class DurableBatches {
 
   /** Schedules a write of the queued batches, ahead of any exclusive task that is added later. */
   write(): void {
-    if (this.#queue.length === 0) return this.#maybeRecordIdle();
-    if (this.#isScheduled) return;
+    if (this.#queue.length === 0 || this.#isScheduled) return;
     const nowMs = this.#state.now();
     if (this.#state.isBlocked && nowMs < this.#retryMs) return;
     this.#isScheduled = true;
-    this.#retryMs = this.#idleMs = Infinity;
+    this.#retryMs = Infinity;
     if (this.#pendingWrites++ === 0) this.#progressMs = nowMs;
     this.#state.disk.exclusive(timeSlowestCall(this.#writeQueued(), this.#state.now), this.#onWritten);
-  }
-
-  #maybeRecordIdle(): void {
-    if (this.#idleMs === Infinity || this.#state.now() < this.#idleMs) return;
-    this.#idleMs = Infinity;
-    this.#state.disk.exclusive(this.#state.storage.recordIdle());
   }
 
   *#writeQueued(): DiskTask<WriteResult> {
@@ -147,9 +137,6 @@ export class DurableBatches {
     if (sequence === undefined) return;
     if (this.#durationsMs.push(durationMs) > LATENCY_SAMPLES) this.#durationsMs.shift();
     this.#latencyMs = Math.min(...this.#durationsMs);
-    if (this.#pendingWrites === 0) {
-      this.#idleMs = now() + Math.max(IDLE.afterMs, IDLE.afterFsyncs * durationMs);
-    }
     raft.step({ kind: "persisted", sequence, latencyMs: this.#latencyMs });
     // A task of its own, so that it overlaps with the acknowledgement's round trip.
     disk.exclusive(storage.preallocate());

@@ -4,6 +4,7 @@
  * @module
  */
 import type { WriteBlock } from "../../packraft/mod.ts";
+import type { CheckpointEvent } from "../storage/mod.ts";
 import type { ClockJump } from "./clock_jumps.ts";
 import type { DiskHealthChange } from "./disk_health.ts";
 import type { TimeoutChange } from "./timeout_changes.ts";
@@ -14,6 +15,7 @@ export type ReplicaEvent =
   | ClockJump
   | TimeoutChange
   | DiskHealthChange
+  | CheckpointEvent
   /** The leader is about to transfer leadership because of its disk or a long replay. */
   | { readonly kind: "stepDown"; readonly reason: string }
   /** See `ServingCheck`. */

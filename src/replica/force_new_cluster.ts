@@ -15,6 +15,7 @@
 import { type Configuration, RESTORE_VERSION_MARGIN, splitBatches } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import {
+  CHECKPOINT_FILE_NAME,
   DataDirectory,
   DataDirectoryError,
   type DirectoryScan,
@@ -191,8 +192,9 @@ export function prepareStagingPath(fileSystem: FileSystem, path: string): string
     const { segments, snapshots, temporary } = scanLeftover(fileSystem, leftover);
     const files = [...segments, ...snapshots].map((file) => file.path);
     for (const file of [...files, ...temporary]) fileSystem.remove(file);
-    const lockPath = `${leftover}/${LOCK_FILE_NAME}`;
-    if (fileSystem.kindOf(lockPath) !== "nothing") fileSystem.remove(lockPath);
+    for (const name of [CHECKPOINT_FILE_NAME, LOCK_FILE_NAME]) {
+      if (fileSystem.kindOf(`${leftover}/${name}`) !== "nothing") fileSystem.remove(`${leftover}/${name}`);
+    }
     fileSystem.remove(leftover);
   }
   return stagingPath(path);

@@ -13,8 +13,8 @@ import { runSync } from "./disk_task.ts";
 /**
  * Durably binds the files to their current location, so that they no longer count as a copy.
  *
- * @throws DataDirectoryError, IdentityError, StorageIoError, StorageBlockedError; the directory is then
- * unchanged
+ * @throws DataDirectoryError, IdentityError, StorageIoError, StorageBlockedError; the directory then
+ * still counts as a copy
  */
 export function adoptDirectory(fileSystem: FileSystem, path: string, identity: DirectoryIdentity): void {
   const state = { restore: (pages: Iterable<Uint8Array>) => [...pages].length };
@@ -24,7 +24,7 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
     if (diskState !== "restored") {
       throw new Error(`${path}: cannot adopt a directory whose disk state is ${diskState}`);
     }
-    // The first batch starts a new segment, whose header records the current lock file. The rollback suspicion
+    // The first batch starts a new segment, and replaces the checkpoint. The rollback suspicion
     // stays: the operator asserts that these files are the newest, not that the node never had others.
     const { requiredLogEnd: _, ...trusted } = hardState;
     runSync(directory.append({ sequence: 1, hardState: trusted, entries: [] }));

@@ -7,7 +7,7 @@
 import { appendAll, type DiskGuard } from "./disk_guard.ts";
 import { displacedError, StorageBlockedError } from "./errors.ts";
 import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
-import { requireOwnLock } from "./file_watch.ts";
+import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { type DiskTask, io } from "./disk_task.ts";
 
 /**
@@ -23,8 +23,8 @@ export interface DirectoryContext {
 }
 
 /**
- * Methods throw StorageBlockedError if the disk is full or the directory was moved. After that, only
- * `discard` works.
+ * Methods throw StorageBlockedError if the disk is full or the directory is moved or inaccessible. After that,
+ * only `discard` works.
  */
 export class AtomicFile {
   readonly #context: DirectoryContext;
@@ -107,8 +107,16 @@ export class AtomicFile {
   }
 }
 
-/** A removed file or directory is not a disk failure. */
+/** @throws StorageBlockedError if the lock file was replaced */
+export function* requireOwnLock({ guard, lock, directory }: DirectoryContext): DiskTask {
+  if (yield* guard.probe(io(lock, "isReplaced"))) {
+    throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");
+  }
+}
+
+/** Neither a removed directory nor a wrong `chown` is a disk failure, and both can hit all nodes simultaneously. */
 function toStorageError({ directory, guard }: DirectoryContext, cause: unknown): Error {
+  if (cause instanceof FileSystemError && cause.code === "denied") return new StorageBlockedError(cause);
   return cause instanceof FileSystemError && cause.code === "notFound"
     ? displacedError(directory, "removed, moved or changed")
     : guard.failUnlessShortage(cause);

@@ -1,5 +1,5 @@
 /**
- * A node's durable state: a lock file, the write-ahead log and the latest snapshot.
+ * A node's durable state: the write-ahead log, the latest snapshot, a checkpoint and a lock file.
  *
  * Opening fails if the directory is accessible to other users, is locked, belongs to another node, or
  * contains unknown files, because any of these could lose a vote or a write. Damaged, copied or restored
@@ -28,8 +28,11 @@ import { DataDirectoryError, StorageBlockedError, StorageIoError } from "./error
 import { type DirectoryLock, type FileSystem, FileSystemError, isShortage } from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { SnapshotFiles } from "./snapshot/snapshot_files.ts";
-import { WriteAheadLog } from "./wal/write_ahead_log.ts";
-import type { DiskTask } from "./disk_task.ts";
+import { isEmptyBatch, type WriteAheadLog } from "./wal/write_ahead_log.ts";
+import { type DiskTask, runSync } from "./disk_task.ts";
+import { Bookkeeper, type BookkeepingHost } from "./bookkeeper.ts";
+import type { CheckpointWriter } from "./checkpoint.ts";
+import type { FileWatch } from "./file_watch.ts";
 
 export type { OpenOptions, RecoveryReport };
 
@@ -49,10 +52,16 @@ export class DataDirectory implements DurableStorage {
   readonly #snapshots: SnapshotFiles;
   readonly #lock: DirectoryLock;
   readonly #setClusterUid: (clusterUid: string) => void;
+  readonly #guard: DiskGuard;
+  readonly #checkpoints: CheckpointWriter;
+  readonly #watch: FileWatch;
+  #bookkeeper: Bookkeeper | undefined;
+  #isClosed = false;
 
   private constructor(
     path: string,
     lock: DirectoryLock,
+    guard: DiskGuard,
     parts: OpenedDirectory,
   ) {
     this.path = path;
@@ -62,6 +71,9 @@ export class DataDirectory implements DurableStorage {
     this.#snapshots = parts.snapshots;
     this.#setClusterUid = parts.setClusterUid;
     this.#lock = lock;
+    this.#guard = guard;
+    this.#checkpoints = parts.checkpoints;
+    this.#watch = parts.watch;
   }
 
   /** The state recovered at startup. Its entries are empty after `takeRecovered`. */
@@ -97,6 +109,7 @@ export class DataDirectory implements DurableStorage {
         return new DataDirectory(
           path,
           lock,
+          guard,
           openDirectory(fileSystem, guard, path, lock, identity, options, state),
         );
       } catch (error) {
@@ -106,14 +119,26 @@ export class DataDirectory implements DurableStorage {
     } catch (error) {
       // A full disk is fatal at startup, because there is no running node to retry.
       if (error instanceof StorageBlockedError && error.cause instanceof FileSystemError) {
-        throw new StorageIoError(error.cause);
+        throw toDirectoryError(error.cause, path);
       }
       throw toDirectoryError(error, path);
     }
   }
 
-  append(persist: Persist): DiskTask {
-    return this.#log.append(persist);
+  *append(persist: Persist): DiskTask {
+    try {
+      this.#watch.requireInPlace();
+      if (!this.#checkpoints.isGenuine && !isEmptyBatch(persist)) {
+        // The node has been readmitted. In the other order, a crash would leave the old log with a genuine checkpoint.
+        yield* this.#log.rotateIfRequired(persist.hardState);
+        yield* this.#checkpoints.claim(this.#log.durable);
+      }
+      yield* this.#log.append(persist);
+    } catch (error) {
+      // A restart on a full disk could not copy the last batch, so it needs to know that the batch is durable.
+      if (error instanceof StorageBlockedError) yield* this.#recordInLock();
+      throw error;
+    }
   }
 
   sync(): DiskTask {
@@ -122,10 +147,6 @@ export class DataDirectory implements DurableStorage {
 
   preallocate(): DiskTask {
     return this.#log.preallocate();
-  }
-
-  recordIdle(): DiskTask {
-    return this.#log.recordIdle();
   }
 
   readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
@@ -160,13 +181,51 @@ export class DataDirectory implements DurableStorage {
     return this.#snapshots.beginReceiving(info);
   }
 
-  /** Seals and closes the log, then releases the lock. */
+  /** Blocks further appends if the files were removed or replaced, or unblocks them. See `file_watch.ts`. */
+  checkFiles(): DiskTask {
+    return this.#watch.check();
+  }
+
+  /** Records how far the log is durable. Returns the error if it has to be retried. See `checkpoint.ts`. */
+  checkpoint(): DiskTask<FileSystemError | undefined> {
+    return this.#checkpoints.update(this.#log.durable);
+  }
+
+  /** From now on, runs `checkFiles` and `checkpoint` on timers. Offline commands do without. */
+  startBookkeeping(host: BookkeepingHost): void {
+    this.#bookkeeper = new Bookkeeper(this, host);
+  }
+
+  /** Takes the last checkpoint. Call it after the last batch, and `close` from `onDone`, which gets any I/O error. */
+  stopBookkeeping(onDone: (error: unknown) => void): void {
+    if (this.#bookkeeper === undefined) onDone(undefined);
+    else this.#bookkeeper.stop(onDone);
+  }
+
+  /** Seals and closes the log, records where it ends, and releases the lock. */
   close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#bookkeeper?.cancel();
     try {
       this.#log.close();
+      runSync(this.#recordInLock());
+      if (this.#bookkeeper === undefined) runSync(this.checkpoint());
     } finally {
-      this.#lock.close();
+      this.#checkpoints.close();
+      this.#watch.close();
+      const release = () => {
+        this.#watch.close(); // a stalled check may have opened the segment since
+        this.#lock.close();
+      };
+      // A stalled checkpoint must not take effect under the next holder of the lock.
+      if (this.#bookkeeper === undefined) release();
+      else this.#bookkeeper.whenIdle(release);
     }
+  }
+
+  *#recordInLock(): DiskTask {
+    if (!this.#guard.hasFailed) yield* this.#guard.attempt(this.#lock.record(this.#log.durable));
   }
 }
 

@@ -2,12 +2,8 @@
  * Recovers a locked data directory: verifies its owner, loads its contents and finds where the log resumes.
  *
  * An intact directory is cleaned up: obsolete files are removed and a torn tail is truncated. Unless the last batch is
- * known to be durable, a new segment takes it over, in a single atomic rename. A damaged or copied directory is
- * left untouched until the first batch does so.
- *
- * Copied or restored files are detected by two attributes that no tool can set: the lock file's inode and the
- * log's ctime. Only the peers know whether such files lack state that this node has acknowledged
- * (`rejoin.ts`).
+ * known to be durable, a new segment takes it over, in a single atomic rename. A damaged or copied directory
+ * (`checkpoint.ts`) is left untouched until the first batch does so.
  *
  * @module
  */
@@ -25,8 +21,11 @@ import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
-import { CTIME_TOLERANCE_MS, LOCK_FILE_NAME, type LockRecord } from "./lock_file.ts";
-import { encodeSegmentHeader, segmentName } from "./wal/segment_format.ts";
+import { LOCK_FILE_NAME } from "./lock_file.ts";
+import { CheckpointWriter, examineDirectory, readEvidence } from "./checkpoint.ts";
+import { type DurablePosition, isAfter } from "./durable_position.ts";
+import { FileWatch } from "./file_watch.ts";
+import { encodeSegmentHeader } from "./wal/segment_format.ts";
 import { restoreFrom, SnapshotFiles } from "./snapshot/snapshot_files.ts";
 import { SnapshotDamage } from "./snapshot/snapshot_reader.ts";
 import { type LogSettings, type OpenSegment, publishSegment, WriteAheadLog } from "./wal/write_ahead_log.ts";
@@ -67,8 +66,10 @@ export interface RecoveryReport {
   readonly damage: Damage | undefined;
   /** Why the files appear to be copied or restored, and so may be outdated. */
   readonly copied: string | undefined;
-  /** The name of the last segment, if the lock file records it but it is missing. */
+  /** The name of the last segment, if it was recorded but it is missing. */
   readonly missingSegment: string | undefined;
+  /** Without them, a restore over the existing files may go unnoticed. */
+  readonly hasBirthTimes: boolean;
   readonly snapshot: SnapshotInfo | undefined;
   /** Obsolete files, which are removed now or with the first batch. */
   readonly dropped: readonly string[];
@@ -79,6 +80,8 @@ export interface OpenedDirectory {
   readonly report: RecoveryReport;
   readonly log: WriteAheadLog;
   readonly snapshots: SnapshotFiles;
+  readonly checkpoints: CheckpointWriter;
+  readonly watch: FileWatch;
   /** Sets the cluster uid for the headers of files created from now on. */
   setClusterUid(clusterUid: string): void;
 }
@@ -99,30 +102,26 @@ export function openDirectory(
     options,
     state,
   );
+  const hasBirthTimes = fileSystem.hasBirthTime(`${path}/${LOCK_FILE_NAME}`);
   const newest = scan.snapshots.at(-1);
   const restored = restoreNewest(fileSystem, newest, state);
   const snapshot: LogPosition = restored.info ?? NO_POSITION;
   const hasSnapshot = newest !== undefined;
   const log = recoverLog(fileSystem, path, scan.segments, snapshot, hasSnapshot, options.loadedLogBytes);
+  const evidence = readEvidence(fileSystem, path, lock.position);
+  const findings = examineDirectory(fileSystem, path, scan, log, evidence);
+  const { copied, missingSegment } = findings;
   const damage = restored.damage === undefined
-    ? log.damage
+    ? log.damage ?? findings.lostEnd
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
-  const copied = detectCopy(fileSystem, path, scan, owner.lockIdentity, log, lock);
-  const missingSegment = findMissingSegment(scan.segments, lock.lastSegment);
   const diskState = classifyDiskState({ log, damage, missingSegment, copied, hasSnapshot }, options);
   // Untrusted files need a new segment. So does a copy of an empty directory, or it would count as a copy forever.
   const isTrusted = diskState !== "damaged" && diskState !== "restored" && copied === undefined;
-  // Another fsync would prove nothing. The lock file records those that succeeded.
-  const isSynced = log.tail === undefined || log.tail === lock.tails?.synced;
+  const durable = findDurableEnd(log, evidence.recorded);
+  const isSynced = durable?.offset === log.readEnd?.endBytes;
   const isInUse = isTrusted && log.end !== undefined;
   const garbage = findObsoleteFiles(scan, log, restored.info);
-  const tail = copied === undefined && damage === undefined ? log.tail : undefined;
-  // Not the lock file's, which can be a batch behind.
-  const synced = tail === undefined || isSynced ? tail : log.lastBatch?.previousTail;
-  const recordTails = (pending?: number) => lock.recordTails({ synced, written: tail, pending }, true);
   const exposed = isInUse ? findExposedFiles(fileSystem, scan) : [];
-  // A chmod changes the ctime without writing a mark.
-  if (exposed.length > 0) runSync(recordTails(tail));
   for (const file of exposed) fileSystem.makePrivate(file);
   const lastIndex = log.end?.position.index ?? log.base.index;
   const commitIndex = Math.min(log.mark.commitIndex, lastIndex);
@@ -134,18 +133,15 @@ export function openDirectory(
     offsets: log.offsets,
     current: openCurrent(fileSystem, log),
     lastBatch: isSynced || log.end === undefined ? undefined : log.lastBatch,
-    // Never reuse a lost segment's name. If no segment exists, assume that the first was lost.
-    highestSequence: Math.max(scan.segments.at(-1)?.sequence ?? 1, lock.lastSegment ?? 1),
-    tail,
-    syncedTail: synced,
+    highestSequence: findings.highestSequence,
+    durable: isTrusted ? durable : undefined,
     mustRotate: !isInUse || !isSynced,
     mustRejoin: diskState === "damaged",
     obsolete: isInUse ? [] : garbage,
   });
   let needsPersist = false;
   try {
-    if (lock.tails?.pending !== undefined) runSync(guard.attempt(recordTails()));
-    if (isInUse) runSync(cleanUp(settings, garbage, log.end.segment.sequence));
+    if (isInUse) runSync(cleanUp(settings, garbage, durable));
     if (isTrusted) needsPersist = !runSync(writeAheadLog.resume()) && !isSynced;
   } catch (error) {
     writeAheadLog.close(); // the disk has failed, so this writes nothing
@@ -175,20 +171,38 @@ export function openDirectory(
       damage,
       copied,
       missingSegment,
+      hasBirthTimes,
       snapshot: restored.info,
       dropped: garbage,
     },
     log: writeAheadLog,
     snapshots: new SnapshotFiles(settings, writeAheadLog, restored.info),
+    checkpoints: new CheckpointWriter(settings, { isGenuine: evidence.problem === undefined }),
+    watch: new FileWatch(settings, writeAheadLog),
     setClusterUid: (clusterUid) => owner.clusterUid = clusterUid,
   };
 }
 
-function* cleanUp(settings: LogSettings, garbage: readonly string[], lastSegment: number): DiskTask {
+/** Being readable does not make the last batch durable (`LastBatch`), so it counts only if it was recorded. */
+function findDurableEnd(
+  { readEnd, lastBatch }: RecoveredLog,
+  recorded: DurablePosition | undefined,
+): DurablePosition | undefined {
+  if (readEnd === undefined || lastBatch === undefined) return undefined;
+  const segment = readEnd.segment.sequence;
+  const end = { segment, offset: readEnd.endBytes, crc: readEnd.crc };
+  return isAfter(end, recorded) ? { segment, offset: lastBatch.offset, crc: lastBatch.previousCrc } : end;
+}
+
+function* cleanUp(
+  settings: LogSettings,
+  garbage: readonly string[],
+  durable: DurablePosition | undefined,
+): DiskTask {
   const { fileSystem, guard, lock } = settings;
   for (const file of garbage) yield* guard.removeIfPossible(fileSystem, file);
   // The log records only the segments that it creates, and may have crashed before doing so.
-  if (lastSegment !== lock.lastSegment) yield* guard.attempt(lock.recordSegment(lastSegment));
+  if (durable?.segment !== lock.position?.segment) yield* guard.attempt(lock.record(durable));
 }
 
 /** Validates ownership, removes temporary files, and creates the first segment in a new directory. */
@@ -202,7 +216,7 @@ function prepareDirectory(
   let scan = scanDirectory(fileSystem, path);
   checkNames(path, scan);
   checkOwner(scan, identity.clusterId, identity.node, state.machineName);
-  for (const temporary of scan.temporary) fileSystem.remove(temporary);
+  for (const temporary of scan.temporary) runSync(guard.removeIfPossible(fileSystem, temporary));
   // A killed process may have left renames that are not durable. The lock file must also be durable before
   // any header refers to it.
   fileSystem.syncDirectory(path);
@@ -217,7 +231,8 @@ function prepareDirectory(
   const settings: LogSettings = { fileSystem, guard, directory: path, lock, owner, segmentBytes };
   const created = scan.segments.length === 0 && scan.snapshots.length === 0;
   // Skip this if segments were lost: a new directory id would not match the files if they were restored.
-  if (created && lock.lastSegment === undefined) {
+  if (created && readEvidence(fileSystem, path, lock.position).recorded === undefined) {
+    runSync(new CheckpointWriter(settings, { isGenuine: false }).claim(undefined));
     runSync(publishSegment(settings, 1, firstHeader(owner)));
     scan = scanDirectory(fileSystem, path);
   }
@@ -234,8 +249,6 @@ function listClosedSegments(log: RecoveredLog) {
 
 /**
  * Restored files may have broader permissions, which would expose a copy made outside the private directory.
- * The node fixes them itself, because a manual chmod changes the ctime and looks like another restore.
- * This also undoes `fsGroup`, so that `detectCopy` can rely on the ctime again.
  */
 function findExposedFiles(fileSystem: FileSystem, { segments, snapshots }: DirectoryScan): string[] {
   return [...segments, ...snapshots].map(({ path }) => path).filter((path) =>
@@ -250,58 +263,6 @@ function checkNames(path: string, { unknown: [unknown] }: DirectoryScan): void {
     `data directory ${path} contains an unknown file, "${unknown}"; ` +
       "move it elsewhere, use another data directory, or use the version that created it",
   );
-}
-
-/**
- * Why the files may have been copied or restored, or undefined. The lock file names the last segment, the newest file
- * names the lock file's inode, and the node must be able to account for the last segment's ctime.
- */
-export function detectCopy(
-  fileSystem: FileSystem,
-  directory: string,
-  { owner, segments }: DirectoryScan,
-  lockIdentity: number,
-  { lastPath: path, tornTail, damage, mark, tail }: RecoveredLog,
-  { recordedMs, lastSegment, tails = {} }: Omit<LockRecord, "pid">,
-): string | undefined {
-  // Checked first: other copies only might be outdated, but adopting or recovering this one certainly loses
-  // writes.
-  const missing = damage === undefined ? findMissingSegment(segments, lastSegment) : undefined;
-  if (missing !== undefined) return `its last segment, ${missing}, is missing`;
-  if (
-    owner !== undefined && owner.lockIdentity !== 0 && lockIdentity !== 0 &&
-    owner.lockIdentity !== lockIdentity
-  ) {
-    return "its lock file is not the original";
-  }
-  if (damage !== undefined) return undefined; // the last readable mark is not the last one written
-  if (path === undefined || tornTail !== undefined || mark.writtenMs === 0) return undefined;
-  // The lock record applies only to the log that it describes, not to an older one that replaced it.
-  const isRecorded = [tails.synced, tails.written, tails.pending].includes(tail);
-  const expectedMs = Math.max(mark.writtenMs, isRecorded ? recordedMs : 0);
-  // The node keeps its files private, so group access shows that a chmod, such as the kubelet's for `fsGroup`,
-  // overwrote the ctime. The mtime is weaker evidence, because tools can set it, so the log must also be no older than
-  // the lock record. It is newer if a power failure lost the record's last update.
-  const isChmodOnly = ((fileSystem.modeOf(path) ?? 0) & 0o067) === 0o060 &&
-    (isRecorded || mark.writtenMs >= recordedMs);
-  const delayMs = (file: string) =>
-    ((isChmodOnly ? fileSystem.modifiedMsOf(file) : fileSystem.changedMsOf(file)) ?? 0) - expectedMs;
-  const laterMs = delayMs(path);
-  if (laterMs <= CTIME_TOLERANCE_MS) return undefined;
-  // The node announced a change and was killed before, during or after it; it may have taken arbitrarily long. A
-  // backup can hold the same announcement, but restoring it changes the lock file's ctime too.
-  const isAnnounced = tails.pending !== undefined && (tail === tails.written || tail === tails.pending);
-  if (isAnnounced && delayMs(`${directory}/${LOCK_FILE_NAME}`) <= CTIME_TOLERANCE_MS) return undefined;
-  return `${path} was modified ${formatSeconds(laterMs)} after the node last wrote to it`;
-}
-
-/** The name of the last segment, if the lock file records it but it is missing. */
-export function findMissingSegment(segments: DirectoryScan["segments"], lastSegment = 0): string | undefined {
-  return (segments.at(-1)?.sequence ?? 0) < lastSegment ? segmentName(lastSegment) : undefined;
-}
-
-function formatSeconds(ms: number): string {
-  return `${(ms / 1_000).toFixed(1)} s`;
 }
 
 /** The only segment that does not start with a hard state, because a new node has none. */

@@ -17,7 +17,9 @@ import {
 } from "./wal/segment_format.ts";
 import { decodeSnapshotHeader, type SnapshotHeader, snapshotIndex } from "./snapshot/snapshot_format.ts";
 
-const TEMPORARY_NAME = /^(log-\d{16}\.pack|snapshot-\d{16}\.pack(\.received)?)\.tmp$/;
+export const CHECKPOINT_FILE_NAME = "checkpoint";
+const OTHER_KNOWN_NAMES = [LOCK_FILE_NAME, CHECKPOINT_FILE_NAME, "lost+found"];
+const TEMPORARY_NAME = /^(checkpoint|log-\d{16}\.pack|snapshot-\d{16}\.pack(\.received)?)\.tmp$/;
 
 /**
  * The directory may be intact without that file. Restoring a backup, the usual advice for damage, would lose
@@ -76,7 +78,7 @@ export function scanDirectory(fileSystem: FileSystem, path: string): DirectorySc
       const file = readHeader(fileSystem, `${path}/${name}`, decodeSnapshotHeader);
       snapshots.push({ index, ...withProblem(file, file.header && checkSnapshotName(file.header, index)) });
     } else if (TEMPORARY_NAME.test(name)) temporary.push(`${path}/${name}`);
-    else if (name !== LOCK_FILE_NAME && name !== "lost+found") unknown.push(name);
+    else if (!OTHER_KNOWN_NAMES.includes(name)) unknown.push(name);
   }
   const owner = (segments.findLast(({ header }) => header !== undefined) ??
     snapshots.findLast(({ header }) => header !== undefined))?.header?.owner;

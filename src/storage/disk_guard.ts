@@ -44,6 +44,20 @@ export class DiskGuard {
       : this.fail(error);
   }
 
+  /**
+   * Runs a read-only check, or returns undefined if it could not run. Only an I/O error is fatal: a wrong `chmod` often
+   * hits all nodes simultaneously, and their open files still work.
+   */
+  *probe<Result>(check: DiskTask<Result>): DiskTask<Result | undefined> {
+    this.requireUsable();
+    try {
+      return yield* check;
+    } catch (error) {
+      if (error instanceof FileSystemError && error.code !== "io") return undefined;
+      throw this.fail(error);
+    }
+  }
+
   /** Removes an obsolete file. Only an I/O error is fatal; otherwise the file is left for a later cleanup. */
   *removeIfPossible(fileSystem: FileSystem, path: string, options?: RemoveOptions): DiskTask {
     this.requireUsable();

@@ -17,7 +17,7 @@ export interface DiskCall {
 }
 
 /** A sequence of disk calls. It does nothing until it is run, or delegated to with `yield*`. */
-export type DiskTask<Result = void> = Generator<DiskCall | DiskTask[], Result, unknown>;
+export type DiskTask<Result = void> = Generator<DiskCall, Result, unknown>;
 
 /** Makes a call off the event loop, and invokes one of the callbacks. */
 export type CallDisk = (
@@ -35,14 +35,6 @@ export function* io<Method extends string, Target extends Record<Method, (...arg
   return (yield { target, method, args }) as ReturnType<Target[Method]>;
 }
 
-/**
- * The task that runs `tasks` side by side, or in order under {@linkcode runSync}. It ends when none is running, with
- * the error of the first that failed.
- */
-export function* concurrently(...tasks: [DiskTask, ...DiskTask[]]): DiskTask {
-  yield tasks;
-}
-
 /** Makes a call on this thread. */
 export function invoke({ target, method, args }: DiskCall): unknown {
   return Reflect.apply(Reflect.get(target, method), target, args);
@@ -54,7 +46,7 @@ export function runSync<Result>(task: DiskTask<Result>): Result {
   while (!step.done) {
     let result: unknown;
     try {
-      result = Array.isArray(step.value) ? step.value.forEach(runSync) : invoke(step.value);
+      result = invoke(step.value);
     } catch (error) {
       step = task.throw(error);
       continue;
@@ -72,26 +64,14 @@ export function runInBackground<Result>(
   onError: (error: unknown) => void,
 ): void {
   const resume = (value: unknown, isError = false) => {
-    let step: IteratorResult<DiskCall | DiskTask[], Result>;
+    let step: IteratorResult<DiskCall, Result>;
     try {
       step = isError ? task.throw(value) : task.next(value);
     } catch (error) {
       return onError(error);
     }
     if (step.done) onResult(step.value);
-    else if (Array.isArray(step.value)) runAll(step.value);
     else callDisk(step.value, resume, resumeWithError);
-  };
-  const runAll = (tasks: DiskTask[]) => {
-    const errors: unknown[] = [];
-    let runningCount = tasks.length;
-    const onEnded = () => --runningCount === 0 && resume(errors[0], errors.length > 0);
-    for (const each of tasks) {
-      runInBackground(each, callDisk, onEnded, (error) => {
-        errors.push(error);
-        onEnded();
-      });
-    }
   };
   const resumeWithError = (error: unknown) => resume(error, true);
   resume(undefined);

@@ -109,8 +109,6 @@ export interface DurableStorage {
   sync(): DiskTask;
   /** Prepares space in which later batches are cheaper to fsync, unless enough is left. Exclusive. @throws StorageIoError */
   preallocate(): DiskTask;
-  /** Call when writes pause, so that a crash does not look like a restore. Exclusive. @throws StorageIoError */
-  recordIdle(): DiskTask;
   /** Reads the durable entries in (`after`, `upTo`]. */
   readEntries(after: number, upTo: number): DiskTask<EntriesRead>;
   /** Starts a new segment if possible. Exclusive. Returns the index that a snapshot must cover to replace all earlier segments. */

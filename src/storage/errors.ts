@@ -5,13 +5,7 @@
  * @module
  */
 import { DraftyError, type Fault } from "../../packraft/mod.ts";
-import {
-  FileSystemError,
-  type FileSystemErrorCode,
-  isShortage,
-  type Shortage,
-  SHORTAGE_REMEDIES,
-} from "./file_system.ts";
+import { FileSystemError, type FileSystemErrorCode, isShortage, SHORTAGE_REMEDIES } from "./file_system.ts";
 
 export type StorageErrorCode =
   | DirectoryErrorCode
@@ -105,20 +99,26 @@ export class StorageIoError extends StorageError {
   }
 }
 
-/** A resource is exhausted or the files were moved. Nothing was written, so the operation can be retried. */
+const WRITE_BLOCK_REMEDIES = {
+  ...SHORTAGE_REMEDIES,
+  noPermission: "make the directory writable for the node's user",
+};
+
+/** A resource is exhausted, or the files are moved or inaccessible. Nothing was written, so it can be retried. */
 export class StorageBlockedError extends StorageError {
   override readonly name = "StorageBlockedError";
   override readonly code = "noSpace";
   override readonly fault = "machine";
   readonly path: string;
-  readonly writeBlock: Shortage | "displacedFiles";
+  readonly writeBlock: keyof typeof WRITE_BLOCK_REMEDIES | "displacedFiles";
 
   constructor(cause: FileSystemError) {
-    const writeBlock = isShortage(cause.code) ? cause.code : "displacedFiles";
+    const otherReason = cause.code === "denied" ? "noPermission" : "displacedFiles";
+    const writeBlock = isShortage(cause.code) ? cause.code : otherReason;
     const advice = writeBlock === "displacedFiles"
       ? "if it was moved, move it back; otherwise export the node's data (unless other nodes have it on disk), " +
         "then restart the node"
-      : `${SHORTAGE_REMEDIES[writeBlock]}, and writes will resume automatically`;
+      : `${WRITE_BLOCK_REMEDIES[writeBlock]}, and writes will resume automatically`;
     super(`${cause.message}; ${advice}`, { cause });
     this.path = cause.path;
     this.writeBlock = writeBlock;

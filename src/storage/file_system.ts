@@ -9,6 +9,7 @@
  */
 import { DraftyError } from "../../packraft/drafty_error.ts";
 import type { DiskTask } from "./disk_task.ts";
+import type { DurablePosition } from "./durable_position.ts";
 
 /** Recoverable resource shortages and their fixes. */
 export const SHORTAGE_REMEDIES = {
@@ -55,6 +56,8 @@ export class FileSystemError extends DraftyError {
 /** An open file whose data is append-only. Zeros may follow the data, as preallocated space. */
 export interface AppendFile {
   readonly path: string;
+  /** See `FileSystem.identityOf`. */
+  readonly identity: number | undefined;
   /** Includes preallocated space, and bytes that are not yet durable. */
   readonly sizeBytes: number;
   /**
@@ -63,13 +66,11 @@ export interface AppendFile {
    * @param offset where the data ends, if preallocated space follows it; by default, the end of the file
    */
   append(bytes: Uint8Array, offset?: number): number;
-  /** See `ReadFile.read`. */
-  read(offset: number, into: Uint8Array): number;
   /** Makes appends and truncations durable (`fdatasync`). */
   sync(): void;
   /** Durable only after `sync`. */
   truncate(sizeBytes: number): void;
-  /** Whether `path` still refers to this file, and no other process has changed its size. */
+  /** Whether `path` still refers to this file. May be called during another call, or after `close`. */
   isInPlace(): boolean;
   close(): void;
 }
@@ -83,32 +84,13 @@ export interface ReadFile {
   close(): void;
 }
 
-/** A tail identifies a state of the log: it is the CRC of the record that precedes the last mark. */
-export interface LogTails {
-  /** As of the last fsync that is known to have succeeded: a power failure can roll the log back to this. */
-  readonly synced?: number | undefined;
-  /** As of the last completed write. */
-  readonly written?: number | undefined;
-  /** After the node's next change. Absent if it will record another state before it changes the log. */
-  readonly pending?: number | undefined;
-}
-
 /** A directory lock, held until it is closed or the process exits or crashes. */
 export interface DirectoryLock {
-  /** The time of the last `recordTails` by this or an earlier holder; 0 if none. */
-  readonly recordedMs: number;
-  /** The state of the log at `recordedMs`. */
-  readonly tails: LogTails | undefined;
-  /** Records the time and the state of the log (`lock_file.ts`). A full disk is not an error. */
-  recordTails(tails: LogTails, durable: boolean): DiskTask;
-  /** The last segment sequence recorded by any holder. */
-  readonly lastSegment: number | undefined;
-  /**
-   * Durably records that this segment exists. A full disk is not an error: the log is valid without the
-   * record.
-   */
-  recordSegment(sequence: number): DiskTask;
-  /** Whether the lock file was replaced, in which case the lock no longer excludes other processes. */
+  /** The last position that this or an earlier holder recorded (`lock_file.ts`). */
+  readonly position: DurablePosition | undefined;
+  /** Durably records a position, if it is later. A full disk is returned, not thrown: the log is valid without it. */
+  record(position: DurablePosition | undefined): DiskTask<FileSystemError | undefined>;
+  /** Whether the lock file was replaced, usually together with its directory. */
   isReplaced(): boolean;
   close(): void;
 }
@@ -139,18 +121,15 @@ export interface FileSystem {
    * copy. Undefined if the platform has none.
    */
   identityOf(path: string): number | undefined;
-  /**
-   * The file's ctime, on the clock of `nowMs` and possibly rounded down to a second. It cannot be set, so it
-   * reveals when a file was copied or restored. Undefined if the platform has none.
-   */
-  changedMsOf(path: string): number | undefined;
-  /** The later of the file's mtime and birth time. Unlike the ctime, it is unaffected by chmod and chown. */
-  modifiedMsOf(path: string): number | undefined;
-  /** The clock used for file timestamps. */
+  /** If not, a new file that reuses an inode number has the identity of the old one. */
+  hasBirthTime(path: string): boolean;
+  /** The wall-clock time, which the log records for operators. No decision depends on it. */
   nowMs(): number;
   /** With `create`, creates the file with mode 0600 and fails with `exists` if it already exists. */
   openAppend(path: string, options: { create: boolean }): AppendFile;
   rename(from: string, to: string): void;
+  /** Renames and fsyncs the directory. Unlike those two calls, it may overlap with another file's. */
+  renameDurably(from: string, to: string): void;
   remove(path: string, options?: RemoveOptions): void;
   /** Makes creations, renames and removals in a directory durable (`fsync` on the directory). */
   syncDirectory(path: string): void;

@@ -1,95 +1,79 @@
 /**
- * Detects that a running node's files were removed or replaced. Writes to an unlinked file still succeed, but
- * would be lost on restart.
+ * Detects that a running node's files were removed, replaced or overwritten. Writes to an unlinked file still succeed,
+ * but would be lost on restart.
+ *
+ * The check runs on a timer (`bookkeeper.ts`), while the log goes on writing. It therefore reads through a descriptor
+ * of its own, since a seek on the log's would misplace a batch, and reads only durable records. A commit just looks at
+ * the last result.
  *
  * @module
  */
-import type { DiskGuard } from "./disk_guard.ts";
-import { displacedError } from "./errors.ts";
-import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
-import { FILE_HEADER_BYTES } from "./file_header.ts";
-import { LOCK_FILE_NAME } from "./lock_file.ts";
-import { concurrently, type DiskTask, io } from "./disk_task.ts";
+import { type DirectoryContext, requireOwnLock } from "./atomic_file.ts";
+import { type DiskTask, io } from "./disk_task.ts";
+import { type DurablePosition, hasRecordAt, isAfter } from "./durable_position.ts";
+import { displacedError, StorageBlockedError } from "./errors.ts";
+import type { AppendFile, ReadFile } from "./file_system.ts";
+import type { WriteAheadLog } from "./wal/write_ahead_log.ts";
 
-/** Checking before every batch made a single put 10% more expensive, and no check can save earlier writes. */
-export const CHECK_INTERVAL_MS = 20;
-
-interface WatchedDirectory {
-  readonly fileSystem: Pick<FileSystem, "nowMs">;
-  readonly guard: DiskGuard;
-  readonly directory: string;
-  readonly lock: Pick<DirectoryLock, "isReplaced">;
-}
-
-interface SegmentEnd {
-  readonly endBytes: number;
-  readonly crc: number;
-}
+type WatchedLog = Pick<WriteAheadLog, "activeFile" | "durable">;
 
 export class FileWatch {
-  readonly #watched: WatchedDirectory;
-  /** The time of the last successful check. */
-  #checkedMs = -Infinity;
-  #checked: { readonly segment: AppendFile; readonly end: SegmentEnd } | undefined;
+  readonly #context: DirectoryContext;
+  readonly #log: WatchedLog;
+  /** The segment that the next three fields are about. */
+  #segment: AppendFile | undefined;
+  #reader: ReadFile | undefined;
+  /** Where the log ended at the last successful check. */
+  #previousEnd: DurablePosition | undefined;
+  #displaced: StorageBlockedError | undefined;
 
-  constructor(watched: WatchedDirectory) {
-    this.#watched = watched;
+  constructor(context: DirectoryContext, log: WatchedLog) {
+    this.#context = context;
+    this.#log = log;
   }
 
-  /**
-   * @param end where the segment's records end, and the CRC of the last one
-   * @throws StorageBlockedError if the segment was moved or overwritten, or the lock file was replaced
-   */
-  *requireInPlace(segment: AppendFile, end: SegmentEnd): DiskTask {
-    const { fileSystem, guard } = this.#watched;
-    const nowMs = fileSystem.nowMs();
-    // This clock can step backward.
-    if (Math.abs(nowMs - this.#checkedMs) < CHECK_INTERVAL_MS) return;
-    this.#checkedMs = -Infinity;
-    // A batch since then may have been written after the hole that an overwrite left.
-    const earlier = this.#checked?.segment === segment ? [this.#checked.end] : [];
-    function* requireTrue(check: DiskTask<boolean>): DiskTask {
-      if ((yield* checkUnlessDenied(guard, check)) !== false) return;
-      throw displacedError(segment.path, "removed, moved or changed");
+  /** Makes no disk call. @throws StorageBlockedError if the last check failed */
+  requireInPlace(): void {
+    // The log itself may have rotated and removed that segment during the check.
+    if (this.#displaced !== undefined && this.#segment === this.#log.activeFile) throw this.#displaced;
+  }
+
+  /** One call at a time. @throws StorageIoError */
+  *check(): DiskTask {
+    const { activeFile, durable } = this.#log;
+    if (activeFile !== this.#segment) {
+      this.close();
+      this.#segment = activeFile;
+      this.#previousEnd = undefined;
+      this.#displaced = undefined;
     }
-    yield* concurrently(
-      requireTrue(io(segment, "isInPlace")),
-      requireTrue(hasRecordsAt(segment, [...earlier, end])),
+    if (activeFile === undefined || durable === undefined) return;
+    try {
+      const isInPlace = yield* this.#context.guard.probe(this.#verify(activeFile, durable));
+      if (isInPlace === undefined) return;
+      if (!isInPlace) throw displacedError(activeFile.path, "removed, moved or changed");
       // Another process may have started a segment, which would invalidate further appends to this one.
-      requireOwnLock(this.#watched),
-    );
-    this.#checkedMs = nowMs;
-    this.#checked = { segment, end };
+      yield* requireOwnLock(this.#context);
+      this.#previousEnd = durable;
+      this.#displaced = undefined;
+    } catch (error) {
+      if (!(error instanceof StorageBlockedError)) throw error;
+      this.#displaced = error;
+      this.close();
+    }
   }
-}
 
-/** With preallocation, an older copy that was written over the segment can have the same size. */
-function* hasRecordsAt(segment: AppendFile, ends: readonly SegmentEnd[]): DiskTask<boolean> {
-  for (const { endBytes, crc } of ends.filter(({ endBytes }) => endBytes > FILE_HEADER_BYTES)) {
-    const stored = new Uint8Array(4);
-    yield* io(segment, "read", endBytes - stored.length, stored);
-    if (new DataView(stored.buffer).getUint32(0) !== crc) return false;
+  close(): void {
+    this.#reader?.close();
+    this.#reader = undefined;
   }
-  return true;
-}
 
-/** @throws StorageBlockedError if the lock file was replaced */
-export function* requireOwnLock({ guard, lock, directory }: Omit<WatchedDirectory, "fileSystem">): DiskTask {
-  if (yield* checkUnlessDenied(guard, io(lock, "isReplaced"))) {
-    throw displacedError(`${directory}/${LOCK_FILE_NAME}`, "replaced");
-  }
-}
-
-/**
- * A permission error is inconclusive, and open files still work. It must not be fatal, because a bad chmod of
- * a parent directory often hits all nodes simultaneously.
- */
-function* checkUnlessDenied(guard: DiskGuard, check: DiskTask<boolean>): DiskTask<boolean | undefined> {
-  guard.requireUsable();
-  try {
-    return yield* check;
-  } catch (error) {
-    if (error instanceof FileSystemError && error.code === "denied") return undefined;
-    throw guard.fail(error);
+  *#verify(segment: AppendFile, durable: DurablePosition): DiskTask<boolean> {
+    if (!(yield* io(segment, "isInPlace"))) return false;
+    const reader = this.#reader ??= yield* io(this.#context.fileSystem, "openRead", segment.path);
+    // If an older copy was written over the segment, the latest batches have landed intact behind the hole that it left.
+    // So look where the log ended last time.
+    const position = this.#previousEnd ?? durable;
+    return yield* hasRecordAt(reader, position, isAfter(durable, position));
   }
 }

@@ -9,13 +9,15 @@ import { type DiskState, type Entry, lastIndexAfter, lastIndexOf } from "../raft
 import { checkDirectoryMode } from "./data_directory.ts";
 import { findChain } from "./wal/segment_chain.ts";
 import { type RecoveredLog, recoverLog, type TornTail } from "./wal/recovery.ts";
-import { classifyDiskState, detectCopy, findMissingSegment, restoreNewest } from "./directory_opening.ts";
+import { classifyDiskState, restoreNewest } from "./directory_opening.ts";
 import { checkOwner, type DirectoryScan, scanDirectory, type SegmentFile } from "./directory_scan.ts";
 import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { FileSystem } from "./file_system.ts";
-import { decodeLockText, EMPTY_LOCK_RECORD, LOCK_FILE_NAME, type LockRecord } from "./lock_file.ts";
+import { decodeLockText, LOCK_FILE_NAME } from "./lock_file.ts";
+import { examineDirectory, readEvidence } from "./checkpoint.ts";
+import type { DurablePosition } from "./durable_position.ts";
 import { decodeRecord, type RecordContent } from "./wal/log_content.ts";
 import { SegmentReader } from "./wal/segment_reader.ts";
 
@@ -83,7 +85,7 @@ export interface Inspection {
   readonly lockProblem: string | undefined;
   /** Why the files appear to be copied or restored. The node then checks with its peers at startup. */
   readonly copied: string | undefined;
-  /** The name of the last segment, if the lock file records it but it is missing. */
+  /** The name of the last segment, if it was recorded but it is missing. */
   readonly missingSegment: string | undefined;
   /** The index of the last valid entry. */
   readonly lastIndex: number;
@@ -91,7 +93,7 @@ export interface Inspection {
   readonly hardState: RecoveredLog["hardState"];
   /** The commit index as of the last batch. */
   readonly commitIndex: number;
-  /** The time of the last batch, on the file system's clock; 0 if there was none. */
+  /** The wall-clock time of the last batch; 0 if there was none. */
   readonly writtenMs: number;
   /** The valid entries, which may overlap the snapshot. */
   readonly entries: readonly Entry[];
@@ -117,6 +119,8 @@ export function inspectDirectory(
       `data directory ${path} is ${what}; specify a single node's directory, such as DIR/N`,
     );
   }
+  // Before the log: if the node is running, it may record a position beyond what we read.
+  const evidence = readEvidence(fileSystem, path, readLockPosition(fileSystem, path));
   const scan = scanDirectory(fileSystem, path);
   checkOwner(scan, scan.owner?.clusterId ?? "", scan.owner?.node ?? 0, state.machineName);
   const counter = new PageCounter(state);
@@ -130,12 +134,10 @@ export function inspectDirectory(
     newest !== undefined,
   );
   const lastIndex = lastIndexAfter(log.base, log.entries);
+  const { copied, missingSegment, lostEnd } = examineDirectory(fileSystem, path, scan, log, evidence);
   const firstDamage = restored.damage === undefined
-    ? log.damage
+    ? log.damage ?? lostEnd
     : { ...restored.damage, index: lastIndex + 1 };
-  const lockRecord = readLockRecord(fileSystem, path);
-  const copied = detectCopy(fileSystem, path, scan, readLockIdentity(fileSystem, path), log, lockRecord);
-  const missingSegment = findMissingSegment(scan.segments, lockRecord.lastSegment);
   const chained = inspectSegments(path, scan, newest?.index ?? 0);
   const damage = findAllDamage(fileSystem, scan, chained, firstDamage, log);
   // Files that a damaged or foreign snapshot appears to cover may be the only copy, so never report them as
@@ -300,16 +302,10 @@ function* decodeRecords(reader: SegmentReader): Generator<InspectedRecord> {
   }
 }
 
-/** Returns -1 for a missing lock file, because startup would create one that matches no header. */
-function readLockIdentity(fileSystem: FileSystem, path: string): number {
+function readLockPosition(fileSystem: FileSystem, path: string): DurablePosition | undefined {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
-  return fileSystem.kindOf(lockPath) === "file" ? fileSystem.identityOf(lockPath) ?? 0 : -1;
-}
-
-function readLockRecord(fileSystem: FileSystem, path: string): LockRecord {
-  const lockPath = `${path}/${LOCK_FILE_NAME}`;
-  if (fileSystem.kindOf(lockPath) !== "file") return EMPTY_LOCK_RECORD;
-  return decodeLockText(fileSystem.read(lockPath)) ?? EMPTY_LOCK_RECORD;
+  if (fileSystem.kindOf(lockPath) !== "file") return undefined;
+  return decodeLockText(fileSystem.read(lockPath))?.position;
 }
 
 function checkLockFile(fileSystem: FileSystem, path: string): string | undefined {

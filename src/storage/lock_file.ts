@@ -1,71 +1,29 @@
 /**
- * The contents of a data directory's lock file. The lock itself is an operating system lock, released when
- * the process exits.
+ * The contents of a data directory's lock file: the holder's process id, or 0 after a clean shutdown, and a durable
+ * position of the log (`durable_position.ts`). The lock itself is an operating system lock, released when the process
+ * exits.
  *
- * ```
- * <pid> <expectedMs> [<lastSegment>] [<synced>,<written>,<pending>] <CRC-32 of the preceding text, 8 hex digits>\n
- * ```
- *
- * `pid` is the holder, or 0 after a clean shutdown. The three {@linkcode LogTails} describe the log at
- * `expectedMs`; each is 8 hex digits, or 8 dashes if absent. The node records them *before* each change to
- * the log, so that after a crash it can distinguish its own last change from a restore (`detectCopy`).
- *
- * `lastSegment` is the sequence of the newest segment. It must be stored outside the log, because a log
- * without its last segment looks like a complete, older log.
- *
- * The file is empty if there is nothing to record. It is overwritten in place, so a crash may leave the end
- * of a longer, earlier record after the current one.
+ * The file is only ever overwritten in place, which works on most full disks. See `checkpoint.ts` for what the position
+ * is used for.
  *
  * @module
  */
-import { crc32 } from "../../packraft/mod.ts";
-import { FileSystemError, isShortage, type LogTails } from "./file_system.ts";
+import { FileSystemError, isShortage } from "./file_system.ts";
 import { type DiskTask, io, runSync } from "./disk_task.ts";
+import {
+  decodePositionLine,
+  type DurablePosition,
+  encodePositionLine,
+  isAfter,
+  type PositionLine,
+} from "./durable_position.ts";
 
 export const LOCK_FILE_NAME = "lock";
 
-/** How far a file's ctime may exceed the time that the node recorded for the change. A ctime may be rounded down. */
-export const CTIME_TOLERANCE_MS = 500;
-
-const MAX_WRITE_ATTEMPTS = 3;
-const NO_TAIL = "--------";
-
-export interface LockRecord {
-  readonly pid: number;
-  readonly recordedMs: number;
-  readonly lastSegment?: number | undefined;
-  readonly tails?: LogTails | undefined;
-}
-
-export const EMPTY_LOCK_RECORD: LockRecord = { pid: 0, recordedMs: 0 };
-const encoder = new TextEncoder();
-
-export function encodeLockText({ pid, recordedMs, lastSegment, tails }: LockRecord): Uint8Array<ArrayBuffer> {
-  if (pid === 0 && recordedMs === 0 && lastSegment === undefined) return new Uint8Array(0);
-  let text = `${pid} ${recordedMs}${lastSegment === undefined ? "" : ` ${lastSegment}`}`;
-  if (tails !== undefined) {
-    text += ` ${formatCrc(tails.synced)},${formatCrc(tails.written)},${formatCrc(tails.pending)}`;
-  }
-  return encoder.encode(`${text} ${checksumOf(text)}\n`);
-}
-
 /** Returns undefined if the content is invalid. */
-export function decodeLockText(bytes: Uint8Array): LockRecord | undefined {
-  // A power failure before the fsync may leave zeros.
-  if (bytes.every((byte) => byte === 0)) return EMPTY_LOCK_RECORD;
-  const [, text = "", pid, recordedMs, lastSegment, tails, checksum] =
-    /^((\d+) (\d+)(?: (\d{1,16}))?(?: ([0-9a-f,-]{26}))?) ([0-9a-f]{8})\n(?:[0-9a-f ,-]*\n)?$/.exec(
-      new TextDecoder().decode(bytes),
-    ) ?? [];
-  if (checksum !== checksumOf(text)) return undefined;
-  const [synced, written, pending] =
-    tails?.split(",").map((hex) => hex === NO_TAIL ? undefined : parseInt(hex, 16)) ?? [];
-  return {
-    pid: Number(pid),
-    recordedMs: Number(recordedMs),
-    ...(lastSegment === undefined ? {} : { lastSegment: Number(lastSegment) }),
-    ...(tails === undefined ? {} : { tails: { synced, written, pending } }),
-  };
+export function decodeLockText(bytes: Uint8Array): PositionLine | undefined {
+  // A power failure before the first fsync may leave zeros, or nothing.
+  return bytes.every((byte) => byte === 0) ? { owner: 0, position: undefined } : decodePositionLine(bytes);
 }
 
 interface LockFile {
@@ -76,90 +34,65 @@ interface LockFile {
 
 /** Maintains the lock file's content while the lock is held, preserving what earlier holders recorded. */
 export class LockFileWriter {
-  recordedMs: number;
-  lastSegment: number | undefined;
-  tails: LogTails | undefined;
-  #pid: number;
+  position: DurablePosition | undefined;
+  /** The position that a running `record` has yet to make durable. */
+  #pending: DurablePosition | undefined;
+  readonly #pid: number;
   #sizeBytes: number;
-  readonly #nowMs: () => number;
   readonly #file: LockFile;
 
-  constructor(found: Uint8Array, pid: number, nowMs: () => number, file: LockFile) {
-    const { recordedMs, lastSegment, tails } = decodeLockText(found) ?? EMPTY_LOCK_RECORD;
-    this.recordedMs = recordedMs;
-    this.lastSegment = lastSegment;
-    this.tails = tails;
+  constructor(found: Uint8Array, pid: number, file: LockFile) {
+    this.position = decodeLockText(found)?.position;
     this.#pid = pid;
     this.#sizeBytes = found.length;
-    this.#nowMs = nowMs;
     this.#file = file;
-    this.#writePid();
-  }
-
-  *recordTails(tails: LogTails, durable: boolean): DiskTask {
-    this.tails = tails;
     try {
-      // A stall between reading the clock and writing makes this file look restored, so write it again.
-      for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++) {
-        this.recordedMs = this.#nowMs();
-        yield* this.#write();
-        if (this.#nowMs() - this.recordedMs <= CTIME_TOLERANCE_MS / 2) break;
-      }
-      if (durable) yield* io(this.#file, "sync");
+      runSync(this.#write(pid, this.position));
     } catch (error) {
-      ignoreShortage(error);
+      requireShortage(error);
     }
   }
 
-  *recordSegment(sequence: number): DiskTask {
-    this.lastSegment = sequence;
+  /** See `DirectoryLock.record`. */
+  *record(position: DurablePosition | undefined): DiskTask<FileSystemError | undefined> {
+    if (!isAfter(position, this.#pending ?? this.position)) return undefined;
+    // A rotation and a failed checkpoint can get here together. They share one descriptor, so the first writes for both.
+    const isRunning = this.#pending !== undefined;
+    this.#pending = position;
+    if (isRunning) return undefined;
     try {
-      yield* this.#write();
-      yield* io(this.#file, "sync");
+      while (this.position !== this.#pending) {
+        const written: DurablePosition | undefined = this.#pending;
+        yield* this.#write(this.#pid, written);
+        yield* io(this.#file, "sync");
+        this.position = written;
+      }
+      return undefined;
     } catch (error) {
-      ignoreShortage(error);
+      return requireShortage(error);
+    } finally {
+      this.#pending = undefined;
     }
   }
 
   /** Clears the pid. */
   release(): void {
-    this.#pid = 0;
     try {
-      this.#writePid();
+      runSync(this.#write(0, this.position));
     } catch {
       // A stale pid is harmless once the lock is released.
     }
   }
 
-  /**
-   * While a change is pending, recovery needs this file's ctime as evidence. The next update writes the pid.
-   */
-  #writePid(): void {
-    if (this.tails?.pending === undefined) runSync(this.#write());
-  }
-
-  *#write(): DiskTask {
-    const { recordedMs, lastSegment, tails } = this;
-    const text = encodeLockText({ pid: this.#pid, recordedMs, lastSegment, tails });
-    const resize = text.length !== this.#sizeBytes;
-    yield* io(this.#file, "write", text, resize);
+  *#write(pid: number, position: DurablePosition | undefined): DiskTask {
+    const text = encodePositionLine({ owner: pid, position });
+    yield* io(this.#file, "write", text, text.length !== this.#sizeBytes);
     this.#sizeBytes = text.length;
-    // Overwriting one sector is atomic, but a power failure after a resize could leave an unreadable text.
-    if (resize && (recordedMs > 0 || lastSegment !== undefined)) yield* io(this.#file, "sync");
   }
 }
 
-/**
- * A full disk must not fail the node: the log is valid without the record, and the next update replaces it.
- */
-function ignoreShortage(error: unknown): void {
-  if (!(error instanceof FileSystemError && isShortage(error.code))) throw error;
-}
-
-function formatCrc(crc: number | undefined): string {
-  return crc?.toString(16).padStart(8, "0") ?? NO_TAIL;
-}
-
-function checksumOf(text: string): string {
-  return formatCrc(crc32(encoder.encode(text)));
+/** On a copy-on-write file system, even an overwrite needs space. The log is valid without it. */
+function requireShortage(error: unknown): FileSystemError {
+  if (error instanceof FileSystemError && isShortage(error.code)) return error;
+  throw error;
 }

@@ -1,10 +1,17 @@
 /**
- * Durable storage: the data directory, the write-ahead log and snapshots.
+ * Durable storage: the data directory, the write-ahead log and snapshots. `docs/internals/design/storage.md` explains
+ * the design.
+ *
+ * Start with `durable_storage.ts`, which is all that the replica sees. `data_directory.ts` implements it with the log
+ * (`wal/write_ahead_log.ts`) and the snapshots (`snapshot/snapshot_files.ts`). `directory_opening.ts` recovers them at
+ * startup, and `checkpoint.ts` decides whether they can be trusted.
  *
  * @module
  */
 export { adoptDirectory } from "./adoption.ts";
+export type { CheckpointEvent } from "./bookkeeper.ts";
 export {
+  CHECKPOINT_FILE_NAME,
   type DirectoryScan,
   findCommittedUid,
   findCustomMachineName,
@@ -51,7 +58,8 @@ export {
   runSync,
 } from "./disk_task.ts";
 export { decodeLockText, LOCK_FILE_NAME, LockFileWriter } from "./lock_file.ts";
-export { SECTOR_BYTES } from "./file_header.ts";
+export { readEvidence } from "./checkpoint.ts";
+export { FILE_HEADER_BYTES, SECTOR_BYTES } from "./file_header.ts";
 export { NO_POSITION, recoverLog } from "./wal/recovery.ts";
 export { encodeBackup, readBackupHeader } from "./snapshot/backup_file.ts";
 export { readPages, SnapshotDamage } from "./snapshot/snapshot_reader.ts";

@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { DurableBatches, MAX_UNWRITTEN_BYTES } from "../../src/replica/durable_batches.ts";
 import { appendRequest, command } from "../support/raft/messages.ts";
-import { createStubStorage, task } from "../support/replica/stub_storage.ts";
+import { createStubStorage } from "../support/replica/stub_storage.ts";
 import { Fixture } from "../support/replica/fixture.ts";
 import { createReplicaState } from "../support/replica/state.ts";
 
@@ -124,27 +124,6 @@ Deno.test("batches that share an fsync persist the latest term and vote, whichev
     batches.write();
     state.disk.deliverResults();
     assertEquals(written, [vote, hardStates.length]);
-  }
-});
-
-Deno.test("the storage is told of each pause once, and later if its disk is slow", () => {
-  for (const [syncMs, expectedMs] of [[0, 500], [200, 2_200]] as const) {
-    let nowMs = 0;
-    const idleMs: number[] = [];
-    const state = createReplicaState({
-      storage: {
-        ...createStubStorage({ sync: () => nowMs += syncMs }),
-        recordIdle: () => task(() => void idleMs.push(nowMs)),
-      },
-      now: () => nowMs,
-    });
-    const batches = new DurableBatches(state);
-    batches.push({ sequence: 1, hardState: undefined, entries: [command(1, 1)] });
-    for (; nowMs < 5_000; nowMs += 100) {
-      batches.write();
-      state.disk.deliverResults();
-    }
-    assertEquals(idleMs, [expectedMs]);
   }
 });
 

@@ -21,7 +21,7 @@ const REGRESSION_SEEDS: Readonly<Record<number, string>> = {
 for (const [seed, cause] of Object.entries(REGRESSION_SEEDS)) {
   slowTest(`seed ${seed} passes: ${cause}`, async () => {
     // The seeds predate these workloads and faults.
-    for (const faults of [{}, { fileLossRatio: 0, faults: { slowApply: 0 } }]) {
+    for (const faults of [{}, { fileLossRatio: 0, faults: { slowApply: 0, wrongOwner: 0 } }]) {
       const override = { ...NO_ASYNC_CLIENTS, ...faults };
       assertEquals((await runSeed({ seed: Number(seed), override })).failure, undefined);
     }

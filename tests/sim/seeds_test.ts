@@ -36,6 +36,7 @@ const FAULT_KINDS = [
   "transfer",
   "back_up",
   "restore",
+  "wrongOwner",
   "other_directory",
   "move_cluster",
   "flag_left",

@@ -3,7 +3,6 @@ import { assert, assertEquals } from "@std/assert";
 import type { SimDisk } from "../../sim/platform/disk.ts";
 import { CorruptLogError, type Damage, describeDamage, StorageError } from "../../src/storage/errors.ts";
 import { inspectDirectory } from "../../src/storage/inspect.ts";
-import { decodeLockText, encodeLockText } from "../../src/storage/lock_file.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
 import { snapshotName } from "../../src/storage/snapshot/snapshot_format.ts";
 import {
@@ -60,7 +59,7 @@ function listSegments(disk: SimDisk): string[] {
 }
 
 function content(disk: SimDisk): Map<string, string> {
-  const files = disk.paths().filter((path) => path !== "d/lock");
+  const files = disk.paths().filter((path) => path.endsWith(".pack"));
   return new Map(files.map((path) => [path, disk.read(path).join()]));
 }
 
@@ -121,7 +120,7 @@ function checkDamage(
 
 slowTest("byte sweep: a bit flip in any byte of any data file is detected", () => {
   const { disk, persisted } = createDirectory(14, 4);
-  const files = disk.paths().filter((path) => path !== "d/lock");
+  const files = disk.paths().filter((path) => path.endsWith(".pack"));
   assertEquals(files.filter((path) => path.includes("log-")).length, 4);
   assertEquals(files.filter((path) => path.includes("snapshot-")).length, 1);
   const expected = describe(persisted);
@@ -152,12 +151,6 @@ slowTest("byte sweep: a bit flip in any byte of any data file is detected", () =
   }
   assertEquals(flips, files.reduce((sum, path) => sum + disk.read(path).length, 0));
   assertEquals(describeOpened(open(disk, OPTIONS)), expected);
-});
-
-Deno.test("a lock file record is valid when followed by the remains of a longer one", () => {
-  const text = encodeLockText({ pid: 1_234_567, recordedMs: 5 });
-  text.set(encodeLockText({ pid: 0, recordedMs: 7 }));
-  assertEquals(decodeLockText(text), { pid: 0, recordedMs: 7 });
 });
 
 Deno.test("byte sweep: inspectDirectory() detects any bit flip in the lock file", () => {
@@ -358,7 +351,7 @@ Deno.test("a record copied over another is detected at that offset", () => {
 
 Deno.test("empty and truncated files are detected", () => {
   const { disk: sample } = createDirectory(30, 12);
-  for (const path of sample.paths().filter((path) => path !== "d/lock")) {
+  for (const path of sample.paths().filter((path) => path.endsWith(".pack"))) {
     const size = sample.read(path).length;
     const last = path.endsWith(listSegments(sample).at(-1) ?? "");
     for (const length of [0, 1, 511, 512, 515, Math.floor(size / 2), size - 1]) {
@@ -411,7 +404,7 @@ slowTest("a crash at any step of a repair leaves the damage either detectable or
     ] as const
   ) {
     for (let seed = 0; seed < 20; seed++) {
-      for (let step = 0; step < 14; step++) {
+      for (let step = 0; step < 16; step++) {
         const { disk } = createDirectory(last, snapshot, seed * 50 + step);
         disk.flipBit(path, offset, 0);
         Object.assign(disk.faults, { loseSector: 0.3, loseTail: 0.5, loseNameChange: 0.5 });

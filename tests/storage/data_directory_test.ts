@@ -77,9 +77,9 @@ Deno.test("DataDirectory.open() creates a directory and recovers its contents on
   assertEquals([first.report.created, first.recovered.diskState], [true, "empty"]);
   first.append(persist({ currentTerm: 4, votedFor: 2, incarnation: 3 }, entry(1, 4, 10)));
   first.close();
-  assertEquals(disk.list("d"), ["lock", FIRST_SEGMENT]);
+  assertEquals(disk.list("d"), ["checkpoint", "lock", FIRST_SEGMENT]);
   const record = decodeLockText(disk.read("d/lock"));
-  assertEquals([record?.pid, record?.lastSegment, record?.tails?.pending], [0, 1, undefined]);
+  assertEquals([record?.owner, record?.position?.segment], [0, 1]);
   const { storage: second } = open(disk, { generateId: () => new Uint8Array(16).fill(9) });
   assertEquals(second.recovered, {
     hardState: { currentTerm: 4, votedFor: 2, incarnation: 3 },
@@ -262,20 +262,16 @@ Deno.test("a damaged directory rejects appends until a new incarnation starts", 
   }]);
 });
 
-Deno.test("files modified after the node's last write are detected as restored", () => {
-  let nowMs = 1_000;
-  const disk = createDisk(0, {}, () => nowMs);
+Deno.test("files that an older copy has overwritten are detected as restored", () => {
+  const disk = createDisk();
   const first = open(disk).storage;
   appendAndSync(first, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 10)));
   const old = saveDirectory(disk, "d");
-  nowMs += 10_000;
   appendAndSync(first, persist(undefined, entry(2, 3, 10)));
   first.close();
-  nowMs += 86_400_000;
   assertEquals(
     open(disk).storage.recovered.diskState,
     "intact",
-    "elapsed time alone is not a restore",
   );
   disk.killProcess();
   restoreFiles(disk, "d", old);
@@ -285,15 +281,13 @@ Deno.test("files modified after the node's last write are detected as restored",
 });
 
 Deno.test("restored files are detected even if the log ends before the snapshot", () => {
-  let nowMs = 1_000;
-  const disk = createDisk(0, {}, () => nowMs);
+  const disk = createDisk();
   const first = open(disk).storage;
   const hardState = { currentTerm: 3, votedFor: 1 };
   appendAndSync(first, persist(hardState));
   takeSnapshot(first, { hardState, log: [entry(1, 3, 10)] }, 1); // as `drafty recover` leaves it
   first.close();
   const old = saveDirectory(disk, "d");
-  nowMs += 10_000;
   const second = open(disk).storage;
   assertEquals(second.recovered.diskState, "intact");
   appendAndSync(second, persist(undefined, entry(2, 3, 10)));
@@ -305,26 +299,22 @@ Deno.test("restored files are detected even if the log ends before the snapshot"
 });
 
 Deno.test("a bit flip in an old batch does not look like a restore", () => {
-  let nowMs = 1_000;
-  const disk = createDisk(0, {}, () => nowMs);
+  const disk = createDisk();
   const first = open(disk).storage;
   appendAndSync(first, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 100)));
-  nowMs += 10_000;
   first.close();
   disk.flipBit(`d/${segmentName(1)}`, 650);
   const { recovered, report } = open(disk).storage;
   assertEquals([recovered.diskState, report.copied], ["damaged", undefined]);
 });
 
-Deno.test("a slow segment rename does not look like a restore", () => {
-  let nowMs = 1_000;
-  const disk = createDisk(0, {}, () => nowMs);
+Deno.test("a crash after a segment rename does not look like a restore", () => {
+  const disk = createDisk();
   const { storage } = open(disk);
   const batch = persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 10));
   appendAndSync(storage, batch);
   const rename = disk.rename.bind(disk);
   disk.rename = (from, to) => {
-    nowMs += 2_000;
     rename(from, to);
     if (!to.includes("log-")) return;
     disk.beforeOperation = (operation, path) => {
@@ -339,11 +329,9 @@ Deno.test("a slow segment rename does not look like a restore", () => {
 });
 
 Deno.test("a crash while rolling back a write on a full disk does not look like a restore", () => {
-  let nowMs = 1_000;
-  const disk = createDisk(0, {}, () => nowMs);
+  const disk = createDisk();
   const { storage } = open(disk);
   appendAndSync(storage, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 10)));
-  nowMs += 60_000;
   disk.capacityBytes = 0;
   disk.beforeOperation = (operation, path) => {
     if (operation === "sync") throw new FileSystemError("io", operation, path, "simulated crash");
@@ -356,15 +344,13 @@ Deno.test("a crash while rolling back a write on a full disk does not look like 
 
 Deno.test("a crash at any step of dropping a torn tail does not look like a restore", () => {
   for (let step = 0, isDone = false; !isDone; step++) {
-    let nowMs = 1_000;
-    const disk = createDisk(0, {}, () => nowMs);
+    const disk = createDisk();
     const { storage } = open(disk);
     appendAndSync(storage, persist({ currentTerm: 3, votedFor: 1 }, entry(1, 3, 10)));
     const log = disk.openAppend(`d/${FIRST_SEGMENT}`, { create: false });
     log.append(new Uint8Array(9).fill(7));
     log.sync();
     disk.killProcess();
-    nowMs += 60_000;
     let countdown = step;
     disk.beforeOperation = (operation, path) => {
       if (countdown-- <= 0) throw new FileSystemError("io", operation, path, "simulated crash");
@@ -377,7 +363,6 @@ Deno.test("a crash at any step of dropping a torn tail does not look like a rest
     }
     disk.beforeOperation = undefined;
     disk.killProcess();
-    nowMs += 60_000;
     const { recovered, report } = open(disk).storage;
     assertEquals([recovered.diskState, recovered.entries.length, report.copied], ["intact", 1, undefined]);
   }
@@ -409,11 +394,16 @@ Deno.test("DataDirectory.open() rejects other format versions and names the supp
 });
 
 Deno.test("DataDirectory.open() removes temporary files", () => {
-  const names = [`${FIRST_SEGMENT}.tmp`, `${snapshotName(7)}.tmp`, `${snapshotName(7)}.received.tmp`];
+  const names = [
+    `${FIRST_SEGMENT}.tmp`,
+    `${snapshotName(7)}.tmp`,
+    `${snapshotName(7)}.received.tmp`,
+    "checkpoint.tmp",
+  ];
   const disk = diskWith(names[0] ?? "", new Uint8Array(100));
   for (const name of names.slice(1)) write(disk, `d/${name}`, new Uint8Array(9));
   open(disk).storage.close();
-  assertEquals(disk.list("d"), ["lock", FIRST_SEGMENT]);
+  assertEquals(disk.list("d"), ["checkpoint", "lock", FIRST_SEGMENT]);
 });
 
 Deno.test("DataDirectory.open() rejects unknown files", () => {
@@ -469,13 +459,13 @@ Deno.test("DataDirectory.open() distinguishes path and permission errors from di
 
 Deno.test("DataDirectory.open() reports a full disk and leaves no partial segment", () => {
   const disk = createDisk();
-  disk.capacityBytes = 100;
+  disk.capacityBytes = 200;
   const error = openError(disk);
   assertInstanceOf(error, StorageIoError);
   assertMatch(error.message, /No space left on device/);
   assertEquals(error.problem, "noSpace");
   disk.capacityBytes = 1e6;
-  assertEquals(disk.list("d"), ["lock"]);
+  assertEquals(disk.list("d"), ["checkpoint", "lock"]);
   open(disk).storage.close();
 });
 
@@ -488,18 +478,21 @@ Deno.test("DataDirectory.open() syncs the lock file before the first file that r
   assertEquals(operations, [
     "makeDirectory d",
     "syncDirectory d",
+    ...["create", "append", "sync", "rename"].map((operation) => `${operation} d/checkpoint.tmp`),
+    "syncDirectory d",
     `create ${unfinished}`,
     `append ${unfinished}`,
     `sync ${unfinished}`,
     `rename ${unfinished}`,
     "syncDirectory d",
     `sync d/${FIRST_SEGMENT}`,
+    "sync d/lock",
   ]);
 });
 
 Deno.test("a directory can be opened after a crash at any step of its creation", () => {
   for (let seed = 0; seed < 30; seed++) {
-    for (let step = 0; step < 9; step++) {
+    for (let step = 0; step < 15; step++) {
       const disk = createDisk(seed * 100 + step, { loseSector: 0.3, loseTail: 0.5, loseNameChange: 0.5 });
       let countdown = step;
       disk.beforeOperation = () => {

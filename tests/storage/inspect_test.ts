@@ -124,7 +124,7 @@ Deno.test("inspectDirectory() reports the torn tail that recovery would truncate
   const last = inspectDirectory(disk, "d").segments.at(-1);
   assert(last !== undefined);
   const file = disk.openAppend(last.path, { create: false });
-  file.truncate(last.bytes - 5);
+  file.append(new Uint8Array(9).fill(7));
   file.sync();
   const found = inspectDirectory(disk, "d");
   assertEquals([found.damage, found.diskState, found.tornTail?.path], [[], "intact", last.path]);

@@ -42,7 +42,7 @@ Deno.test("if all segments are missing, none is created before the first batch",
   const disk = withThreeSegments();
   for (const sequence of [1, 2, 3]) disk.remove(`d/${segmentName(sequence)}`);
   open(disk, {}, "d").storage.close();
-  assertEquals(disk.list("d"), ["lock"]);
+  assertEquals(disk.list("d"), ["checkpoint", "lock"]);
 
   const { storage } = open(disk, {}, "d");
   assertEquals(storage.recovered.diskState, "damaged");
@@ -149,7 +149,7 @@ Deno.test("when recording a new segment in the lock file, an I/O error is fatal 
     const disk = withThreeSegments();
     let isFailing = false;
     disk.lock = (path) => {
-      const writer = new LockFileWriter(disk.read("d/lock"), 1, () => 0, {
+      const writer = new LockFileWriter(disk.read("d/lock"), 1, {
         write: () => {
           if (isFailing) throw new FileSystemError(code, "note", `${path}/lock`, "injected");
         },

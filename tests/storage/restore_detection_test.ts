@@ -1,199 +1,273 @@
-import { assert, assertEquals, assertThrows, fail } from "@std/assert";
-import type { SimDisk } from "../../sim/platform/disk.ts";
-import { restoreFiles, saveDirectory } from "../../sim/faults/directories.ts";
-import { type CallDisk, invoke, runInBackground } from "../../src/storage/disk_task.ts";
+/** What the checkpoint exposes, and what it must not mistake for a restore or for damage. */
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { CRASH_FAULTS, type SimDisk } from "../../sim/platform/disk.ts";
+import { copyDirectory, restoreFiles, saveDirectory } from "../../sim/faults/directories.ts";
+import type { DiskState } from "../../src/raft/mod.ts";
 import { StorageBlockedError } from "../../src/storage/errors.ts";
+import { FileSystemError } from "../../src/storage/file_system.ts";
+import { inspectDirectory } from "../../src/storage/inspect.ts";
 import { segmentName } from "../../src/storage/wal/segment_format.ts";
-import { appendAndSync, Crash, createDisk, entry, open, persist } from "../support/storage/log_fixture.ts";
+import {
+  appendAndSync,
+  buildSnapshotBody,
+  Crash,
+  createDisk,
+  entry,
+  install,
+  open,
+  persist,
+  takeSnapshot,
+} from "../support/storage/log_fixture.ts";
 import { slowTest } from "../support/slow.ts";
 
 const VOTE = { currentTerm: 3, votedFor: 1 };
-const STALL_MS = 2_000;
+const READMITTED = persist({ currentTerm: 4, votedFor: 0, incarnation: 9 });
+const LOG = `d/${segmentName(1)}`;
 
-/** Changes the log in every way: append, rotate, preallocate, undo a write on a full disk, recover, seal. */
-function exerciseLog(disk: SimDisk): void {
+/** A running node with two entries, and a backup that has only the first. */
+function createNode() {
+  const disk = createDisk();
   const { storage } = open(disk);
-  appendAndSync(storage, persist(VOTE, entry(1, 3, 5_000)));
-  storage.append(persist(undefined, entry(2, 3, 10)));
-  appendAndSync(storage, persist(undefined, entry(3, 3, 10)));
+  appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
   storage.preallocate();
-  for (const freeBytes of [0, 8, 40, 100]) {
-    disk.capacityBytes = disk.paths().reduce((sum, path) => sum + disk.read(path).length, freeBytes);
-    try {
-      storage.append(persist(undefined, entry(4, 3, 1_500)));
-    } catch (error) {
-      if (!(error instanceof StorageBlockedError)) throw error;
-    }
-  }
-  disk.capacityBytes = Infinity;
-  disk.openAppend(`d/${segmentName(2)}`, { create: false }).append(new Uint8Array(9).fill(7));
-  disk.killProcess();
-  const { storage: recovered } = open(disk);
-  appendAndSync(recovered, persist(undefined, entry(4, 3, 10)));
-  recovered.preallocate();
-  recovered.recordIdle();
-  disk.killProcess();
-  open(disk).storage.close();
+  storage.checkpoint();
+  const backup = saveDirectory(disk, "d");
+  appendAndSync(storage, persist(undefined, entry(2, 3, 600)));
+  return { disk, storage, backup };
 }
 
-/**
- * Kills the process at step `killAt`, and returns its disk; undefined if it finished first. A step is a disk operation
- * or a clock reading, which includes stamping a file. `stallAt` is one slow step, or makes every disk operation slow.
- */
-function killDuringExercise(killAt: number, stallAt: number | "operations"): SimDisk | undefined {
-  let nowMs = 1_000_000;
-  let step = 0;
-  let image: { bytes: Uint8Array; changedMs: number; path: string }[] | undefined;
-  const advance = () => {
-    if (step === stallAt) nowMs += STALL_MS;
-    // An image instead of an exception: no cleanup code runs after kill -9.
-    if (step++ === killAt) {
-      image = disk.paths().map((path) => ({
-        path,
-        bytes: disk.read(path),
-        changedMs: disk.changedMsOf(path),
-      }));
-    }
-    return nowMs;
-  };
-  const disk: SimDisk = createDisk(0, {}, advance);
-  disk.beforeOperation = () => {
-    advance();
-    if (stallAt === "operations") nowMs += STALL_MS;
-  };
-  exerciseLog(disk);
-  if (image === undefined) return undefined;
-  const killed = createDisk(0, {}, () => nowMs);
-  killed.makeDirectory("d");
-  for (const { path, bytes, changedMs } of image) {
-    nowMs = changedMs;
-    killed.replaceFile(path, bytes);
-  }
-  nowMs += 600_000;
-  return killed;
-}
+type TestNode = ReturnType<typeof createNode>;
 
-slowTest("fsGroup after kill -9 at any step does not look like a restore", () => {
-  for (let killAt = 0;; killAt++) {
-    const disk = killDuringExercise(killAt, "operations");
-    if (disk === undefined) return assert(killAt > 50);
-    for (const hasFsGroup of [true, true, false]) {
-      if (hasFsGroup) disk.applyFsGroup("d");
-      assertEquals(open(disk).storage.report.copied, undefined, `step ${killAt}`);
-      disk.killProcess();
-    }
-  }
-});
-
-for (
-  const [change, names, keepsMtime, diskState] of [
-    ["no change", [], true, "intact"],
-    ["a lost update of the lock file", ["lock"], true, "intact"],
-    ["cp of all files", ["lock", segmentName(1)], false, "restored"],
-    ["cp -a of the log", [segmentName(1)], true, "restored"],
-  ] as const
-) {
-  Deno.test(`after ${change} and fsGroup, the disk state is ${diskState}`, () => {
-    let nowMs = 1_000;
-    const disk = createDisk(0, {}, () => nowMs);
+/** Starts and stops twice, because the first start must not erase the evidence. */
+function assertDiskState(disk: SimDisk, expected: DiskState, message?: string): void {
+  disk.killProcess();
+  assertEquals(inspectDirectory(disk, "d").diskState, expected, message);
+  for (let start = 0; start < 2; start++) {
     const { storage } = open(disk);
-    appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
-    const backup = names.map((name) => [`d/${name}`, disk.read(`d/${name}`)] as const);
-    nowMs = 5_000;
-    appendAndSync(storage, persist(undefined, entry(2, 3, 10)));
+    assertEquals(storage.recovered.diskState, expected, message);
+    storage.checkpoint();
     storage.close();
-    nowMs = keepsMtime ? 1_000 : 10_000;
-    for (const [path, bytes] of backup) disk.replaceFile(path, bytes);
-    disk.replaceFile("d/lost+found", new Uint8Array());
-    for (nowMs of [20_000, 30_000]) {
-      disk.applyFsGroup("d");
-      assertEquals(open(disk).storage.recovered.diskState, diskState);
-      disk.killProcess();
-    }
-  });
-}
-
-slowTest("kill -9 at any step, after a stall at any step, does not look like a restore", () => {
-  for (let killAt = 0;; killAt++) {
-    const recentSteps = Array.from({ length: 16 }, (_, back) => killAt - back);
-    for (const stallAt of ["operations" as const, ...recentSteps]) {
-      const disk = killDuringExercise(killAt, stallAt);
-      if (disk === undefined) return assert(killAt > 50);
-      disk.lock("d").close(); // a start that fails before recovery
-      for (const start of [1, 2]) {
-        assertEquals(open(disk).storage.report.copied, undefined, JSON.stringify({ killAt, stallAt, start }));
-        disk.killProcess();
-      }
-    }
   }
-});
-
-for (const before of ["a pause", "a stalled fsync", "a restart"]) {
-  Deno.test(`a power failure that keeps only the ctimes of a write after ${before} does not look like a restore`, () => {
-    let nowMs = 1_000;
-    const disk = createDisk(0, {}, () => nowMs);
-    const path = `d/${segmentName(1)}`;
-    // The simulated disk writes the lock file back at once, but Linux can wait for half a minute.
-    let durableLock = new Uint8Array() as Uint8Array;
-    const lock = disk.lock.bind(disk);
-    disk.lock = (directory) => {
-      const held = lock(directory);
-      const recordTails = held.recordTails.bind(held);
-      held.recordTails = function* (tails, durable) {
-        yield* recordTails(tails, durable);
-        if (durable) durableLock = disk.read("d/lock");
-      };
-      return held;
-    };
-    let { storage, directory } = open(disk);
-    appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
-    storage.preallocate();
-    if (before === "a pause") storage.recordIdle();
-    if (before === "a restart") storage.close();
-    nowMs += 10_000;
-    if (before === "a restart") ({ storage, directory } = open(disk));
-    const durableLog = disk.read(path);
-    storage.append(persist(undefined, entry(2, 3, 10)));
-    // Starts the calls that run beside the fsync, which never completes.
-    const call: CallDisk = (call, onResult) => call.method !== "sync" && onResult(invoke(call));
-    runInBackground(directory.sync(), call, () => fail(), () => fail());
-    disk.killProcess();
-    for (const [file, bytes] of [[path, durableLog], ["d/lock", durableLock]] as const) {
-      nowMs = disk.changedMsOf(file);
-      disk.replaceFile(file, bytes);
-    }
-    nowMs += 60_000;
-    assertEquals(open(disk).storage.report.copied, undefined);
-  });
 }
 
-for (const restored of ["all files", "only the log"]) {
-  for (const when of ["after kill -9", "after a clean stop", "before a clean stop"]) {
-    Deno.test(`restoring ${restored} in place ${when} is detected at every start`, () => {
-      let nowMs = 1_000;
-      const disk = createDisk(0, {}, () => nowMs);
-      const path = `d/${segmentName(1)}`;
-      const { storage } = open(disk);
-      appendAndSync(storage, persist(VOTE, entry(1, 3, 10)));
-      storage.preallocate();
-      const backup = saveDirectory(disk, "d");
-      const oldLog = disk.read(path);
-      appendAndSync(storage, persist(undefined, entry(2, 3, 10)));
-      if (when === "after a clean stop") storage.close();
-      nowMs += 10_000;
-      if (when === "before a clean stop") disk.remove(path);
-      if (restored === "all files") restoreFiles(disk, "d", backup);
-      else disk.replaceFile(path, oldLog);
-      if (when === "before a clean stop") storage.close();
-      disk.beforeOperation = (operation) => {
-        if (operation === "rename") throw new Crash();
-      };
-      for (let start = 0; start < 2; start++) {
-        disk.killProcess();
-        const { storage } = open(disk);
-        assertEquals(storage.recovered.diskState, "restored");
-        assertThrows(() => storage.append(persist({ currentTerm: 4, votedFor: 0 })), Crash);
-      }
+function failWrites(disk: SimDisk, pathPrefix: string): void {
+  disk.beforeOperation = (operation, path) => {
+    if (path.startsWith(pathPrefix)) throw new FileSystemError("noSpace", operation, path, "injected");
+  };
+}
+
+const STOPS: Record<string, (node: TestNode) => void> = {
+  "a clean stop": ({ storage }) => storage.close(),
+  "a checkpoint and a power cut": ({ storage, disk }) => {
+    storage.checkpoint();
+    disk.crash();
+  },
+};
+
+const CHANGES: readonly [string, DiskState, (node: TestNode) => void][] = [
+  ["fsGroup", "intact", ({ disk }) => disk.applyFsGroup("d")],
+  ["a restore in place", "restored", ({ disk, backup }) => restoreFiles(disk, "d", backup)],
+  [
+    "a restore of the log",
+    "damaged",
+    ({ disk, backup }) => disk.replaceFile(LOG, backup.get(segmentName(1))!),
+  ],
+  ["a deleted checkpoint", "restored", ({ disk }) => disk.remove("d/checkpoint")],
+  ["a corrupt checkpoint", "restored", ({ disk }) => disk.flipBit("d/checkpoint", 5)],
+  ["a deleted lock file", "restored", ({ disk }) => disk.remove("d/lock")],
+  ["a zeroed end of the log", "damaged", ({ disk }) => disk.replaceFile(LOG, disk.read(LOG).fill(0, 1_024))],
+];
+
+for (const [when, stop] of Object.entries(STOPS)) {
+  for (const [what, diskState, change] of CHANGES) {
+    Deno.test(`after ${when}, ${what} leaves the directory ${diskState}`, () => {
+      const node = createNode();
+      stop(node);
+      change(node);
+      assertDiskState(node.disk, diskState);
+      appendAndSync(open(node.disk).storage, READMITTED);
+      node.disk.crash();
+      assertDiskState(node.disk, "intact");
     });
   }
+
+  slowTest(`after ${when}, a log that is cut or zeroed at any word is damaged`, () => {
+    const node = createNode();
+    stop(node);
+    const log = node.disk.read(LOG);
+    const endBytes = node.disk.durableDataBytes(LOG);
+    for (let offset = 512; offset < endBytes; offset += 8) {
+      for (const remains of [log.slice(0, offset), log.slice().fill(0, offset)]) {
+        node.disk.replaceFile(LOG, remains);
+        assertDiskState(node.disk, "damaged", `offset ${offset}`);
+      }
+    }
+  });
 }
+
+Deno.test("a longer log with other records is damaged", () => {
+  const { disk, storage } = createNode();
+  storage.close();
+  const twin = createDisk();
+  appendAndSync(open(twin).storage, persist(VOTE, entry(1, 3, 3_000)));
+  disk.replaceFile(LOG, twin.read(LOG));
+  assertDiskState(disk, "damaged");
+});
+
+Deno.test("a vote that is cut off a log that ends before its snapshot is damage", () => {
+  const { disk, storage } = createNode();
+  const older = disk.read(LOG);
+  appendAndSync(storage, persist({ currentTerm: 5, votedFor: 3 }));
+  failWrites(disk, `d/${segmentName(2)}`);
+  takeSnapshot(storage, { hardState: VOTE, log: [1, 2, 3].map((index) => entry(index, 3)) }, 3);
+  storage.close();
+  disk.replaceFile(LOG, older);
+  assertDiskState(disk, "damaged");
+});
+
+Deno.test("after a restore in place, the segments of a later backup do not pass for the log's continuation", () => {
+  const { disk, storage, backup } = createNode();
+  for (const index of [3, 4, 5]) appendAndSync(storage, persist(undefined, entry(index, 3, 5_000)));
+  storage.close();
+  const abandoned = [...saveDirectory(disk, "d")].filter(([name]) => name.endsWith(".pack"));
+  restoreFiles(disk, "d", backup);
+  appendAndSync(open(disk).storage, READMITTED);
+  for (const path of disk.paths()) if (path.endsWith(".pack")) disk.remove(path);
+  for (const [name, bytes] of abandoned) disk.replaceFile(`d/${name}`, bytes);
+  assertDiskState(disk, "damaged");
+});
+
+Deno.test("a readmitted node acknowledges nothing until it has replaced a copied checkpoint", () => {
+  const { disk, storage, backup } = createNode();
+  storage.close();
+  restoreFiles(disk, "d", backup);
+  const { storage: restored } = open(disk, { isRejoining: true });
+  failWrites(disk, "d/checkpoint");
+  for (const _ of [1, 2]) assertThrows(() => restored.append(READMITTED), StorageBlockedError);
+  disk.beforeOperation = undefined;
+  appendAndSync(restored, READMITTED);
+  assertEquals(inspectDirectory(disk, "d").segments.length, 2);
+  assertDiskState(disk, "intact");
+});
+
+Deno.test("a power cut during readmission never leaves the restored hard state trusted", () => {
+  for (let step = 0, isCut = true; isCut; step++) {
+    const { disk, storage, backup } = createNode();
+    storage.close();
+    restoreFiles(disk, "d", backup);
+    isCut = runUntilStep(disk, step, () => appendAndSync(open(disk).storage, READMITTED));
+    disk.crash();
+    const { diskState, hardState } = open(disk).storage.recovered;
+    if (diskState === "restored") assert(isCut);
+    else assertEquals([diskState, hardState], ["intact", READMITTED.hardState], `step ${step}`);
+  }
+});
+
+Deno.test("while checkpoints fail, the lock file covers the log", () => {
+  const { disk, storage, backup } = createNode();
+  disk.capacityBytes = 0;
+  assertEquals(storage.checkpoint()?.code, "noSpace");
+  disk.crash();
+  const { diskState, needsPersist } = open(disk).storage.recovered;
+  assertEquals([diskState, needsPersist], ["intact", undefined]);
+  disk.replaceFile(LOG, backup.get(segmentName(1))!);
+  assertDiskState(disk, "damaged");
+});
+
+Deno.test("a checkpoint retries a rotation's failed update of the lock file", () => {
+  const { disk, storage } = createNode();
+  failWrites(disk, "d/lock");
+  storage.rotateLog();
+  assertEquals(storage.checkpoint()?.path, "d/lock");
+  disk.beforeOperation = undefined;
+  assertEquals(storage.checkpoint(), undefined);
+  disk.crash();
+  assertEquals(disk.lock("d").position?.segment, 2);
+});
+
+Deno.test("a restart sees that the log was replaced under the running node", () => {
+  const { disk, storage, backup } = createNode();
+  disk.remove(LOG);
+  disk.replaceFile(LOG, backup.get(segmentName(1))!);
+  storage.checkFiles();
+  storage.checkpoint();
+  assertDiskState(disk, "damaged");
+});
+
+Deno.test("a running node writes no checkpoint into a backup that replaced its directory", () => {
+  const { disk, storage } = createNode();
+  copyDirectory(disk, "d", "backup");
+  copyDirectory(disk, "backup", "d");
+  storage.close();
+  assertEquals(saveDirectory(disk, "d"), saveDirectory(disk, "backup"));
+});
+
+/** Fails every disk operation from `step` on, since no cleanup runs after a crash. Returns whether it got that far. */
+function runUntilStep(disk: SimDisk, step: number, run: () => void): boolean {
+  let countdown = step;
+  disk.beforeOperation = () => {
+    if (countdown-- <= 0) throw new Crash();
+  };
+  try {
+    run();
+  } catch (error) {
+    if (!(error instanceof Crash)) throw error;
+  }
+  disk.beforeOperation = undefined;
+  return countdown < 0;
+}
+
+/** Changes the log in every way, with a checkpoint after each. */
+function exerciseLog(disk: SimDisk): void {
+  let { storage, state } = open(disk);
+  const log = [1, 2, 3, 4, 5].map((index) => entry(index, 3, 700));
+  const steps = [
+    () => appendAndSync(storage, persist(VOTE, ...log.slice(0, 2))),
+    () => storage.rotateLog(),
+    () => storage.append(persist(undefined, ...log.slice(2, 3))),
+    () => storage.sync(),
+    () => storage.preallocate(),
+    () => takeSnapshot(storage, { hardState: VOTE, log }, 3),
+    () => {
+      disk.capacityBytes = 0;
+      const error = assertThrows(() => storage.append(persist(undefined, entry(4, 3))));
+      if (!(error instanceof StorageBlockedError)) throw error;
+    },
+    () => {
+      disk.capacityBytes = Infinity;
+      storage.append(persist(undefined, entry(4, 3, 700)));
+      disk.killProcess();
+      ({ storage, state } = open(disk));
+    },
+    () => {
+      const { info, body } = buildSnapshotBody(log, 5);
+      const receiver = storage.beginReceiving(info);
+      receiver.write(body);
+      install(receiver, state, false);
+    },
+  ];
+  for (const step of steps) {
+    step();
+    storage.checkpoint();
+  }
+  storage.close();
+}
+
+slowTest("kill -9 or a power cut at any step leaves the directory trusted, also after fsGroup", () => {
+  for (let seed = 0; seed < 8; seed++) {
+    for (let step = 0, isCut = true; isCut; step++) {
+      const disk = createDisk(seed * 1_000 + step, CRASH_FAULTS);
+      isCut = runUntilStep(disk, step, () => exerciseLog(disk));
+      assert(isCut || step > 80);
+      disk.capacityBytes = Infinity;
+      if (seed === 0) disk.killProcess();
+      else disk.crash();
+      for (const start of [1, 2]) {
+        disk.applyFsGroup("d");
+        const { copied, damage } = open(disk).storage.report;
+        assertEquals([copied, damage], [undefined, undefined], JSON.stringify({ seed, step, start }));
+        disk.crash();
+      }
+    }
+  }
+});

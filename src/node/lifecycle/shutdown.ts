@@ -32,6 +32,8 @@ export interface ShutdownSteps {
   drainDisk(onIdle: (error: unknown) => void): void;
   /** Closes all connections, allowing responses `graceMs` to drain. */
   disconnect(graceMs: number, onClosed: () => void): void;
+  /** Takes the last checkpoint, or gives up on it after a few seconds. */
+  stopBookkeeping(onDone: (error: unknown) => void): void;
   closeDirectory(): void;
 }
 
@@ -144,15 +146,18 @@ export class Shutdown {
       hasTimedOut = true;
       onDone(error);
     });
-    this.#steps.drainDisk((error) => {
-      cancelTimeout();
-      try {
-        this.#steps.closeDirectory(); // a failed log is not sealed
-      } catch (closeError) {
-        error ??= closeError;
-      }
-      if (!hasTimedOut) onDone(error);
-    });
+    this.#steps.drainDisk((drainError) =>
+      this.#steps.stopBookkeeping((checkpointError) => {
+        let error = drainError ?? checkpointError;
+        cancelTimeout();
+        try {
+          this.#steps.closeDirectory(); // a failed log is not sealed
+        } catch (closeError) {
+          error ??= closeError;
+        }
+        if (!hasTimedOut) onDone(error);
+      })
+    );
   }
 
   #startDiskTimeout(onTimeout: (error: Error) => void): () => void {

@@ -13,9 +13,13 @@ import { formatAddressMismatch } from "./node_addresses.ts";
 
 const DIGEST_MISMATCH_MESSAGE = "state machine digest mismatch after restoring a snapshot: " +
   "unless this build changed how the digest is computed, snapshot() omits part of the state";
+const NO_BIRTH_TIMES_MESSAGE =
+  "has its data on a file system without birth times, and may not notice a backup " +
+  'that is written over its files; see "Undetectable rollbacks" in docs/internals/data-directory.md';
 
 export function logRecovery(log: Log, directory: DataDirectory, store: ReplicatedState): void {
   for (const [event, text] of Object.entries(formatRecoveryMessages(directory))) log(text, namedEvent(event));
+  if (!directory.report.hasBirthTimes) log(NO_BIRTH_TIMES_MESSAGE, namedEvent("no_birth_times", "warn"));
   if (store.hasDigestMismatch) log(DIGEST_MISMATCH_MESSAGE, namedEvent("digest_mismatch", "warn"));
 }
 

@@ -246,6 +246,11 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       return `has a slow disk: a write takes at least ${event.delayMs} ms`;
     case "diskHung":
       return `has waited ${event.delayMs} ms for its disk, and cannot persist entries or vote until it responds`;
+    case "checkpointDelayed":
+      return `cannot update its checkpoint (${event.reason ?? "the disk is slow"}); ` +
+        "until a retry succeeds, a restart may not notice restored or truncated files";
+    case "checkpointResumed":
+      return "has updated its checkpoint again";
     case "diskRecovered":
       return "has a responsive disk again";
     case "stepDown":

@@ -269,6 +269,7 @@ const WRITE_BLOCK_MESSAGES = {
     "this node reached the open file limit (ulimit -n); writes are rejected, reads are still served",
   fileTooLarge:
     "this node reached the file size limit (ulimit -f); writes are rejected, reads are still served",
+  noPermission: "this node's data directory is not writable; writes are rejected, reads are still served",
   displacedFiles:
     "this node's data files were removed, moved or replaced; writes are rejected, reads are still served",
 } as const;

@@ -26,8 +26,6 @@ export interface LastBatch {
   readonly previousCrc: number;
   /** The log's last entry before them. */
   readonly previous: LogPosition;
-  /** The tail to which a power failure can roll the log back. */
-  readonly previousTail: number | undefined;
   readonly entries: Entry[];
 }
 
@@ -38,8 +36,6 @@ export class LogContent {
   hasHardState = false;
   /** The last mark. */
   mark: Mark = { commitIndex: 0, writtenMs: 0 };
-  /** The CRC of the record that precedes the last mark (`LogTails`). */
-  tail: number | undefined;
   /** Whether the last record is a seal, which indicates a clean shutdown. */
   isSealed = false;
   lastBatch: LastBatch | undefined;
@@ -66,7 +62,7 @@ export class LogContent {
   /** Records that everything before `offset` in the current segment was durable. */
   startBatch(offset: number, previousCrc: number): void {
     const previous = { index: this.lastIndex, term: this.log.lastTerm };
-    this.lastBatch = { offset, previousCrc, previous, previousTail: this.tail, entries: [] };
+    this.lastBatch = { offset, previousCrc, previous, entries: [] };
   }
 
   /** Replays a record. Returns the problem if it is invalid. */

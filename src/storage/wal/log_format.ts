@@ -22,7 +22,7 @@
  *               if there is a suspicion: 1 for "rolledBack", or 2 for "forcedBootstrap" followed by firstVoteTerm
  *   entry       packraft's ENTRY; replaces the entry at its index and all later ones
  *   sealed      last index, then a mark's fields; written on clean shutdown, after everything else is durable
- *   mark        commitIndex (at most the last index before this record), then the file system's time in milliseconds;
+ *   mark        commitIndex (at most the last index before this record), then the wall-clock time in milliseconds;
  *               precedes each batch
  * ```
  *
@@ -79,7 +79,7 @@ export interface RecordHeader {
 /** Metadata written before each batch. */
 export interface Mark {
   readonly commitIndex: number;
-  /** On the file system's clock. */
+  /** Wall-clock time, which is only shown to operators. */
   readonly writtenMs: number;
 }
 

@@ -49,10 +49,8 @@ export interface RecoveredLog {
   readonly offsets: EntryOffsets;
   /** The last batch's mark. */
   readonly mark: Mark;
-  /** The CRC of the record that precedes that mark (`LogTails`). */
-  readonly tail: number | undefined;
-  /** The last segment read, even if the log is superseded. */
-  readonly lastPath: string | undefined;
+  /** Where the valid records end, even if the log is superseded. */
+  readonly readEnd: LogEnd | undefined;
   /** Oldest first. */
   readonly segments: readonly ChainedSegment[];
   /** Where appending resumes; undefined if the log must restart after `base`. */
@@ -108,8 +106,7 @@ export function recoverLog(
     partlyLoaded: isUsable && log.loadedAfter > log.base.index ? { log, configurations } : undefined,
     offsets: isUsable ? offsets : new EntryOffsets(),
     mark: content.mark,
-    tail: content.tail,
-    lastPath: replayed.end?.segment.path,
+    readEnd: replayed.end,
     segments: isUsable ? replayed.segments : [],
     end: isUsable ? replayed.end : undefined,
     lastBatch: content.lastBatch,

@@ -3,7 +3,7 @@
  *
  * ```
  *   0   48  common fields (`file_header.ts`); magic "drafty\r\n"
- *   48   8  sequence: starts at 1 and increases by 1 per segment
+ *   48   8  sequence: starts at 1 and increases with each segment, normally by 1
  *   56   8  firstIndex: the next log index at the previous segment's valid end
  *   64   8  baseTerm: the term of the entry before firstIndex, or 0 if there is none
  *   72   8  previousSequence: the previous segment, or 0 if the log starts here

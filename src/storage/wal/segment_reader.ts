@@ -32,9 +32,8 @@
  * would need the secret directory id, and could at worst turn a truncation into a damage report. Zeros in a
  * value never look like a missing sector.
  *
- * Limitation: without a witness, later loss of the *last* batch (zeroed sectors, or a truncated or removed
- * segment) is indistinguishable from a torn tail. A clean shutdown therefore writes a `sealed` record as a
- * witness.
+ * These rules see only the segment. If its end is zeroed or cut off later, the witnesses go with it, and the rest looks
+ * like a torn tail or a shorter log. `checkpoint.ts` detects that.
  *
  * @module
  */
@@ -291,7 +290,6 @@ export function replaySegment(
     if (record.isWitness) content.startBatch(endBytes, crc);
     const problem = content.add(record.type, record.body);
     if (problem !== undefined) return { endBytes, crc, fault: { kind: "damaged", problem } };
-    if (record.type === RECORD_TYPE.mark || record.type === RECORD_TYPE.sealed) content.tail = crc;
     const entry = record.type === RECORD_TYPE.entry ? content.log.entryAt(content.lastIndex) : undefined;
     if (entry !== undefined) onEntry?.(entry, record.offset, record.end);
   }

@@ -2,9 +2,12 @@
  * The write-ahead log: Raft's hard state and entries, in append-only segments. See `segment_format.ts` and
  * `log_format.ts` for the format, and `recovery.ts` for crash recovery.
  *
- * A batch takes one write, into preallocated space, and one fsync. When a segment is full, the next batch starts a
- * new one. Starting a segment is also how the log recovers from a crash, discards a damaged suffix and resets after a
- * snapshot. That is a single rename, so a crash leaves either the old log or the new one.
+ * - **Append** writes a batch with one call, into space that was filled with zeros earlier.
+ * - **Sync** makes the appended batches durable with one fsync. Only then may the node acknowledge them.
+ * - **Rotate** starts a new segment when the active one is full. Its header says where the previous segment ends, so
+ *   rotating is also how the log recovers from a crash, discards a damaged suffix and resets after a snapshot. It is a
+ *   single rename, so a crash leaves either the old log or the new one.
+ * - **Drop** removes the segments that a snapshot covers.
  *
  * @module
  */
@@ -22,13 +25,12 @@ import {
   FileSystemError,
   isShortage,
 } from "../file_system.ts";
-import { FileWatch } from "../file_watch.ts";
 import type { LastBatch } from "./log_content.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
 import { encodeSegmentHeader, segmentName, segmentSequence } from "./segment_format.ts";
 import { AtomicFile } from "../atomic_file.ts";
-import { concurrently, type DiskTask, io, runSync } from "../disk_task.ts";
-import { CTIME_TOLERANCE_MS } from "../lock_file.ts";
+import { type DiskTask, io, runSync } from "../disk_task.ts";
+import type { DurablePosition } from "../durable_position.ts";
 
 /** A write buffer that has grown beyond this size is released after use. */
 const MAX_RETAINED_BUFFER_BYTES = 4 * 1024 * 1024;
@@ -78,9 +80,8 @@ export interface LogStart {
   readonly current: OpenSegment | undefined;
   /** Includes obsolete and lost segments. */
   readonly highestSequence: number;
-  /** See `LogTails`. Undefined for a log that may have been restored: the lock file must not certify it. */
-  readonly tail: number | undefined;
-  readonly syncedTail: number | undefined;
+  /** See `WriteAheadLog.durable`. */
+  readonly durable: DurablePosition | undefined;
   /** Set unless it is known to be durable. The next segment then replaces it with a copy. */
   readonly lastBatch: LastBatch | undefined;
   /** The next batch must start a new segment. */
@@ -96,7 +97,6 @@ export interface LogStart {
 
 export class WriteAheadLog {
   readonly #settings: LogSettings;
-  readonly #watch: FileWatch;
   #hardState: HardState;
   #last: LogPosition;
   #closed: ClosedSegment[];
@@ -108,13 +108,8 @@ export class WriteAheadLog {
   #syncedBytes: number;
   /** The size of the batches that shared the last fsync. */
   #commitBytes = 0;
-  #markedMs = 0;
-  /** Whether the last mark is too much later than the one before for that one to account for its ctime. */
-  #followsPause = false;
-  #isRecordDurable = false;
   #lastBatch: LastBatch | undefined;
-  #tail: number | undefined;
-  #syncedTail: number | undefined;
+  #durable: DurablePosition | undefined;
   #isSealed: boolean;
   #highestSequence: number;
   #mustRotate: boolean;
@@ -126,7 +121,6 @@ export class WriteAheadLog {
 
   constructor(settings: LogSettings, start: LogStart) {
     this.#settings = settings;
-    this.#watch = new FileWatch(settings);
     this.#hardState = start.hardState;
     this.#last = start.last;
     this.#closed = [...start.closed];
@@ -139,8 +133,7 @@ export class WriteAheadLog {
     this.#isSealed = start.current?.isSealed ?? false;
     this.#highestSequence = start.highestSequence;
     this.#lastBatch = start.lastBatch;
-    this.#tail = start.tail;
-    this.#syncedTail = start.syncedTail;
+    this.#durable = start.durable;
     this.#mustRotate = start.mustRotate;
     this.#mustRejoin = start.mustRejoin;
     this.#obsolete = [...start.obsolete];
@@ -160,9 +153,13 @@ export class WriteAheadLog {
     return this.#closed.length + (this.#current === undefined ? 0 : 1);
   }
 
-  /** The durable length of the active segment. */
-  get syncedBytes(): number {
-    return this.#syncedBytes;
+  get activeFile(): AppendFile | undefined {
+    return this.#current?.file;
+  }
+
+  /** How far the log is known to be durable. A damaged or restored log has no such position until it rotates. */
+  get durable(): DurablePosition | undefined {
+    return this.#durable;
   }
 
   /**
@@ -176,22 +173,12 @@ export class WriteAheadLog {
   *append(persist: Persist): DiskTask {
     this.#requireUsable();
     this.#requireNoGap(persist);
-    if (
-      persist.hardState === undefined && persist.entries.length === 0 && persist.commitIndex === undefined
-    ) {
-      return;
-    }
+    if (isEmptyBatch(persist)) return;
     this.#commitIndex = Math.max(this.#commitIndex, persist.commitIndex ?? 0);
-    if (this.#mustRejoin) this.#requireRejoin(persist.hardState);
     if (this.#mustRotate) {
-      // Publish the segment and the hard state atomically. Otherwise a crash in between would leave a log
-      // that looks intact and has no trace of the data loss.
-      yield* this.#startSegment(persist.hardState ?? this.#hardState);
+      yield* this.rotateIfRequired(persist.hardState);
       yield* this.#writeBatch({ ...persist, hardState: undefined });
     } else {
-      if (this.#syncedBytes === this.#endBytes && this.#current !== undefined) {
-        yield* this.#watch.requireInPlace(this.#current.file, { endBytes: this.#endBytes, crc: this.#crc });
-      }
       if (this.#endBytes >= this.#settings.segmentBytes) yield* this.#startSegment(this.#hardState);
       yield* this.#writeBatch(persist);
     }
@@ -201,22 +188,9 @@ export class WriteAheadLog {
   *sync(): DiskTask {
     this.#requireUsable();
     if (this.#current === undefined || this.#syncedBytes === this.#endBytes) return;
-    const fsync = this.#settings.guard.attempt(io(this.#current.file, "sync"));
-    // Announcing the next batch meanwhile keeps the lock file out of the commit's latency. After a pause, the lock file
-    // must stay untouched until the batch is durable (`recordIdle`).
-    yield* this.#followsPause ? fsync : concurrently(fsync, this.#announceBatch());
+    yield* this.#settings.guard.attempt(io(this.#current.file, "sync"));
     this.#commitBytes = this.#endBytes - this.#syncedBytes;
-    this.#syncedBytes = this.#endBytes;
-    this.#syncedTail = this.#tail;
-    yield* this.#announceBatch();
-  }
-
-  /**
-   * Makes the next batch's announcement durable. A power failure can keep that batch's ctime but lose its data, and
-   * after a pause, no earlier mark accounts for that ctime.
-   */
-  *recordIdle(): DiskTask {
-    if (!this.#mustRotate) yield* this.#recordTails(this.#crc, true);
+    this.#onSynced();
   }
 
   /**
@@ -249,7 +223,6 @@ export class WriteAheadLog {
       const failure = this.#settings.guard.failUnlessShortage(error);
       if (!(failure instanceof StorageBlockedError)) throw failure;
     }
-    yield* this.#recordIfStalled();
   }
 
   readEntries(after: number, upTo: number): DiskTask<EntriesRead> {
@@ -276,7 +249,7 @@ export class WriteAheadLog {
     this.#syncedBytes = 0;
     this.#last = position;
     this.#mustRotate = true;
-    // A rejoining node must wait for its new hard state; see `append`.
+    // A rejoining node must wait for its new hard state; see `rotateIfRequired`.
     if (!this.#mustRejoin) yield* this.#tryStartSegment();
   }
 
@@ -285,6 +258,18 @@ export class WriteAheadLog {
     const hasEntries = (this.#current?.firstIndex ?? Infinity) <= this.#last.index;
     if (hasEntries && !this.#mustRotate) yield* this.#tryStartSegment();
     return this.#last.index;
+  }
+
+  /**
+   * Starts a new segment if the active one must not be appended to, for example because it is damaged. The segment and
+   * `hardState` are published atomically. Otherwise a crash in between would leave a log that looks intact and has no
+   * trace of the data loss.
+   *
+   * @throws StorageBlockedError, StorageIoError
+   */
+  *rotateIfRequired(hardState: HardState | undefined): DiskTask {
+    if (this.#mustRejoin) this.#requireRejoin(hardState);
+    if (this.#mustRotate) yield* this.#startSegment(hardState ?? this.#hardState);
   }
 
   /**
@@ -311,7 +296,6 @@ export class WriteAheadLog {
   *seal(): DiskTask {
     yield* this.sync();
     if (this.#isSealed || this.#mustRotate || this.#current === undefined) return;
-    yield* this.#announceBatch();
     this.#writer.reset();
     const crc = this.#format.writeSealed(
       this.#writer,
@@ -339,41 +323,16 @@ export class WriteAheadLog {
     }
   }
 
-  /**
-   * Announces a change that will leave the log with the tail `pending`, or that no change is in progress. Call it
-   * before `#mark`: the mark's time then bounds the lock file's ctime, however long the process stalls.
-   */
-  #recordTails(pending: number | undefined, durable = false): DiskTask {
-    const { guard, lock } = this.#settings;
-    this.#isRecordDurable = durable;
-    return guard.attempt(
-      lock.recordTails({ synced: this.#syncedTail, written: this.#tail, pending }, durable),
-    );
-  }
-
-  *#announceBatch(durable = false): DiskTask {
-    const isAnnounced = this.#settings.lock.tails?.pending === this.#crc &&
-      (this.#isRecordDurable || !durable);
-    if (!isAnnounced) yield* this.#recordTails(this.#crc, durable);
-  }
-
-  /**
-   * After a stalled write, only the lock file accounts for the segment's ctime. If a power failure lost that record,
-   * the log would appear to have been restored.
-   */
-  *#recordIfStalled(): DiskTask {
-    if (this.#sinceMarkMs > CTIME_TOLERANCE_MS) yield* this.#recordTails(this.#crc, true);
-  }
-
-  get #sinceMarkMs(): number {
-    return this.#settings.fileSystem.nowMs() - this.#markedMs;
+  #onSynced(): void {
+    this.#syncedBytes = this.#endBytes;
+    // An fsync proves nothing about a recovered batch, whose pages an earlier, failed one may have marked clean.
+    if (this.#current === undefined || this.#lastBatch !== undefined) return;
+    this.#durable = { segment: this.#current.sequence, offset: this.#endBytes, crc: this.#crc };
   }
 
   #mark(): Mark {
-    const nowMs = this.#settings.fileSystem.nowMs();
-    this.#followsPause = nowMs - this.#markedMs > CTIME_TOLERANCE_MS;
-    this.#markedMs = nowMs;
-    return { commitIndex: Math.min(this.#commitIndex, this.#last.index), writtenMs: this.#markedMs };
+    const writtenMs = this.#settings.fileSystem.nowMs();
+    return { commitIndex: Math.min(this.#commitIndex, this.#last.index), writtenMs };
   }
 
   /** The size of the next step, if it is due. */
@@ -387,13 +346,10 @@ export class WriteAheadLog {
     if (sizeBytes - this.#endBytes > stepBytes / 2 || this.#commitBytes > MAX_PREALLOCATION_BYTES / 8) {
       return 0;
     }
-    // Only a recent mark accounts for the new ctime without an fsync of the lock file.
-    return this.#sinceMarkMs > CTIME_TOLERANCE_MS / 2 ? 0 : Math.min(stepBytes, segmentBytes - sizeBytes);
+    return Math.min(stepBytes, segmentBytes - sizeBytes);
   }
 
   *#writeBatch({ hardState, entries }: Omit<Persist, "sequence">): DiskTask {
-    // In case `recordIdle` has not run, as after a stalled fsync. A disk that is merely slow must not pay for two.
-    yield* this.#announceBatch(this.#sinceMarkMs > 2 * CTIME_TOLERANCE_MS);
     const writer = this.#writer;
     writer.reset();
     let crc = this.#format.writeMark(writer, this.#nextPosition(this.#crc), this.#mark());
@@ -412,7 +368,6 @@ export class WriteAheadLog {
     this.#hardState = hardState ?? this.#hardState;
     const last = entries.at(-1);
     if (last !== undefined) this.#last = { index: lastIndexOf(last), term: last.term };
-    yield* this.#recordIfStalled();
   }
 
   /** @param offsets where each entry starts in the active segment */
@@ -440,15 +395,12 @@ export class WriteAheadLog {
       throw failure;
     }
     this.#isSealed = false;
-    this.#tail = this.#crc;
     this.#endBytes += bytes.length;
     if (bytes.length > MAX_RETAINED_BUFFER_BYTES) this.#writer = new ByteWriter(INITIAL_BUFFER_BYTES);
   }
 
-  /** Durably removes what follows the last record, and records that no change is in progress. */
+  /** Durably removes what follows the last record. */
   *#truncateToEnd(file: AppendFile): DiskTask {
-    // No mark accounts for the truncation's ctime.
-    yield* this.#recordTails(this.#crc, true);
     try {
       yield* io(file, "truncate", this.#endBytes);
     } catch (error) {
@@ -458,9 +410,7 @@ export class WriteAheadLog {
     }
     // The truncation must be durable before the range is rewritten, or a crash could mix old and new bytes.
     yield* io(file, "sync");
-    this.#syncedBytes = this.#endBytes;
-    if (this.#lastBatch === undefined) this.#syncedTail = this.#tail;
-    if (!this.#mustRotate) yield* this.#recordTails(undefined);
+    this.#onSynced();
   }
 
   /** Starts a new segment. Returns false if writes are blocked. */
@@ -505,14 +455,13 @@ export class WriteAheadLog {
       syncedBytes: writer.length,
       previousCrc: crc,
     });
-    let tail = format.writeHardState(writer, after(previousCrc), hardState);
+    let crc = format.writeHardState(writer, after(previousCrc), hardState);
     const offsets: number[] = [];
     for (const entry of entries) {
       offsets.push(writer.length);
-      tail = format.writeEntry(writer, after(tail), entry);
+      crc = format.writeEntry(writer, after(crc), entry);
     }
-    yield* this.#recordTails(tail, true);
-    const crc = format.writeMark(writer, after(tail), this.#mark());
+    crc = format.writeMark(writer, after(crc), this.#mark());
     const path = yield* publishSegment(this.#settings, sequence, writer.view());
     const file = yield* guard.attempt(io(fileSystem, "openAppend", path, { create: false }));
     if (previous !== undefined) {
@@ -523,7 +472,6 @@ export class WriteAheadLog {
     this.#format = format;
     this.#crc = crc;
     this.#endBytes = writer.length;
-    this.#syncedBytes = writer.length;
     this.#current = { file, sequence, firstIndex, endBytes: writer.length, crc, isSealed: false };
     this.#index(entries, offsets);
     this.#lastBatch = undefined;
@@ -532,9 +480,9 @@ export class WriteAheadLog {
     this.#hardState = hardState;
     this.#mustRotate = false;
     this.#mustRejoin = false;
-    this.#tail = this.#syncedTail = tail;
-    yield* this.#recordTails(undefined);
-    yield* guard.attempt(this.#settings.lock.recordSegment(sequence));
+    this.#onSynced();
+    // Without its last segment, a log would look like a complete, older one.
+    yield* guard.attempt(this.#settings.lock.record(this.#durable));
     for (const path of this.#obsolete.splice(0)) {
       // A snapshot's name may be reused soon, so its removal cannot be deferred.
       const isGarbage = segmentSequence(path.slice(path.lastIndexOf("/") + 1)) !== undefined;
@@ -561,6 +509,10 @@ export class WriteAheadLog {
     this.#settings.guard.requireUsable();
     if (this.#isClosed) throw new Error(`${this.#settings.directory}: the log is closed`);
   }
+}
+
+export function isEmptyBatch({ hardState, entries, commitIndex }: Persist): boolean {
+  return hardState === undefined && entries.length === 0 && commitIndex === undefined;
 }
 
 /** Atomically creates a segment file and returns its path. */

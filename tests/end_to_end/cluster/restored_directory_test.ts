@@ -6,7 +6,7 @@ import { assert, assertEquals, assertGreater } from "@std/assert";
 import { withCluster } from "../../support/processes/cluster.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
-import { eventually, sleep } from "../../support/waiting.ts";
+import { eventually } from "../../support/waiting.ts";
 import { assertAllAgree, putAndRecord } from "../../support/processes/agreement.ts";
 import type { LogFilter } from "../../support/recorded_log.ts";
 
@@ -18,7 +18,8 @@ interface RestoreMethod {
 }
 
 const LOCK_FILE_REPLACED = { event: "files_restored", text: /lock file/ };
-const SEGMENT_MODIFIED = { event: "files_restored", text: /\/log-/ };
+const OVERWRITTEN = { event: "files_restored", text: /checkpoint/ };
+const LOG_TOO_SHORT = { event: "disk_damaged", text: /was durable up to/ };
 
 const RESTORE_METHODS: readonly RestoreMethod[] = [
   {
@@ -32,7 +33,7 @@ const RESTORE_METHODS: readonly RestoreMethod[] = [
   {
     name: "cp -a over the directory",
     restore: (saved, directory) => command("cp", "-a", `${saved}/.`, directory),
-    expectedLog: SEGMENT_MODIFIED,
+    expectedLog: OVERWRITTEN,
   },
   {
     name: "tar --overwrite",
@@ -40,7 +41,7 @@ const RESTORE_METHODS: readonly RestoreMethod[] = [
       command("tar", "-C", saved, "-cf", `${saved}.tar`, ".");
       command("tar", "-C", directory, "--overwrite", "-xf", `${saved}.tar`);
     },
-    expectedLog: SEGMENT_MODIFIED,
+    expectedLog: OVERWRITTEN,
   },
   {
     name: "tar, which replaces each file",
@@ -56,7 +57,7 @@ const RESTORE_METHODS: readonly RestoreMethod[] = [
       const [log = ""] = listSegments(saved);
       command("dd", `if=${saved}/${log}`, `of=${directory}/${log}`, "status=none");
     },
-    expectedLog: SEGMENT_MODIFIED,
+    expectedLog: LOG_TOO_SHORT,
   },
   {
     name: "replace only the log segment",
@@ -65,15 +66,17 @@ const RESTORE_METHODS: readonly RestoreMethod[] = [
       Deno.removeSync(`${directory}/${log}`);
       command("cp", "-a", `${saved}/${log}`, `${directory}/${log}`);
     },
-    expectedLog: SEGMENT_MODIFIED,
+    expectedLog: LOG_TOO_SHORT,
   },
 ];
 
 /** Skipped if rsync is not installed. */
 const RSYNC: RestoreMethod = {
   name: "rsync --inplace",
-  restore: (saved, directory) => command("rsync", "-a", "--inplace", `${saved}/`, `${directory}/`),
-  expectedLog: SEGMENT_MODIFIED,
+  // By default, rsync would skip a checkpoint of the same size that was written within the same second.
+  restore: (saved, directory) =>
+    command("rsync", "-a", "--inplace", "--delete", "--ignore-times", `${saved}/`, `${directory}/`),
+  expectedLog: OVERWRITTEN,
 };
 
 testOnProcesses("a rollback is detected with every restore method and loses no writes", async () => {
@@ -92,10 +95,7 @@ testOnProcesses("a rollback is detected with every restore method and loses no w
       await cluster.waitUntilFollows(id);
       await putAndRecord(client, acknowledged, "key", name);
       await cluster.waitForEqualApplied();
-      await node.kill();
-      // File timestamps have a resolution of 1 s, and the check tolerates another 0.5 s. Only peers can
-      // detect an earlier restore.
-      await sleep(1_600);
+      assertEquals(await node.terminate(), 0);
       restore(saved, directory);
       const before = node.countLogged(expectedLog);
       await node.start();

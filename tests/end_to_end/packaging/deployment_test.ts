@@ -169,7 +169,6 @@ testOnProcesses(
       pod.kill("SIGTERM");
       assertEquals((await pod.status).code, 0);
     }
-    await sandbox.run("sleep 1.6"); // an earlier chmod would be within the tolerance of the ctime check
     publish(0, 2, 1);
     pods[1] = await start(1, 3);
     await probe("readiness", 3); // needs the restarted node's vote

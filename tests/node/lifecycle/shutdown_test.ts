@@ -23,6 +23,7 @@ function stopsAfter(event: ReplicaEvent): boolean {
       abortReplica: noop,
       drainDisk: (onIdle) => onIdle(undefined),
       disconnect: noop,
+      stopBookkeeping: (onDone) => onDone(undefined),
       closeDirectory: noop,
     },
   );
@@ -73,6 +74,7 @@ Deno.test("a node with a hung disk says so and exits, but keeps its directory lo
         abortReplica() {},
         drainDisk: (onIdle) => resumeDisk = () => onIdle(undefined),
         disconnect: (_graceMs, onClosed) => onClosed(),
+        stopBookkeeping: (onDone) => onDone(undefined),
         closeDirectory: () => effects.push("closed"),
       },
     );

@@ -42,6 +42,8 @@ const REMAINING: readonly [LostFiles, (names: string[]) => string[]][] = [
   ["middleSegment", (names) => names.toSpliced(names.length >>> 1, 1)],
   ["lastSegment", (names) => names.slice(0, -1)],
   ["allSegments", () => []],
+  ["zeroedEnd", (names) => names],
+  ["truncatedEnd", (names) => names],
 ];
 
 for (const [files, remaining] of REMAINING) {
@@ -108,5 +110,5 @@ Deno.test("generatePlan() turns bit flips into file losses of each kind and chan
     return { atMs, fault: { kind: "bitFlip", node: fault.node } as const };
   });
   assertEquals(turnedBack, planWith(0));
-  assertEquals(lost.size, 5);
+  assertEquals(lost.size, 7);
 });

@@ -4,6 +4,7 @@ import { CRASH_FAULTS, type DiskFaults, SimDisk, type SimDiskOptions } from "../
 import { type AppendFile, FileSystemError } from "../../../src/storage/file_system.ts";
 import { seededRandom } from "../../support/storage/log_fixture.ts";
 import { goldenFile } from "../../support/golden.ts";
+import { decodeLockText } from "../../../src/storage/lock_file.ts";
 import { blocking } from "../../support/storage/blocking.ts";
 import expected from "./testdata/disk.golden" with { type: "text" };
 
@@ -142,7 +143,7 @@ Deno.test("SimDisk file identities survive a crash but not a copy", () => {
   disk.crash();
   disk.lock("d").close();
   assertEquals(disk.identityOf("d/lock"), identity, "the lock file keeps its identity");
-  assertEquals(disk.read("d/lock").length, 0);
+  assertEquals(decodeLockText(disk.read("d/lock"))?.owner, 0);
 });
 
 Deno.test("a full SimDisk does a short write, then fails with noSpace", () => {
@@ -255,29 +256,14 @@ Deno.test("SimDisk is deterministic per seed", () => {
   assertNotEquals(run(3), run(4));
 });
 
-Deno.test("crash() reverts the change time if the whole change is lost", () => {
-  let nowMs = 1_000;
-  const disk = new SimDisk({ random: () => 0, nowMs: () => nowMs, faults: { loseTail: 1 } });
-  disk.makeDirectory("d");
-  const file = disk.openAppend("d/a", { create: true });
-  file.append(new Uint8Array(10));
-  file.sync();
-  disk.syncDirectory("d");
-  nowMs = 5_000;
-  file.append(new Uint8Array(10));
-  assertEquals(disk.changedMsOf("d/a"), 5_000);
-  disk.crash();
-  assertEquals([disk.read("d/a").length, disk.changedMsOf("d/a")], [10, 1_000]);
-});
-
-Deno.test("the time recorded in the lock file survives relocking and a power failure", () => {
-  const disk = new SimDisk({ random: () => 0, nowMs: () => 1_000, faults: { loseTail: 1 } });
+Deno.test("the position recorded in the lock file survives relocking and a power failure", () => {
+  const disk = new SimDisk({ random: () => 0, faults: { loseTail: 1 } });
   disk.makeDirectory("d");
   const lock = disk.lock("d");
   disk.syncDirectory("d");
-  blocking(lock).recordTails({}, true);
+  blocking(lock).record({ segment: 1, offset: 1_000, crc: 7 });
   lock.close();
   disk.lock("d");
   disk.crash();
-  assertEquals(disk.lock("d").recordedMs, 1_000);
+  assertEquals(disk.lock("d").position?.offset, 1_000);
 });

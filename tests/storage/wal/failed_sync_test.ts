@@ -72,6 +72,16 @@ Deno.test("a node that restarts on a full disk acknowledges nothing until it has
   assertEquals(open(disk).storage.recovered.entries.at(-1), entry(2, 2, 1_500));
 });
 
+Deno.test("a batch whose fsync failed is not recorded as durable while its copy waits for space", () => {
+  const disk = failLastBatch();
+  disk.openAppend(disk.paths().at(-1)!, { create: false }).append(new Uint8Array(64)); // for recovery to truncate
+  disk.capacityBytes = 0;
+  open(disk).storage.close();
+  disk.crash();
+  const { diskState, hardState } = open(disk).storage.recovered;
+  assertEquals([diskState, hardState], ["intact", VOTE]);
+});
+
 Deno.test("a node that was killed while its disk was full needs no space to restart", () => {
   const disk = createDisk();
   const { storage } = open(disk);
@@ -139,6 +149,7 @@ function runUntilFailure(disk: SimDisk, failAt: number, durableIndex: number): n
       appendAndSync(storage, persist(VOTE, log.at(-1)!));
       durableIndex = log.length;
       storage.preallocate();
+      if (round === 1) storage.checkpoint();
       if (round === 2) takeSnapshot(storage, { hardState: VOTE, log }, log.length - 2);
     }
     storage.close();
@@ -150,7 +161,7 @@ function runUntilFailure(disk: SimDisk, failAt: number, durableIndex: number): n
 }
 
 slowTest("no acknowledged write is lost if any call fails, and then any call of the next start", () => {
-  for (let first = 0; first < 45; first++) {
+  for (let first = 0; first < 62; first++) {
     for (let second = 0; second < 30; second++) {
       for (const startCount of [2, 3]) {
         const disk = createDisk(first * 100 + second, CRASH_FAULTS);
@@ -171,19 +182,15 @@ slowTest("no acknowledged write is lost if any call fails, and then any call of 
 
 Deno.test("a power failure during the recovery from a failed fsync does not look like a restore", () => {
   for (let cutAt = 0, isCut = true; isCut; cutAt++) {
-    let nowMs = 1_000_000;
-    const disk = createDisk(cutAt, {}, () => nowMs);
+    const disk = createDisk(cutAt);
     const { storage } = open(disk);
     for (const index of [1, 2, 3]) appendAndSync(storage, persist(VOTE, entry(index, 1, 600)));
     storage.preallocate();
-    // After a pause, the lock file's record of what is synced is one batch behind.
-    nowMs += 700;
     storage.append(persist(undefined, entry(4, 1, 600)));
     disk.faults.syncError = 1;
     assertThrows(() => storage.sync(), StorageIoError);
     disk.faults.syncError = 0;
     disk.killProcess();
-    nowMs += 5_000;
     let countdown = cutAt;
     disk.beforeOperation = (operation, path) => {
       if (countdown-- <= 0) throw new FileSystemError("io", operation, path, "the power is off");

@@ -98,6 +98,7 @@ Deno.test("append() rotates to a new segment when the current one is full", () =
     `sync ${unfinished}`,
     `rename ${unfinished}`,
     "syncDirectory d",
+    "sync d/lock",
     `append d/${segmentName(2)}`,
   ]);
   storage.append(persist(undefined, entry(3, 3, 900)));

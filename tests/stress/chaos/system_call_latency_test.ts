@@ -104,7 +104,7 @@ await testWithStrace("a silently lost disk write is detected on restart", async 
     );
     await trace[Symbol.asyncDispose]();
     await client.put("key", "after");
-    await cluster.waitUntilFollows(follower.id); // it stops writing once it notices the file's size
+    await cluster.waitUntilFollows(follower.id); // it may stop writing if it notices the hole
     await follower.kill();
     const path = `${cluster.dataDirectory}/${follower.id}/${segmentName(1)}`;
     const damaged = Deno.readFileSync(path);

@@ -23,7 +23,6 @@ export function createStubStorage(hooks: StorageHooks = {}): DurableStorage {
     append: (persist) => task(() => hooks.append?.(persist)),
     sync: () => task(() => hooks.sync?.()),
     *preallocate() {},
-    *recordIdle() {},
     readEntries: () => task(() => ({ problem: "stub storage has no entries" })),
     rotateLog: () => task(() => 0),
     setClusterUid: () => {},

@@ -72,7 +72,7 @@ directoryTest(
 
 directoryTest("check accepts a torn tail and reports that startup truncates it", async (path) => {
   const last = [...readFiles(path).keys()].filter((name) => name.startsWith("log-")).sort().at(-1) ?? "";
-  Deno.truncateSync(`${path}/${last}`, Deno.statSync(`${path}/${last}`).size - 9);
+  Deno.writeFileSync(`${path}/${last}`, new Uint8Array(9).fill(7), { append: true });
   const { exitCode, out } = await run("check", path);
   assertEquals(exitCode, 0, out);
   golden("check-torn-tail", normalize(out, path));
@@ -169,6 +169,7 @@ directoryTest("check fails if the last segment or all segments are missing", asy
     assertEquals(JSON.parse((await run("check", path, "--json")).out).ok, false);
   }
   Deno.writeTextFileSync(`${path}/lock`, "");
+  Deno.removeSync(`${path}/checkpoint`);
   golden("check-empty", normalize((await run("check", path)).out, path));
 });
 
