@@ -17,6 +17,7 @@ import { PARTS } from "./suite/parts.ts";
 import { formatForTerminal, renderFiles } from "./suite/report.ts";
 import { addSample, formatValue, type PartResult, type Results } from "./suite/results.ts";
 import { addTargets } from "./suite/targets.ts";
+import { bypassProxyForLoopback } from "../src/platform/net/proxies.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const RESULTS_PATH = "bench/results/latest.json";
@@ -177,6 +178,7 @@ async function main(): Promise<void> {
 
   const folder = Deno.makeTempDirSync({ prefix: "drafty-bench-" });
   addEventListener("unload", () => Deno.removeSync(folder, { recursive: true }));
+  bypassProxyForLoopback();
   for (const signal of interrupts()) Deno.addSignalListener(signal, () => Deno.exit(130));
   const settings = parseSettings(flags, folder);
   const provenance = await describeRun(settings);

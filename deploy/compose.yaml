@@ -10,14 +10,18 @@ x-node: &node
   restart: unless-stopped
   # Allows time to transfer leadership and finish pending requests.
   stop_grace_period: 15s
-  # The image has no curl.
+  # The image has no curl, and `fetch` would obey the proxy settings that Docker passes on.
   healthcheck:
     test:
       - CMD
       - deno
       - eval
       - --cert=/etc/drafty/ca.pem
-      - 'Deno.exit((await fetch("https://localhost:9101/readyz")).ok ? 0 : 1)'
+      - |
+          const node = await Deno.connectTls({ hostname: "localhost", port: 9101 });
+          await node.write(new TextEncoder().encode("GET /readyz HTTP/1.1\r\nhost: localhost\r\n\r\n"));
+          const { value } = await node.readable.getReader().read();
+          Deno.exit(new TextDecoder().decode(value).startsWith("HTTP/1.1 200") ? 0 : 1);
     interval: 10s
     timeout: 5s
     # Allows ten minutes to load the data.
@@ -31,8 +35,6 @@ x-environment: &environment
   DRAFTY_TLS_CA: /etc/drafty/ca.pem
   DRAFTY_TLS_CERT: /etc/drafty/node-{node}.pem
   DRAFTY_TLS_KEY: /etc/drafty/node-{node}.key
-  # Docker passes its proxy settings on, and health checks would obey them.
-  NO_PROXY: "*"
 
 services:
   node1:

@@ -88,6 +88,8 @@ export function defineClientCommand<O extends Options>(
 /** A valid command line. */
 export interface Invocation extends Pick<Context, "args" | "words"> {
   readonly command: Command;
+  /** Whether it was written as `drafty client COMMAND`. */
+  readonly hasClientPrefix?: boolean;
 }
 
 /** Runs a command and prints its result. Resolves to the exit code. */

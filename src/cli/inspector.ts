@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { onSignal } from "../platform/operating_system.ts";
 
 /** Deno's handler may run before or after ours. */
 const RETRY_DELAYS_MS = [0, 20, 200];
@@ -12,13 +13,13 @@ const RETRY_DELAYS_MS = [0, 20, 200];
 const PID_1_DELAY_MS = 300;
 
 export function closeInspectorOnSignal(): void {
-  if (Deno.build.os === "windows") return;
-  const listen = () => Deno.addSignalListener("SIGUSR1", closeInspector);
+  const listen = () => onSignal("SIGUSR1", closeInspector);
   if (Deno.pid === 1) setTimeout(listen, PID_1_DELAY_MS);
   else listen();
 }
 
 function closeInspector(): void {
+  if (Deno.build.standalone) return; // a compiled executable opens none
   // Synchronous, unlike import(): the event loop must not get the chance to serve a debugger session.
   const { close } = globalThis.process.getBuiltinModule("node:inspector");
   close();

@@ -13,8 +13,13 @@ export interface Result {
   readonly json?: unknown;
   /** For standard output otherwise. Pass stored values as bytes: they are escaped on a terminal. */
   readonly text?: string | Uint8Array;
-  /** A line for standard error. Omitted with `--json`, where that carries only the error object. */
+  /**
+   * A line for standard error. With `--json`, it is printed there as `{"note": …}`, unless this result has a `json`
+   * form, which must then carry the same facts.
+   */
   readonly note?: string;
+  /** The note's facts, as further fields of that object. */
+  readonly noteFields?: object;
   readonly exitCode?: number;
 }
 
@@ -54,8 +59,12 @@ const CHUNK_LENGTH = 64 * 1024;
 export function createOutput(io: CliIo, args: Readonly<Record<string, unknown>>): Output {
   return {
     io,
-    print({ json, text, note }) {
-      if (args.json) return json === undefined ? undefined : io.out(jsonLine(json));
+    print({ json, text, note, noteFields }) {
+      if (args.json) {
+        if (json !== undefined) io.out(jsonLine(json));
+        else if (note !== undefined) io.err(jsonLine({ note, ...noteFields }));
+        return;
+      }
       if (text !== undefined) io.out(text);
       if (note !== undefined) io.err(`${note}\n`);
     },

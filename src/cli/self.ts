@@ -4,6 +4,7 @@
  * @module
  */
 import { shellWord } from "./formats/shell_quoting.ts";
+import { withSlashes } from "../config/paths.ts";
 
 /** The minimal permissions for demo nodes and the attached console. */
 const PERMISSIONS = [
@@ -37,15 +38,17 @@ export function selfCommand(args: readonly string[]): CommandLine {
 /** The shell command that runs drafty from the current directory, for use in instructions. */
 export function displayCommand(): string {
   const { pathname } = new URL(Deno.mainModule);
-  if (Deno.build.standalone) return displayPath(Deno.execPath());
+  if (Deno.build.standalone) return displayPath(withSlashes(Deno.execPath()));
   if (isScript(pathname)) return displayPath(decodeURIComponent(pathname));
   // If Deno came from npm, it may not be on the PATH.
-  const deno = Deno.execPath().includes("/node_modules/") ? `npx --yes deno@${Deno.version.deno}` : "deno";
+  const deno = withSlashes(Deno.execPath()).includes("/node_modules/")
+    ? `npx --yes deno@${Deno.version.deno}`
+    : "deno";
   return `${deno} task start`;
 }
 
 function displayPath(path: string): string {
-  const here = `${Deno.cwd()}/`;
+  const here = `${withSlashes(Deno.cwd())}/`;
   return shellWord(path.startsWith(here) ? `./${path.slice(here.length)}` : path);
 }
 

@@ -9,6 +9,7 @@ import { DEFAULT_CLUSTER_SOURCE, DEFAULT_CLUSTER_TOML } from "./default_cluster.
 import { type Override, readSetting } from "./overrides.ts";
 import { parseClusterConfig, parseRoot } from "./parse.ts";
 import { tomlRoot } from "./toml_root.ts";
+import { directoryPrefix, isAbsolutePath, withSlashes } from "./paths.ts";
 
 /** The default configuration file, relative to the working directory. */
 export const DEFAULT_CONFIG_PATH = "cluster.toml";
@@ -55,7 +56,8 @@ export function loadSettings(path: string | undefined, overrides: readonly Overr
   const root = tomlRoot(text ?? defaults, source, [...byName.values()]);
   const config = mapPaths(
     parseRoot(root, source),
-    (name, value) => byName.has(name) || value.startsWith("/") ? value : configDirectory(path) + value,
+    (name, value) =>
+      withSlashes(byName.has(name) || isAbsolutePath(value) ? value : configDirectory(path) + value),
   );
   return {
     config,
@@ -77,7 +79,7 @@ export function parseOverrides(overrides: readonly Override[], source: string): 
 
 /** The prefix for a configuration's relative paths: its directory with a trailing slash, or "" for a pipe. */
 export function configDirectory(path = DEFAULT_CONFIG_PATH): string {
-  return /^\/(dev\/stdin$|(dev|proc\/self)\/fd\/)/.test(path) ? "" : path.slice(0, path.lastIndexOf("/") + 1);
+  return /^\/(dev\/stdin$|(dev|proc\/self)\/fd\/)/.test(path) ? "" : directoryPrefix(path);
 }
 
 function mapPaths(config: ClusterConfig, map: (name: string, path: string) => string): ClusterConfig {

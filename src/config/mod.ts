@@ -15,3 +15,4 @@ export { DEFAULT_LIMITS, MIN_MEMORY_BYTES } from "./limits.ts";
 export { configDirectory, DEFAULT_CONFIG_PATH, loadSettings, parseOverrides, type Settings } from "./load.ts";
 export { type Override, readSetting, SETTING_NAMES, variableName } from "./overrides.ts";
 export { redactTokens } from "./secrets.ts";
+export { isAbsolutePath, withSlashes } from "./paths.ts";

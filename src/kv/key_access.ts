@@ -27,15 +27,30 @@ export function findDatabase(fields: object): string {
 
 export function coversAtomic({ checks, mutations }: Atomic, may: KeyAccess): boolean {
   return checks.every(({ key }) => may.key(key)) &&
-    mutations.every(({ kind, key, before }) =>
-      kind === "deleteRange" ? may.range({ from: key, before }) : may.key(key)
-    ) &&
-    mutations.flatMap(findDeadLetterKeys).every(may.key);
+    mutations.every((mutation) => coversMutation(mutation, may));
+}
+
+function coversMutation({ kind, key, before, value }: Mutation, may: KeyAccess): boolean {
+  switch (kind) {
+    case "deleteRange":
+      return may.range({ from: key, before });
+    case "enqueue":
+      return may.key(key) && findDeadLetterKeys(value).every(may.key);
+    case "set":
+    case "setVersionstamped":
+    case "delete":
+    case "touch":
+    case "increment":
+    case "sum":
+    case "min":
+    case "max":
+      return may.key(key);
+  }
 }
 
 /** These are written with the producer's permissions. The store rejects a malformed message. */
-function findDeadLetterKeys({ kind, value }: Mutation): readonly Uint8Array[] {
-  return kind === "enqueue" ? decodeQueueMessage(value)?.keysIfUndelivered ?? [] : [];
+function findDeadLetterKeys(message: Uint8Array): readonly Uint8Array[] {
+  return decodeQueueMessage(message)?.keysIfUndelivered ?? [];
 }
 
 /** Checks every branch, whichever will run. */

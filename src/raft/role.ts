@@ -162,7 +162,9 @@ export function nextDeadlineMs(role: Role, electionDeadlineMs: number): number {
       return role.heartbeatDueMs;
     case "rejoining":
       return role.retryDueMs;
-    default:
+    case "follower":
+    case "preCandidate":
+    case "candidate":
       return electionDeadlineMs;
   }
 }

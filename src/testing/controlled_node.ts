@@ -8,7 +8,6 @@ import { loadSpawn, NodeProcess } from "./node_process.ts";
 
 const DENO_FLAGS = [
   "--quiet",
-  "--no-lock",
   "--no-prompt",
   "--allow-net",
   "--allow-read",
@@ -67,13 +66,17 @@ export async function spawnNode(
 /** The source is next to this file, except in the npm package, where the server is installed separately. */
 async function findProgram(): Promise<[deno: string, ...args: string[]]> {
   const url: string | undefined = import.meta.url; // undefined in CommonJS
-  if (url?.endsWith(".ts")) return [Deno.execPath(), new URL("../node/deno/test_node.ts", url).href];
+  if (url?.endsWith(".ts")) {
+    // A checkout has its own lock file, which saves asking the registry. Otherwise the application's must not change.
+    const flags = url.startsWith("file:") ? [] : ["--no-lock"];
+    return [Deno.execPath(), ...flags, new URL("../node/deno/test_node.ts", url).href];
+  }
   const { createRequire } = await import("node:module");
   try {
     const script = createRequire(url ?? `${globalThis.process.cwd()}/package.json`)
       .resolve("@drafty/server/test_node.js");
     // The deno package's bin may be a wrapper, whose child would survive SIGKILL.
-    return [createRequire(script)("deno/install_api.cjs").runInstall(), "--no-config", script];
+    return [createRequire(script)("deno/install_api.cjs").runInstall(), "--no-config", "--no-lock", script];
   } catch (cause) {
     throw new TestClusterError("cannot find the drafty server; run npm install -D @drafty/server", { cause });
   }

@@ -117,7 +117,7 @@ class ProcessCluster implements TestCluster {
 
   constructor(directory: string, log: TestClusterOptions["log"]) {
     this.#directory = directory;
-    this.#clusterId = directory.slice(directory.lastIndexOf("/") + 1);
+    this.#clusterId = directory.replace(/.*[\\/]/, "");
     this.#log = log;
   }
 

@@ -52,7 +52,7 @@ testOnProcesses("Keyv, unstorage and rate-limiter-flexible work as the guide sho
   for (const [heading, checks] of Object.entries(CHECKS)) {
     const source = readBlock(heading, "js").replace(":9101", `:${cluster.config.nodes[0]?.httpPort}`);
     await Deno.writeTextFile(program, PRELUDE + source + checks);
-    const output = await run("node", [program], { no_proxy: "127.0.0.1" });
+    const output = await run("node", [program]);
     assertEquals(output, /^console\.log.* \/\/ (.*\n)/m.exec(source)?.[1], heading);
   }
 }, programProblem("node", "npm"));

@@ -19,9 +19,8 @@ testOnProcesses(
     await cluster.start(1);
     await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
     const localize = (text = "") => text.replaceAll(":9101", `:${cluster.config.nodes[0]?.httpPort}`);
-    const env = { no_proxy: "*" };
     const args = ["-u", "-c", localize(/^```python\n([^]*?)^```/m.exec(GUIDE)?.[1])];
-    await using worker = new Deno.Command("python3", { args, env, stdout: "piped" }).spawn();
+    await using worker = new Deno.Command("python3", { args, stdout: "piped" }).spawn();
     const printed = worker.stdout.text();
     const steps = [...GUIDE.matchAll(/^\$ (.*(?:\n {4}.*)*)\n([^]*?)(?=^\$ |^```)/gm)];
     assert(steps.length > 0);
@@ -30,7 +29,7 @@ testOnProcesses(
       const output = program === "drafty"
         ? successText(await runWith({}, ...words, ...serverOptions(cluster)))
         : new TextDecoder().decode(
-          (await new Deno.Command("sh", { args: ["-c", localize(command)], env }).output()).stdout,
+          (await new Deno.Command("sh", { args: ["-c", localize(command)] }).output()).stdout,
         );
       assertEquals(normalize(output), normalize(shown));
       await eventually("the worker to be idle", WAIT_TIMEOUT_MS, async () => {

@@ -11,7 +11,7 @@ import { redactTokens } from "../../config/secrets.ts";
 import { VERSION } from "../../version.ts";
 import { hasOption } from "../arguments.ts";
 import { CLIENT_COMMANDS } from "../client_commands.ts";
-import { defineCommand, firstWords, loadCommands } from "../command.ts";
+import { defineCommand, firstWords, type Invocation, loadCommands } from "../command.ts";
 import { parseCommandLine } from "../command_line.ts";
 import { onExitSignal } from "../commands/serve/stop_signals.ts";
 import { CommandError, EXIT_CODES, toErrorReport, UsageError } from "../errors.ts";
@@ -27,9 +27,11 @@ import { completeLine } from "./prompt_completion.ts";
 import { userHistory } from "./prompt_history.ts";
 import { PromptIo } from "./prompt_io.ts";
 import { PromptSession } from "./prompt_session.ts";
-import { splitWords } from "./tokenizer.ts";
+import { requireClosedQuotes, requireWholeQuotes, tokenize, type Word } from "./tokenizer.ts";
 
 const PROMPT = "drafty> ";
+/** "drafty help" also lists commands that the REPL lacks, such as token. */
+const HELP_HINT = "type help for the REPL's commands; run others from a shell";
 const EXIT_COMMANDS = ["exit", "quit"];
 
 export default [defineCommand({
@@ -45,16 +47,16 @@ export default [defineCommand({
 input. A failure does not stop a script. The exit code is that of the first error, or 1 if there were only
 negative results such as a missing key.
 
-drafty client COMMAND is the same as drafty COMMAND. A number before the command is short for --node:
-drafty client 2 status.
+drafty client COMMAND is the same as drafty COMMAND, but also reports redirects. A number before the command
+is short for --node: drafty client 2 status.
 
 The client follows redirects to the leader and retries until the timeout. Retries are deduplicated, so a
 write is applied at most once. "outcome unknown" means that the write may have been applied; if it had a
 --guid, it is safe to retry with the same one.
 
 With --json, the result is one JSON value on standard output, and an error is one on standard error:
-{"error":"...","code":"noLeader","exit_code":8,"outcome":"not_done"}. In the REPL, each command prints one
-line to standard output, even if it fails.
+{"error":"...","code":"noLeader","exit_code":8,"outcome":"not_done"}. Warnings and notes precede it there, one
+JSON object per line. In the REPL, each command prints one line to standard output, even if it fails.
 
 Exit codes: 0 success, 1 key not found, condition not met or transfer failed, 2 invalid usage or input, 3
 configuration error, 6 I/O error or disk full, 7 token rejected or wrong cluster, 8 no leader or timeout,
@@ -137,38 +139,57 @@ async function runLine(
   if (/^\s*(#|$)/.test(line)) return EXIT_CODES.success;
   let promptIo = new PromptIo(io, isJson);
   try {
-    const words = parseLine(line);
+    const typed = parseLine(line);
+    const words = typed.map(({ text }) => text);
     if (EXIT_COMMANDS.includes(words[0]?.toLowerCase() ?? "") && words.length === 1) return undefined;
     if (!isJson && hasOption("--json", words)) promptIo = new PromptIo(io, true);
-    const invocation = await parseCommandLine(CLIENT_COMMANDS, words);
+    const invocation = await parseCommandLine(CLIENT_COMMANDS, words, HELP_HINT);
     let exitCode: number = EXIT_CODES.success;
     if ("topic" in invocation) {
       const help = await formatReplHelp(invocation.topic, helpColumns(io.columns));
       promptIo.out(isJson ? jsonLine({ help }) : help);
-    } else exitCode = await session.run(invocation, promptIo);
+    } else exitCode = await session.run(keepTypedValue(invocation, line, typed), promptIo);
     await promptIo.end();
     return exitCode;
   } catch (error) {
     if (error instanceof ClosedPipe) throw error;
     const report = toErrorReport(error);
-    // "drafty help" also lists commands that the REPL lacks, such as token.
-    const message = stripProgramName(redactTokens(report.message))
-      .replace(/see drafty help$/, "type help for the REPL's commands; run others from a shell");
+    const message = stripProgramName(redactTokens(report.message));
     await promptIo.end({ ...report, message }, location);
     return report.exitCode;
   }
 }
 
-function parseLine(line: string): string[] {
+function parseLine(line: string): Word[] {
   if (line.includes("\ufffd")) {
     throw new UsageError(
       "the line is not valid UTF-8; pass binary data with --from FILE or --escaped",
     );
   }
-  const words = splitWords(line);
+  const words = tokenize(line);
+  requireClosedQuotes(words);
   // Accept commands pasted from the documentation, such as "drafty client put k v".
-  while (words[0] === "drafty" || words[0] === "client") words.shift();
+  while (words[0]?.text === "drafty" || words[0]?.text === "client") words.shift();
   return words;
+}
+
+/**
+ * `set` joins several words into its value. Their quotes and spaces are part of it, as in `set u {"name": "Ada"}`, so the
+ * value is taken from the line itself.
+ */
+function keepTypedValue(invocation: Invocation, line: string, typed: readonly Word[]): Invocation {
+  const [key = "", ...parts] = invocation.words;
+  if (invocation.command.name !== "set" || parts.length < 2) {
+    requireWholeQuotes(line, typed);
+    return invocation;
+  }
+  const first = typed.findLastIndex((_, at) => parts.every((part, i) => typed[at + i]?.text === part));
+  if (first < 0) {
+    throw new UsageError("an option is inside the value; move it to the end, or quote the value");
+  }
+  requireWholeQuotes(line, typed.toSpliced(first, parts.length));
+  const value = line.slice(typed[first]!.start, typed[first + parts.length - 1]!.end);
+  return { ...invocation, words: [key, value] };
 }
 
 async function formatReplHelp(words: readonly string[], columns: number): Promise<string> {

@@ -44,7 +44,9 @@ export class PromptIo implements CliIo {
 
   input(path: string, maxBytes: number): Uint8Array {
     if (path !== "-") return this.#io.input(path, maxBytes);
-    throw new UsageError("standard input is in use for commands; use --from FILE");
+    throw new UsageError(
+      "standard input is in use for commands; specify a file instead (for put, with --from)",
+    );
   }
 
   stream(): AsyncIterable<Uint8Array> {

@@ -12,16 +12,32 @@ export interface Word {
   readonly text: string;
   /** The word's offset in the line. */
   readonly start: number;
+  /** The offset after its last character. */
+  readonly end: number;
+  /** Whether text follows its closing quote, as in `"Ada",`. Such quotes were probably meant literally. */
+  readonly isPartlyQuoted: boolean;
   /** The opening quote, if the word lacks the closing one. */
   readonly openQuote?: string;
 }
 
-/** The words of a complete line. Throws a {@linkcode UsageError} if a quote is not closed. */
+/** The words of a complete line. Throws a {@linkcode UsageError} if its quotes are unclear. */
 export function splitWords(line: string): string[] {
   const words = tokenize(line);
+  requireClosedQuotes(words);
+  requireWholeQuotes(line, words);
+  return words.map(({ text }) => text);
+}
+
+export function requireClosedQuotes(words: readonly Word[]): void {
   const quote = words.at(-1)?.openQuote;
   if (quote !== undefined) throw new UsageError(`unterminated quote; add a closing ${quote}`);
-  return words.map(({ text }) => text);
+}
+
+export function requireWholeQuotes(line: string, words: readonly Word[]): void {
+  const word = words.find(({ isPartlyQuoted }) => isPartlyQuoted);
+  if (word === undefined) return;
+  const typed = line.slice(word.start, word.end);
+  throw new UsageError(`text follows the closing quote in ${typed}; put the whole argument in single quotes`);
 }
 
 /** The words of a line whose last word may be incomplete. */
@@ -35,6 +51,7 @@ export function tokenize(line: string): Word[] {
     const valueStart = start + (/^--[\w-]+=/.exec(line.slice(start))?.[0].length ?? 0);
     let text = "";
     let openQuote: string | undefined;
+    let isPartlyQuoted = false;
     while (i < line.length && (openQuote !== undefined || !isBlank(line[i]))) {
       const character = line[i++] ?? "";
       if (openQuote === undefined) {
@@ -43,13 +60,14 @@ export function tokenize(line: string): Word[] {
         else text += character;
       } else if (character === openQuote) {
         openQuote = undefined;
+        isPartlyQuoted = i < line.length && !isBlank(line[i]);
       } else if (openQuote === '"' && character === "\\" && /["\\]/.test(line[i] ?? "")) {
         text += line[i++];
       } else {
         text += character;
       }
     }
-    words.push({ text, start, ...(openQuote === undefined ? {} : { openQuote }) });
+    words.push({ text, start, end: i, isPartlyQuoted, ...(openQuote === undefined ? {} : { openQuote }) });
   }
 }
 

@@ -70,8 +70,10 @@ export class KeyExpiry implements ExpirySpec, HeapItem {
         return this.atMs <= now.timeMs || this.isCutOff(now.cutoffs);
       case ELAPSED:
         return this.atMs <= now.elapsedMs;
-      default:
+      case LEASE:
         return this.lease?.isExpired(now) ?? true;
+      default:
+        throw new RangeError(`unknown expiry kind ${this.kind}`);
     }
   }
 }

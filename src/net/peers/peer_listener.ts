@@ -26,7 +26,7 @@ import { type Cluster, formatClusterName, isSameCluster, senderMachineName } fro
 import type { AuditLog } from "../audit_log.ts";
 import { type ByteStream, isLoopback, isSameHost, type ShareHolder } from "../../runtime/mod.ts";
 import { ReadBuffers } from "../buffers.ts";
-import { checkPeerIdentity, NO_CERTIFICATE, type TrustConfig } from "../certificate_policy.ts";
+import { checkPeerIdentity, type TrustConfig } from "../certificate_policy.ts";
 import type { Connection } from "../connection.ts";
 import { Listener, type ListenerContext } from "../listener.ts";
 import { PacketSession } from "../packet_session.ts";
@@ -122,8 +122,9 @@ class PeerSession extends PacketSession {
 /** The key for throttling warnings. It contains only what the CA has signed, since the sender controls the rest. */
 function classifySender({ verification }: ByteStream): string {
   if (verification === undefined) return "plaintext";
-  if (verification === NO_CERTIFICATE) return "no certificate";
-  return verification.name === undefined ? "unverified" : formatCertificateIdentity(verification.name);
+  return verification.name === undefined
+    ? verification.code ?? "no certificate"
+    : formatCertificateIdentity(verification.name);
 }
 
 function rejectCertificate(

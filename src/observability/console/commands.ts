@@ -312,7 +312,8 @@ function timerLine({ replica, now, config }: ConsoleNode): string {
       return `next rejoin request in ${remaining}`;
     case "follower":
       return `election starts in ${remaining} unless a leader makes contact (timeout ${min} to ${max} ms)`;
-    default:
+    case "preCandidate":
+    case "candidate":
       return `election restarts in ${remaining} unless it is decided (timeout ${min} to ${max} ms)`;
   }
 }
@@ -358,5 +359,3 @@ const REPLICATION_MODE_LABELS = {
 function connectionsLine({ clients, peers }: { readonly clients: number; readonly peers: number }): string {
   return `serving ${formatCount(clients, "client connection")} and ${formatCount(peers, "peer connection")}`;
 }
-
-/** "1 message", "3 messages". */

@@ -355,7 +355,8 @@ function formatRejoinCause(diskState: DiskState): string {
       return "has an empty data directory (new node or lost disk)";
     case "restored":
       return "has a copied or restored data directory, which may lack acknowledged state";
-    default:
+    case "intact":
+    case "damaged":
       return "may have lost acknowledged state";
   }
 }

@@ -64,7 +64,17 @@ function showsPriorState(message: PeerMessage, firstVoteTerm: number): boolean {
       return isOld(message.prevLogTerm) || message.leaderCommit > 0;
     case "InstallSnapshotRequest":
       return true;
-    default:
+    case "PreVoteResponse":
+    case "RequestVoteResponse":
+    case "AppendEntriesResponse":
+    case "InstallSnapshotResponse":
+    case "ReadIndexRequest":
+    case "ReadIndexResponse":
+    case "TimeoutNowRequest":
+    case "LeadershipRequest":
+    case "RejoinRequest":
+    case "RejoinResponse":
+    case "IncarnationNotice":
       return false;
   }
 }

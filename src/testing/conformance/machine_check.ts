@@ -11,8 +11,6 @@ import { type CopyInput, MachineHost } from "./machine_host.ts";
 import { APPLY_RULES, MACHINE_RULES, type MachineRule } from "./machine_rules.ts";
 import type { CheckContext } from "./check_context.ts";
 
-const THREW = "it threw";
-
 /** Valid inputs from which {@linkcode checkStateMachine} generates its test cases. */
 export interface StateMachineSamples {
   /** At least one command that changes the state. Ideally, include every kind of command. */
@@ -76,11 +74,10 @@ export function checkStateMachine(create: () => StateMachine, samples: StateMach
   const check = (sequence: readonly Uint8Array[], rules: readonly MachineRule[]) => {
     number++;
     const context = { create: createHost, queries, subscriptionQueries, commands: sequence };
-    for (const { rule, findViolation } of rules) {
-      const problem = attempt(findViolation, context);
+    for (const { rule, findViolation, subscribes } of rules) {
+      const { problem, hasThrown } = attempt(findViolation, context);
       if (problem === undefined) continue;
-      const mayBeSamples = samples.subscriptionQueries === undefined && rule.startsWith("subscribe()") &&
-        problem.startsWith(THREW);
+      const mayBeSamples = samples.subscriptionQueries === undefined && subscribes && hasThrown;
       const hint = mayBeSamples
         ? ". If subscribe() and query() accept different queries, set subscriptionQueries"
         : "";
@@ -104,11 +101,14 @@ export function checkStateMachine(create: () => StateMachine, samples: StateMach
 }
 
 /** Treats an exception as a violation. The top stack frame identifies the failing method. */
-function attempt(findViolation: MachineRule["findViolation"], context: CheckContext): string | undefined {
+function attempt(
+  findViolation: MachineRule["findViolation"],
+  context: CheckContext,
+): { problem: string | undefined; hasThrown: boolean } {
   try {
-    return findViolation(context);
+    return { problem: findViolation(context), hasThrown: false };
   } catch (error) {
     const where = error instanceof Error ? /^\s*(at .*)$/m.exec(error.stack ?? "")?.[1] : undefined;
-    return `${THREW}: ${error}${where === undefined ? "" : `, ${where}`}`;
+    return { problem: `it threw: ${error}${where === undefined ? "" : `, ${where}`}`, hasThrown: true };
   }
 }

@@ -41,6 +41,8 @@ const RUN_COMMANDS = 16;
 export interface MachineRule {
   /** The requirement, as shown in errors. */
   readonly rule: string;
+  /** Whether it passes the sample queries to `subscribe()`. */
+  readonly subscribes?: boolean;
   readonly findViolation: (context: CheckContext) => string | undefined;
 }
 
@@ -106,9 +108,10 @@ export const MACHINE_RULES: readonly MachineRule[] = [
     findViolation: checkLevelConsistency,
   },
   { rule: "query() must not change the state", findViolation: checkQueryReadOnly },
-  { rule: "subscribe() must not change the state", findViolation: checkSubscribeReadOnly },
+  { rule: "subscribe() must not change the state", subscribes: true, findViolation: checkSubscribeReadOnly },
   {
     rule: "subscribe() must deliver each event once, as a Uint8Array, and signal it with changed()",
+    subscribes: true,
     findViolation: checkEventDelivery,
   },
   { rule: "results and state must not depend on node-local calls", findViolation: checkNodeLocalCalls },

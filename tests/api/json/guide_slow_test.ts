@@ -28,7 +28,7 @@ Deno.test(
     const script = steps.map(([, command]) => command).join("\necho @@\n")
       .replace("--max-time 2 ", "--max-time 6 ") // a pause of the nodes must not end the watch before its event
       .replaceAll(/:910(\d)/g, (_, node) => `:${cluster.config.nodes[node - 1]?.httpPort}`);
-    const { stdout } = await new Deno.Command("sh", { args: ["-c", script], env: { no_proxy: "*" } })
+    const { stdout } = await new Deno.Command("sh", { args: ["-c", script] })
       .output();
     const outputs = new TextDecoder().decode(stdout).split("@@\n");
     assertEquals(outputs.map(normalize), steps.map(([, , shown = ""]) => normalize(shown)));

@@ -108,6 +108,24 @@ GET motto`;
   assertEquals(server.connectionCount, 1);
 });
 
+promptTest("set stores a value of several words as it was typed", async (server, cluster) => {
+  for (const value of ['{"name": "Ada", "role": "admin"}', `say  "hi" or 'bye'`, '"a" "b"', '["k", "k"]']) {
+    assertEquals((await piped(server, `set k ${value} --timeout 1m`)).exitCode, 0);
+    assertEquals(cluster.entries.get("k"), value);
+  }
+  for (const line of ["set refused use --json here", 'set refused "a":1', 'put refused "a":1']) {
+    assertEquals((await piped(server, line)).exitCode, 2, line);
+  }
+  assertEquals(cluster.entries.has("refused"), false);
+});
+
+promptTest("with --json, a note is an object on standard error", async (server) => {
+  const { out, err } = await piped(server, "get colour --stale", "--json");
+  assertEquals(JSON.parse(out).value, "green");
+  const { applied_index, age_ms } = JSON.parse(err);
+  assertEquals([applied_index, age_ms], [12, 0]);
+});
+
 promptTest("a token entered as a command is redacted in the error", async (server) => {
   for (const args of [[], ["--json"]]) {
     const { out, err } = await piped(server, `drafty_${"Ab".repeat(21)}c\n`, ...args);

@@ -18,7 +18,6 @@ const LINES: readonly (readonly [line: string, words: string[]])[] = [
   [`put k '\\"'`, ["put", "k", '\\"']],
   [`put k --from="my file.txt"`, ["put", "k", "--from=my file.txt"]],
   [`set k a="b c"`, ["set", "k", 'a="b', 'c"']],
-  [`put k "a"b`, ["put", "k", "ab"]],
 ];
 
 for (const [line, words] of LINES) {
@@ -49,4 +48,8 @@ Deno.test("splitting a maximum-size value does not take quadratic time", () => {
   for (const value of ["x".repeat(2 ** 20), `[${'"x",'.repeat(2 ** 18)}`]) {
     assertEquals(splitWords(`put k ${value}`).at(-1), value);
   }
+});
+
+Deno.test("text after a closing quote is rejected, because dropping the quotes would change the value", () => {
+  golden("partly-quoted", assertThrows(() => splitWords(`put k "a":1`), UsageError).message);
 });

@@ -5,7 +5,7 @@
  * only inspected.
  */
 import { VARIABLES } from "../../../tools/permissions.ts";
-import { assertEquals, assertGreater, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertGreater, assertMatch, assertStringIncludes } from "@std/assert";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
 import { readCompiledProgram } from "./compiled_program.ts";
 
@@ -32,8 +32,11 @@ testOnProcesses(
       assertEquals(bundle.match(TEST_CODE), null);
       // A library that calls require() adds such an import, which doubles the startup time of every command.
       assertEquals(bundle.match(/^import .* from "node:.*/gm), null);
-      // Every command parses the entry point, so the server must be in other chunks.
-      assertEquals(files.get("drafty.js")!.match(/^\/\/ src\/(api|kv|net|node|replica|service)\/.*/gm), null);
+      // Every command parses these, so the server must be in other chunks.
+      assertEquals(
+        readWithImports(files, "drafty.js").match(/^\/\/ src\/(api|kv|net|node|replica|service)\/.*/gm),
+        null,
+      );
       assertEquals(metadata.entrypoint_key, "drafty.js");
       assertEquals(metadata.code_cache_key, null);
       const granted = Object.entries(metadata.permissions).filter(([name, value]) =>
@@ -62,10 +65,30 @@ testOnProcesses("the build falls back to a script if the compiled program is not
     const output = await deno(["task", "build", `${folder}/drafty`], { DENORT_BIN: STAND_IN });
     assertStringIncludes(output, "smoke test failed");
     assertEquals((await Deno.readTextFile(`${folder}/drafty`)).slice(0, 2), "#!");
+    await assertLauncherFailures(folder);
   } finally {
     await Deno.remove(folder, { recursive: true });
   }
 }, processProblem ?? (await exists(STAND_IN) ? undefined : `needs ${STAND_IN}`));
+
+/** Launcher failures must not use Deno's exit code 1, which drafty uses for "key not found". */
+async function assertLauncherFailures(folder: string): Promise<void> {
+  const inDeletedDirectory = `mkdir gone && cd gone && rmdir ../gone && ../drafty client get k`;
+  const withoutDeno = `sed "2s|D='[^']*'|D=/nowhere/deno|" drafty > moved; PATH=/usr/bin:/bin sh moved help`;
+  for (const script of [inDeletedDirectory, withoutDeno]) {
+    const { code, stderr } = await new Deno.Command("sh", { args: ["-c", script], cwd: folder }).output();
+    const message = new TextDecoder().decode(stderr);
+    assertEquals(code, 70, message);
+    assertMatch(message, /^drafty: .*(has been deleted|needs Deno 2)/m);
+  }
+}
+
+/** The text of a chunk, and of those that it imports statically. */
+function readWithImports(files: ReadonlyMap<string, string>, name: string): string {
+  const text = files.get(name)!;
+  const imports = [...text.matchAll(/(?:from|import) "\.\/(chunk-\w+\.js)"/g)];
+  return [text, ...imports.map(([, chunk]) => readWithImports(files, chunk!))].join("\n");
+}
 
 async function exists(path: string): Promise<boolean> {
   return await Deno.stat(path).then(() => true, () => false);

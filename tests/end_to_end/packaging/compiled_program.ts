@@ -14,6 +14,8 @@ export interface Metadata {
   readonly permissions: Readonly<Record<string, unknown>>;
   readonly code_cache_key: number | null;
   readonly entrypoint_key: string;
+  readonly v8_flags: readonly string[];
+  readonly unstable_config: { readonly features: readonly string[] };
 }
 
 export interface CompiledProgram {

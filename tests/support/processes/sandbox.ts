@@ -145,6 +145,7 @@ export class Sandbox implements AsyncDisposable {
         `umask 022; PATH="$PWD/local/bin:$PATH"\n${script}`,
       ],
       cwd: this.directory,
+      // The sandbox has a network of its own, from which no proxy can be reached.
       env: { CHECKOUT, KUBECONFIG: "kubeconfig", KUBECACHEDIR: "kubecache", no_proxy: "*", NO_PROXY: "*" },
       stdin,
     });

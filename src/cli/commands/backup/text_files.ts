@@ -28,6 +28,11 @@ export interface FileOutput extends Disposable {
   finish(): void;
 }
 
+/** Returns "-" for each name of standard output, since Deno does not let a program open it by its path. */
+export function parseOutputPath(word = "-"): string {
+  return word === "/dev/stdout" || word === "/dev/fd/1" ? "-" : word;
+}
+
 /**
  * Confirms before it replaces a file. Follows symlinks and writes directly to pipes and devices, because a rename would
  * replace them.

@@ -63,6 +63,7 @@ const list = defineClientCommand({
   longRunning: true,
   aliases: ["ls", "data", "show"],
   options: {
+    prefix: option("P", "the same as PREFIX"),
     start: option("K", "start of the range (inclusive)"),
     end: option("K", "end of the range (exclusive)"),
     limit: LIMIT,
@@ -84,7 +85,11 @@ ${TUPLES} A tuple prefix matches the longer tuples that start with it; '[]' matc
     "drafty list '[\"users\"]' --count",
   ],
   async run(context) {
-    const { args, words: [prefix] } = context;
+    const { args, words } = context;
+    if (args.prefix !== undefined && words.length > 0) {
+      throw new UsageError("PREFIX and --prefix are mutually exclusive");
+    }
+    const prefix = args.prefix ?? words[0];
     const { start, end, limit, reverse, keysOnly, at } = args;
     const bounds = Object.entries({ prefix, start, end }).filter(([, word]) => word);
     const { database, keys } = parseKeys(args, bounds.map(([, word = ""]) => word));
@@ -144,7 +149,7 @@ async function suggestEtcdDatabase(
   { client, args, isPolite }: ClientContext<typeof GET_OPTIONS>,
   key: ParsedKey,
 ) {
-  if (key.database !== "" || args.at || args.json || isPolite) return undefined;
+  if (key.database !== "" || args.at || isPolite) return undefined;
   const options = { stale: args.stale, timeoutMs: HINT_TIMEOUT_MS };
   const entry = await client.database(ETCD_DATABASE).get(key.bytes, options).catch(() => undefined);
   return entry && `it exists in the database that etcd clients use; add --db ${ETCD_DATABASE}`;

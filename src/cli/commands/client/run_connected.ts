@@ -32,7 +32,9 @@ export async function runConnected(invocation: Invocation, io: CliIo): Promise<n
     timeoutMs: command.timeoutMs,
     oneShot: command.longRunning !== true,
     onRedirect(leader) {
-      if (args.json || leader === reportedLeader) return;
+      // A redirect is routine. It interests only those who chose a node, or who are watching how Raft works.
+      const isOfInterest = invocation.hasClientPrefix || node !== undefined || connection.isPolite;
+      if (!isOfInterest || args.json || leader === reportedLeader) return;
       commandIo.err(`${connection.isPolite ? notTheLeader(leader) : `redirecting to node ${leader}`}\n`);
       reportedLeader = leader;
     },

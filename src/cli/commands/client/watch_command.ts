@@ -11,6 +11,8 @@ import { parseKeys, selectedDatabase } from "../../formats/key_syntax.ts";
 import { changeToJson, formatChange } from "../../formats/value_syntax.ts";
 import { KEY_OPTIONS, type KeyArguments, LIMIT, pointOption, TUPLES } from "../../options.ts";
 import { openDatabase } from "./connection.ts";
+import { printable } from "../../formats/render.ts";
+import { shellWord } from "../../formats/shell_quoting.ts";
 
 export default [defineClientCommand({
   name: "watch",
@@ -46,6 +48,12 @@ ${TUPLES}`,
   async run(context) {
     const { io, args, words, client } = context;
     const { database, selector } = parseSelector(args, words);
+    for (const word of words.filter((word) => word.endsWith("/"))) {
+      const key = printable(shellWord(word));
+      context.print({
+        note: `${key} is watched as one key; for all keys that start with it, use --prefix ${key}`,
+      });
+    }
     const { initial, previous } = args;
     let { after, limit = Infinity } = args;
     // The watch itself would retry a wrong address indefinitely.

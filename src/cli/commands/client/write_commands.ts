@@ -73,7 +73,9 @@ const set = defineClientCommand({
   summary: "like put, but join the remaining arguments into the value",
   parameters: ["K", "V..."],
   options: WRITE_OPTIONS,
-  details: `The arguments are joined with single spaces.`,
+  details:
+    `A shell removes quotes, and the arguments are then joined with single spaces. In the REPL, a value of
+several words is stored exactly as it was typed.`,
   examples: ["drafty set motto slow is smooth"],
   run: (context) => write(context, context.words.slice(1).join(" ")),
 });

@@ -6,7 +6,7 @@
 import { PackraftError, registerNativeCrc32 } from "../../../../packraft/mod.ts";
 import { decodeHeaderPage } from "../../../state_machine/mod.ts";
 import { readBackupHeader, readPages, type RestorableState, SnapshotDamage } from "../../../storage/mod.ts";
-import { CommandError } from "../../errors.ts";
+import { CommandError, UsageError } from "../../errors.ts";
 import { checkFileKind } from "../../formats/file_kinds.ts";
 import { formatSize } from "../../formats/render.ts";
 import { type CliIo, IoError } from "../../terminal/io.ts";
@@ -67,6 +67,11 @@ export function readBackup(path: string, io: CliIo, state?: RestorableState): Ba
 }
 
 function requireFile(path: string): void {
+  if (path === "-" || path === "/dev/stdin" || path.startsWith("/dev/fd/")) {
+    throw new UsageError(
+      "a backup is read more than once, so it cannot come from a pipe; save it to a file first",
+    );
+  }
   try {
     if (!Deno.statSync(path).isFile) throw new Error("not a regular file");
     Deno.openSync(path).close();

@@ -16,6 +16,7 @@ import { ProcessGuard } from "./process_guard.ts";
 import { SHELL } from "./process_tree.ts";
 import { RunningProgram } from "./running_program.ts";
 import { SignalRelay } from "./signal_relay.ts";
+import { requirePosix } from "../../../platform/operating_system.ts";
 
 /** How long the lock stays held after this host fails. */
 const DEFAULT_TTL_MS = 10_000;
@@ -66,6 +67,7 @@ has seen.`,
 })];
 
 async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
+  requirePosix("running a program under a lock");
   const { io, words: [name = "", program = "", ...args] } = context;
   const { db, ttl: ttlMs = DEFAULT_TTL_MS, maxWait: timeoutMs = context.args.timeout } = context.args;
   const store = openDatabase(context, db);

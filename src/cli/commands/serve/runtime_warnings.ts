@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { IS_WINDOWS } from "../../../platform/operating_system.ts";
 
 /** A lower limit restricts the connections of even the smallest node. */
 const MIN_DESCRIPTORS = 4_096;
@@ -15,7 +16,7 @@ export function findRuntimeWarnings(
   v8Flags = isCompiled ? Deno.env.get("DENO_V8_FLAGS") : undefined,
 ): string[] {
   const warnings: string[] = [];
-  if (openFileLimit === 0 ? isCompiled : openFileLimit < MIN_DESCRIPTORS) {
+  if (openFileLimit === 0 ? isCompiled && !IS_WINDOWS : openFileLimit < MIN_DESCRIPTORS) {
     warnings.push(
       `the open file limit is ${openFileLimit || "unknown"}, and every connection counts against it; ` +
         `set ulimit -n or LimitNOFILE to at least ${MIN_DESCRIPTORS}`,

@@ -16,7 +16,8 @@ export default [defineCommand({
   exclusive: [["newCluster", "rejoin"]],
   details:
     `drafty --node N is short for drafty serve --node N. The node logs to standard error. On SIGINT (Ctrl-C) or
-SIGTERM it transfers leadership if it is the leader, then exits with code 0.
+SIGTERM it transfers leadership if it is the leader, then exits with code 0. If it logs to a terminal, it
+does the same when that terminal closes.
 
 Flags override DRAFTY_* variables, which override the file; see drafty help config. DRAFTY_NODE can also
 be the name of a StatefulSet pod: drafty-0 is node 1.

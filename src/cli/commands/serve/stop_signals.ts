@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { onSignal } from "../../../platform/operating_system.ts";
 
 /**
  * The stop signals, with the exit codes used when a second signal forces an immediate exit.
@@ -18,7 +19,6 @@ const STOP_EXIT_CODES = { SIGTERM: 143, SIGINT: 130 } as const;
 /**
  * Signals that must not terminate or suspend a node:
  *
- * - SIGHUP: the node keeps serving after its terminal hangs up.
  * - SIGXFSZ: the file size limit (`ulimit -f`) is handled like a full disk.
  * - SIGTTIN: a background read by the attached console would also suspend the node.
  * - SIGUSR2: toggles debug logging (`node_command.ts`), and may arrive before that handler is installed.
@@ -26,9 +26,9 @@ const STOP_EXIT_CODES = { SIGTERM: 143, SIGINT: 130 } as const;
  * SIGTTOU (a background write after `stty tostop`) is excluded, because with a handler the write would
  * restart forever. Only the launcher can ignore it (`tools/build.ts`).
  */
-const IGNORED_SIGNALS = ["SIGHUP", "SIGXFSZ", "SIGTTIN", "SIGUSR2"] as const;
+const IGNORED_SIGNALS = ["SIGXFSZ", "SIGTTIN", "SIGUSR2"] as const;
 
-export type StopSignal = keyof typeof STOP_EXIT_CODES;
+export type StopSignal = keyof typeof STOP_EXIT_CODES | "SIGHUP";
 
 /** Emulates the default signal behaviour when running as PID 1. For commands that need no cleanup. */
 export function exitOnSignals(): void {
@@ -40,34 +40,36 @@ export function exitOnSignals(): void {
 
 /** On SIGINT or SIGTERM, calls `run` to clean up and then exits. */
 export function onExitSignal(run: () => void): Disposable {
-  const listeners = Object.entries(STOP_EXIT_CODES).map(([signal, exitCode]) => {
-    const exit = () => {
+  const listeners = new DisposableStack();
+  for (const [signal, exitCode] of Object.entries(STOP_EXIT_CODES)) {
+    listeners.use(onSignal(signal as StopSignal, () => {
       run();
       Deno.exit(exitCode);
-    };
-    Deno.addSignalListener(signal as StopSignal, exit);
-    return () => Deno.removeSignalListener(signal as StopSignal, exit);
-  });
-  return { [Symbol.dispose]: () => listeners.forEach((remove) => remove()) };
+    }));
+  }
+  return listeners;
 }
 
 export class StopSignals implements Disposable {
   readonly #received = Promise.withResolvers<StopSignal>();
-  readonly #listeners: (readonly [Deno.Signal, () => void])[];
+  readonly #listeners = new DisposableStack();
   #isStopping = false;
   /** Called on SIGUSR1, for logging; `inspector.ts` closes the inspector. */
-  onDebuggerClosed: () => void = () => {};
+  onDebuggerSignal: () => void = () => {};
 
   constructor() {
-    const stops = (Object.keys(STOP_EXIT_CODES) as StopSignal[]).map((signal) =>
-      [signal, () => this.#handleSignal(signal)] as const
-    );
-    this.#listeners = [
-      ...stops,
-      ...IGNORED_SIGNALS.map((signal) => [signal, () => {}] as const),
-      ["SIGUSR1", () => this.onDebuggerClosed()],
-    ];
-    for (const [signal, listener] of this.#listeners) Deno.addSignalListener(signal, listener);
+    const listen = (signal: Deno.Signal, listener: () => void) =>
+      this.#listeners.use(onSignal(signal, listener));
+    listen("SIGTERM", () => this.#handleSignal("SIGTERM"));
+    listen("SIGINT", () => this.#handleSignal("SIGINT"));
+    // A node whose window has closed would hold its ports unseen. Under `nohup` or a service manager it logs elsewhere,
+    // and carries on. The kernel and the shell may both send the signal, so a second one does not force an exit.
+    const logsToTerminal = Deno.stderr.isTerminal();
+    listen("SIGHUP", () => {
+      if (logsToTerminal) this.#received.resolve("SIGHUP");
+    });
+    listen("SIGUSR1", () => this.onDebuggerSignal());
+    for (const signal of IGNORED_SIGNALS) listen(signal, () => {});
   }
 
   /** Resolves to the first stop signal, even if it has already arrived. */
@@ -76,10 +78,10 @@ export class StopSignals implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    for (const [signal, listener] of this.#listeners) Deno.removeSignalListener(signal, listener);
+    this.#listeners.dispose();
   }
 
-  #handleSignal(signal: StopSignal): void {
+  #handleSignal(signal: keyof typeof STOP_EXIT_CODES): void {
     // A second signal skips the graceful shutdown.
     if (this.#isStopping) Deno.exit(STOP_EXIT_CODES[signal]);
     this.#isStopping = true;
