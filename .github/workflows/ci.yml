@@ -20,3 +20,23 @@ jobs:
           node-version: 22
       # Root lets the script install optional tools and the tests create network namespaces.
       - run: sudo env "PATH=$PATH" .ci/run
+
+  # People develop on these, while servers run on Linux.
+  development:
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-15, windows-2025]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: npx --yes deno@2.9.6 task build
+      - run: npx --yes deno@2.9.6 task demo
+      - run: npx --yes deno@2.9.6 test tests/packraft tests/storage/wal
+      - run: npx --yes deno@2.9.6 test --allow-all --doc src/testing/test_cluster.ts
+      - run: npx --yes deno@2.9.6 task test
+        if: runner.os != 'Windows'

@@ -48,7 +48,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [mutants, one-shot]
+        name: [mutants, one-shot, readme]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4

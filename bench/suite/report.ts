@@ -7,8 +7,10 @@ import { dirname, relative } from "node:path/posix";
 import { drawChart } from "./chart.ts";
 import { FIRST_PUTS } from "./measurement.ts";
 import {
+  computeRatio,
+  describeRatios,
+  findRatios,
   findRow,
-  formatComparison,
   formatValue,
   median,
   type PartResult,
@@ -18,28 +20,38 @@ import {
 
 const CHART_PATH = "docs/images/benchmarks.svg";
 const DOCUMENTS = ["README.md", "docs/concepts/performance.md", "docs/guides/etcd.md"];
-/** Each row's label, and its part and name for the etcd API and for the native protocol. */
-const SUMMARY_ROWS = [
+
+/** Where a result is, and the side that it is compared with if that is not etcd. */
+type Cell = readonly [part: string, name: string, peer?: string];
+/** A label, and the results for the etcd API and for the native protocol. */
+type SummaryRow = readonly [label: string, etcdApi: Cell | undefined, native: Cell | undefined];
+
+const SUMMARY_ROWS: readonly SummaryRow[] = [
   summaryRow("Put, 1 client", "native", "Put, 1 client, p50"),
+  summaryRow("Get, 1 client", "native", "Get, 1 client, p50"),
+  ["Put, 20 per second", ["everyday", "Put, warm nodes, p50"], undefined],
   summaryRow("Put, 256 clients", "native"),
   summaryRow("Get, 256 clients", "native"),
   summaryRow("Leader CPU/put, pipelined", "native", "Put, pipelined, leader CPU"),
   summaryRow("Leader CPU/get, pipelined", "native", "Get, pipelined, leader CPU"),
   summaryRow("Watch fan-out", "coordination", "Watch fan-out, p50"),
   summaryRow("Lock hand-over", "coordination", "Lock hand-over, p50"),
-  ["Cold node's puts", ["cold-start", `First ${FIRST_PUTS} puts, etcd API`], [
-    "cold-start",
-    `First ${FIRST_PUTS} puts, native`,
-  ]],
-  ["Restart after idling", ["recovery", "Restart, etcd API's keys", "tuned etcd"], [
-    "recovery",
-    "Restart",
-    "tuned etcd",
-  ]],
-] as const;
+  [
+    `A new cluster's first ${FIRST_PUTS} puts`,
+    ["cold-start", `First ${FIRST_PUTS} puts, etcd API`],
+    ["cold-start", `First ${FIRST_PUTS} puts, native`],
+  ],
+  ["Failover, default timeouts (drafty 225 ms, etcd 1 s)", undefined, ["recovery", "Failover"]],
+  ["Failover, both timeouts 225 ms", undefined, ["recovery", "Failover", "tuned etcd"]],
+  [
+    "Restart after idling",
+    ["recovery", "Restart, etcd API's keys", "tuned etcd"],
+    ["recovery", "Restart", "tuned etcd"],
+  ],
+];
 
-function summaryRow(label: string, nativePart: string, name = label) {
-  return [label, ["etcd-api", name], [nativePart, name]] as const;
+function summaryRow(label: string, nativePart: string, name = label): SummaryRow {
+  return [label, ["etcd-api", name], [nativePart, name]];
 }
 
 /** Returns the contents of each generated file by path. Markdown still needs `deno fmt`. */
@@ -75,17 +87,26 @@ function formatBlock(results: Results, name: string, path: string): string {
 
 /** Shows both APIs side by side, so that nobody takes one's results for the other's. */
 function formatSummary(results: Results): string {
-  const compare = (part: string, name: string, peer?: string) =>
-    formatComparison(findRow(results, part, name), peer).replace("–", "not measured");
+  const compare = (...[part, name, peer = "etcd"]: Cell) => {
+    const row = findRow(results, part, name);
+    if (row === undefined || Number.isNaN(computeRatio(row, peer))) return "not measured";
+    const comparison = describeRatios(findRatios(row, peer), row.unit);
+    if (row.unit !== "ms") return comparison;
+    // "1.6× slower" sounds worse than the millisecond that it stands for.
+    return `${comparison} (${formatValue(median(row, "drafty"), "")} vs ${
+      formatValue(median(row, peer), "ms")
+    })`;
+  };
   const table = formatTable(
     [`drafty versus etcd ${results.native?.etcdVersion}`, "etcd API", "Native protocol"],
     SUMMARY_ROWS.map((
       [label, ...cells],
-    ) => [label, ...cells.map(([part, name, peer]) => compare(part, name, peer))]),
+    ) => [label, ...cells.map((cell) => cell === undefined ? "–" : compare(...cell))]),
   );
   const compared = Object.values(results).filter(({ etcdVersion }) => etcdVersion);
   const hasFailures = compared.some(({ errors }) => errors.length > 0);
-  return `${table}\n\nCLI start: ${compare("cold-start", "CLI get")}. ` +
+  return `${table}\n\nA range spans the rounds of a run, and times are medians. ` +
+    `CLI start: ${compare("cold-start", "CLI get")}. ` +
     `Kubernetes-shaped writes: ${compare("kubernetes", "Pod write, p50")}. ` +
     `Memory: ${compare("native", "Idle RSS")} idle, ${
       compare("native", "Leader RSS after load")
@@ -109,7 +130,7 @@ export function formatForTerminal(part: PartResult): string {
   return lines.map((cells) => cells.map(pad).join("  ").trimEnd()).join("\n");
 }
 
-/** The guides omit the baseline, which only matters to the author of a change. */
+/** The guides omit the baseline and the targets, which only matter to the author of a change. */
 function tabulate(part: PartResult, view: "full" | "guide" | "terminal"): [head: string[], rows: string[][]] {
   const isFull = view === "full";
   const rows = part.rows.filter(({ detail }) => isFull || !detail);
@@ -117,7 +138,7 @@ function tabulate(part: PartResult, view: "full" | "guide" | "terminal"): [head:
     side !== "drafty" && (side !== "baseline" || view !== "guide")
   );
   const hasBaseline = others.includes("baseline");
-  const hasTargets = rows.some(({ target }) => target !== undefined);
+  const hasTargets = view !== "guide" && rows.some(({ target }) => target !== undefined);
   const formatSide = (row: Row, side: string) => {
     const runs = (row.runs[side] ?? []).map((value) => formatValue(value, row.unit));
     return formatValue(median(row, side), row.unit) +
@@ -134,7 +155,7 @@ function tabulate(part: PartResult, view: "full" | "guide" | "terminal"): [head:
     rows.map((row) => [
       row.name,
       formatSide(row, "drafty"),
-      ...others.flatMap((side) => [formatSide(row, side), formatValue(computeRatio(row, side), "×")]),
+      ...others.flatMap((side) => [formatSide(row, side), formatRatios(row, side)]),
       ...(hasBaseline ? [formatValue(median(row, "baseline") / median(row, "etcd"), "×")] : []),
       ...(hasTargets ? [formatTarget(row)] : []),
     ]),
@@ -151,8 +172,10 @@ function formatPart(part: PartResult, isFull: boolean): string {
   ].join("\n\n");
 }
 
-function computeRatio(row: Row, side: string): number {
-  return median(row, "drafty") / median(row, side);
+function formatRatios(row: Row, side: string): string {
+  const ratios = findRatios(row, side);
+  if (!ratios.every(Number.isFinite)) return "–";
+  return `${ratios.map((ratio) => ratio.toFixed(2)).join("–")}×`;
 }
 
 function formatTarget(row: Row): string {

@@ -48,17 +48,53 @@ export function median(row: Row, side: string): number {
   return lowerMedian(row.runs[side] ?? []);
 }
 
-/** Says in words how drafty compares, because a high ratio is good for throughput and bad for the rest. */
+/** Rounds whose ratios differ by less than this are shown as one figure. */
+const STABLE_SPREAD = 1.1;
+
+/**
+ * drafty's result divided by the other side's. That is one ratio if the rounds agree, and otherwise the lowest and the
+ * highest, since a median would claim a precision that the next run does not have.
+ */
+export function findRatios(row: Row, side: string): number[] {
+  const own = row.runs.drafty ?? [];
+  const theirs = row.runs[side] ?? [];
+  // After a failed round, the others can no longer be paired.
+  const ratios = own.length === theirs.length ? own.map((value, round) => value / theirs[round]!) : [];
+  const lowest = Math.min(...ratios);
+  const highest = Math.max(...ratios);
+  return highest > lowest * STABLE_SPREAD ? [lowest, highest] : [computeRatio(row, side)];
+}
+
+export function computeRatio(row: Row, side: string): number {
+  return median(row, "drafty") / median(row, side);
+}
+
+/** Compares the medians in words, because a high ratio is good for throughput and bad for the rest. */
 export function formatComparison(row: Row | undefined, peer = "etcd"): string {
-  if (row === undefined) return "–";
-  const ratio = median(row, "drafty") / median(row, peer);
-  if (!Number.isFinite(ratio)) return "–";
-  const factor = Math.max(ratio, 1 / ratio).toFixed(1);
-  if (factor === "1.0") return "level";
-  if (row.unit === "MB") return `${factor}× ${ratio > 1 ? "larger" : "smaller"}`;
-  if (row.unit === "µs") return `${factor}× ${ratio > 1 ? "more" : "less"}`;
-  const isFaster = row.unit === "/s" ? ratio > 1 : ratio < 1;
-  return `${factor}× ${isFaster ? "faster" : "slower"}`;
+  return row === undefined ? "–" : describeRatios([computeRatio(row, peer)], row.unit);
+}
+
+/** "level", "1.4× faster", "1.2–1.5× faster" or "1.1× slower to 1.3× faster". */
+export function describeRatios(ratios: readonly number[], unit: Metric["unit"]): string {
+  if (!ratios.every(Number.isFinite)) return "–";
+  const ends = ratios.map((ratio) => {
+    const factor = Math.max(ratio, 1 / ratio).toFixed(1);
+    return { factor, word: factor === "1.0" ? undefined : describeDirection(ratio, unit) };
+  });
+  const word = ends[0]?.word;
+  if (word !== undefined && ends.every((end) => end.word === word)) {
+    const factors = ends.map(({ factor }) => factor).sort((one, other) => Number(one) - Number(other));
+    return `${[...new Set(factors)].join("–")}× ${word}`;
+  }
+  const phrases = ends.map(({ factor, word }) => word === undefined ? "level" : `${factor}× ${word}`);
+  return [...new Set(phrases)].join(" to ");
+}
+
+function describeDirection(ratio: number, unit: Metric["unit"]): string {
+  if (unit === "MB") return ratio > 1 ? "larger" : "smaller";
+  if (unit === "µs") return ratio > 1 ? "more" : "less";
+  const isFaster = unit === "/s" ? ratio > 1 : ratio < 1;
+  return isFaster ? "faster" : "slower";
 }
 
 /** Three significant digits, since noise exceeds the fourth. */

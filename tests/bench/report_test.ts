@@ -2,7 +2,14 @@ import { assertEquals } from "@std/assert";
 import published from "../../bench/results/latest.json" with { type: "text" };
 import type { Metric } from "../../bench/suite/measurement.ts";
 import { formatForTerminal, renderFiles } from "../../bench/suite/report.ts";
-import { addSample, formatComparison, type PartResult, type Row } from "../../bench/suite/results.ts";
+import {
+  addSample,
+  describeRatios,
+  findRatios,
+  formatComparison,
+  type PartResult,
+  type Row,
+} from "../../bench/suite/results.ts";
 import { addTargets } from "../../bench/suite/targets.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/report.golden" with { type: "text" };
@@ -43,7 +50,7 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
   const files = renderFiles({ native, "etcd-api": etcdApi }, () => template.join("\nkept\n"));
   golden("blocks", files["README.md"]!);
   golden("terminal", formatForTerminal(etcdApi));
-  golden("targets without results", formatForTerminal(addTargets({ recovery: etcdApi }).recovery!));
+  golden("targets without results", formatForTerminal(addTargets({ kubernetes: etcdApi }).kubernetes!));
   golden("full results", files["bench/results/latest.md"]!);
   assertEquals(files["docs/images/benchmarks.svg"]!.includes("NaN"), false);
 });
@@ -57,6 +64,17 @@ Deno.test("the direction of a comparison depends on the unit", () => {
   assertEquals(compare("ms"), ["2.0× faster", "level", "2.0× slower"]);
   assertEquals(compare("µs"), ["2.0× less", "level", "2.0× more"]);
   assertEquals(compare("MB"), ["2.0× smaller", "level", "2.0× larger"]);
+});
+
+Deno.test("a ratio that varies between rounds is given as a range", () => {
+  const compare = (...drafty: number[]) =>
+    describeRatios(
+      findRatios({ name: "", unit: "/s", runs: { drafty, etcd: [100, 200, 100] } }, "etcd"),
+      "/s",
+    );
+  assertEquals(compare(140, 284, 138), "1.4× faster");
+  assertEquals(compare(50, 160, 60), "1.3–2.0× slower");
+  assertEquals(compare(90, 280, 100), "1.1× slower to 1.4× faster");
 });
 
 Deno.test({

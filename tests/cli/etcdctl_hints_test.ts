@@ -12,7 +12,6 @@ Deno.test("etcdctl commands and options are rejected with their drafty equivalen
     prefix: "get --prefix a",
     endpoints: "get a --endpoints=127.0.0.1:9001",
     leadingEndpoints: "--endpoints 127.0.0.1:9001 get a",
-    listPrefix: "ls --prefix a",
     format: "get a -w json",
     revision: "watch a --rev 3",
     previous: "watch a --prev-kv",

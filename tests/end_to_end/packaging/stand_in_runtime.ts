@@ -60,7 +60,7 @@ function extractProgram(executable: string, folder: string): void {
     "--no-config",
     "--no-lock",
     ...permissions,
-    `--v8-flags=${metadata.v8_flags}`,
+    `--v8-flags=${metadata.v8_flags.slice(1)}`, // the first stands for the program's name
     ...metadata.unstable_config.features.map((name) => `--unstable-${name}`),
     `--preload=${folder}/standalone.js`,
     `${folder}/${metadata.entrypoint_key}`,

@@ -19,8 +19,8 @@ export default [
   {
     name: "deleteRange is authorized by its start key",
     file: "src/kv/key_access.ts",
-    find: 'kind === "deleteRange"',
-    replace: "false",
+    find: "may.range({ from: key, before })",
+    replace: "may.key(key)",
     test: "tests/auth/authorization_property_test.ts",
   },
   {
