@@ -116,6 +116,15 @@ groups:
           summary: "{{ $labels.instance }} is rejecting requests with {{ $labels.code }}."
           action: "For busy, reduce the load. For no_space, free disk space."
 
+      - alert: DraftyQueueBacklogOld
+        # The minimum, because a node that is cut off still sees messages that were handled long ago.
+        expr: min by (job, database, queue) (drafty_queue_age_seconds) > 15 * 60
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A job in queue {{ $labels.queue }} has been waiting for a worker for more than 15 minutes."
+          action: "Check that its workers are running (drafty queue stats). If they are busy, add workers or raise their concurrency."
+
       - alert: DraftyQueueMessagesFailed
         expr: max by (job, database, queue) (drafty_queue_messages{state="failed"}) > 0
         labels: { severity: ticket }

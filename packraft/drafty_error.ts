@@ -28,3 +28,25 @@ export abstract class DraftyError extends Error {
   /** The responsible party. */
   abstract readonly fault: Fault;
 }
+
+shareAcrossCopies({ DraftyError });
+
+/**
+ * Makes `instanceof` accept instances from another copy of this package. A web framework may bundle the package once
+ * per route, while all routes share one client, whose errors then belong to the first route's classes.
+ *
+ * @param classes by name, because a minifier changes a class's own `name`
+ */
+export function shareAcrossCopies(classes: Record<string, { readonly prototype: object }>): void {
+  for (const [name, Class] of Object.entries(classes)) {
+    const brand = Symbol.for(`drafty.${name}`);
+    Object.defineProperty(Class.prototype, brand, { value: true });
+    Object.defineProperty(Class, Symbol.hasInstance, {
+      value(this: unknown, value: unknown): boolean {
+        // A subclass inherits this method, and must not accept every instance of its parent.
+        if (this !== Class) return Function.prototype[Symbol.hasInstance].call(this, value);
+        return typeof value === "object" && value !== null && brand in value;
+      },
+    });
+  }
+}

@@ -111,6 +111,7 @@ export type {
   WriteBlock,
 } from "./messages/node_reports.ts";
 export {
+  ACTIVITY_MINUTES,
   type ChangeMessages,
   type ClaimUpdate,
   type Consume,
@@ -119,9 +120,13 @@ export {
   FAILURE_TOTALS,
   type FailureTotals,
   type MessageId,
+  OUTCOME_COUNTS,
+  type OutcomeCounts,
+  QUEUE_ACTIVITY,
   QUEUE_DATABASE,
   QUEUE_MESSAGE,
   QUEUE_RESULT,
+  type QueueActivity,
   type QueueMessage,
   type QueueResult,
 } from "./messages/queue_messages.ts";

@@ -76,7 +76,7 @@ export type Deliveries = {
   readonly attempts: number;
   /** The number that failed, and so the position in the backoff schedule. */
   readonly failureCount: number;
-  /** The lapsed claims that count towards {@linkcode MAX_LAPSES}. */
+  /** The lapsed claims that count towards {@linkcode MAX_LAPSES}. Each can still acknowledge the message. */
   readonly lapsedClaims: readonly number[];
   /** The latest claim if it lapsed, otherwise 0. It stays usable until the message is claimed again. */
   readonly lateClaim: number;
@@ -96,6 +96,28 @@ export type FailureTotals = { readonly keptBytes: number; readonly droppedCount:
 /** Schema for {@linkcode FailureTotals}. */
 export const FAILURE_TOTALS: Schema<FailureTotals> = record({ keptBytes: varint, droppedCount: varint });
 
+/** How many messages were acknowledged, and how many attempts failed. */
+export type OutcomeCounts = { readonly completed: number; readonly failedAttempts: number };
+/** Schema for {@linkcode OutcomeCounts}. */
+export const OUTCOME_COUNTS: Schema<OutcomeCounts> = record({ completed: varint, failedAttempts: varint });
+
+/** For how many minutes a queue keeps separate counts. */
+export const ACTIVITY_MINUTES = 60;
+/** The work that a queue's consumers have done. */
+export type QueueActivity = {
+  readonly total: OutcomeCounts;
+  /** When the latest outcome was counted, in minutes since the Unix epoch. */
+  readonly lastMinute: number;
+  /** The counts of `lastMinute`, of the minute before it, and so on. */
+  readonly minutes: readonly OutcomeCounts[];
+};
+/** Schema for {@linkcode QueueActivity}. */
+export const QUEUE_ACTIVITY: Schema<QueueActivity> = record({
+  total: OUTCOME_COUNTS,
+  lastMinute: varint,
+  minutes: list(OUTCOME_COUNTS, { max: ACTIVITY_MINUTES }),
+});
+
 /** The version of a message's transaction, and its position among that transaction's messages. */
 export type MessageId = { readonly version: number; readonly position: number };
 /** Schema for {@linkcode MessageId}. */
@@ -104,16 +126,16 @@ export const MESSAGE_ID: Schema<MessageId> = record({ version: varint, position:
 /** What a consumer does with a message that it has claimed. */
 export type ClaimUpdate = {
   /** `release` returns the message unhandled. If the claim has lapsed, that no longer counts against the message. */
-  readonly action: "acknowledge" | "fail" | "extend" | "release";
+  readonly action: "acknowledge" | "fail" | "extend" | "release" | "failPermanently";
   readonly id: MessageId;
   /** The version of the command that claimed it. */
   readonly claim: number;
-  /** For `fail`. */
+  /** For `fail`, and for `failPermanently`, which skips the remaining retries. */
   readonly error: string;
 };
 /** Schema for {@linkcode ClaimUpdate}. */
 export const CLAIM_UPDATE: Schema<ClaimUpdate> = record({
-  action: oneOf("acknowledge", "fail", "extend", "release"),
+  action: oneOf("acknowledge", "fail", "extend", "release", "failPermanently"),
   id: MESSAGE_ID,
   claim: varint,
   error: text({ max: MAX_QUEUE_ERROR_BYTES }),

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DraftyError, type ErrorResponse, type Fault } from "../../packraft/mod.ts";
+import { DraftyError, type ErrorResponse, type Fault, shareAcrossCopies } from "../../packraft/mod.ts";
 
 /** The values of `ClientError.code`. */
 export type ClientErrorCode =
@@ -52,11 +52,20 @@ export abstract class ClientError extends DraftyError {
   readonly mayHaveTakenEffect: boolean = false;
   /** A stable refinement of `code`, such as "alreadyMember". Empty if there is none. */
   readonly reason: string;
+  /** The method that failed, such as "put" or "queue.enqueue". Undefined for the abort reason of a lease or job. */
+  operation: string | undefined;
+  readonly #detail: string;
 
   /** `message` must be a single line. */
   constructor(message: string, reason: string = "") {
     super(message);
     this.reason = reason;
+    this.#detail = message;
+  }
+
+  /** The message without the operation that was put before it, for a program whose users do not know its code. */
+  get detail(): string {
+    return this.#detail;
   }
 }
 
@@ -274,7 +283,7 @@ export class LeaseLostError extends ClientError {
   override readonly fault = "cluster";
 }
 
-/** A queue message was deleted or delivered again while its handler ran, so the handler's outcome does not count. */
+/** A queue message was completed, deleted or delivered again while its handler ran, so the handler's outcome does not count. */
 export class ClaimLostError extends ClientError {
   /** The class name. */
   override readonly name = "ClaimLostError";
@@ -322,6 +331,49 @@ export class SlowConsumerError extends ClientError {
   /** Who is responsible for the error. */
   override readonly fault = "caller";
 }
+
+/**
+ * Throw this from a queue handler if retrying cannot help. The message is kept as failed, without its remaining attempts.
+ *
+ * @example
+ * ```ts ignore
+ * import { NonRetryableError } from "@drafty/drafty/client";
+ *
+ * await client.queue<string>("invitations").listen((address) => {
+ *   if (!address.includes("@")) throw new NonRetryableError(`invalid address: ${address}`);
+ * }, { signal: AbortSignal.timeout(50) });
+ * ```
+ */
+export class NonRetryableError extends Error {
+  /** The class name. */
+  override readonly name: string = "NonRetryableError";
+}
+
+shareAcrossCopies({
+  ClaimLostError,
+  ClientClosedError,
+  ClientError,
+  ClusterMismatchError,
+  CompactedError,
+  FailedPreconditionError,
+  ForbiddenError,
+  LeaseLostError,
+  LockBusyError,
+  NoLeaderError,
+  NoSpaceError,
+  NonRetryableError,
+  OutcomeUnknownError,
+  PermissionError,
+  ProtocolError,
+  QuotaExceededError,
+  RejectedError,
+  RequestError,
+  SessionLostError,
+  SlowConsumerError,
+  TimeoutError,
+  UnauthenticatedError,
+  UnreachableError,
+});
 
 export function clientClosed(): ClientClosedError {
   return new ClientClosedError("the client was closed");

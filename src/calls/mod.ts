@@ -30,6 +30,7 @@ export {
   LeaseLostError,
   LockBusyError,
   NoLeaderError,
+  NonRetryableError,
   NoSpaceError,
   OutcomeUnknownError,
   PermissionError,

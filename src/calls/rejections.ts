@@ -48,7 +48,7 @@ export function toRejectedError({ rejection, mutation }: AtomicResult, mutationC
 }
 
 /** Whether repeating a failed call can succeed. */
-export function isTransient(error: unknown): boolean {
+export function isTransient(error: unknown): error is ClientError {
   if (error instanceof SessionLostError) return error.isRetry; // otherwise the client id is fixed
   return error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine");
 }

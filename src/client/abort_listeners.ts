@@ -27,6 +27,27 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
   };
 }
 
+/**
+ * Like `AbortSignal.any`, but detachable. With the built-in, a long-lived source retains something of every signal that
+ * was derived from it on Node 20, and Deno before 2.8 can collect a derived signal that is still in use.
+ */
+export function combineSignals(
+  sources: readonly (AbortSignal | undefined)[],
+): { signal: AbortSignal; detach: () => void } {
+  const all = new AbortController();
+  const removers = sources.map((source) => {
+    if (source?.aborted === true) all.abort(source.reason);
+    return onAbort(source, () => all.abort(source?.reason));
+  });
+  return { signal: all.signal, detach: () => removers.forEach((removeListener) => removeListener()) };
+}
+
+/** Whether aborting the signal caused the error. Node's APIs wrap the abort reason in an `AbortError`. */
+export function isAbortOf(signal: AbortSignal | undefined, error: unknown): boolean {
+  if (signal?.aborted !== true) return false;
+  return error === signal.reason || (error instanceof Error && error.cause === signal.reason);
+}
+
 function createGroup(signal: AbortSignal): ListenerGroup {
   const listeners = new Set<() => void>();
   const group = { listeners, notifyAll: () => listeners.forEach((listener) => listener()) };

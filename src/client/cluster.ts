@@ -7,6 +7,7 @@
 import type { MembersResponse } from "../../packraft/mod.ts";
 import type { RpcClient } from "./rpc_client.ts";
 import { CALL_OPTIONS, type CallOptions, type OptionSchema, validateOptions } from "../calls/mod.ts";
+import { nameErrorsOfMethods } from "./operation_names.ts";
 
 /** Where a node listens. */
 export interface ClusterAddress {
@@ -81,6 +82,10 @@ const ADDRESS_FIELDS: OptionSchema<ClusterAddress> = {
  * ```
  */
 export class Cluster {
+  static {
+    nameErrorsOfMethods(this.prototype, "cluster.");
+  }
+
   readonly #rpc: RpcClient;
 
   /** Use `client.cluster`. */

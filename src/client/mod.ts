@@ -11,7 +11,6 @@ export { formatServerAddress, isSameServer, withConnect, writeAll } from "./tran
 export { denoPlatform, nodePlatform, runtimePlatform } from "./transport/runtimes.ts";
 export { tlsPlatform } from "./transport/tls.ts";
 export type { Member, MemberAddress, MembersResponse, StatusResponse } from "../../packraft/mod.ts";
-export { createClient } from "./store/connect.ts";
 export { encodeValue as encodeKvValue } from "./deno_kv/entries.ts";
 export { pause } from "./store/pause.ts";
 export { RetryPolicy } from "./routing/retry_policy.ts";

@@ -357,6 +357,11 @@ export class RpcClient {
     return expectResponse(response, "ConsoleResponse");
   }
 
+  /** What has delayed requests since `sinceMs`, per server. */
+  describeWait(sinceMs: number): string {
+    return this.#caller.describeWait(sinceMs);
+  }
+
   /** Creates a client of the same cluster with the same options, but with its own session and connections. */
   clone(): RpcClient {
     const clone = new RpcClient({ ...this.#options, clientId: undefined });

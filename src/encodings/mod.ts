@@ -16,7 +16,13 @@ export { checkKeySize, formatKeyText, keyPartsFromJson, keyPartToJson, parseKeyT
 export { runToEnd, type Sliced } from "./sliced.ts";
 export { decodeU64, encodeU64, MAX_U64 } from "./u64.ts";
 export { decodeV8Number, encodeV8Number } from "./v8_numbers.ts";
-export { decodeV8String, formatV8AsJson, formatV8AsJsonInSlices, previewV8 } from "./v8_preview.ts";
+export {
+  decodeV8String,
+  formatV8AsJson,
+  formatV8AsJsonInSlices,
+  type JsonNotation,
+  previewV8,
+} from "./v8_preview.ts";
 export { decodeV8 } from "./v8_reader.ts";
 export { encodeJsonAsV8, encodeV8, MAX_V8_DEPTH } from "./v8_writer.ts";
 export { NEWEST_VERSION, TAG, WRITTEN_VERSION } from "./v8_tags.ts";
@@ -30,3 +36,5 @@ export {
   type QueueSection,
   type QueueState,
 } from "./queue_keys.ts";
+export { toCloneable } from "./cloneable.ts";
+export { addOutcomes, listMinutes, NO_ACTIVITY } from "./queue_activity.ts";

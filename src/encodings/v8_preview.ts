@@ -28,11 +28,17 @@ const CHARACTERS_PER_SLICE = 8 * 1024;
 const PAGE_LENGTH = 512;
 const JSON_LITERALS = new Map<number, string>([[TAG.null, "null"], [TAG.true, "true"], [TAG.false, "false"]]);
 
+/**
+ * "exactJson" can be parsed back into the same value. "lenientJson" also accepts `undefined` as `JSON.stringify` does:
+ * it omits such a field, and writes null for such an array item.
+ */
+export type JsonNotation = "exactJson" | "lenientJson";
+
 /** The value in JavaScript-like notation, truncated with "…" after `maxLength` characters. Accepts any bytes. */
 export function previewV8(bytes: Uint8Array, maxLength: number): string {
   const output = new Output();
   try {
-    runToEnd(new Formatter(bytes, output, maxLength, false).value());
+    runToEnd(new Formatter(bytes, output, maxLength, "preview").value());
     return output.slice();
   } catch (error) {
     if (error instanceof LimitError) return `${output.slice().toWellFormed()}…`;
@@ -46,10 +52,14 @@ export function formatV8AsJson(bytes: Uint8Array, maxLength: number): string | u
 }
 
 /** The interruptible form of {@linkcode formatV8AsJson}. */
-export function* formatV8AsJsonInSlices(bytes: Uint8Array, maxLength: number): Sliced<string | undefined> {
+export function* formatV8AsJsonInSlices(
+  bytes: Uint8Array,
+  maxLength: number,
+  notation: JsonNotation = "exactJson",
+): Sliced<string | undefined> {
   const output = new Output();
   try {
-    yield* new Formatter(bytes, output, maxLength, true).value();
+    yield* new Formatter(bytes, output, maxLength, notation).value();
     return output.slice();
   } catch {
     return undefined;
@@ -98,6 +108,7 @@ class Formatter {
   readonly #input: V8Input;
   readonly #output: Output;
   readonly #json: boolean;
+  readonly #isLenient: boolean;
   /** The space inside brackets and after separators. */
   readonly #space: string;
   /** Indexed by V8's object id. */
@@ -106,15 +117,16 @@ class Formatter {
   #depth = 0;
   #sliceStart = 0;
 
-  constructor(bytes: Uint8Array, output: Output, maxLength: number, json: boolean) {
+  constructor(bytes: Uint8Array, output: Output, maxLength: number, notation: JsonNotation | "preview") {
     this.#input = new V8Input(bytes);
     this.#output = output;
     this.#remaining = maxLength;
-    this.#json = json;
-    this.#space = json ? "" : " ";
+    this.#json = notation !== "preview";
+    this.#isLenient = notation === "lenientJson";
+    this.#space = this.#json ? "" : " ";
   }
 
-  /** Every value writes at least one character, so the length limit also bounds the work. */
+  /** Every value writes at least one character, so the length limit bounds the work, apart from omitted fields. */
   *value(tag = this.#input.tag()): Sliced {
     if (this.#output.length - this.#sliceStart >= CHARACTERS_PER_SLICE) {
       this.#sliceStart = this.#output.length;
@@ -123,7 +135,7 @@ class Formatter {
     const input = this.#input;
     switch (tag) {
       case TAG.undefined:
-        return this.#writeNonJson("undefined");
+        return this.#isLenient && this.#depth > 0 ? this.#write("null") : this.#writeNonJson("undefined");
       case TAG.hole:
         return this.#writeNonJson("<empty>");
       case TAG.bigint:
@@ -171,7 +183,10 @@ class Formatter {
     const input = this.#input;
     switch (tag) {
       case TAG.object:
-        return yield* this.#items("{", "}", TAG.objectEnd, (tag) => this.#property(this.#readName(tag)));
+        return yield* this.#items("{", "}", TAG.objectEnd, (tag) => {
+          const name = this.#readName(tag);
+          return this.#isLenient && input.skipTag(TAG.undefined) ? undefined : this.#property(name);
+        });
       case TAG.denseArray:
       case TAG.sparseArray:
         return yield* this.#array(tag === TAG.denseArray);
@@ -211,12 +226,20 @@ class Formatter {
     yield* this.value();
   }
 
-  *#items(open: string, close: string, endTag: number, formatItem: (tag: number) => Sliced): Sliced {
+  /** @param formatItem returns the work that writes an item, or undefined to omit it */
+  *#items(
+    open: string,
+    close: string,
+    endTag: number,
+    formatItem: (tag: number) => Sliced | undefined,
+  ): Sliced {
     let separator = "";
     this.#write(open);
     for (let tag = this.#input.tag(); tag !== endTag; tag = this.#input.tag()) {
+      const item = formatItem(tag);
+      if (item === undefined) continue;
       this.#write(separator + this.#space);
-      yield* formatItem(tag);
+      yield* item;
       separator = ",";
     }
     this.#input.varint(); // the item count
@@ -239,9 +262,9 @@ class Formatter {
     if (this.#input.varint() !== count) this.#writeNonJson(` (length ${length})`);
   }
 
-  #property(name: string): Sliced {
+  *#property(name: string): Sliced {
     this.#write(`${!this.#json && /^\w+$/.test(name) ? name : JSON.stringify(name)}:${this.#space}`);
-    return this.value();
+    yield* this.value();
   }
 
   /** A typed array is serialized as its buffer followed by a view. */

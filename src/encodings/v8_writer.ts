@@ -258,7 +258,7 @@ class V8Writer {
 }
 
 /** The `toString` tag, such as "Map", "Uint8Array" or "Object". */
-function getTypeTag(object: object): string {
+export function getTypeTag(object: object): string {
   return Object.prototype.toString.call(object).slice("[object ".length, -1);
 }
 
@@ -278,6 +278,6 @@ function writeName(output: V8Output, name: string): void {
   } else output.text(name);
 }
 
-function checkDepth(depth: number): void {
+export function checkDepth(depth: number): void {
   if (depth > MAX_V8_DEPTH) throw new TypeError(`Value is nested too deeply (max ${MAX_V8_DEPTH} levels)`);
 }

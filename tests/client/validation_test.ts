@@ -39,6 +39,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     console: [""],
     clone: null,
     holdWrites: null,
+    describeWait: null,
     close: null,
   }],
   [store, {

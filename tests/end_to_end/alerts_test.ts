@@ -260,6 +260,16 @@ testOnProcesses("alerts on failed queue messages, and on those that retention dr
   );
 }, problem);
 
+testOnProcesses("alerts on an old backlog, but not on a new one", async () => {
+  await using cluster = await ScrapedCluster.create(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  await client.queue().enqueue("job");
+  await cluster.scrapeWhen(/state="ready"\} 1/);
+  await assertAlerts(cluster.scrapes.slice(-1));
+  const age = (text: string) => text.replace(/^(drafty_queue_age_seconds\S+) .*/m, "$1 1000");
+  await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueueBacklogOld");
+}, problem);
+
 testOnProcesses("alerts on a hung disk and on a much longer election timeout", async () => {
   await using cluster = await ScrapedCluster.create(1);
   const delay = (text: string) =>

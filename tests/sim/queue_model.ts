@@ -1,6 +1,6 @@
 /**
  * Runs the real queue consumer against simulated nodes, and checks its deliveries against a model: no message is lost or
- * early, and every redelivery has a cause.
+ * early, every redelivery has a cause, and the first success ends a job.
  */
 import { assert, assertEquals } from "@std/assert";
 import { MAX_LAPSES, SUSPECT_LAPSES } from "../../packraft/mod.ts";
@@ -8,6 +8,7 @@ import {
   ClaimLostError,
   Client,
   type Job,
+  NonRetryableError,
   pause,
   type Queue,
   RpcCalls,
@@ -47,6 +48,8 @@ interface Message {
   readonly dueMs: number;
   /** How many of its deliveries throw. */
   readonly failures: number;
+  /** Whether they throw a `NonRetryableError`. */
+  readonly isHopeless: boolean;
   readonly killsWorker: boolean;
   readonly blockMs: number;
   readonly waitMs: number;
@@ -60,6 +63,8 @@ interface Delivery {
   endMs?: number;
   outcome?: "returned" | "threw";
   isReportedLost?: boolean;
+  /** Whether the handler returned before its signal was aborted. */
+  hasSucceeded?: boolean;
 }
 
 /** A process with a client. */
@@ -145,8 +150,13 @@ class QueueRun {
       claimTtlMs: TTL_MS,
       signal: worker.stop.signal,
       onError: (error, job) => {
-        const delivery = this.messages[job.message]?.deliveries.find((each) => each.job === job);
-        if (delivery && error instanceof ClaimLostError) delivery.isReportedLost = true;
+        const { id, deliveries } = this.messages[job.message] as Message;
+        const delivery = deliveries.find((each) => each.job === job);
+        if (delivery === undefined || !(error instanceof ClaimLostError)) return;
+        delivery.isReportedLost = true;
+        if (delivery.hasSucceeded && !deliveries.some(mayHaveEndedJob)) {
+          this.problems.push(`the first success of ${id} was rejected`);
+        }
       },
     }).catch((error) => this.problems.push(`listen() rejected: ${error}`));
   }
@@ -187,8 +197,10 @@ class QueueRun {
     }
     delivery.endMs = worker.nowMs;
     delivery.outcome = count <= message.failures ? "threw" : "returned";
+    delivery.hasSucceeded = delivery.outcome === "returned" && !job.signal.aborted;
+    const Failure = message.isHopeless ? NonRetryableError : Error;
     // A real stack is stored with the message, so a seed's run would depend on the checkout's path.
-    if (delivery.outcome === "threw") throw Object.assign(new Error("expected"), { stack: "" });
+    if (delivery.outcome === "threw") throw Object.assign(new Failure("expected"), { stack: "" });
   }
 
   async produce(producer: Application): Promise<void> {
@@ -197,9 +209,11 @@ class QueueRun {
       const blocks = burst % 3 === 1;
       await Promise.all(Array.from({ length: 5 + random.below(20) }, async (_, position) => {
         const delayMs = random.pick([0, 0, 0, 2_000]);
+        const failures = random.pick([0, 0, 0, 0, 1, 2, Infinity]);
         const message: Message = {
           dueMs: producer.nowMs + delayMs,
-          failures: random.pick([0, 0, 0, 0, 1, 2, Infinity]),
+          failures,
+          isHopeless: failures === Infinity && position % 2 === 1,
           killsWorker: this.faults !== "none" && burst === 2 && position === 0,
           blockMs: blocks ? TTL_MS / 4 : 0,
           waitMs: random.pick([0, 1, 5, 20, 300, 2 * TTL_MS]),
@@ -214,6 +228,14 @@ class QueueRun {
   }
 }
 
+function mayHaveEndedJob({ hasSucceeded, isReportedLost }: Delivery): boolean {
+  return hasSucceeded === true && !isReportedLost;
+}
+
+function canReport({ worker }: Delivery): boolean {
+  return worker.platform.process.isAlive && !worker.stop.signal.aborted;
+}
+
 /** Whether a fault may have made the claim lapse before the delivery's outcome was recorded. */
 function mayHaveLapsed({ worker, startMs, endMs = Infinity }: Delivery): boolean {
   return worker.delays.some(({ fromMs, upToMs }) =>
@@ -221,10 +243,12 @@ function mayHaveLapsed({ worker, startMs, endMs = Infinity }: Delivery): boolean
   );
 }
 
-function checkDeliveries({ id, dueMs, deliveries }: Message, faults: Faults): void {
+function checkDeliveries({ id, dueMs, isHopeless, deliveries }: Message, faults: Faults): void {
+  const accepted = deliveries.filter((each) => mayHaveEndedJob(each) && canReport(each));
+  assert(accepted.length <= 1, `${id} succeeded again without a report of a lost claim`);
   let failureCount = 0;
   for (const [at, delivery] of deliveries.entries()) {
-    const { job, worker, startMs, endMs = Infinity, outcome, isReportedLost } = delivery;
+    const { job, startMs, endMs = Infinity, outcome, isReportedLost } = delivery;
     const label = `delivery ${at + 1} of ${id}`;
     const next = deliveries[at + 1];
     assertEquals(job.id, id);
@@ -233,16 +257,18 @@ function checkDeliveries({ id, dueMs, deliveries }: Message, faults: Faults): vo
       assertEquals([job.attempt, job.isLastAttempt], [at + 1, at === BACKOFF_MS.length], label);
     }
     if (mayHaveLapsed(delivery)) {
-      const canReport = worker.platform.process.isAlive && !worker.stop.signal.aborted;
       const isRepeated = outcome === "returned" && next !== undefined && next.job.attempt > job.attempt;
-      if (isRepeated && canReport) assert(isReportedLost, `${label} lost its claim silently`);
+      if (isRepeated && canReport(delivery)) {
+        assert(isReportedLost || delivery.hasSucceeded, `${label} lost its claim silently`);
+      }
       continue;
     }
-    assert(!isReportedLost, `${label} lost its claim without a fault`);
+    const isOvertaken = deliveries.some((other) => mayHaveLapsed(other) && mayHaveEndedJob(other));
+    assert(!isReportedLost || isOvertaken, `${label} lost its claim without a fault`);
     // A frozen worker can start a delivery after its successor.
     if (next === undefined || (next.job.attempt < job.attempt && mayHaveLapsed(next))) continue;
     assertEquals(outcome, "threw", `${label} was repeated without a cause`);
-    const backoffMs = BACKOFF_MS[failureCount++];
+    const backoffMs = isHopeless ? undefined : BACKOFF_MS[failureCount++];
     assert(backoffMs !== undefined, `${label} was retried beyond its schedule`);
     assert(next.startMs >= endMs + backoffMs - CLOCK_ERROR_MS, `${label} was retried early`);
   }
@@ -254,6 +280,7 @@ async function checkOutcomes({ messages, faults }: QueueRun, { client, queue, pl
     emptyCount = ready + delayed + claimed === 0 ? emptyCount + 1 : 0;
   }
   const failed = new Set(await Array.fromAsync(queue.list("failed"), ({ id }) => id));
+  assertEquals((await queue.stats()).completed, messages.length - failed.size, "the count of completed jobs");
   const dead = new Set(await Array.fromAsync(client.list({ prefix: "dead/" }), ({ data }) => data));
   for (const [number, message] of messages.entries()) {
     const { id = "", killsWorker, failures, deliveries } = message;
@@ -265,7 +292,7 @@ async function checkOutcomes({ messages, faults }: QueueRun, { client, queue, pl
     if (unlucky.length >= MAX_LAPSES - SUSPECT_LAPSES && dead.has(number)) continue;
     const shouldFail = killsWorker || failures === Infinity;
     assertEquals([failed.has(id), dead.has(number)], [shouldFail, shouldFail], `whether ${id} has failed`);
-    assert(shouldFail || deliveries.some(({ outcome }) => outcome === "returned"), `${id} was lost`);
+    assert(shouldFail || deliveries.some(mayHaveEndedJob), `${id} was lost`);
   }
 }
 

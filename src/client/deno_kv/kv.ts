@@ -21,9 +21,10 @@ import type {
   KvListOptions,
   KvListSelector,
 } from "./types.ts";
-import type { WatchStatus } from "../store/watch.ts";
 import { watchEntries } from "./watch_stream.ts";
 import { QueueConsumer } from "../store/queue_consumer.ts";
+import { rethrowAs } from "../operation_names.ts";
+import { type ConnectionStatus } from "../store/retry_reporter.ts";
 
 /**
  * A database handle returned by {@linkcode openKv}. It is assignable to `Deno.Kv`.
@@ -62,7 +63,7 @@ export class Kv implements Disposable {
     options?: { consistency?: KvConsistencyLevel },
   ): Promise<KvEntryMaybe<T>> {
     validateKvOptions("get()", options, ["consistency"]);
-    const { ranges } = await this.#read([singleKeyRange(key)], options?.consistency);
+    const { ranges } = await this.#read("kv.get", [singleKeyRange(key)], options?.consistency);
     return toKvEntryMaybe(key, ranges[0]?.entries[0]);
   }
 
@@ -81,7 +82,7 @@ export class Kv implements Disposable {
     options?: { consistency?: KvConsistencyLevel },
   ): Promise<{ [K in keyof T]: KvEntryMaybe<T[K]> }> {
     validateKvOptions("getMany()", options, ["consistency"]);
-    const { ranges } = await this.#read(keys.map(singleKeyRange), options?.consistency);
+    const { ranges } = await this.#read("kv.getMany", keys.map(singleKeyRange), options?.consistency);
     const entries = keys.map((key, i) => toKvEntryMaybe(key, ranges[i]?.entries[0]));
     return entries as { [K in keyof T]: KvEntryMaybe<T[K]> };
   }
@@ -97,12 +98,12 @@ export class Kv implements Disposable {
    * ```
    */
   async set(key: KvKey, value: unknown, options?: { expireIn?: number }): Promise<KvCommitResult> {
-    return await this.#commit(this.atomic().set(key, value, options));
+    return await this.#commit(this.#atomic("kv.set").set(key, value, options));
   }
 
   /** Removes a key if it exists. */
   async delete(key: KvKey, options?: never): Promise<void> {
-    await this.#commit(this.atomic().delete(key, options));
+    await this.#commit(this.#atomic("kv.delete").delete(key, options));
   }
 
   /**
@@ -119,7 +120,7 @@ export class Kv implements Disposable {
     return new KvListIterator<T>(
       async (bounds, limit, reverse) => {
         const range = { ...bounds, limit, reverse, select: "entries" } as const;
-        const { ranges } = await this.#read([range], options.consistency);
+        const { ranges } = await this.#read("kv.list", [range], options.consistency);
         return ranges[0]?.entries ?? [];
       },
       selector,
@@ -136,9 +137,13 @@ export class Kv implements Disposable {
    * ```
    */
   atomic(): AtomicOperation {
+    return this.#atomic("kv.commit");
+  }
+
+  #atomic(operation: string): AtomicOperation {
     return new AtomicOperation((atomic) => {
       this.#checkOpen();
-      return this.#calls.write({ database: this.#database, ...atomic });
+      return this.#calls.write({ database: this.#database, ...atomic }).catch(rethrowAs(operation));
     });
   }
 
@@ -162,7 +167,7 @@ export class Kv implements Disposable {
    */
   watch<T extends readonly unknown[]>(
     keys: readonly [...{ [K in keyof T]: KvKey }],
-    options: { raw?: boolean; onStatus?: (status: WatchStatus) => void } = {},
+    options: { raw?: boolean; onStatus?: (status: ConnectionStatus) => void } = {},
   ): ReadableStream<{ [K in keyof T]: KvEntryMaybe<T[K]> }> {
     validateKvOptions("watch()", options, ["raw"]);
     this.#checkOpen();
@@ -186,7 +191,7 @@ export class Kv implements Disposable {
    * ```
    */
   async enqueue(value: unknown, options?: KvEnqueueOptions): Promise<KvCommitResult> {
-    return await this.#commit(this.atomic().enqueue(value, options));
+    return await this.#commit(this.#atomic("kv.enqueue").enqueue(value, options));
   }
 
   /**
@@ -208,7 +213,7 @@ export class Kv implements Disposable {
       ({ value, encoding }) => decodeValue(value, encoding),
       (value) => handler(value),
       { concurrency: MAX_CLAIMS },
-    ).run();
+    ).run().catch(rethrowAs("kv.listenQueue"));
   }
 
   /** Closes all connections. Throws if already closed, as Deno does. */
@@ -228,7 +233,11 @@ export class Kv implements Disposable {
     return result;
   }
 
-  async #read(ranges: readonly Range[], consistency?: KvConsistencyLevel): Promise<ReadResult> {
+  async #read(
+    operation: string,
+    ranges: readonly Range[],
+    consistency?: KvConsistencyLevel,
+  ): Promise<ReadResult> {
     this.#checkOpen();
     consistency ??= "strong";
     if (consistency !== "strong" && consistency !== "eventual") {
@@ -241,7 +250,7 @@ export class Kv implements Disposable {
     checkRanges(ranges.length, ranges.reduce((sum, { limit }) => sum + limit, 0));
     return await this.#calls.read({ database: this.#database, ranges }, {
       stale: consistency === "eventual",
-    });
+    }).catch(rethrowAs(operation));
   }
 
   #checkOpen(): void {

@@ -11,6 +11,7 @@ import { AtomicOperation } from "./atomic_operation.ts";
 import { Kv } from "./kv.ts";
 import { KvListIterator } from "./list_iterator.ts";
 import { inheritFromDeno } from "./runtime.ts";
+import { rethrowAs } from "../operation_names.ts";
 
 /**
  * Opens a database with the `Deno.Kv` API and automatic failover. Accepts the same addresses and options as
@@ -35,5 +36,5 @@ export async function openKv(
   inheritFromDeno("Kv", Kv);
   inheritFromDeno("AtomicOperation", AtomicOperation);
   inheritFromDeno("KvListIterator", KvListIterator);
-  return new Kv(await connectStore(options), name);
+  return new Kv(await connectStore(options).catch(rethrowAs("openKv")), name);
 }

@@ -7,9 +7,12 @@ import { CompactedError } from "../../calls/mod.ts";
 import { interruptible } from "../interruptible.ts";
 import type { RpcCalls } from "../store/rpc_calls.ts";
 import { pause } from "../store/pause.ts";
-import { isRetryable, ResumableWatch, type WatchOptions, type WatchStatus } from "../store/watch.ts";
+import { isRetryable, ResumableWatch, type WatchOptions } from "../store/watch.ts";
 import { singleKeyRange, toKvEntryMaybe } from "./entries.ts";
 import type { KvEntryMaybe, KvKey } from "./types.ts";
+import { combineSignals, onAbort } from "../abort_listeners.ts";
+import { nameError } from "../operation_names.ts";
+import { type RetryReporter } from "../store/retry_reporter.ts";
 
 interface WatchedKeys {
   readonly database: string;
@@ -26,13 +29,23 @@ export function watchEntries(
   watched: WatchedKeys,
 ): ReadableStream<readonly KvEntryMaybe<unknown>[]> {
   const cancellation = new AbortController();
-  const signal = AbortSignal.any([calls.closed, cancellation.signal]);
-  const states = watchStates(calls, watched, signal);
+  const { signal, detach } = combineSignals([calls.closed, cancellation.signal]);
+  const reporter = calls.createReporter("watch", undefined, watched);
+  const cleanUp = () => {
+    detach();
+    reporter.stop();
+  };
+  onAbort(signal, cleanUp);
+  const states = watchStates(calls, watched, signal, reporter);
   const stream = new ReadableStream<readonly KvEntryMaybe<unknown>[]>({
     async pull(controller) {
-      const { done, value } = await states.next();
-      if (done === true) controller.close();
-      else controller.enqueue(value);
+      const { done, value } = await states.next().catch((error) => {
+        cleanUp();
+        throw nameError("kv.watch", error);
+      });
+      if (!done) return controller.enqueue(value);
+      cleanUp();
+      controller.close();
     },
     cancel() {
       cancellation.abort();
@@ -48,27 +61,25 @@ export function watchEntries(
 /** Retries transient errors until the signal is aborted. */
 async function* watchStates(
   calls: RpcCalls,
-  { database, keys, isRaw, onStatus }: WatchedKeys,
+  { database, keys, isRaw }: WatchedKeys,
   signal: AbortSignal,
+  reporter: RetryReporter,
 ): AsyncGenerator<readonly KvEntryMaybe<unknown>[], void> {
   const ranges = keys.map(singleKeyRange);
   let emittedVersions: string | undefined;
-  let connected: boolean | undefined;
-  const setStatus = (status: WatchStatus) => {
-    if (status.connected !== connected) onStatus?.(status);
-    connected = status.connected;
-  };
   while (keys.length > 0 && !signal.aborted) {
     let events: ReturnType<ResumableWatch["iterate"]> | undefined;
     try {
       let state = await calls.read({ database, ranges }, { signal });
+      // The watch below starts only when the application reads on.
+      if (reporter.isFailing) reporter.succeeded();
       const watch = {
         database,
         keys: ranges.map(({ from }) => from),
         ranges: [],
         afterVersion: state.version,
       };
-      events = new ResumableWatch(calls, watch, signal, setStatus).iterate();
+      events = new ResumableWatch(calls, watch, signal, reporter).iterate();
       for (;;) {
         const entries = state.ranges.map(({ entries }) => entries[0]);
         const versions = entries.map((entry) => entry?.version).join();
@@ -84,7 +95,7 @@ async function* watchStates(
       }
     } catch (error) {
       if (signal.aborted) return;
-      if (isRetryable(error)) setStatus({ connected: false, error });
+      if (isRetryable(error)) reporter.failed(error);
       else if (!(error instanceof CompactedError)) throw error;
       // After an outage or compaction, start over from a fresh read.
       await pause(calls.platform, RETRY_PAUSE_MS, signal);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Attempt, isNotLeader, isSlow } from "./retry_policy.ts";
+import { type Attempt, isNotLeader, isSlow, isUnresponsive } from "./retry_policy.ts";
 import {
   type ClientError,
   NoLeaderError,
@@ -23,6 +23,7 @@ const OUTAGE_GAP_MS = 5_000;
 interface AttemptError {
   readonly kind:
     | "unreachable"
+    | "connecting"
     | "fatal"
     | "noResponse"
     | "slow"
@@ -120,6 +121,14 @@ export class AttemptErrors {
         `no leader ${after}: a majority of the nodes must be running and able to reach each other`,
       );
     }
+    if (
+      kinds.has("connecting") && [...kinds].every((kind) => kind === "connecting" || kind === "unreachable")
+    ) {
+      return new UnreachableError(
+        `cannot reach the cluster ${after}: check the hosts and firewalls, or raise the timeout if DNS or the network is slow`,
+        "connectTimeout",
+      );
+    }
     if (kinds.size === 1 && kinds.has("unreachable")) {
       return new UnreachableError(
         `cannot reach the cluster ${after}: start the nodes, or check the addresses`,
@@ -140,6 +149,9 @@ function formatAttemptErrors(
 function toAttemptError(attempt: Attempt, atMs: number): AttemptError | undefined {
   if (attempt.kind === "unreachable" && attempt.atConnectionLimit) {
     return { kind: "tooManyConnections", text: `: ${attempt.reason}`, atMs };
+  }
+  if (attempt.kind === "unreachable" && isUnresponsive(attempt)) {
+    return { kind: "connecting", text: `: ${attempt.reason}`, atMs };
   }
   if (attempt.kind !== "responded") {
     return { kind: isSlow(attempt) ? "slow" : attempt.kind, text: `: ${attempt.reason}`, atMs };

@@ -61,10 +61,11 @@ export class Caller {
       onRetry,
     };
     this.#probe = new ServerProbe(options, this.#shared.order);
-    this.waits = onWaiting && new WaitMonitor(platform, (sinceMs) => onWaiting(this.#describeWait(sinceMs)));
+    this.waits = onWaiting && new WaitMonitor(platform, (sinceMs) => onWaiting(this.describeWait(sinceMs)));
   }
 
-  #describeWait(sinceMs: number): string {
+  /** What has delayed requests since `sinceMs`, per server. */
+  describeWait(sinceMs: number): string {
     const { servers, attemptErrors } = this.#shared;
     return servers.describeWaits(this.nowMs - SIGNIFICANT_WAIT_MS).join(", ") ||
       attemptErrors.describe(sinceMs).join(", ") || "no response yet";

@@ -32,6 +32,10 @@ export class Servers {
   readonly #connections = new Map<string, Connection>();
   /** The connections that serve one request each. */
   readonly #oneShots = new Set<Connection>();
+  /** Per server, a one-shot connection whose request gave up before it was open. The next such request takes it over. */
+  readonly #spares = new Map<string, Connection>();
+  /** How long the latest one-shot connection took to open. With slow DNS, each one needs that time again. */
+  #oneShotConnectMs = 0;
   /** Caches the latest lookup, which the next request almost always repeats. */
   #last: { readonly server: ServerAddress; readonly connection: Connection } | undefined;
   /** The addresses to which the token may be sent. */
@@ -66,6 +70,7 @@ export class Servers {
   }
 
   readonly #clearCachedTime = (): void => {
+    this.newCallTime(); // nothing was sent while the application blocked after its last call
     this.#cachedTime = undefined;
   };
 
@@ -88,17 +93,14 @@ export class Servers {
     // Leaving a live node helps only if another one can serve the request, and that one may be just as slow.
     const hasAlternative = servers.length > 1 && !needsLeader(request);
     const maxWaitMs = hasAlternative ? attemptTimeoutMs * 2 ** timeoutCount : Infinity;
-    // Once every server has timed out, a slow link is likelier than dead hosts.
-    const connectMs = attemptTimeoutMs * (timeoutCount < servers.length ? 1 : 2);
     const onPage = pages && ((page: Page) => pages.push(page));
     // A streamed response gets a dedicated connection, to avoid head-of-line blocking and allow cancellation.
     // Subscriptions don't need one: their pages are small, and they can unsubscribe.
     const isSubscription = request.type === "SubscribeRequest";
     const oneShot = this.#options.oneShot || (pages !== undefined && !isSubscription);
-    const connection = oneShot ? this.#connect(server, connectMs) : this.#connectionTo(server, connectMs);
-    if (oneShot) this.#oneShots.add(connection);
+    const connection = oneShot ? this.#openOneShot(server) : this.#connectionTo(server);
     try {
-      const settle = oneShot ? this.#closingFirst(connection, onDone) : onDone;
+      const settle = oneShot ? this.#releasingFirst(connection, onDone, pages) : onDone;
       const id = connection.send(request, limitMs, this.cachedNowMs, settle, onPage, deadline, maxWaitMs);
       if (pages !== undefined) {
         pages.cancel = () => isSubscription ? connection.unsubscribe(id) : connection.close();
@@ -120,10 +122,9 @@ export class Servers {
     onDone: (outcome: Outcome) => void,
   ): void {
     const deadlineMs = this.cachedNowMs + remainingMs;
-    const connection = this.#connect(server);
-    this.#oneShots.add(connection);
+    const connection = this.#openOneShot(server);
     const stopListening = onAbort(signal, () => connection.close());
-    const settle = this.#closingFirst(connection, (outcome) => {
+    const settle = this.#releasingFirst(connection, (outcome) => {
       stopListening();
       onDone(outcome);
     });
@@ -179,20 +180,34 @@ export class Servers {
   /** Closes all connections and fails their pending requests. */
   close(): void {
     this.#isClosed = true;
-    for (const connection of [...this.#connections.values(), ...this.#oneShots]) connection.close();
+    for (const connection of [...this.#connections.values(), ...this.#oneShots, ...this.#spares.values()]) {
+      connection.close();
+    }
+    this.#spares.clear();
     this.#connections.clear();
     this.#last = undefined;
   }
 
-  #connectionTo(server: ServerAddress, connectTimeoutMs: number): Connection {
+  #connectionTo(server: ServerAddress): Connection {
     if (this.#last?.server === server && !this.#last.connection.isClosed) return this.#last.connection;
     const name = formatServerAddress(server);
     let connection = this.#connections.get(name);
     if (connection === undefined || connection.isClosed) {
-      connection = this.#connect(server, connectTimeoutMs);
+      connection = this.#connect(server);
       this.#connections.set(name, connection);
     }
     this.#last = { server, connection };
+    return connection;
+  }
+
+  #openOneShot(server: ServerAddress): Connection {
+    const name = formatServerAddress(server);
+    const spare = this.#spares.get(name);
+    this.#spares.delete(name);
+    const connection = spare?.isClosed === false
+      ? spare
+      : this.#connect(server, this.#options.attemptTimeoutMs + this.#oneShotConnectMs);
+    this.#oneShots.add(connection);
     return connection;
   }
 
@@ -201,10 +216,18 @@ export class Servers {
     return new Connection(server, platform, attemptTimeoutMs, cluster, token, connectTimeoutMs);
   }
 
-  #closingFirst(connection: Connection, onDone: (outcome: Outcome) => void): (outcome: Outcome) => void {
+  #releasingFirst(
+    connection: Connection,
+    onDone: (outcome: Outcome) => void,
+    pages?: PageQueue,
+  ): (outcome: Outcome) => void {
     return (outcome) => {
       this.#oneShots.delete(connection);
-      connection.close();
+      this.#oneShotConnectMs = connection.connectDurationMs ?? this.#oneShotConnectMs;
+      if (pages !== undefined) pages.cancel = undefined; // the connection is no longer this request's
+      const name = formatServerAddress(connection.address);
+      if (connection.isConnecting && !this.#spares.has(name)) this.#spares.set(name, connection);
+      else connection.close();
       onDone(outcome);
     };
   }

@@ -22,6 +22,7 @@ import {
   validateOptions,
 } from "../../calls/mod.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
+import { nameErrorsOfMethods } from "../operation_names.ts";
 
 /**
  * Backups, and the leases, locks and queues of all databases: `client.admin`. A call rejects with
@@ -35,6 +36,10 @@ import type { RpcCalls } from "./rpc_calls.ts";
  * ```
  */
 export class Admin {
+  static {
+    nameErrorsOfMethods(this.prototype, "admin.");
+  }
+
   readonly #calls: RpcCalls;
 
   /** Use `client.admin`. */
@@ -134,7 +139,8 @@ export class Admin {
   }
 
   /**
-   * Lists the queues that have messages. `database` is empty for the plain keys. Any token without a scope may call it.
+   * Lists the queues that have messages, workers or recent work. `database` is empty for the plain keys.
+   * Any token without a scope may call it.
    *
    * @example
    * ```ts ignore

@@ -28,6 +28,7 @@ import {
   commitTouch,
   type DeleteSelector,
   describeKind,
+  type EncodedValue,
   encodedValue,
   encodeJson,
   Entry,
@@ -64,6 +65,8 @@ import { queueKeyPrefix, tuplePrefixRange } from "../../encodings/mod.ts";
 import { Queue } from "./queue.ts";
 import { WatchedContents } from "./watched_contents.ts";
 import { backOff, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
+import { nameErrorsOfMethods, rethrowAs } from "../operation_names.ts";
+import { type StatusOptions } from "./retry_reporter.ts";
 
 const READ_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", onAge: "function", ...CALL_OPTIONS };
 const GET_OPTIONS: OptionSchema<GetOptions> = { at: "any", ...READ_OPTIONS };
@@ -93,7 +96,8 @@ const WATCH_OPTIONS: OptionSchema<WatchOptions> = {
   onStatus: "function",
 };
 const LEASE_OPTIONS: OptionSchema<LeaseOptions> = { ttlMs: "any", ...CALL_OPTIONS };
-const LOCK_OPTIONS: OptionSchema<LockOptions> = { value: "string", ...LEASE_OPTIONS };
+const TRY_LOCK_OPTIONS = { value: "string", ...LEASE_OPTIONS } as const;
+const LOCK_OPTIONS: OptionSchema<LockOptions> = { ...TRY_LOCK_OPTIONS, onStatus: "function" };
 
 /** Makes a put or delete conditional. Specify at most one option. */
 export interface WriteCondition {
@@ -134,8 +138,8 @@ export interface WatchSelector extends Selector {
 }
 
 /**
- * A cluster client, returned by {@linkcode connect}. It finds the leader, retries until `timeoutMs` (default
- * 5,000) and deduplicates retried writes. Do not modify a `Uint8Array` argument until the call settles.
+ * A cluster client, returned by {@linkcode createClient} or {@linkcode connect}. It finds the leader, retries until
+ * `timeoutMs` (default 5,000) and deduplicates retried writes. Do not modify a `Uint8Array` argument until the call settles.
  *
  * An aborted call rejects with its signal's reason. Other failures are a {@linkcode ClientError}, commonly:
  *
@@ -154,6 +158,10 @@ export interface WatchSelector extends Selector {
  * ```
  */
 export class Client implements AsyncDisposable {
+  static {
+    nameErrorsOfMethods(this.prototype);
+  }
+
   /** The database that this handle operates on; "" for plain keys. */
   readonly databaseName: string;
   /** Cluster administration: membership, leadership and status. */
@@ -178,6 +186,7 @@ export class Client implements AsyncDisposable {
       queryStream: (query, options) => rpc.queryStream(query, options),
       subscribe: (query, options) => rpc.subscribe(query, options),
     };
+    nameErrorsOfMethods(this.stateMachine, "stateMachine.");
   }
 
   /** Enables, inspects and compacts the history of this handle's keys. */
@@ -260,7 +269,12 @@ export class Client implements AsyncDisposable {
    * console.log(entry?.text ?? "not set"); // not set
    * ```
    */
-  async get<T = unknown>(key: Key, options?: GetOptions): Promise<Entry<T> | undefined> {
+  get<T = unknown>(key: Key, options?: GetOptions): Promise<Entry<T> | undefined> {
+    return this.#get(key, options);
+  }
+
+  /** Separate from `get()`, so that its errors can take the name of `update()`. */
+  async #get<T>(key: Key, options?: GetOptions): Promise<Entry<T> | undefined> {
     validateOptions("get()", options, GET_OPTIONS);
     const checked = keyBytes(this.databaseName, key);
     const bytes = checked === key ? new Uint8Array(checked) : checked; // the caller may reuse its buffer
@@ -392,9 +406,12 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Replaces a JSON value with the result of `change`, using compare-and-swap. After a conflict it backs off and calls
+   * Replaces a value with the result of `change`, using compare-and-swap. After a conflict it backs off and calls
    * `change` again, so that function should have no side effects. Like `put()`, it replaces the key's expiry.
    * Resolves to the new value and version, in the form that `get()` uses.
+   *
+   * `change` receives the parsed JSON, or the text if it is not JSON. A string that it returns is stored as text, as by
+   * `put()`, unless it replaces a JSON string or you pass `json: true`. With that option, text is an error.
    *
    * @throws {TimeoutError} with reason "conflict" if you pass `timeoutMs` and conflicts last that long
    *
@@ -407,19 +424,23 @@ export class Client implements AsyncDisposable {
   async update<T>(
     key: Key,
     change: (value: T | undefined) => T | Promise<T>,
-    options: ExpiryOptions & CallOptions = {},
+    options: PutOptions = {},
   ): Promise<Pick<Entry<T>, "value" | "text" | "json" | "version">> {
-    validateOptions("update()", options, WRITE_OPTIONS);
+    validateOptions("update()", options, { ...WRITE_OPTIONS, json: "boolean" });
     if (typeof change !== "function") {
       throw new RequestError(`update(): expected a function, got ${describeKind(change)}`);
     }
     const { platform } = this.#calls;
     const startMs = platform.now();
     for (let conflicts = 0;; conflicts++) {
-      const entry = await this.get<T>(key, pickCallOptions(options));
-      const value = encodeJson(this.databaseName, await change(entry?.json()));
-      const ifVersion = entry?.version ?? null;
-      const result = await this.put(key, value, { ...options, ifVersion });
+      const entry = await this.#get<T>(key, pickCallOptions(options));
+      const value = await applyChange(this.databaseName, entry, change, options.json === true);
+      const { ttlMs, expiresAt, lease } = options;
+      const result = await this.#atomicIf(key, entry?.version ?? null).set(key, value, {
+        ttlMs,
+        expiresAt,
+        lease,
+      }).commit(pickCallOptions(options));
       if (result.ok) {
         const fields = { ...NO_REVISIONS, ...value, key: keyBytes(this.databaseName, key) };
         return new Entry<T>(fields, this.databaseName, parseVersionstamp(result.version));
@@ -510,7 +531,7 @@ export class Client implements AsyncDisposable {
    */
   atomic(options?: never): AtomicOperation {
     validateOptions("atomic()", options, {});
-    return new AtomicOperation(this.#calls, this.databaseName);
+    return new Transaction(this.#calls, this.databaseName);
   }
 
   /**
@@ -605,7 +626,7 @@ export class Client implements AsyncDisposable {
     }
     validateOptions("watch()", watched, WATCHED_OPTIONS);
     validateOptions("watch()", options, WATCH_OPTIONS);
-    const { after, signal, onStatus, resync, initial = resync } = options;
+    const { after, signal, resync, initial = resync } = options;
     if (initial ? after !== undefined : resync) {
       throw new RequestError(
         "watch(): initial and resync start from the current contents; omit after and initial: false",
@@ -631,7 +652,11 @@ export class Client implements AsyncDisposable {
       previous: options.previous,
     };
     const contents = initial ? new WatchedContents(this.#calls, resync ?? true) : undefined;
-    return new Watcher(new ResumableWatch(this.#calls, watch, signal, onStatus, contents));
+    const reporter = this.#calls.createReporter("watch", undefined, options);
+    return new Watcher(
+      new ResumableWatch(this.#calls, watch, signal, reporter, contents),
+      this.#calls.closed,
+    );
   }
 
   /**
@@ -678,7 +703,7 @@ export class Client implements AsyncDisposable {
    */
   async lock(name: string, options?: LockOptions): Promise<Lock> {
     validateOptions("lock()", options, LOCK_OPTIONS);
-    return await this.#locks.acquire(name, options);
+    return await this.#reportingLocks("lock", name, options).acquire(name, options);
   }
 
   /**
@@ -691,8 +716,8 @@ export class Client implements AsyncDisposable {
    * console.log(lock?.isHeld, await client.tryLock("nightly")); // true undefined
    * ```
    */
-  async tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
-    validateOptions("tryLock()", options, LOCK_OPTIONS);
+  async tryLock(name: string, options?: Omit<LockOptions, "onStatus">): Promise<Lock | undefined> {
+    validateOptions("tryLock()", options, TRY_LOCK_OPTIONS);
     return await this.#locks.tryAcquire(name, options);
   }
 
@@ -719,7 +744,7 @@ export class Client implements AsyncDisposable {
     options?: LockOptions,
   ): Promise<Result | undefined> {
     validateOptions("elect()", options, LOCK_OPTIONS);
-    return await this.#locks.elect(name, lead, options);
+    return await this.#reportingLocks("elect", name, options).elect(name, lead, options);
   }
 
   /**
@@ -749,17 +774,20 @@ export class Client implements AsyncDisposable {
    * }
    * ```
    */
-  observe(name: string, options?: Pick<CallOptions, "signal">): AsyncGenerator<LockHolder | undefined, void> {
-    validateOptions("observe()", options, { signal: "AbortSignal" });
-    return this.#locks.observe(name, options?.signal);
+  observe(
+    name: string,
+    options?: Pick<CallOptions, "signal"> & StatusOptions,
+  ): AsyncGenerator<LockHolder | undefined, void> {
+    validateOptions("observe()", options, { signal: "AbortSignal", onStatus: "function" });
+    return this.#reportingLocks("observe", name, options).observe(name, options?.signal);
   }
 
   /**
    * Closes the client: pending requests fail, and its locks are aborted and released. Resolves when they are released, or
    * after 3 s if the cluster is unreachable. Does nothing on a handle from `database()`, which borrows its parent's client.
    *
-   * A running `listen()` resolves, whereas `watch()`, `observe()` and `elect()` reject with `ClientClosedError`. To end
-   * them all without an error, abort their `signal` first.
+   * A running `listen()`, `watch()`, `observe()` or `elect()` ends without an error. To let jobs finish or return to
+   * their queue, abort the `signal` of `listen()` and await it first.
    */
   async close(): Promise<void> {
     if (this.databaseName === "") await this.#calls.close();
@@ -774,13 +802,50 @@ export class Client implements AsyncDisposable {
     return new Locks(this.#calls, this.databaseName);
   }
 
+  #reportingLocks(operation: string, name: string, options: StatusOptions = {}): Locks {
+    return new Locks(this.#calls, this.databaseName, this.#calls.createReporter(operation, name, options));
+  }
+
   #readPast(range: Range, at: PointInTime, options: ReadOptions) {
     return readPast(this.#calls, this.databaseName, range, parsePoint("at", at), pickReadOptions(options));
   }
 
   #atomicIf(key: Key, expected: string | null | undefined): AtomicOperation {
-    return expected === undefined ? this.atomic() : this.atomic().check(key, expected);
+    const operation = new AtomicOperation(this.#calls, this.databaseName);
+    return expected === undefined ? operation : operation.check(key, expected);
   }
+}
+
+/** An application's own transaction. Those inside `put()` or `lock()` fail under the names of those methods. */
+class Transaction extends AtomicOperation {
+  override commit(options?: CallOptions): Promise<CommitResult> {
+    return super.commit(options).catch(rethrowAs("commit"));
+  }
+}
+
+/** Computes the value that `update()` writes. */
+async function applyChange<T>(
+  database: string,
+  entry: Entry<T> | undefined,
+  change: (value: T | undefined) => T | Promise<T>,
+  requiresJson: boolean,
+): Promise<EncodedValue> {
+  let current: T | undefined;
+  try {
+    current = entry?.json();
+  } catch (notJson) {
+    const isText = entry?.encoding === "bytes" && !entry.text.includes("\ufffd");
+    if (requiresJson || !isText) throw notJson;
+    const changed = await change(entry.text as T);
+    // A function that returns an object expected one, and has probably made nonsense of the text.
+    if (typeof changed !== "string") throw notJson;
+    return encodedValue(database, changed);
+  }
+  const changed = await change(current);
+  const keepsJson = requiresJson || typeof current === "string";
+  return typeof changed === "string" && !keepsJson
+    ? encodedValue(database, changed)
+    : encodeJson(database, changed);
 }
 
 /** Returns the version to check: null if the key must not exist, and undefined for an unconditional write. */

@@ -1,5 +1,5 @@
 /**
- * `connect()` and address parsing.
+ * `createClient()`, `connect()` and address parsing.
  *
  * @module
  */
@@ -11,9 +11,11 @@ import type { ServerAddress } from "../transport/platform.ts";
 import { runtimePlatform } from "../transport/runtimes.ts";
 import { RpcCalls } from "./rpc_calls.ts";
 import { Client } from "./client.ts";
+import { rethrowAs } from "../operation_names.ts";
 
 /**
- * Connects to a cluster, and resolves once a node responds.
+ * Connects to a cluster, and resolves once a node responds. Use it in a program that should fail early without
+ * a cluster, and {@linkcode createClient} in one that should start anyway.
  *
  * @param to `HOST:PORT` addresses (comma-separated or an array; the default port is 9001), or a
  * `ClientOptions` object. List every node, so that the client can fail over.
@@ -32,7 +34,8 @@ export async function connect(
   to: string | readonly string[] | ClientOptions,
   more: Omit<ClientOptions, "servers"> = {},
 ): Promise<Client> {
-  return new Client(await connectStore(mergeOptions("connect()", to, more, CLIENT_OPTIONS)));
+  const options = mergeOptions("connect()", to, more, CLIENT_OPTIONS);
+  return new Client(await connectStore(options).catch(rethrowAs("connect")));
 }
 
 /** Validates and merges the two arguments of `connect()` or `openKv()`. */
@@ -60,9 +63,25 @@ export async function connectStore(options: ClientOptions): Promise<RpcCalls> {
   return calls;
 }
 
-/** Like `connect()`, but connects on the first call. */
-export function createClient(options: ClientOptions): Client {
-  return new Client(createStoreCalls(options));
+/**
+ * Creates a client without contacting the cluster, so it is safe at the top level of a module. It connects on its first
+ * call, and keeps no process alive until then. The arguments are those of {@linkcode connect}.
+ *
+ * @throws {RequestError} if an address or option is invalid
+ *
+ * @example
+ * ```ts ignore
+ * import { createClient } from "@drafty/drafty/client";
+ *
+ * await using client = createClient("127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003");
+ * await client.put("greeting", "hello");
+ * ```
+ */
+export function createClient(
+  to: string | readonly string[] | ClientOptions,
+  more: Omit<ClientOptions, "servers"> = {},
+): Client {
+  return new Client(createStoreCalls(mergeOptions("createClient()", to, more, CLIENT_OPTIONS)));
 }
 
 function createStoreCalls(options: ClientOptions): RpcCalls {

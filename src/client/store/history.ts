@@ -21,6 +21,7 @@ import {
 } from "../../calls/mod.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
 import { toWatchEvent, type WatchEvent } from "./watch.ts";
+import { nameErrorsOfMethods } from "../operation_names.ts";
 
 /** Even a page of the largest values stays within the size limit of a response. */
 const PAGE_SIZE = 256;
@@ -71,6 +72,10 @@ export interface HistoryStatus {
  * ```
  */
 export class DatabaseHistory {
+  static {
+    nameErrorsOfMethods(this.prototype, "history.");
+  }
+
   readonly #client: HistoryClient;
   readonly #database: string;
 

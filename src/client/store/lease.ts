@@ -7,6 +7,7 @@ import { onAbort } from "../abort_listeners.ts";
 import {
   type CallOptions,
   checkInteger,
+  formatCause,
   LeaseLostError,
   pickCallOptions,
   RejectedError,
@@ -58,6 +59,8 @@ export class Lease implements AsyncDisposable {
   /** If false, late renewals are tolerated as long as the cluster still has the lease. */
   #isStrict: boolean;
   #cancelExpiryTimer: () => void = () => {};
+  /** Why the latest renewal failed, if it did. */
+  #renewalFailure: string | undefined;
   #revocation: Promise<void> | undefined;
 
   /**
@@ -153,6 +156,7 @@ export class Lease implements AsyncDisposable {
       const renewal = this.#renewOnce({ signal, timeoutMs }).catch((error) => {
         // Other errors may be transient. If they persist, the expiry timer fires.
         if (error instanceof RejectedError) this.#markLost("it expired or was revoked");
+        else this.#renewalFailure = formatCause(error);
       });
       // A holder's renewals overlap. Otherwise two slow ones in a row would have to fit into one TTL.
       if (!this.#isStrict) await renewal;
@@ -163,6 +167,7 @@ export class Lease implements AsyncDisposable {
     const sinceMs = this.#calls.platform.now();
     const { result } = await this.#calls.command("renewLease", { lease: this.id }, asUrgent(options));
     if (result.status !== "done") throw toRejectedError(result);
+    this.#renewalFailure = undefined;
     this.#validUntilMs = Math.max(this.#validUntilMs, sinceMs + this.ttlMs * SAFE_TTL_FRACTION);
     this.#resetExpiryTimer();
   }
@@ -175,7 +180,8 @@ export class Lease implements AsyncDisposable {
   }
 
   #expire(): void {
-    this.#markLost(`it could not be renewed within its TTL of ${this.ttlMs} ms`);
+    const cause = this.#renewalFailure === undefined ? "" : ` (${this.#renewalFailure})`;
+    this.#markLost(`it could not be renewed within its TTL of ${this.ttlMs} ms${cause}`);
   }
 
   #markLost(reason: string): void {

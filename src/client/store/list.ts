@@ -18,6 +18,7 @@ import {
   selectorBounds,
 } from "../../calls/mod.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
+import { nameError } from "../operation_names.ts";
 
 /** Options for `client.list()`. */
 export interface ListOptions extends GetOptions {
@@ -90,11 +91,15 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
       select: keysOnly ? "keys" : "entries",
     };
     this.#version = Infinity;
-    for await (const entries of consistent && !this.#at ? this.#stream(range) : this.#pages(range)) {
-      for (const entry of entries) {
-        this.#options.signal?.throwIfAborted();
-        yield new Entry(entry, this.#database);
+    try {
+      for await (const entries of consistent && !this.#at ? this.#stream(range) : this.#pages(range)) {
+        for (const entry of entries) {
+          this.#options.signal?.throwIfAborted();
+          yield new Entry(entry, this.#database);
+        }
       }
+    } catch (error) {
+      throw nameError("list", error);
     }
   }
 

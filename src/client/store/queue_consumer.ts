@@ -5,7 +5,7 @@
  * @module
  */
 import { type ClaimUpdate, MAX_LAPSES, type MessageId, type QueueMessage } from "../../../packraft/mod.ts";
-import { onAbort } from "../abort_listeners.ts";
+import { isAbortOf, onAbort } from "../abort_listeners.ts";
 import {
   ClaimLostError,
   CompactedError,
@@ -13,12 +13,14 @@ import {
   formatMessageId,
   isTransient,
   type MessageRecord,
+  NonRetryableError,
   type QueueCalls,
 } from "../../calls/mod.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
 import { pause } from "./pause.ts";
 import { ResumableWatch } from "./watch.ts";
+import { type RetryReporter, type StatusOptions } from "./retry_reporter.ts";
 
 /** One delivery of a message, as passed to the handler and to `onError`. */
 export interface Job<T = unknown> {
@@ -35,7 +37,7 @@ export interface Job<T = unknown> {
 }
 
 /** Options for `queue.listen()`. */
-export interface ListenOptions<T = unknown> {
+export interface ListenOptions<T = unknown> extends StatusOptions {
   /** How many handlers may run concurrently, from 1 to 100. Default: 5. */
   readonly concurrency?: number | undefined;
   /** How long a claim outlives a crashed consumer. At least 100. Default: 10,000. */
@@ -44,7 +46,7 @@ export interface ListenOptions<T = unknown> {
   readonly timeoutMs?: number | undefined;
   /** Stops claiming messages. `listen()` resolves when the running handlers have finished. */
   readonly signal?: AbortSignal | undefined;
-  /** How long after `signal` to abort unfinished jobs and return their messages to the queue. Default: 20,000. */
+  /** How long after `signal` to abort unfinished jobs and return their messages to the queue. Default: 7,000. */
   readonly shutdownTimeoutMs?: number | undefined;
   /**
    * Receives the handler's errors, a `DOMException` named "TimeoutError" for either timeout, and `ClaimLostError`.
@@ -55,8 +57,8 @@ export interface ListenOptions<T = unknown> {
 
 const DEFAULT_CONCURRENCY = 5;
 const DEFAULT_CLAIM_TTL_MS = 10_000;
-/** Together these stay below the 30 s that Kubernetes allows for a shutdown. */
-const DEFAULT_SHUTDOWN_TIMEOUT_MS = 20_000;
+/** Docker kills a container 10 s after SIGTERM. This leaves 3 s to return the unfinished jobs, even in a failover. */
+const DEFAULT_SHUTDOWN_TIMEOUT_MS = 7_000;
 const LAST_COMMAND_TIMEOUT_MS = 5_000;
 /** A command that timed out might still claim messages, which would lapse. Its retries are deduplicated instead. */
 const COMMAND_TIMEOUT_MS = 600_000;
@@ -72,7 +74,7 @@ const BATCH_RESET_MS = 1_000;
 const ISOLATION_MS = 30_000;
 /** The same for a suspect that would fail if another message crashed the process. */
 const LAST_ISOLATION_MS = 600_000;
-/** How long the store lists an idle consumer, and so a crashed one. After that it is woken only with all others. */
+/** How long the store lists an idle consumer, and so a crashed one. A live one renews its listing at half time. */
 const IDLE_MS = 86_400_000;
 const RETRY_PAUSE_MS = 100;
 /** Check the queue after this many failed watch attempts, in case the nodes are at their watch limit. */
@@ -126,8 +128,10 @@ export class QueueConsumer<T> {
   readonly #options: ListenOptions<T>;
   readonly #ttlMs: number;
   readonly #id: number;
+  readonly #reporter: RetryReporter;
   /** The version of the last command if it may have listed this consumer as idle, otherwise 0. */
   #idleVersion = 0;
+  #relistAtMs = Infinity;
   /** The claims whose handler is running or about to start. */
   readonly #held = new Set<Claim<T>>();
   /** The outcomes that the cluster has yet to confirm. */
@@ -164,6 +168,7 @@ export class QueueConsumer<T> {
     this.#decode = decode;
     this.#handler = handler;
     this.#options = options;
+    this.#reporter = queue.calls.createReporter("listen", queue.keys.name, options);
     this.#ttlMs = options.claimTtlMs ?? DEFAULT_CLAIM_TTL_MS;
     this.#id = Math.ceil(this.#calls.platform.random() * Number.MAX_SAFE_INTEGER);
   }
@@ -193,6 +198,7 @@ export class QueueConsumer<T> {
     this.#setSuspectOwnership(false);
     for (const remove of removers) remove();
     await watching;
+    this.#reporter.stop();
     if (this.#failure !== undefined && !closed.aborted) throw this.#failure.error;
   }
 
@@ -220,7 +226,10 @@ export class QueueConsumer<T> {
     this.#isPastShutdownTimeout = true;
     for (const claim of this.#held) {
       this.#settle(claim, "release");
-      this.#interrupt(claim, createTimeoutError("shutdownTimeoutMs", shutdownTimeoutMs));
+      this.#interrupt(
+        claim,
+        createTimeoutError("shutdownTimeoutMs", shutdownTimeoutMs, "the job returns to the queue"),
+      );
     }
     await pause(platform, LAST_COMMAND_TIMEOUT_MS, signal);
     this.#finish();
@@ -234,7 +243,7 @@ export class QueueConsumer<T> {
     if (this.#finished.signal.aborted) return;
     const wanted = this.#planClaim();
     this.#setSuspectOwnership(wanted.acceptsSuspect || this.#unsettled.some(({ isSuspect }) => isSuspect));
-    const renewInMs = this.#held.size === 0 ? Infinity : this.#renewAtMs - platform.now();
+    const renewInMs = (this.#held.size === 0 ? this.#relistAtMs : this.#renewAtMs) - platform.now();
     const hasWork = wanted.acceptsSuspect || (wanted.limit > 0 && this.#readyVersion >= this.#emptyVersion);
     const isNoLongerIdle = this.#stopping.signal.aborted && this.#idleVersion > 0;
     if (hasWork || isNoLongerIdle || this.#outcomes.length > 0 || renewInMs <= 0) {
@@ -299,8 +308,11 @@ export class QueueConsumer<T> {
     // Urgent, or claims could lapse while the command waits behind this client's bulk writes.
     const options = { urgent: true, timeoutMs: COMMAND_TIMEOUT_MS, signal: this.#finished.signal };
     const idle = { consumer: this.#id, idleMs: IDLE_MS, idleVersion: this.#idleVersion };
-    const result = await this.#queue.consume({ ...wanted, ...idle, updates, ttlMs: this.#ttlMs }, options);
+    const result = await this.#track(
+      this.#queue.consume({ ...wanted, ...idle, updates, ttlMs: this.#ttlMs }, options),
+    );
     this.#idleVersion = result.count < wanted.limit ? result.version : 0;
+    this.#relistAtMs = sentMs + IDLE_MS / 2;
     this.#outcomes.splice(0, outcomeCount);
     if (renews) this.#renewAtMs = sentMs + this.#ttlMs / RENEWALS_PER_TTL;
     if (result.hasReady) this.#readyVersion = Math.max(this.#readyVersion, result.version);
@@ -308,6 +320,18 @@ export class QueueConsumer<T> {
     this.#hasSuspects = result.hasSuspects;
     if (result.count > 0) this.#unread = result;
     for (const position of result.lost) this.#onLost(updates[position] as Update<T>);
+  }
+
+  async #track<Result>(request: Promise<Result>): Promise<Result> {
+    this.#reporter.waiting("commands");
+    try {
+      const result = await request;
+      this.#reporter.succeeded("commands");
+      return result;
+    } catch (error) {
+      if (isTransient(error) && !this.#finished.signal.aborted) this.#reporter.failed(error, "commands");
+      throw error;
+    }
   }
 
   #onLost({ action, source: claim }: Update<T>): void {
@@ -324,7 +348,7 @@ export class QueueConsumer<T> {
       new ClaimLostError(
         `lost the claim on message ${
           formatMessageId(claim.record.id)
-        }: it was deleted, or delivered again after ` +
+        }: it was cancelled, completed by another worker, or delivered again after ` +
           `${this.#ttlMs} ms without a renewal; if handlers block the event loop, raise claimTtlMs`,
       ),
     );
@@ -333,7 +357,7 @@ export class QueueConsumer<T> {
   async #receive(): Promise<void> {
     if (this.#unread === undefined) return;
     const { version, suspects: [suspect] } = this.#unread;
-    const records = await this.#queue.readClaimed(version, { signal: this.#finished.signal });
+    const records = await this.#track(this.#queue.readClaimed(version, { signal: this.#finished.signal }));
     this.#finished.signal.throwIfAborted();
     this.#unread = undefined;
     if (suspect !== undefined && records.length === 0) {
@@ -388,7 +412,7 @@ export class QueueConsumer<T> {
     const { timeoutMs } = this.#options;
     if (timeoutMs !== undefined) {
       claim.cancelTimeout = this.#calls.platform.after(timeoutMs, () => {
-        const error = createTimeoutError("timeoutMs", timeoutMs);
+        const error = createTimeoutError("timeoutMs", timeoutMs, "the attempt has failed");
         this.#settle(claim, "fail", formatJobError(error));
         this.#interrupt(claim, error);
       });
@@ -398,7 +422,10 @@ export class QueueConsumer<T> {
       await this.#handler(job.message, job);
       this.#settle(claim, "acknowledge");
     } catch (error) {
-      if (this.#settle(claim, "fail", formatJobError(error))) this.#report(error, job);
+      // A handler that the shutdown signal itself has interrupted is not at fault.
+      if (isAbortOf(this.#options.signal, error)) return void this.#settle(claim, "release");
+      const action = error instanceof NonRetryableError ? "failPermanently" : "fail";
+      if (this.#settle(claim, action, formatJobError(error))) this.#report(error, job);
     }
   }
 
@@ -418,10 +445,13 @@ export class QueueConsumer<T> {
 
   #report(error: unknown, job: Job<T>): void {
     const { onError } = this.#options;
-    const attempt = `attempt ${job.attempt}${job.isLastAttempt ? ", the last" : ""}`;
+    const isLast = job.isLastAttempt || error instanceof NonRetryableError;
+    const attempt = `attempt ${job.attempt}${isLast ? ", the last" : ""}`;
     const context = `(queue ${this.#queue.keys.name}, message ${job.id}, ${attempt})`;
     try {
       if (onError !== undefined) Promise.resolve(onError(error, job)).catch(this.#fail);
+      // An interruption, such as a deploy, has no stack worth printing.
+      else if (job.signal.aborted) console.error(`drafty: ${job.signal.reason.message} ${context}`);
       else console.error("Exception in queue handler", context, error);
     } catch (error) {
       this.#fail(error);
@@ -453,15 +483,20 @@ export class QueueConsumer<T> {
     };
     while (!signal.aborted) {
       try {
+        this.#reporter.waiting();
         const afterVersion = await this.#calls.version({ signal });
         onReady(afterVersion); // messages may have arrived while there was no watch
         const watch = this.#queue.createWatch(this.#id, afterVersion);
-        const events = new ResumableWatch(this.#calls, watch, signal).iterate(MAX_WATCH_ATTEMPTS);
+        const events = new ResumableWatch(this.#calls, watch, signal, this.#reporter).iterate(
+          MAX_WATCH_ATTEMPTS,
+        );
         for await (const { version, changes } of events) {
           if (changes.some(({ kind }) => kind === "set")) onReady(version);
         }
       } catch (error) {
-        if (!signal.aborted && !isTransient(error) && !(error instanceof CompactedError)) throw error;
+        if (signal.aborted) return;
+        if (isTransient(error)) this.#reporter.failed(error);
+        else if (!(error instanceof CompactedError)) throw error;
         await pause(this.#calls.platform, RETRY_PAUSE_MS, signal);
       }
     }
@@ -476,6 +511,9 @@ function abortJob<T>(claim: Claim<T>, reason: unknown): void {
   (claim.controller ??= new AbortController()).abort(reason);
 }
 
-function createTimeoutError(option: string, ms: number): DOMException {
-  return new DOMException(`the handler did not finish within ${option} (${ms} ms)`, "TimeoutError");
+function createTimeoutError(option: string, ms: number, consequence: string): DOMException {
+  return new DOMException(
+    `the handler did not finish within ${option} (${ms} ms), so ${consequence}`,
+    "TimeoutError",
+  );
 }

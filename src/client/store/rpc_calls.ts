@@ -26,6 +26,7 @@ import type { RpcClient } from "../rpc_client.ts";
 import type { StateMachineCallOptions } from "../options.ts";
 import type { ResponseStream, StreamOptions } from "../routing/page_stream.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
+import { FailureLog, RetryReporter, type StatusOptions } from "./retry_reporter.ts";
 
 /** Short, because the lease expires anyway, but long enough to try another node if the leader does not respond. */
 const REVOKE_TIMEOUT_MS = 3_000;
@@ -43,6 +44,7 @@ export class RpcCalls extends StoreCalls {
   /** The lease ids of the locks that this client holds or waits for. `close()` revokes them. */
   readonly lockLeases: Set<number> = new Set();
   readonly #closing = new AbortController();
+  readonly #failureLogs = new Map<string, FailureLog>();
   #releasing: Promise<void> | undefined;
 
   /** `platform` must be the one that `client` uses. */
@@ -60,6 +62,19 @@ export class RpcCalls extends StoreCalls {
   /** Aborted when the client is closed. */
   get closed(): AbortSignal {
     return this.#closing.signal;
+  }
+
+  /** For a call that retries in the background. `name` is that of its queue or lock. */
+  createReporter(operation: string, name: string | undefined, { onStatus }: StatusOptions): RetryReporter {
+    const { platform, client } = this;
+    const log = this.#failureLogs.get(operation) ?? new FailureLog(platform);
+    this.#failureLogs.set(operation, log);
+    const label = `${operation}(${typeof name === "string" ? JSON.stringify(name) : ""})`;
+    return new RetryReporter(
+      { platform, log, describeWait: (sinceMs) => client.describeWait(sinceMs) },
+      label,
+      onStatus,
+    );
   }
 
   /** Closes the client immediately. Resolves when its locks are released, or the attempt has timed out. */

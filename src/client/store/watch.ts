@@ -23,6 +23,8 @@ import type { ClientPlatform } from "../transport/platform.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
 import { pause } from "./pause.ts";
 import type { WatchedContents } from "./watched_contents.ts";
+import { type RetryReporter, type StatusOptions } from "./retry_reporter.ts";
+import { nameError } from "../operation_names.ts";
 
 const FIRST_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 1_000;
@@ -50,16 +52,8 @@ export interface WatchBatch<T = unknown> {
   readonly events: readonly WatchEvent<T>[];
 }
 
-/** The connection state of a watch. */
-export interface WatchStatus {
-  /** Whether a node is serving the watch. While false, the watch retries and its changes are delayed. */
-  readonly connected: boolean;
-  /** Why the watch is disconnected. */
-  readonly error?: ClientError;
-}
-
 /** Options for `client.watch()`. */
-export interface WatchOptions {
+export interface WatchOptions extends StatusOptions {
   /**
    * Delivers changes after this version (from an entry, list or commit) or, with history, after this revision. By default
    * the watch starts at the current version, and sees every write that this client issues after creating it.
@@ -79,8 +73,6 @@ export interface WatchOptions {
   readonly resync?: boolean | undefined;
   /** Stops the watch without an error. */
   readonly signal?: AbortSignal | undefined;
-  /** Called when the watch connects, and when it is disconnected. If it throws, the watch fails. */
-  readonly onStatus?: ((status: WatchStatus) => void) | undefined;
 }
 
 /** A subscription that lasted this long resets the backoff, even if nothing was written meanwhile. */
@@ -129,12 +121,12 @@ export class ResumableWatch {
   readonly #watch: Omit<Watch, "afterVersion">;
   readonly #reconnector: Reconnector;
   readonly #contents: WatchedContents | undefined;
-  readonly #onStatus: WatchOptions["onStatus"];
+  /** Whoever created it stops it, because one call may use several watches in turn. */
+  readonly reporter: RetryReporter | undefined;
   readonly signal: AbortSignal | undefined;
   /** Called whenever a node accepts the subscription. */
   onConnected: (() => void) | undefined;
-  /** Undefined before the first attempt completes, and while not iterating. */
-  #connected: boolean | undefined;
+  #connected = false;
   /** The consumer has processed everything up to this version. */
   #version: number;
   /** Ahead of `#version` while the consumer processes a version. */
@@ -152,7 +144,7 @@ export class ResumableWatch {
     calls: WatchSource,
     { afterVersion, ...watch }: Watch,
     signal?: AbortSignal,
-    onStatus?: WatchOptions["onStatus"],
+    reporter?: RetryReporter,
     contents?: WatchedContents,
   ) {
     this.#contents = contents;
@@ -161,13 +153,13 @@ export class ResumableWatch {
     this.#version = afterVersion;
     this.#hasStarted = afterVersion > 0 && !watch.previous && !watch.minRevision;
     this.signal = signal;
-    this.#onStatus = onStatus;
+    this.reporter = reporter;
     this.#reconnector = reconnectors.get(calls.client) ?? new Reconnector(calls.platform);
     reconnectors.set(calls.client, this.#reconnector);
   }
 
   get connected(): boolean {
-    return this.#connected === true;
+    return this.#connected;
   }
 
   get database(): string {
@@ -203,6 +195,7 @@ export class ResumableWatch {
       releaseWrites?.();
     };
     try {
+      if (!signal?.aborted) this.reporter?.waiting();
       if (this.#contents !== undefined) yield* this.#synchronize(signal, onStarted);
       else if (!this.#hasStarted) await this.#readStartVersion(signal);
       if (holdWrites) cancelGrace = this.#calls.platform.after(SUBSCRIBE_GRACE_MS, onStarted);
@@ -229,7 +222,7 @@ export class ResumableWatch {
       }
     } finally {
       onStarted();
-      this.#connected = undefined;
+      this.#connected = false;
     }
   }
 
@@ -262,8 +255,7 @@ export class ResumableWatch {
     if (read === undefined) return;
     // The application may await a write or `ready` before it consumes these events.
     onRead();
-    this.#setStatus({ connected: true });
-    this.onConnected?.();
+    this.#markConnected();
     yield { version: read.version, changes: contents.reconcile(read.entries, read.version), initial: true };
     contents.needsRead = false;
     this.#version = this.#deliveredVersion = read.version;
@@ -314,13 +306,14 @@ export class ResumableWatch {
 
   #handleError(error: unknown): void {
     if (!isRetryable(error)) throw error;
-    this.#setStatus({ connected: false, error });
+    this.#connected = false;
+    this.reporter?.failed(error);
   }
 
-  #setStatus(status: WatchStatus): void {
-    if (this.#connected === status.connected) return;
-    this.#connected = status.connected;
-    this.#onStatus?.(status);
+  #markConnected(): void {
+    this.#connected = true;
+    this.reporter?.succeeded();
+    this.onConnected?.();
   }
 
   /** Tries every server before failing: a recently restarted node may have buffered fewer changes than the others. */
@@ -344,8 +337,7 @@ export class ResumableWatch {
     attempt.report("responded");
     if (attempt.connectedAtMs === Infinity && (events[0]?.compactedVersion ?? 0) === 0) {
       attempt.connectedAtMs = this.#calls.platform.now();
-      this.#setStatus({ connected: true });
-      this.onConnected?.();
+      this.#markConnected();
     }
     for (const { version, changes, more, compactedVersion, previous } of events) {
       attempt.isCompacted = compactedVersion > 0;
@@ -405,6 +397,7 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
    */
   readonly ready: Promise<void>;
   readonly #source: ResumableWatch;
+  readonly #clientClosed: AbortSignal | undefined;
   #resolveReady: () => void = () => {};
   #rejectReady: (error: unknown) => void = () => {};
   /** Set until the iterators have taken all its changes. */
@@ -424,7 +417,8 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
   #isClosed = false;
 
   /** Use `client.watch()`. */
-  constructor(events: ResumableWatch) {
+  constructor(events: ResumableWatch, clientClosed?: AbortSignal) {
+    this.#clientClosed = clientClosed;
     this.#source = events;
     this.ready = new Promise((resolve, reject) => {
       events.onConnected = this.#resolveReady = resolve;
@@ -540,7 +534,7 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
       this.#part = part;
       this.#takenCount = 0;
     } catch (error) {
-      this.#failure = { error };
+      this.#failure = { error: nameError("watch", error) };
       this.#rejectReady(error);
       this.#unsubscribe();
     } finally {
@@ -551,9 +545,12 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
 
   #subscribe() {
     const controller = new AbortController();
-    const removeListener = onAbort(this.#source.signal, () => this.close());
+    const removers = [this.#source.signal, this.#clientClosed].map((signal) =>
+      onAbort(signal, () => this.close())
+    );
     const abort = () => {
-      removeListener();
+      for (const remove of removers) remove();
+      this.#source.reporter?.stop();
       controller.abort();
     };
     return { parts: this.#source.iterate(Infinity, controller.signal, true), abort };

@@ -26,6 +26,7 @@ import type { EventPlatform, EventStream, StreamEvents } from "./event_platform.
 import { type ExpectedCluster, Handshake, HELLO_ID, type TokenSource } from "./handshake.ts";
 import { hasMore, isPage, type Page } from "./page_queue.ts";
 import type { ServerAddress } from "./platform.ts";
+import { Dialer } from "./dialer.ts";
 
 const DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz";
 const RADIX = DIGITS.length;
@@ -56,6 +57,11 @@ const MIN_SWEEP_MS = 20;
 const MAX_SWEEP_MS = 1_000;
 /** A sweep this late means that the client process itself was paused. */
 const CLIENT_PAUSE_MS = 50;
+/**
+ * Requests wait for this fraction of the attempt timeout at a connection that is already overdue. A call then cycles
+ * quickly through the servers, and finds the one that connects first.
+ */
+const OVERDUE_WAIT_FRACTION = 0.25;
 /** A connection that carries only subscriptions is pinged after this much idle time. */
 const SUBSCRIPTION_PROBE_MS = 2_000;
 /** Nodes send a progress notification every five seconds on an idle subscription. */
@@ -109,8 +115,8 @@ export class Connection implements StreamEvents {
   readonly #handshake: Handshake;
   readonly #pending = new RequestTable<PendingRequest>();
   readonly #ids = new TransactionIds();
-  readonly #cancelConnecting: () => void;
-  /** The deadline for connecting, then for forwarding. Infinity once requests can be sent. */
+  readonly #dialer: Dialer;
+  /** Until when requests wait for connecting, then for forwarding. Infinity once requests can be sent. */
   #readyByMs: number;
   #readySinceMs = -Infinity;
   readonly #unsent = new ByteWriter(INITIAL_WRITE_BYTES);
@@ -167,7 +173,7 @@ export class Connection implements StreamEvents {
     // Requests are pipelined behind the handshake. That is safe, because a node of another cluster rejects
     // both.
     this.#handshake.appendTo(this.#unsent);
-    this.#cancelConnecting = platform.connect(address.host, address.port, {
+    this.#dialer = new Dialer(platform, address, {
       onConnect: (stream) => this.#onConnect(stream),
       onError: (error) => this.#fail(formatCause(error), error instanceof ClientError ? error : undefined),
     });
@@ -188,6 +194,15 @@ export class Connection implements StreamEvents {
     if (this.#readyByMs < Infinity) return "connecting";
     const isAlive = this.#hasReceived && this.#platform.now() - this.#lastContactMs < this.#stallMs;
     return isAlive ? "running, but no result yet" : "no response yet";
+  }
+
+  get isConnecting(): boolean {
+    return this.#stream === undefined && !this.#isClosed;
+  }
+
+  /** How long the lookup and the handshakes took. Undefined unless they have succeeded. */
+  get connectDurationMs(): number | undefined {
+    return this.#stream && this.#dialer.durationMs;
   }
 
   get isClosed(): boolean {
@@ -211,6 +226,10 @@ export class Connection implements StreamEvents {
     if (this.#isClosed) {
       settle({ kind: "unreachable", reason: "the connection is closed" });
       return "";
+    }
+    if (this.isConnecting && this.isIdle && this.#platform.now() >= this.#readyByMs) {
+      this.#readyByMs = this.#platform.now() + OVERDUE_WAIT_FRACTION * this.#stallMs;
+      this.#dialer.redial(this.#stallMs);
     }
     if (this.#handshake.isOutdated) this.#handshake.appendTo(this.#unsent);
     const number = this.#lastNumber + 1;
@@ -457,8 +476,9 @@ export class Connection implements StreamEvents {
   #sweep(nowMs: number): void {
     this.#compensateForPause(nowMs);
     if (nowMs >= this.#connectedByMs) {
+      if (this.isConnecting) return this.#releaseRequests();
       const timeoutMs = Math.round(this.#readyByMs - this.#lastContactMs);
-      return this.#fail(`connect timed out after ${timeoutMs} ms`, "unresponsive");
+      return this.#fail(`forwarding timed out after ${timeoutMs} ms`, "unresponsive");
     }
     this.#extendTimeouts();
     // A stall cannot be detected before at least one request has expired.
@@ -482,6 +502,10 @@ export class Connection implements StreamEvents {
     withdraw(expired.filter(({ number }) => number > this.#sentUpTo), this.#unsent);
     for (const pending of expired) this.#pending.delete(pending);
     for (const pending of expired) {
+      if (this.isConnecting) {
+        pending.settle(STILL_CONNECTING);
+        continue;
+      }
       // A node that has sent other data meanwhile is merely slow.
       const isResponsive = this.#hasReceived && this.#lastContactMs + pending.limitMs > pending.expiresMs;
       const waitedMs = Math.round(pending.expiresMs - pending.sinceMs);
@@ -493,6 +517,16 @@ export class Connection implements StreamEvents {
       // Requests with short timeouts never wait long enough to detect a dead connection.
       if (!isResponsive) this.#probe(nowMs);
     }
+  }
+
+  /** Lets the waiting requests try other servers. Connecting continues, for their next attempt or a later call. */
+  #releaseRequests(): void {
+    const waiting = this.#pending.all();
+    this.#pending.clear();
+    this.#unsent.reset();
+    this.#handshake.appendTo(this.#unsent);
+    this.#graceUntilMs = -Infinity;
+    for (const pending of waiting) pending.settle(STILL_CONNECTING);
   }
 
   /**
@@ -509,7 +543,12 @@ export class Connection implements StreamEvents {
       Infinity,
     );
     this.#graceUntilMs = nowMs + Math.min(lateMs, this.#stallMs, remainingMs / 4);
-    for (const pending of alive) extend(pending, this.#graceUntilMs);
+    for (const pending of this.#pending.all()) {
+      // A call whose deadline passed during the pause gets the same time, since its response may be half read.
+      const { deadlineMs } = pending.deadline;
+      if (deadlineMs > nowMs) extend(pending, this.#graceUntilMs);
+      else if (deadlineMs + MIN_SWEEP_MS >= this.#sweepMs) pending.expiresMs = this.#graceUntilMs;
+    }
   }
 
   /**
@@ -533,7 +572,7 @@ export class Connection implements StreamEvents {
   #closeWith(toOutcome: (pending: PendingRequest) => Outcome): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    if (this.#stream === undefined) this.#cancelConnecting();
+    this.#dialer.cancel();
     this.#cancelSweep?.();
     this.#unsent.reset();
     this.#stream?.close();
@@ -560,6 +599,8 @@ export class Connection implements StreamEvents {
 function extend(pending: PendingRequest, untilMs: number): void {
   pending.expiresMs = Math.max(pending.expiresMs, Math.min(untilMs, pending.deadline.deadlineMs));
 }
+
+const STILL_CONNECTING: Outcome = { kind: "unreachable", reason: "connect timed out", isUnresponsive: true };
 
 const END_OF_SUBSCRIPTION = {
   type: "SubscribeResponse",

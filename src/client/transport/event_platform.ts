@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { ByteStream, ClientPlatform } from "./platform.ts";
+import { type ByteStream, type ClientPlatform, startTimeout } from "./platform.ts";
 
 /** Connection callbacks. None fires after the stream has failed or been closed. */
 export interface StreamEvents {
@@ -46,7 +46,7 @@ export function toEventPlatform(platform: ClientPlatform): EventPlatform {
   return {
     now: () => platform.now(),
     random: () => platform.random(),
-    after: (delayMs, run) => platform.after(delayMs, run),
+    after: (delayMs, run) => startTimeout(platform, delayMs, run),
     expectMany: () => platform.expectMany?.(),
     soon: (run) => void SETTLED.then(run), // unlike `queueMicrotask`, avoids a call into the runtime
     randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),

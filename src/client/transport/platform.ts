@@ -72,6 +72,8 @@ export interface ClientPlatform {
   connect(address: ServerAddress, signal: AbortSignal, tls?: ServerCheck): Promise<ByteStream>;
   /** A hint that the client is busy, so that optimizations with a high startup cost are worth loading. */
   expectMany?(): void;
+  /** Prints a line about a lasting failure in the background. Without it, nothing is printed. */
+  warn?(line: string): void;
   /** Identifies this process in `drafty locks`. */
   describeProcess?(): { readonly host: string | undefined; readonly pid: number } | undefined;
   /** True if every connection is encrypted, so that a token may be sent to any host. `tlsPlatform()` sets it. */
@@ -85,9 +87,33 @@ export function withConnect(platform: ClientPlatform, connect: ClientPlatform["c
     random: () => platform.random(),
     after: (delayMs, run) => platform.after(delayMs, run),
     expectMany: () => platform.expectMany?.(),
+    warn: (line) => platform.warn?.(line),
     describeProcess: () => platform.describeProcess?.(),
     connect,
   };
+}
+
+/** Timers are less late than this in a process that is running. */
+const TIMER_JITTER_MS = 3;
+const CATCH_UP_MS = 5;
+
+/**
+ * Like `after()`, for a timeout that a response would cancel. When a frozen or blocked process continues, the runtime
+ * runs overdue timers before it reads sockets. A late timer therefore waits once more, briefly, so that the responses
+ * that have arrived are read first. A lease's deadline must not use this.
+ */
+export function startTimeout(
+  clock: Pick<ClientPlatform, "now" | "after">,
+  delayMs: number,
+  run: () => void,
+): () => void {
+  const dueMs = clock.now() + delayMs;
+  let cancel = clock.after(delayMs, () => {
+    const lateMs = clock.now() - dueMs;
+    if (lateMs < TIMER_JITTER_MS) run();
+    else cancel = clock.after(CATCH_UP_MS, run);
+  });
+  return () => cancel();
 }
 
 /** Returns `host:port`, with IPv6 addresses in brackets. */

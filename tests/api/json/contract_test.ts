@@ -195,6 +195,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
   await post(200, "cancel", await post(200, "messages", job));
   await post(200, "messages", { value: "later", delay_ms: 600_000 });
   assertEquals((await call(200, "GET /v1/queues/a%2Fb/stats?db=d")).delayed, 1);
+  assertEquals((await call(200, "GET /v1/queues/a%2Fb/activity?db=d")).minutes.length, 60);
   assertEquals(await call(200, "POST /v1/queues/a/b/retry-all?db=d"), { count: 0 });
   assertEquals(await call(200, "POST /v1/queues/a/b/purge?db=d", { json: { state: "delayed" } }), {
     count: 1,

@@ -72,3 +72,21 @@ testOnLoopback("a scoped token lists only its own queues and messages", async ()
   const json = { json: 1, keys_if_undelivered: ["bank/pin"] };
   assertEquals((await cluster.json("POST /v1/queues/shop/a/messages", { as, json })).code, "forbidden");
 });
+
+testOnLoopback(
+  "a JSON worker gets plain data without its undefined fields, and can fail it for good",
+  async () => {
+    await using cluster = await ApiCluster.start();
+    await using client = await connect({
+      servers: cluster.servers,
+      token: "admin-token",
+      timeoutMs: WAIT_TIMEOUT_MS,
+    });
+    await client.queue("mail").enqueue({ cc: undefined, to: ["ada", undefined], bcc: undefined });
+    const { message: { json, receipt } } = await cluster.json("POST /v1/queues/mail/claim", { json: {} });
+    assertEquals(json, { to: ["ada", null] });
+    await cluster.json("POST /v1/queues/mail/fail", { json: { receipt, retry: false } });
+    const { failed, delayed, failed_attempts } = await cluster.json("GET /v1/queues/mail/stats");
+    assertEquals([failed, delayed, failed_attempts], [1, 0, 1]);
+  },
+);

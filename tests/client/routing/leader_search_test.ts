@@ -96,7 +96,8 @@ Deno.test("LeaderSearch hands a timed-out search to the request with the latest 
     createRequest(999, AbortSignal.abort()),
   ]
     .map((request) => paused(search, request, 10, request.limits.deadlineMs));
-  await time.pass(100);
+  await time.pass(10);
+  await time.pass(90);
   search.onRequestDone(prober);
   await time.pass(0);
   assertEquals(waits.map(({ resumed }) => resumed), [true, false, true, false, true]);

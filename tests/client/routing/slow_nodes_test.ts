@@ -74,7 +74,7 @@ Deno.test("connecting does not use up the attempt timeout", () => {
   assertEquals([cluster.call(1, GET_ANY), cluster.takeRecipients().length], [["done"], 1]);
 });
 
-Deno.test("the connect timeout grows once every server has exceeded it", () => {
+Deno.test("a connection that opens after the attempt timeout is used", () => {
   const cluster = new FakeCluster();
   cluster.connectMs = 1_200;
   assertEquals(cluster.call(1, GET_ANY), ["done"]);
@@ -133,4 +133,28 @@ Deno.test("a slow leader is reported as slow, not as missing, even after an elec
   cluster.pass(30_000);
   assertEquals([results, notices], [["timeout"], ["a:3: running, but no result yet"]]);
   assert(cluster.timers.size === 0);
+});
+
+for (const oneShot of [false, true]) {
+  Deno.test(`a slow lookup serves its call if it fits, and otherwise a later one (oneShot: ${oneShot})`, () => {
+    for (const [connectMs, first] of [[4_300, "done"], [12_000, "unreachable"]] as const) {
+      const cluster = new FakeCluster({ oneShot });
+      cluster.connectMs = connectMs;
+      assertEquals(cluster.call(1, GET_ANY), [first]);
+      cluster.pass(20_000);
+      assertEquals(cluster.call(1, GET_ANY), ["done"]);
+    }
+  });
+}
+
+Deno.test("attempts to reach dead hosts are bounded, do not delay their recovery, and end with the client", () => {
+  const cluster = new FakeCluster();
+  cluster.connectMs = 1e9;
+  cluster.call(20, GET_ANY);
+  cluster.pass(1_000);
+  assertEquals(cluster.timers.size, 9);
+  cluster.connectMs = 1;
+  assertEquals(cluster.call(1, GET_ANY, { timeoutMs: 100 }), ["done"]);
+  cluster.caller.close();
+  assertEquals(cluster.timers.size, 0);
 });

@@ -273,7 +273,7 @@ Deno.test("a repeatedly stalling client still fails over from a frozen node and 
   for (let round = 0; round < 3; round++) {
     network.stall(1_400);
     await network.pass(10);
-    assert(shortCall.result !== undefined);
+    assertEquals(shortCall.result !== undefined, round > 0, "only the first stall extends a deadline");
   }
   assertEquals(longCall.result, "ok");
 });
@@ -350,3 +350,20 @@ Deno.test("a subscription whose first response times out is cancelled, so the no
   await network.pass(600);
   assertEquals(unsubscribeCount, 1);
 });
+
+for (const sentMs of [undefined, 1]) {
+  Deno.test(`calls survive a pause beyond their timeout ${sentMs ? "after" : "before"} they are sent`, async () => {
+    const network = new SlowNetwork();
+    network.respond = ({ type }) => type === "PutRequest" ? { type: "PutResponse", index: 1 } : NOT_FOUND;
+    using client = new RpcClient({ servers: servers(1), platform: network });
+    network.track(client.get("warm"));
+    await network.pass(10);
+    // As in a real runtime, the overdue timer runs before the responses are read.
+    network.responseDelayMs = () => sentMs ? 6_100 : 100;
+    const outcomes = [network.track(client.get("a")), network.track(client.put("a", "value"))];
+    if (sentMs) await network.pass(sentMs);
+    network.stall(6_000);
+    await network.pass(200);
+    assertEquals(outcomes.map(({ result }) => result), ["ok", "ok"]);
+  });
+}

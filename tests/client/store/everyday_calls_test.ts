@@ -1,5 +1,6 @@
 /** JSON values, conditions, counters, initial watches, tryLock and backpressure, on virtual time. */
 import { inspect } from "node:util";
+import { runInNewContext } from "node:vm";
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import {
   Client,
@@ -44,8 +45,24 @@ virtualTest("JSON values round-trip, and lossy ones are rejected", async (client
 virtualTest("an entry prints its key and value as text", async (client) => {
   const { version } = await client.put("k", "v");
   for (const format of [Deno.inspect, inspect]) {
-    assertEquals(format(await client.get("k")), format({ key: "k", value: "v", version }));
+    assertEquals(format(await client.get("k")), format({ keyText: "k", text: "v", version }));
   }
+  assertEquals(JSON.stringify(await client.get("k")), JSON.stringify({ keyText: "k", text: "v", version }));
+});
+
+virtualTest("update() stores a string as put() does", async (client) => {
+  assertEquals((await client.update("text", () => "dark")).text, "dark");
+  assertEquals((await client.update("text", (text) => `${text}er`)).text, "darker");
+  await assertRejects(() => client.update<object>("text", (old) => ({ ...old })), RequestError);
+  assertEquals((await client.update("json", () => "dark", { json: true })).text, '"dark"');
+  assertEquals((await client.update("json", (text) => `${text}er`)).text, '"darker"');
+});
+
+virtualTest("dates and objects from another realm are accepted", async (client) => {
+  const foreign = runInNewContext("({ at: new Date(4e12), tags: new Set([1]) })");
+  await client.database().put(["k"], foreign, { expiresAt: foreign.at });
+  const entry = await client.database().get(["k"]);
+  assertEquals([entry?.expiresAt, entry?.data], [new Date(4e12), { at: new Date(4e12), tags: new Set([1]) }]);
 });
 
 virtualTest("a failed condition writes nothing", async (client) => {

@@ -485,16 +485,20 @@ lockTest(
   },
 );
 
-lockTest("close() ends listen, and fails watch, observe and elect", async (cluster, newClient) => {
-  await (await newClient()).lock("leader");
-  const client = await newClient();
-  const failing = [
-    Array.fromAsync(client.watch()),
-    Array.fromAsync(client.observe("leader")),
-    client.elect("leader", () => {}),
-  ]
-    .map((call) => assertRejects(() => call, ClientClosedError));
-  const listening = client.queue().listen(() => {});
-  await eventually("four watches", WAIT_TIMEOUT_MS, () => cluster.subscriptionCount >= 4);
-  await Promise.all([client.close(), listening, ...failing]);
-});
+lockTest(
+  "close() ends listen, watch, observe and elect without an error, but rejects new ones",
+  async (cluster, newClient) => {
+    await (await newClient()).lock("leader");
+    const client = await newClient();
+    const start = () => [
+      client.queue().listen(() => {}),
+      Array.fromAsync(client.watch()),
+      Array.fromAsync(client.observe("leader")),
+      client.elect("leader", () => {}),
+    ];
+    const running = start();
+    await eventually("four watches", WAIT_TIMEOUT_MS, () => cluster.subscriptionCount >= 4);
+    await Promise.all([client.close(), ...running]);
+    await Promise.all(start().map((call) => assertRejects(() => call, ClientClosedError)));
+  },
+);

@@ -56,7 +56,7 @@ browserTest("the dashboard follows a cluster through failures and runs admin act
     await cluster.json("DELETE /v1/kv/missing");
     return await page.locator(".health.healthy").waitFor({ timeout: 3_000 }).then(() => true, () => false);
   });
-  await waitForText(page, "Fault tolerance", "1 more failure");
+  await waitForText(page, "Fault tolerance", "1 node may fail");
   await waitForText(page, "Last backup", "Never");
   assertMatch(await page.locator(".session").innerText(), /admin[^]*node 1/);
 
@@ -401,6 +401,11 @@ browserTest("a failed job is found with its error, retried and purged in the das
   assertEquals(await page.getByText("bank").count(), 0);
   await follow(page, "shop/mail");
   await waitForText(page, "Queue shop/mail", "Error: 550 <ada@example.com>");
+  await waitForText(page, "Queue shop/mail", "0 completed, 6 failed attempts");
+  await page.locator("figure canvas").waitFor();
+  assertEquals(await page.locator("pre:visible").count(), 0);
+  await page.locator("summary").first().press("Enter");
+  assertMatch(await page.locator("pre:visible").innerText(), /\n +at /);
   await checkScreens(page, "failed-messages");
   await press(page.getByRole("row", { name: "eve@" }), "Delete");
   await confirm(page, "Delete");

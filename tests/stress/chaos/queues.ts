@@ -86,7 +86,7 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
   );
   const lost = [...Array(MESSAGES).keys()].filter((id) => !(isPoison(id) ? dead : handled).has(id));
   const duplicates = deliveries.length - handled.size;
-  const { failed } = await client.queue("jobs").stats();
+  const { failed, completed } = await client.queue("jobs").stats();
   console.table({
     enqueued: MESSAGES,
     handled: handled.size,
@@ -103,6 +103,9 @@ async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: bool
     ...cluster.unexpectedExits,
   ];
   if (failed !== dead.size) violations.push(`${dead.size} messages were dead-lettered, but ${failed} kept`);
+  if (completed + failed !== MESSAGES) {
+    violations.push(`${completed} completed and ${failed} failed of ${MESSAGES}`);
+  }
   if (!hasFaults && duplicates > 0) violations.push(`${duplicates} duplicates without a fault`);
   if (violations.length === 0) return 0;
   console.error(`VIOLATION with seed ${seed}:\n${violations.join("\n")}\n${cluster.lastLines()}`);

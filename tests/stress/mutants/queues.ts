@@ -60,7 +60,7 @@ export default [
     name: "a failure is acknowledged",
     file: CONSUMER,
     test: MODEL,
-    find: 'if (this.#settle(claim, "fail"',
+    find: "if (this.#settle(claim, action",
     replace: 'if (this.#settle(claim, "acknowledge"',
   },
   {
@@ -85,7 +85,7 @@ export default [
     replace: '"ordinary"',
   },
   {
-    name: "a late acknowledgement is ignored",
+    name: "a lapsed claim cannot be extended",
     file: STORE,
     test: UNIT,
     find: "lateClaim: location.order",
@@ -160,5 +160,26 @@ export default [
     test: UNIT,
     find: "if (wasWoken)",
     replace: "if (false)",
+  },
+  {
+    name: "a success is rejected once the message is claimed again",
+    file: STORE,
+    test: UNIT,
+    find: "lapsedClaims.includes(claim)",
+    replace: "lateClaim === claim",
+  },
+  {
+    name: "a late failure disturbs the newer claim",
+    file: STORE,
+    test: UNIT,
+    find: 'action === "acknowledge" ?',
+    replace: 'action !== "release" ?',
+  },
+  {
+    name: "a permanent failure is retried",
+    file: STORE,
+    test: MODEL,
+    find: " || !mayRetry",
+    replace: "",
   },
 ] satisfies SourceMutant[];

@@ -80,7 +80,8 @@ export class Traffic {
       const { ready, delayed, claimed } = await queue.stats();
       // An idle consumer has a record too, until it stops.
       if (ready + delayed + claimed === 0) this.#drained.abort();
-      return await this.#client.database(QUEUE_DATABASE).count() === 0;
+      const left = await this.#client.database(QUEUE_DATABASE).list().toArray();
+      return left.every(({ keyTuple }) => keyTuple.at(-1) === "activity"); // the counts stay for two days
     });
   }
 

@@ -11,17 +11,18 @@ import { duration, pluralize } from "./format.js";
 import { card, placeholder } from "./widgets.js";
 /** @import { LoadSample, Overview } from "../api_types.ts" */
 
-/** @typedef {{ title: string, unit: string, series: Record<string, keyof LoadSample> }} ChartKind */
+/** @typedef {{ title: string, unit: string, series: Record<string, string>, colours?: string[] }} ChartKind */
+/** @typedef {Omit<ChartKind, "series"> & { series: Record<string, keyof LoadSample> }} LoadChartKind */
 
 const HEIGHT_PX = 150;
 const STEP_MS = 10_000;
 const MIN_SPAN_MS = 60_000;
 const MAX_SPAN_MS = 600_000;
-const TICK_STEPS_MS = [20_000, 30_000, 60_000, 120_000, 180_000, 300_000];
+const TICK_STEPS_MS = [20_000, 30_000, 60_000, 120_000, 180_000, 300_000, 600_000, 1_200_000, 1_800_000];
 const COLOURS = ["--blue", "--violet"];
 const NUMBER = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 const DARK_MODE = matchMedia("(prefers-color-scheme: dark)");
-/** @type {ChartKind[]} */
+/** @type {LoadChartKind[]} */
 const KINDS = [
   { title: "Writes", unit: "/s", series: { rate: "writes_per_second" } },
   { title: "Reads", unit: "/s", series: { rate: "reads_per_second" } },
@@ -42,7 +43,7 @@ export function charts({ load, timeline, wall_ms, leader }) {
       "figure",
       null,
       h("figcaption", null, kind.title),
-      hasData ? h(Chart, { kind, load, marksMs }) : empty,
+      hasData ? h(Chart, { kind, columns: toColumns(kind, load), marksMs }) : empty,
     );
   });
   const caption = leader === null ? "There is currently no leader." : formatOutages(outages);
@@ -63,12 +64,11 @@ function formatOutages(outages) {
   } (amber). Longest time without a leader: ${longest}.`;
 }
 
-/** @param {{ kind: ChartKind, load: LoadSample[], marksMs: number[] }} props */
-function Chart({ kind, load, marksMs }) {
+/** @param {{ kind: ChartKind, columns: uPlot.AlignedData, marksMs?: number[] }} props */
+export function Chart({ kind, columns, marksMs = [] }) {
   const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
   const plot = useRef(/** @type {uPlot | null} */ (null));
   const isDark = useEventValue(DARK_MODE, "change", () => DARK_MODE.matches);
-  const columns = toColumns(kind, load);
   useLayoutEffect(() => {
     const element = /** @type {HTMLElement} */ (ref.current);
     const chart = plot.current = new uPlot(createOptions(kind, element, marksMs), columns, element);
@@ -95,7 +95,7 @@ function Chart({ kind, load, marksMs }) {
   return h("div", { ref, tabindex: 0, role: "group", "aria-label": label, onKeyDown, onBlur });
 }
 
-/** @param {ChartKind} kind @param {LoadSample[]} load @returns {uPlot.AlignedData} */
+/** @param {LoadChartKind} kind @param {LoadSample[]} load @returns {uPlot.AlignedData} */
 function toColumns({ series }, load) {
   const samples = new Map(load.map((sample) => [sample.wall_ms, sample]));
   const endMs = Math.max(...samples.keys());
@@ -116,8 +116,8 @@ function resolveColour(element, variable) {
 }
 
 /** @param {ChartKind} kind @param {HTMLElement} element @param {number[]} marksMs @returns {uPlot.Options} */
-function createOptions({ unit, series }, element, marksMs) {
-  const [text, line, mark = "", ...colours] = ["--soft", "--line", "--amber", ...COLOURS]
+function createOptions({ unit, series, colours: variables = COLOURS }, element, marksMs) {
+  const [text, line, mark = "", ...colours] = ["--soft", "--line", "--amber", ...variables]
     .map((variable) => resolveColour(element, variable));
   const format = (/** @type {number} */ value) => NUMBER.format(value) + unit;
   /** Shows the value under the cursor, or else the latest. @param {(value: number) => string} format @returns {uPlot.Series.Value} */

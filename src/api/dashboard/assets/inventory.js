@@ -53,7 +53,7 @@ export function Locks(app) {
     (/** @type {Lock[]} */ locks) =>
       table(locks, ({ db, name }) => JSON.stringify([db, name]), {
         Lock: ({ db, name }) => db ? detailed(name, `in ${db}`) : name,
-        ShareHolder: ({ holder }) =>
+        Holder: ({ holder }) =>
           detailed(
             formatContender(holder),
             `lease ${holder.etcd_lease ?? holder.lease}${holder.owner ? ` of ${holder.owner}` : ""}`,

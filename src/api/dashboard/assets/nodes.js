@@ -79,7 +79,7 @@ function nodeActions(app, { node, report, member }) {
   const spare = available - (Math.floor(remaining / 2) + 1);
   const outlook = spare < 0
     ? "have no quorum"
-    : `tolerate ${spare === 0 ? "no further failure" : pluralize(spare, "more failure", "more failures")}`;
+    : `tolerate ${spare === 0 ? "no node failure" : pluralize(spare, "node failure", "node failures")}`;
   const removal =
     `A removed node shuts down. With ${available} of ${pluralize(remaining, "voter", "voters")} ` +
     `available, the cluster would ${outlook}.`;

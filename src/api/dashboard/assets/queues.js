@@ -8,7 +8,8 @@ import { request, useLiveData, withQuery } from "./api.js";
 import { count, duration, pluralize, timeOfDay } from "./format.js";
 import { POLL_MS, useInventory } from "./inventory.js";
 import { actionButton, card, detailed, loadingState, placeholder, table } from "./widgets.js";
-/** @import { Queue, QueuedMessage } from "../api_types.ts" */
+import { Chart } from "./charts.js";
+/** @import { Queue, QueuedMessage, QueueMinute } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
 /** @typedef {keyof typeof LABELS} State */
 /** @typedef {Pick<Queue, "db" | "name">} QueueName */
@@ -22,6 +23,12 @@ const PREVIEW_LENGTH = 300;
 const NOTICE_POLL_MS = 5_000;
 const NOTICE_PAGES = 10;
 const NOTICE_LINKS = 5;
+const ACTIVITY_CHART = {
+  title: "Jobs in the last hour",
+  unit: "/min",
+  series: { completed: "completed", "failed attempts": "failed_attempts" },
+  colours: ["--blue", "--red"],
+};
 
 /** @param {App} app */
 export function Queues(app) {
@@ -76,7 +83,7 @@ function QueueList(app) {
   return useInventory(
     app,
     "Queues",
-    "No queue has messages.",
+    "No queue has messages, workers or recent work.",
     (/** @type {Queue[]} */ queues) =>
       table(queues, ({ db, name }) => JSON.stringify([db, name]), {
         Queue: (queue) =>
@@ -91,6 +98,7 @@ function QueueList(app) {
         Claimed: countLink("claimed"),
         Failed: (queue) =>
           detailed(countLink("failed")(queue), queue.dropped > 0 && `${count(queue.dropped)} dropped`),
+        Completed: ({ completed }) => count(completed),
         "Oldest ready message": ({ age_ms }) => age_ms === null ? "–" : duration(age_ms),
       }),
   );
@@ -108,11 +116,16 @@ function Messages(app) {
     preview: PREVIEW_LENGTH,
   });
   const result = useLiveData(path, {
-    load: (signal) => Promise.all([request(apiPath(queue, "stats"), { signal }), request(path, { signal })]),
+    load: (signal) =>
+      Promise.all([
+        request(apiPath(queue, "stats"), { signal }),
+        request(path, { signal }),
+        request(apiPath(queue, "activity"), { signal }),
+      ]),
     pollMs: POLL_MS,
     paused,
   });
-  const [stats, page] = result.data ?? [];
+  const [stats, page, activity] = result.data ?? [];
   const tabs = STATES.map((tab) =>
     h(
       "a",
@@ -124,6 +137,7 @@ function Messages(app) {
   return card(
     "messages",
     `Queue ${queue.name}${queue.db ? ` in database ${queue.db}` : ""}`,
+    activity && activityChart(stats, activity.minutes),
     h(
       "div",
       { class: "toolbar" },
@@ -150,13 +164,43 @@ function Messages(app) {
   );
 }
 
+/** @param {Queue} queue @param {QueueMinute[]} minutes */
+function activityChart(queue, minutes) {
+  /** @type {[number[], number[], number[]]} */
+  const columns = [
+    minutes.map(({ time }) => Date.parse(time)),
+    minutes.map(({ completed }) => completed),
+    minutes.map(({ failed_attempts }) => failed_attempts),
+  ];
+  const failures = pluralize(queue.failed_attempts, "failed attempt", "failed attempts");
+  const totals = `In total: ${count(queue.completed)} completed, ${failures}`;
+  return h(
+    "figure",
+    null,
+    h("figcaption", null, detailed(ACTIVITY_CHART.title, totals)),
+    h(Chart, { kind: ACTIVITY_CHART, columns }),
+  );
+}
+
+/** One line with the message and its causes, which unfolds into the whole text. @param {string} error */
+function foldedError(error) {
+  // Stack frames are indented, in JavaScript as in Python and Java.
+  const summary = error.split("\n").filter((line) => /^\S/.test(line)).join(" · ");
+  return h(
+    "details",
+    null,
+    h("summary", { title: summary }, summary || error),
+    h("pre", { tabindex: 0 }, error),
+  );
+}
+
 /** @param {App} app @param {QueueName} queue @param {State} state @param {QueuedMessage[]} messages */
 function messageTable(app, queue, state, messages) {
   return table(messages, ({ id }) => id, {
     Message: ({ id, preview }) => detailed(h("code", null, preview), id),
     Attempts: ({ attempts }) => count(attempts),
     [TIME_LABELS[state]]: state !== "claimed" && (({ time }) => timeOfDay(Date.parse(time ?? ""))),
-    "Last error": ({ error }) => error ?? "–",
+    "Last error": ({ error }) => error === null ? "–" : foldedError(error),
     Actions: app.identity.role !== "read" && (({ id }) => [
       state === "failed" && actionButton(app, {
         label: "Retry",

@@ -111,7 +111,7 @@ function decodeEntries(
     return decodePastPages(page, at).entries;
   } catch (error) {
     if (!(error instanceof CompactedError)) throw error;
-    throw new RejectedError(`${error.message}, or ${fix}`, "compacted");
+    throw new RejectedError(`${error.detail}, or ${fix}`, "compacted");
   }
 }
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { PointInTime, WatchSelector, WatchStatus } from "../../../client/mod.ts";
+import type { ConnectionStatus, PointInTime, WatchSelector } from "../../../client/mod.ts";
 import { flag, option } from "../../arguments.ts";
 import { defineClientCommand } from "../../command.ts";
 import { UsageError } from "../../errors.ts";
@@ -67,7 +67,7 @@ ${TUPLES}`,
       io.err(`watching for changes after ${text}\n`);
     };
     let wasDisconnected = false;
-    const onStatus = ({ connected, error }: WatchStatus) => {
+    const onStatus = ({ connected, error }: ConnectionStatus) => {
       if (!connected) io.err(`watch disconnected (${error?.code}); reconnecting\n`);
       else if (wasDisconnected) io.err("watch reconnected\n");
       wasDisconnected = !connected;

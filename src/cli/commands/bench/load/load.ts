@@ -143,7 +143,7 @@ export async function runLoad({ all }: LoadClients, options: LoadOptions): Promi
         if (!(error instanceof ClientError)) throw error;
         if (startedMs >= fromMs) {
           errors++;
-          firstError ??= error.message;
+          firstError ??= error.detail;
         }
       }
       const nowMs = performance.now();
