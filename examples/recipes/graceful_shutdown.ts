@@ -1,13 +1,13 @@
 import { once } from "node:events";
 import process from "node:process";
-import { connect } from "@drafty/drafty/client";
+import { createClient } from "@drafty/drafty/client";
 
 /** Runs until SIGTERM. It then finishes its jobs and gives up its leadership, and only then closes the client. */
 export async function serve(servers: string[], send: (to: string) => unknown) {
   const stop = new AbortController();
   const { signal } = stop;
   process.once("SIGTERM", () => stop.abort());
-  const client = await connect(servers);
+  const client = createClient(servers);
   const followConfig = async () => {
     for await (const { keyText } of client.watch({ prefix: "config/" }, { signal })) console.log(keyText);
   };

@@ -20,3 +20,4 @@ export { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "./session/
 export type { Outcome } from "./transport/connection.ts";
 export { WaitMonitor } from "./routing/wait_monitor.ts";
 export { ResumableWatch } from "./store/watch.ts";
+export { classifyConnectError } from "./transport/node_socket.ts";

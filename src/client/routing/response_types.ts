@@ -29,40 +29,40 @@ const RESPONSE_TYPES: Readonly<Record<ClientRequest["type"], ClientResponse["typ
   ConsoleRequest: "ConsoleResponse",
 };
 
-/** Requests that any node serves locally. */
-const ANY_NODE: ReadonlySet<ClientRequest["type"]> = new Set([
-  "HelloRequest",
-  "ForwardRequest",
-  "PingRequest",
-  "StatusRequest",
-  "SnapshotRequest",
-  "ConsoleRequest",
-  "SubscribeRequest",
-  "UnsubscribeRequest",
-]);
+/** Any node serves a "local" request by itself. A read goes to the leader, unless it has a `mode` that says otherwise. */
+const REQUEST_KINDS: Readonly<Record<ClientRequest["type"], "local" | "read" | "write">> = {
+  HelloRequest: "local",
+  ForwardRequest: "local",
+  PingRequest: "local",
+  StatusRequest: "local",
+  SnapshotRequest: "local",
+  ConsoleRequest: "local",
+  SubscribeRequest: "local",
+  UnsubscribeRequest: "local",
+  GetRequest: "read",
+  QueryRequest: "read",
+  BackupRequest: "read",
+  MembersRequest: "read",
+  PutRequest: "write",
+  PutManyRequest: "write",
+  DeleteRequest: "write",
+  SubmitRequest: "write",
+  ChangeMembersRequest: "write",
+  TransferRequest: "write",
+};
 
 export function needsLeader(request: ClientRequest): boolean {
   const mode = getReadMode(request);
-  return mode === undefined ? !ANY_NODE.has(request.type) : mode === "leader";
+  return mode === undefined ? REQUEST_KINDS[request.type] !== "local" : mode === "leader";
 }
 
 /** Returns undefined if the request does not read the state machine. */
 export function getReadMode(request: ClientRequest): ReadMode | undefined {
-  switch (request.type) {
-    case "GetRequest":
-    case "BackupRequest":
-    case "QueryRequest":
-      return request.mode;
-    default:
-      return undefined;
-  }
+  return "mode" in request ? request.mode : undefined;
 }
 
 export function isWrite(request: ClientRequest): boolean {
-  return request.type === "PutRequest" || request.type === "PutManyRequest" ||
-    request.type === "DeleteRequest" ||
-    request.type === "SubmitRequest" || request.type === "ChangeMembersRequest" ||
-    request.type === "TransferRequest";
+  return REQUEST_KINDS[request.type] === "write";
 }
 
 /** Whether the outcome is a successful response, rather than a redirect or an error. */

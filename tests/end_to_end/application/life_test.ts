@@ -74,7 +74,7 @@ const CONDITIONS: Record<string, Condition> = {
       app.send("freeze");
       await app.waitForEvent("read", "freezing");
       await sleep(PAUSE_MS);
-      app.child.kill("SIGCONT");
+      app.signal("SIGCONT");
     },
     expect: expectResumed,
   },
@@ -191,6 +191,11 @@ class Application implements Disposable {
     return this.shared.admin.queue<string>(this.name);
   }
 
+  /** In Deno, `child.kill()` sends only its first signal, and then hides the exit code. */
+  signal(name: Deno.Signal): void {
+    Deno.kill(this.child.pid!, name);
+  }
+
   send(command: Command, amount = 0): void {
     this.child.stdin.write(`${command} ${amount}\n`);
   }
@@ -220,7 +225,7 @@ class Application implements Disposable {
   /** The application never calls `exit()`, so a leaked timer or socket would keep it alive. */
   async terminate(): Promise<void> {
     this.child.stdin.end();
-    this.child.kill("SIGTERM");
+    this.signal("SIGTERM");
     await eventually("the application to exit", WAIT_TIMEOUT_MS, () => this.#hasExited);
     assertEquals(this.child.exitCode, 0);
     assertEquals(this.stderr.replaceAll(/^drafty: .*\n/gm, ""), "");
@@ -288,6 +293,13 @@ testOnProcesses("every activity of the client survives an application's life", a
     else validNames.delete(name);
     return saved = saved.then(saveTokens);
   };
+  await eventually(
+    "the node to load the tokens",
+    WAIT_TIMEOUT_MS,
+    async () =>
+      "queues" in
+        await cluster.json("GET /v1/queues", { headers: { authorization: `Bearer ${rows[0]?.name}` } }),
+  );
   const ports = freePorts("127.0.0.1", rows.length);
   let isRunning = true;
   const running = Promise.allSettled(rows.map(async ({ name, command, condition }, at) => {
