@@ -451,8 +451,9 @@ export class QueueConsumer<T> {
     try {
       if (onError !== undefined) Promise.resolve(onError(error, job)).catch(this.#fail);
       // An interruption, such as a deploy, has no stack worth printing.
-      else if (job.signal.aborted) console.error(`drafty: ${job.signal.reason.message} ${context}`);
-      else console.error("Exception in queue handler", context, error);
+      else if (job.signal.aborted) {
+        this.#calls.platform.warn?.(`drafty: ${job.signal.reason.message} ${context}`);
+      } else console.error("Exception in queue handler", context, error);
     } catch (error) {
       this.#fail(error);
     }

@@ -24,10 +24,17 @@ export default [
     test: "tests/client/routing/slow_nodes_test.ts",
   },
   {
-    name: "the connect timeout never grows",
-    file: "src/client/routing/servers.ts",
-    find: "? 1 : 2",
-    replace: "? 1 : 1",
+    name: "a slow connection attempt ends with its request",
+    file: "src/client/transport/connection.ts",
+    find: "if (this.isConnecting) return this.#releaseRequests();",
+    replace: "",
+    test: "tests/client/routing/slow_nodes_test.ts",
+  },
+  {
+    name: "a stuck connection attempt is never repeated",
+    file: "src/client/transport/connection.ts",
+    find: "this.#dialer.redial(this.#stallMs);",
+    replace: "",
     test: "tests/client/routing/slow_nodes_test.ts",
   },
   {
