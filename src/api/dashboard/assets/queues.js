@@ -182,10 +182,11 @@ function activityChart(queue, minutes) {
   );
 }
 
-/** One line with the message and its causes, which unfolds into the whole text. @param {string} error */
+/** One line with the message and its root cause, which unfolds into the whole text. @param {string} error */
 function foldedError(error) {
   // Stack frames are indented, in JavaScript as in Python and Java.
-  const summary = error.split("\n").filter((line) => /^\S/.test(line)).join(" · ");
+  const [message, ...causes] = error.split("\n").filter((line) => /^\S/.test(line));
+  const summary = [message, ...causes.slice(-1)].join(" · ");
   return h(
     "details",
     null,
