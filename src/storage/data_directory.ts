@@ -254,7 +254,8 @@ export function checkDirectoryMode(fileSystem: FileSystem, path: string): string
   if ((mode & 0o2072) === 0o2070) return undefined;
   return `data directory ${path} is accessible to other users (mode 0${
     mode.toString(8)
-  }); run: chmod 700 ${path}`;
+  }); run: chmod 700 ${path} ` +
+    "(if the file system has no modes, like /mnt/c in WSL, keep the data in your home directory)";
 }
 
 /** Stops at the first existing ancestor, because the process may lack permission to read higher ones. */

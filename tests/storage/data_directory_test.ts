@@ -421,7 +421,7 @@ Deno.test("DataDirectory.open() rejects a directory accessible to other users", 
     disk.setMode("d", mode);
     const error = openError(disk);
     assertEquals(error.code, "badDirectory");
-    assertMatch(error.message, new RegExp(`mode 0${mode.toString(8)}\\).*: chmod 700 d$`));
+    assertMatch(error.message, new RegExp(`mode 0${mode.toString(8)}\\).*: chmod 700 d `));
   }
 });
 
