@@ -39,18 +39,24 @@ import { estimateCopyBytes } from "./engine/read_views.ts";
 import { RetainedData } from "./engine/retained_data.ts";
 import { encodeSnapshot, loadPages } from "./engine/state_pages.ts";
 import { NO_OWNER } from "./expiry/leases.ts";
-import { HistoryReaders } from "./history/retention.ts";
+import { HistoryReaders, MAX_RETAINED_BYTES } from "./history/retention.ts";
 import { importState, type PortableState, RevisionView } from "./history/transfer.ts";
 import { type HistoryCursor, type HistoryWatch, HistoryWatches } from "./history/watches.ts";
 import { computeEntryBytes, estimateHistoryBytes, MAX_HISTORY_EXCESS_FRACTION } from "./quota.ts";
 import { readKey } from "./reads.ts";
 import { INVALID_COMMAND } from "./results.ts";
 import { KeyValueState } from "./state.ts";
-import { CHANGE_LOG_BYTES } from "./watch/change_log.ts";
+import { CHANGE_LOG_BYTES, MAX_BACKLOG_BYTES } from "./watch/change_log.ts";
 import { WatchSubscription } from "./watch/subscription.ts";
 import { Watches } from "./watch/watches.ts";
 import { andThen, type CommandWork } from "./work.ts";
 import { type QueueReport, reportQueues } from "./queues.ts";
+
+/** What the store may hold for readers that lag. A node passes its `MemoryBudget`. */
+export interface SlowReaderLimits {
+  readonly watchBacklogBytes?: number;
+  readonly retainedHistoryBytes?: number;
+}
 
 /** What status reports show, which must not wait for a long command. */
 type Totals = Pick<
@@ -68,7 +74,7 @@ export class KeyValueMachine implements StateMachine {
   readonly #watches: Watches;
   readonly #historyWatches: HistoryWatches;
   readonly #retainedData = new RetainedData<EntryStore>();
-  readonly #historyReaders = new HistoryReaders((name) => this.#historyWatches.findOldestPending(name));
+  readonly #historyReaders: HistoryReaders;
   /** May include part of a command. */
   #uncheckedState: KeyValueState;
   #totalsAtStart: Totals | undefined;
@@ -79,8 +85,17 @@ export class KeyValueMachine implements StateMachine {
    * @param hashSeed must be secret from clients, to prevent hash flooding. It may differ between nodes.
    * @param changeLogBytes the size of the watch buffer
    */
-  constructor(hashSeed = 0, changeLogBytes = CHANGE_LOG_BYTES) {
-    this.#watches = new Watches(changeLogBytes, hashSeed, () => this.#state.now);
+  constructor(
+    hashSeed = 0,
+    changeLogBytes = CHANGE_LOG_BYTES,
+    { watchBacklogBytes = MAX_BACKLOG_BYTES, retainedHistoryBytes = MAX_RETAINED_BYTES }: SlowReaderLimits =
+      {},
+  ) {
+    this.#historyReaders = new HistoryReaders(
+      retainedHistoryBytes,
+      (name) => this.#historyWatches.findOldestPending(name),
+    );
+    this.#watches = new Watches(changeLogBytes, watchBacklogBytes, hashSeed, () => this.#state.now);
     this.#historyWatches = new HistoryWatches(hashSeed, (name) => this.#uncheckedState.histories.get(name));
     this.#uncheckedState = this.#createState(hashSeed);
   }

@@ -6,15 +6,20 @@
  */
 import { type Configuration, FEATURE_LEVELS, type KeyValue } from "../../packraft/mod.ts";
 import { ReplicatedState, Sessions, type WriteResult } from "../state_machine/mod.ts";
-import { KeyValueMachine } from "./key_value_machine.ts";
+import { KeyValueMachine, type SlowReaderLimits } from "./key_value_machine.ts";
 import { KeyValueRequests } from "./key_value_requests.ts";
 
 export class Store extends ReplicatedState<KeyValueMachine> {
   override levels: readonly string[] = FEATURE_LEVELS;
 
   /** See {@linkcode KeyValueMachine} for `hashSeed` and `changeLogBytes`. */
-  constructor(sessions: Sessions = new Sessions(), hashSeed = 0, changeLogBytes?: number) {
-    const machine = new KeyValueMachine(hashSeed, changeLogBytes);
+  constructor(
+    sessions: Sessions = new Sessions(),
+    hashSeed = 0,
+    changeLogBytes?: number,
+    limits?: SlowReaderLimits,
+  ) {
+    const machine = new KeyValueMachine(hashSeed, changeLogBytes, limits);
     super(machine, sessions, new KeyValueRequests(machine), machine.slicer);
     machine.quota = this.quotas;
     machine.estimateElapsedMs = () => this.estimateElapsedMs();

@@ -6,7 +6,7 @@
 import { decodeMembership, encodeMembership } from "../../packraft/mod.ts";
 import { ADDRESS_BOOK } from "../config/addresses/mod.ts";
 import type { HostInfo, ReplicaOptions } from "../replica/mod.ts";
-import { APPLY_STEP_MS, type Platform } from "../runtime/mod.ts";
+import { APPLY_STEP_MS, computeMaxUnappliedBytes, type MemoryBudget, type Platform } from "../runtime/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import type { DurableStorage } from "../storage/mod.ts";
 import { createInitialConfiguration } from "./lifecycle/bootstrap.ts";
@@ -28,12 +28,6 @@ const RETAINED_LOG_BYTES = 8 * 1024 * 1024;
 export const LOG_CACHE_BYTES = 256 * 1024;
 const SNAPSHOT_CHUNK_BYTES = 512 * 1024;
 const MAX_INFLIGHT_APPENDS = 32;
-const MAX_INFLIGHT_BYTES = 16 * 1024 * 1024;
-/**
- * Fits a full window of appends plus heartbeats. A smaller queue would drop appends while a follower catches
- * up.
- */
-export const MAX_QUEUED_BYTES_PER_PEER = MAX_INFLIGHT_BYTES + 4 * MAX_APPEND_BYTES;
 /**
  * The Raft clock gets a random origin at each start, so that timestamps from different runs are not confused.
  */
@@ -45,6 +39,7 @@ export function createReplicaOptions(
   store: ReplicatedState,
   platform: Pick<Platform, "random" | "randomBytes">,
   hostInfo: () => HostInfo,
+  budget: MemoryBudget,
 ): ReplicaOptions {
   const { config, node, newCluster = false } = options;
   return {
@@ -59,7 +54,7 @@ export function createReplicaOptions(
       keptLogBytes: RETAINED_LOG_BYTES,
       loadedLogBytes: LOG_CACHE_BYTES,
       maxInflightAppends: MAX_INFLIGHT_APPENDS,
-      maxInflightBytes: MAX_INFLIGHT_BYTES,
+      maxInflightBytes: budget.replicationWindowBytes,
       clockOrigin: 1 + Math.floor(platform.random() * MAX_CLOCK_ORIGIN),
       random: () => platform.random(),
       generateClusterUid: () => platform.randomBytes(16).toHex(),
@@ -71,6 +66,8 @@ export function createReplicaOptions(
     applyStepMs: APPLY_STEP_MS,
     maxPendingRequests: MAX_PENDING_REQUESTS,
     maxUncommittedBatches: MAX_UNCOMMITTED_BATCHES,
+    maxUnwrittenBytes: budget.unwrittenLogBytes,
+    getMaxUnappliedBytes: (stateBytes) => computeMaxUnappliedBytes(budget, stateBytes),
     snapshotAfterBytes: config.snapshotAfterBytes,
     snapshotChunkBytes: SNAPSHOT_CHUNK_BYTES,
     hostInfo,

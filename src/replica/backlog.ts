@@ -33,6 +33,7 @@ type SizedState = Pick<ReplicatedState, "approximateBytes">;
 /** Exists while flushes leave entries unapplied. All durations count only the time spent applying. */
 export class Backlog {
   readonly #state: SizedState;
+  readonly #getBudgetBytes: (stateBytes: number) => number;
   /** Only growth counts: a long log recovered at startup stays on disk. */
   #grownBytes = 0;
   #unwrittenBytes = 0;
@@ -43,13 +44,17 @@ export class Backlog {
   #delayedMs = 0;
   #leaderCommit = 0;
 
-  constructor(state: SizedState) {
+  /** @param getBudgetBytes lowers the hard limit to what the host can afford */
+  constructor(state: SizedState, getBudgetBytes = (_stateBytes: number) => Infinity) {
+    this.#getBudgetBytes = getBudgetBytes;
     this.#state = state;
   }
 
   get shouldDelayWrite(): boolean {
     if (this.#dueBytes <= 0) return false;
-    if (this.#grownBytes > HARD_LIMIT_BYTES + 2 * this.#state.approximateBytes) return true;
+    const stateBytes = this.#state.approximateBytes;
+    const limitBytes = Math.min(HARD_LIMIT_BYTES + 2 * stateBytes, this.#getBudgetBytes(stateBytes));
+    if (this.#grownBytes > limitBytes) return true;
     return this.#workedMs >= BURST_MS && this.#delayedMs < MAX_DELAY_MS;
   }
 

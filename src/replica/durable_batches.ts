@@ -46,7 +46,7 @@ export class DurableBatches {
   }
 
   get isFull(): boolean {
-    return this.#unwrittenBytes >= MAX_UNWRITTEN_BYTES;
+    return this.#unwrittenBytes >= (this.#state.options.maxUnwrittenBytes ?? MAX_UNWRITTEN_BYTES);
   }
 
   /** The time of the next attempt. */

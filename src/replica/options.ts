@@ -24,6 +24,10 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
   readonly maxPendingRequests: number;
   /** The limit on write batches in flight. Writes that arrive meanwhile form the next batch. */
   readonly maxUncommittedBatches: number;
+  /** A leader proposes nothing more while this much waits for its disk. */
+  readonly maxUnwrittenBytes?: number;
+  /** The memory for a follower's unapplied entries, given the size of its state (`backlog.ts`). */
+  readonly getMaxUnappliedBytes?: (stateBytes: number) => number;
   /** The limit on commands proposed or applied as one batch. Defaults to 512. */
   readonly maxBatchCommands?: number;
   /** How long a batch, or a slice of a long command, should take to apply. Unlimited by default. */

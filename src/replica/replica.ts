@@ -377,7 +377,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     if (this.#applying !== undefined) this.#resumeApplying(this.#applying.entry);
     else while (this.#processReady() && this.#mayContinue());
     const isBehind = this.#store.lastApplied < this.#raft.commitIndex && !this.#raft.isLeader;
-    this.#backlog = isBehind ? this.#backlog ?? new Backlog(this.#store) : undefined;
+    this.#backlog = isBehind
+      ? this.#backlog ?? new Backlog(this.#store, this.#state.options.getMaxUnappliedBytes)
+      : undefined;
     this.#installer.abortIfObsolete(this.#store.lastApplied);
     this.#requests.handOverWatchersIfIsolated();
     this.#store.releaseRetained(this.#state.nowMs);

@@ -1,8 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { KeyValueMachine } from "../../src/kv/key_value_machine.ts";
 import { checkQuotaResult } from "../../src/kv/mod.ts";
-import { MAX_RETAINED_BYTES } from "../../src/kv/history/retention.ts";
-import { computeDefaultQuotaBytes, estimateNodeMemoryBytes } from "../../src/runtime/memory/storage_quota.ts";
 import { MemberQuotas } from "../../src/state_machine/member_quotas.ts";
 import { atomic, encodeStoreCommand, mutation } from "../support/kv/store_commands.ts";
 
@@ -56,11 +54,4 @@ Deno.test("a member's quota applies only while it is a voter", () => {
   assertEquals(quotas.effectiveBytes, 5);
   quotas.update(members("voter"));
   assertEquals([quotas.effectiveBytes, quotas.get(2)], [9, undefined]);
-});
-
-Deno.test("a node that is filled to the default quota fits in its memory, with room for slow readers", () => {
-  for (const memoryBytes of [400e6, 1e9, 8e9, 1e12]) {
-    const spareBytes = memoryBytes - estimateNodeMemoryBytes(computeDefaultQuotaBytes(memoryBytes), true);
-    assert(spareBytes >= 2 * MAX_RETAINED_BYTES);
-  }
 });

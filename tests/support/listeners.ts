@@ -17,6 +17,7 @@ import {
   type ByteStream,
   Capacity,
   computeMemoryPools,
+  divideMemory,
   LuidSource,
   type MemoryPools,
   type NodeLimits,
@@ -28,10 +29,11 @@ import {
 } from "../../src/runtime/mod.ts";
 import { ManualClock } from "./manual_clock.ts";
 import { ManualStream } from "./manual_stream.ts";
-import { DEFAULT_LIMITS } from "../../src/config/mod.ts";
+import { DEFAULT_LIMITS, defaultClusterConfig } from "../../src/config/mod.ts";
 
+const FALLBACK_POOLS = computeMemoryPools(divideMemory(0, defaultClusterConfig()).parts.pools);
 /** The limits without settings, on an unknown host. */
-export const FALLBACK_LIMITS = resolveLimits(DEFAULT_LIMITS, computeMemoryPools(undefined, 0));
+export const FALLBACK_LIMITS = resolveLimits(DEFAULT_LIMITS, FALLBACK_POOLS);
 
 export interface ContextOptions {
   readonly pools?: Partial<MemoryPools>;
@@ -44,7 +46,7 @@ export function createCapacity(
   timers: Pick<Timers, "after">,
   { pools, limits = FALLBACK_LIMITS }: ContextOptions = {},
 ) {
-  return new Capacity(timers, { ...computeMemoryPools(undefined, 0), ...pools }, limits);
+  return new Capacity(timers, { ...FALLBACK_POOLS, ...pools }, limits);
 }
 
 export function createListenerContext(timers: Timers, options: ContextOptions = {}): ListenerContext {

@@ -11,7 +11,7 @@
 import { ByteArena } from "../../../packraft/mod.ts";
 import type { EntryStore, EntryView } from "../engine/entry_store.ts";
 
-/** Shared by the databases that retain changes. The largest retained revision of each is exempt. */
+/** The default limit, shared by the databases that retain changes. The largest retained revision of each is exempt. */
 export const MAX_RETAINED_BYTES = 32 * 1024 * 1024;
 /** That exception ends if no reader has used it for this long. */
 export const MAX_UNREAD_MS = 30_000;
@@ -27,7 +27,7 @@ export class RetainedChanges {
   start: number;
   /** The keys whose last change is a deletion here. Those of dropped changes stay, and are ignored. */
   readonly tombstones: EntryStore;
-  #limitBytes = MAX_RETAINED_BYTES;
+  #limitBytes: number;
   readonly #copies = new ByteArena();
   /** From position `#base` on. */
   #changes: (EntryView | undefined)[] = [];
@@ -37,7 +37,8 @@ export class RetainedChanges {
   #largest = this.#newest;
   #unreadMs = 0;
 
-  constructor(start: number, tombstones: EntryStore) {
+  constructor(start: number, tombstones: EntryStore, limitBytes: number) {
+    this.#limitBytes = limitBytes;
     this.start = this.#base = start;
     this.tombstones = tombstones;
   }
@@ -100,7 +101,7 @@ export class HistoryReaders {
   #sweptMs = -Infinity;
 
   /** @param findOldestWatcher the oldest position that a current watcher needs, now or later */
-  constructor(findOldestWatcher: (database: string) => number) {
+  constructor(readonly maxRetainedBytes: number, findOldestWatcher: (database: string) => number) {
     this.#findOldestWatcher = findOldestWatcher;
   }
 
@@ -130,7 +131,7 @@ export class HistoryReaders {
     this.#searches.clear();
     const retaining = histories.filter(({ log }) => log.readableStart < log.start);
     for (const { name, log } of retaining) {
-      log.releaseBefore(this.#findOldest(name), MAX_RETAINED_BYTES / retaining.length);
+      log.releaseBefore(this.#findOldest(name), this.maxRetainedBytes / retaining.length);
     }
   }
 

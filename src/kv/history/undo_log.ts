@@ -36,6 +36,11 @@ import type { StoreTime } from "../expiry/leases.ts";
 import { SET } from "../watch/change_log.ts";
 import { RetainedChanges } from "./retention.ts";
 
+interface UndoLogHost {
+  readonly maxRetainedBytes: number;
+  createStore(): EntryStore;
+}
+
 /** A kind of change, besides the watch buffer's `SET` (here an overwrite), `DELETED` and `EXPIRED`. */
 export const CREATED = 3;
 export const NO_BYTES: Uint8Array = new Uint8Array();
@@ -72,10 +77,10 @@ export class UndoLog {
   /** In chunks, so that neither end ever copies the whole log. */
   readonly #chunks = new Map<number, Uint32Array>();
   #oldest: ChangeTime | undefined;
-  readonly #host: { createStore(): EntryStore };
+  readonly #host: UndoLogHost;
   #retained: RetainedChanges | undefined;
 
-  constructor(host: { createStore(): EntryStore }, start: number) {
+  constructor(host: UndoLogHost, start: number) {
     this.#host = host;
     this.store = host.createStore();
     this.tombstones = host.createStore();
@@ -133,7 +138,11 @@ export class UndoLog {
     const { start, readableStart } = this;
     const key = this.#findTombstone(start);
     if (shouldRetain) {
-      const retained = this.#retained ??= new RetainedChanges(start, this.#host.createStore());
+      const retained = this.#retained ??= new RetainedChanges(
+        start,
+        this.#host.createStore(),
+        this.#host.maxRetainedBytes,
+      );
       retained.add(this.#entryAt(start), this.oldest!.revision);
       if (key !== undefined) putEntry(retained.tombstones, key, NO_BYTES, start);
     } else this.#retained = undefined;

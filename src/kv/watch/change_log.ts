@@ -25,9 +25,9 @@ export const SET = 0, DELETED = 1, EXPIRED = 2, DROPPED = 3;
 
 /** The default size of the watch buffer. */
 export const CHANGE_LOG_BYTES = 8 * 1024 * 1024;
-/** The backlog may exceed the limit by this multiple of it, and by no more than `MAX_BACKLOG_BYTES`. */
+/** The backlog may exceed the limit by this multiple of it, and by no more than the memory budget allows. */
 const BACKLOG_FACTOR = 8;
-const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
+export const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
 const CHUNK_BYTES = 256 * 1024;
 const HEADER_WORDS = 5;
 const SIZE_BITS = 24, ENCODING_BITS = 4, NAME_BITS = 8;
@@ -64,6 +64,7 @@ export interface ChangeFilter {
 
 export class ChangeLog {
   readonly #maxBytes: number;
+  readonly #backlogBytes: number;
   readonly #firstUnsent: (start: number) => number;
   /** Oldest first. */
   readonly #chunks: Chunk[] = [];
@@ -80,8 +81,14 @@ export class ChangeLog {
    * @param firstUnsent the lowest position of a watcher with pending changes, at or after `start`; Infinity
    * if none
    */
-  constructor(maxBytes: number, compactedVersion: number, firstUnsent: (start: number) => number) {
+  constructor(
+    maxBytes: number,
+    maxBacklogBytes: number,
+    compactedVersion: number,
+    firstUnsent: (start: number) => number,
+  ) {
     this.#maxBytes = maxBytes;
+    this.#backlogBytes = Math.min(BACKLOG_FACTOR * maxBytes, maxBacklogBytes);
     this.#firstUnsent = firstUnsent;
     this.#compactedVersion = compactedVersion;
   }
@@ -213,7 +220,7 @@ export class ChangeLog {
   #addChunk(sizeWords: number, version: number): Chunk {
     const sizeBytes = 4 * Math.max(Math.min(CHUNK_BYTES, this.#maxBytes) >>> 2, sizeWords);
     let spare: Chunk | undefined;
-    const hardLimitBytes = this.#maxBytes + Math.min(BACKLOG_FACTOR * this.#maxBytes, MAX_BACKLOG_BYTES) +
+    const hardLimitBytes = this.#maxBytes + this.#backlogBytes +
       this.#measureLargestVersion(version, sizeBytes);
     let unsent: number | undefined;
     while (this.#chunks[0] !== undefined && this.#heldBytes + sizeBytes > this.#maxBytes) {

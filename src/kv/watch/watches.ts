@@ -78,6 +78,7 @@ export class DatabaseChanges {
 export class Watches {
   readonly now: () => StoreTime;
   readonly #maxBytes: number;
+  readonly #maxBacklogBytes: number;
   readonly #hashSeed: number;
   /** By database name. */
   readonly #indexes = new Map<string, WatchIndex>();
@@ -93,13 +94,15 @@ export class Watches {
 
   /**
    * @param maxBytes the size of the watch buffer
+   * @param maxBacklogBytes how far it may grow for watchers that lag
    * @param hashSeed must equal the store's seed
    */
-  constructor(maxBytes: number, hashSeed: number, now: () => StoreTime) {
+  constructor(maxBytes: number, maxBacklogBytes: number, hashSeed: number, now: () => StoreTime) {
     this.now = now;
     this.#maxBytes = maxBytes;
+    this.#maxBacklogBytes = maxBacklogBytes;
     this.#hashSeed = hashSeed;
-    this.#log = new ChangeLog(maxBytes, 0, this.#firstUnsent);
+    this.#log = new ChangeLog(maxBytes, maxBacklogBytes, 0, this.#firstUnsent);
   }
 
   get log(): ChangeLog {
@@ -140,7 +143,7 @@ export class Watches {
 
   /** Resets the watch buffer after a snapshot restore. */
   restart(compactedVersion: number): void {
-    this.#log = new ChangeLog(this.#maxBytes, compactedVersion, this.#firstUnsent);
+    this.#log = new ChangeLog(this.#maxBytes, this.#maxBacklogBytes, compactedVersion, this.#firstUnsent);
     this.#wokenAtBytes = 0;
     for (const [cursor, source] of this.#watchers) source.restart(cursor, compactedVersion);
   }

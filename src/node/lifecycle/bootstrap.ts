@@ -25,7 +25,7 @@ import {
 } from "../../storage/mod.ts";
 import { joinMismatchError } from "./fatal_errors.ts";
 import type { NodeOptions } from "../node_options.ts";
-import type { Platform } from "../../runtime/mod.ts";
+import type { MemoryBudget, Platform } from "../../runtime/mod.ts";
 
 /**
  * The membership fetched from a running cluster if there is one, otherwise that of the configuration file.
@@ -79,9 +79,10 @@ export function requireSameCluster(options: NodeOptions, ownUid: string): void {
 export function createReplicatedState(
   { machine, config, levels: configuredLevels }: Partial<NodeOptions>,
   platform: Pick<Platform, "random">,
+  budget?: MemoryBudget,
 ): ReplicatedState {
   const store = machine === undefined
-    ? new Store(new Sessions(), Math.floor(platform.random() * 2 ** 32), config?.watchBufferBytes)
+    ? new Store(new Sessions(), Math.floor(platform.random() * 2 ** 32), config?.watchBufferBytes, budget)
     : new ReplicatedState(machine);
   const levels = configuredLevels ?? store.levels;
   requireName("machine.name", store.machineName, MAX_MACHINE_NAME_BYTES);

@@ -52,6 +52,6 @@ export class StartupMemory {
     const usedBytes = this.#source.residentBytes?.() ?? 0;
     if (usedBytes <= fraction * limitBytes) return undefined;
     return `loading it has used ${usedBytes} B so far, limit is ${limitBytes} B; ` +
-      "raise the memory limit or use a larger host (docs/operating/running.md#memory)";
+      "raise the memory limit or use a larger host (docs/operating/memory.md)";
   }
 }

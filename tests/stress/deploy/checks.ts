@@ -6,14 +6,18 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import type { Host } from "./lab.ts";
+import { defaultClusterConfig } from "../../../src/config/mod.ts";
+import { divideMemory } from "../../../src/runtime/mod.ts";
 
 /** A whole number of pages, so that the kernel does not round it. */
 export const MEMORY_LIMIT_BYTES = 640_000_000;
 const IDLE_MS = 15_000;
 
-/** The formula is that of `docs/operating/running.md`. */
 export function assertQuota(log: string): void {
-  assertStringIncludes(log, `"quota_bytes":${(MEMORY_LIMIT_BYTES - 350e6) / 2.5},`);
+  assertStringIncludes(
+    log,
+    `"quota_bytes":${divideMemory(MEMORY_LIMIT_BYTES, defaultClusterConfig()).quotaBytes},`,
+  );
 }
 
 /** Returns each node's anonymous memory. The rest of its resident memory is Deno's executable, which is shared. */
