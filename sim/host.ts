@@ -168,6 +168,14 @@ export class Host {
     return this.#replica;
   }
 
+  disconnectClients(): void {
+    if (this.isUp) this.#world.streams.portAt(addressAt(this.#port).clientPort)?.disconnect();
+  }
+
+  findImbalances(): string[] {
+    return this.#node?.capacity.findImbalances().map((problem) => `node ${this.id}: ${problem}`) ?? [];
+  }
+
   view(): RaftView | undefined {
     return this.#replica?.view();
   }

@@ -106,12 +106,25 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
     await requireGoals(library, SERVICE_LIMIT_MS);
     await requireGoals(applications, LIVENESS_LIMIT_MS);
     checkOperations(world);
+    await checkAccounts(world, applications);
   } catch (error) {
     failure = toFailure(error, world);
   }
   const result = buildResult(world, seed, plan, failure, applications);
   for (const client of library) client.close();
   return result;
+}
+
+/** A leak harms no client until a pool has filled up, which can take weeks. */
+async function checkAccounts(world: World, applications: readonly Application[]): Promise<void> {
+  const findImbalances = () => world.hosts.flatMap((host) => host.findImbalances());
+  for (let waitedMs = 0; waitedMs < LIVENESS_LIMIT_MS; waitedMs += LIVENESS_STEP_MS) {
+    for (const host of world.hosts) host.disconnectClients(); // each time, since a node may restart
+    if (await advanceAsync(world, applications, LIVENESS_STEP_MS, () => findImbalances().length === 0)) {
+      return;
+    }
+  }
+  throw new Violation("balanced-accounts", findImbalances().join("; "));
 }
 
 /** Like `World.advanceUntil`, but drains microtasks after each event that reaches one of `clients` or a service. */

@@ -58,3 +58,17 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y strace
       # Root lets strace attach to the nodes.
       - run: sudo env "PATH=$PATH" deno task stress ${{ matrix.name }}
+
+  # An early warning that a release has changed something in docs/internals/deno-internals.md.
+  newest-deno:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: npm install --global deno@latest
+      - run: deno task build
+      - run: deno task test
+      - run: deno task test:all tests/platform

@@ -158,6 +158,11 @@ export const INVARIANTS = {
     source: "Raft §5.6",
     description: "a healed majority acknowledges a write in bounded time",
   },
+  "balanced-accounts": {
+    source: "drafty",
+    description:
+      "once a node's clients have gone, its memory pools are empty, and nothing was released twice",
+  },
   "bounded-latency": {
     source: "drafty",
     description: "in a slow cluster, every request completes in a time proportional to the delays",

@@ -26,6 +26,7 @@ export class VirtualPort implements Port {
   wrap: ((stream: ByteStream) => ByteStream) | undefined;
   #serve: ((stream: ByteStream) => void) | undefined;
   #isOpen = true;
+  #accepted: Stream[] = [];
 
   constructor(process: Process) {
     this.process = process;
@@ -44,7 +45,15 @@ export class VirtualPort implements Port {
     this.process.soon(onClosed);
   }
 
+  /** Resets the open connections, and refuses new ones. */
+  disconnect(): void {
+    this.#isOpen = false;
+    this.#serve = undefined;
+    for (const stream of this.#accepted) this.process.handle(() => stream.fail(RESET));
+  }
+
   accept(stream: Stream): void {
+    this.#accepted = [...this.#accepted.filter(({ isOpen }) => isOpen), stream];
     if (this.#serve === undefined) stream.close();
     else this.#serve(this.wrap?.(stream) ?? stream);
   }

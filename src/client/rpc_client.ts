@@ -81,13 +81,14 @@ export class RpcClient {
   constructor(
     options: ClientOptions,
     onWaiting?: CallerOptions["onWaiting"],
+    onRetry?: CallerOptions["onRetry"],
   ) {
     const checked = checkedOptions(options);
     // `checked.cluster` is updated when the client learns the cluster's uid.
     this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
     this.serverCount = checked.servers.length;
     const platform = toEventPlatform(checked.platform);
-    this.#caller = new Caller({ ...checked, platform, onWaiting });
+    this.#caller = new Caller({ ...checked, platform, onWaiting, onRetry });
     this.readFrom = checked.readFrom;
     this.#writer = new Writer(this.#caller, options.clientId, platform);
   }

@@ -43,6 +43,8 @@ export interface Session {
   receiveEnd?(): void;
   /** Called whenever the socket can take a write. Large responses and watches are produced only then. */
   fill?(): void;
+  /** Appends something that clients ignore, if the protocol has such a thing. */
+  ping?(): void;
   /** Stops accepting requests, and finishes when the open ones have. Without it, the connection is closed. */
   shutdown?(): void;
   /** Releases everything that the session holds. */
@@ -119,6 +121,7 @@ export class Connection implements StreamHandler {
   #lastWriteBytes = 0;
   #chargedOutputBytes = 0;
   #isFlushDue = false;
+  #keptAliveMs = -Infinity;
   #cancelLinger: (() => void) | undefined;
 
   constructor(luid: string, stream: ByteStream, host: ConnectionHost) {
@@ -283,6 +286,30 @@ export class Connection implements StreamHandler {
     const deltaBytes = bytes - this.#chargedOutputBytes;
     this.#chargedOutputBytes = bytes;
     this.outputAccount.charge(deltaBytes);
+  }
+
+  // Keepalive
+
+  get quietSinceMs(): number {
+    return Math.max(this.lastContactMs, this.#keptAliveMs);
+  }
+
+  /**
+   * Makes a quiet connection carry traffic. No response is awaited: the kernel of a paused client still acknowledges it,
+   * whereas TCP fails the socket if the host has vanished.
+   */
+  keepAlive(): void {
+    this.#keptAliveMs = this.host.timers.now();
+    this.host.scheduler.run("background", () => this.guard(() => this.#sendKeepAlive()));
+  }
+
+  #sendKeepAlive(): void {
+    this.stream.enableKeepAlive?.();
+    if (this.#session.ping === undefined || this.unsentBytes > 0 || this.#isFlushDue) return;
+    const { lastWriteMs } = this;
+    this.#session.ping();
+    this.flush();
+    this.lastWriteMs = lastWriteMs; // a ping is no response, and must not protect an idle connection from eviction
   }
 
   // Closing

@@ -8,9 +8,13 @@
  *
  * Authenticated connections also count against their token's share (`admit`).
  *
+ * One timer sweeps the whole table every few seconds. It closes the connections that have timed out, and sends a
+ * keepalive on those that have been quiet for almost 30 s, so that a NAT does not forget an idle watch.
+ *
  * @module
  */
 import {
+  KEEP_ALIVE_MS,
   Pool,
   selectGreediest,
   type Share,
@@ -79,6 +83,11 @@ const MIN_BYTES_PER_SECOND = 64 * 1024;
 /** These bound the work of an eviction and of the sweeps in a large table. */
 const MAX_EXAMINED = 512;
 const SWEPT_PER_MS = 20;
+/** Connections that opened together fall quiet together. Their keepalives, and so the replies, are spread at this rate. */
+const KEEP_ALIVES_PER_MS = 2;
+/** Leaves time for the next sweep, which can be a frame timeout away. */
+const QUIET_MS = KEEP_ALIVE_MS - 5_000;
+const MIN_KEEP_ALIVE_INTERVAL_MS = 100;
 
 export class ConnectionTable {
   readonly #options: ConnectionTableOptions;
@@ -290,7 +299,7 @@ export class ConnectionTable {
     return this.#connections.values();
   }
 
-  /** Closes timed-out connections and schedules the next sweep. */
+  /** Closes timed-out connections, keeps quiet ones alive, and schedules the next sweep. */
   sweep(): void {
     this.#cancelSweep?.();
     const nowMs = this.#options.timers.now();
@@ -302,9 +311,20 @@ export class ConnectionTable {
       if (timeout.remainingMs < 0) this.close(connection, timeout.kind, timeout.detail);
       else waitMs = Math.min(waitMs, timeout.remainingMs);
     }
+    waitMs = Math.min(waitMs, this.#sendKeepAlives(nowMs));
     if (this.#connections.size > 0) {
       this.#sweepAfter(Math.max(Math.ceil(waitMs) + 1, this.size / SWEPT_PER_MS));
     }
+  }
+
+  /** Serves the quietest connections that cannot wait for the next regular sweep. Returns how soon the others need one. */
+  #sendKeepAlives(nowMs: number): number {
+    const dueSinceMs = nowMs - QUIET_MS;
+    const due = [...this.#connections].filter(({ quietSinceMs }) => quietSinceMs <= dueSinceMs);
+    due.sort((a, b) => a.quietSinceMs - b.quietSinceMs);
+    const intervalMs = Math.max(MIN_KEEP_ALIVE_INTERVAL_MS, this.size / SWEPT_PER_MS);
+    for (const connection of due.splice(0, KEEP_ALIVES_PER_MS * intervalMs)) connection.keepAlive();
+    return due.length > 0 ? intervalMs : Infinity;
   }
 
   /**

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isCutOff, isOutOfSync, stalenessMs } from "./time/staleness.ts";
+import { hasLostLeader, isCutOff, isOutOfSync, stalenessMs } from "./time/staleness.ts";
 import type { RaftLog } from "./log/log.ts";
 import type { Progress } from "./replication/progress.ts";
 import type { Role } from "./role.ts";
@@ -40,6 +40,8 @@ export interface RaftView {
   readonly isOutOfSync: boolean;
   /** Whether it has had no leader for longer than an election would explain. */
   readonly isCutOff: boolean;
+  /** Whether clients that need a leader should go elsewhere: it is cut off, or has long been out of sync. */
+  readonly hasLostLeader: boolean;
   /** Whether it has recovered any data that it lost, and applied all entries that it knows to be committed. */
   readonly isStateComplete: boolean;
   /** Whether the term and vote are durable. Until then, the server responds to no peer. */
@@ -73,6 +75,7 @@ export function createView(state: ServerState): RaftView {
     ageMs: stalenessMs(state),
     isOutOfSync: isOutOfSync(state),
     isCutOff: isCutOff(state),
+    hasLostLeader: hasLostLeader(state),
     isStateComplete: role.name !== "rejoining" && !state.lacksRequiredEntries &&
       state.lastApplied >= Math.max(state.commitIndex, state.incarnation),
     electionTimeoutMs: state.electionTimeout.maxMs,

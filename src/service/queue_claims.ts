@@ -5,7 +5,8 @@
  */
 import type { Watch } from "../../packraft/mod.ts";
 import { CompactedError, type QueueCalls } from "../calls/mod.ts";
-import type { StoreService } from "./store_service.ts";
+import type { StoreService, WriteOptions } from "./store_service.ts";
+import { undoneOnAbort } from "./requests/mod.ts";
 
 /** Resolves to the claim's version, or to undefined if no message becomes ready within `waitMs` or before `ended`. */
 export async function claimMessage(
@@ -21,11 +22,16 @@ export async function claimMessage(
   const timeout = new AbortController();
   const cancelTimer = platform.after(waitMs, () => timeout.abort());
   const signal = AbortSignal.any([ended, timeout.signal]);
+  const whileWaiting: WriteOptions = { presence: undoneOnAbort(ended) };
   try {
     do {
       const idleMs = Math.max(0, Math.floor(idleUntilMs - platform.now()));
       const command = { limit: 1, acceptsSuspect: true, ttlMs, consumer, idleMs, idleVersion };
-      const { count, version } = await queue.consume(command);
+      const consumed = await queue.consume(command, whileWaiting).catch((error) => {
+        if (!ended.aborted) throw error;
+      });
+      if (consumed === undefined) break;
+      const { count, version } = consumed;
       idleVersion = version;
       if (count === 0) await waitForMessage(store, queue.createWatch(consumer, version), signal);
       else if (!ended.aborted) return version;
@@ -37,7 +43,7 @@ export async function claimMessage(
       }
     } while (!signal.aborted);
     // The listing would outlast the poll and delay a job. Not awaited, since the node may be shutting down.
-    if (ended.aborted) queue.consume({ consumer, idleVersion }).catch(() => {});
+    if (ended.aborted && idleVersion > 0) queue.consume({ consumer, idleVersion }).catch(() => {});
   } finally {
     cancelTimer();
   }

@@ -12,7 +12,7 @@ import {
 } from "../calls/mod.ts";
 import type { KeyValueMachine } from "../kv/mod.ts";
 import { type Platform, type Priority, Semaphore, type Timers } from "../runtime/mod.ts";
-import type { ServiceBackend } from "./requests/mod.ts";
+import { mayHaveLeft, type Presence, type ServiceBackend } from "./requests/mod.ts";
 
 /** Must be below typical proxy timeouts (30 s or more), whose 5xx would make clients resend a write. */
 export const REQUEST_TIMEOUT_MS = 20_000;
@@ -97,9 +97,10 @@ export class ReplicaReader {
     });
   }
 
-  /** Waits through an election, but no longer than it takes this node to fall out of sync. */
-  whenLeaderKnown(timeoutMs: number): Promise<void> {
-    const isReady = () => this.node.view.leader !== 0 || this.node.view.isOutOfSync;
+  /** Waits through an election, but not once this node has lost its leader or the caller has hung up. */
+  whenLeaderKnown(timeoutMs: number, presence?: Presence): Promise<void> {
+    const isReady = () =>
+      this.node.view.leader !== 0 || this.node.view.hasLostLeader || mayHaveLeft(presence);
     const limits = { deadlineMs: this.platform.now() + timeoutMs };
     return new Promise((resume, fail) => this.#add(this.#conditions, { limits, fail, resume, isReady }));
   }

@@ -37,7 +37,7 @@ import { PAUSE } from "../state_machine/mod.ts";
 import { type Keyspace, type ReplicaReader, REQUEST_TIMEOUT_MS } from "./replica_reader.ts";
 import { QueryPages } from "./query_pages.ts";
 import { StoreWatch, type WatchEncoder } from "./store_watch.ts";
-import type { WriteOutcome } from "./requests/mod.ts";
+import { mayHaveLeft, type Presence, type WriteOutcome } from "./requests/mod.ts";
 
 /** Smaller responses never wait for memory. The transport accounts for them. */
 export const SMALL_RESPONSE_BYTES = 16 * 1024;
@@ -48,6 +48,7 @@ export interface ResponsePermit {
   acquire(expectedBytes?: number): Promise<void>;
 }
 
+export type WriteOptions = SubmitOptions & { readonly presence?: Presence | undefined };
 type Passes = readonly [QueryPages, QueryPages?];
 type QueryOptions = ReadOptions & { readonly permit?: ResponsePermit };
 
@@ -99,10 +100,15 @@ export class StoreService extends StoreCalls {
     return request;
   }
 
+  /** The same store for one request, whose writes stop when its caller has gone. */
+  onBehalfOf(presence: Presence): StoreCalls {
+    return new CallerStore(this, presence);
+  }
+
   override async submit<Name extends keyof StoreCommands>(
     name: Name,
     fields: StoreCommands[Name],
-    options: SubmitOptions = {},
+    options: WriteOptions = {},
   ) {
     const { replica } = this;
     const deadlineMs = replica.platform.now() + (options.timeoutMs ?? this.#timeoutMs);
@@ -173,11 +179,12 @@ export class StoreService extends StoreCalls {
   #write(
     command: Uint8Array,
     deadlineMs: number,
-    options: SubmitOptions,
+    options: WriteOptions,
     isResent = false,
   ): Promise<{ result: Uint8Array; index: number }> {
     const { replica: { node, platform }, identity, closed: signal } = this;
-    const { urgent = false, requestId } = options;
+    const { urgent = false, requestId, presence } = options;
+    const { leader, currentTerm } = node.view;
     const window = requestId === undefined ? this.#window : this.#createWindow(requestId);
     const sizeBytes = command.length;
     if (sizeBytes > MAX_COMMAND_BYTES) {
@@ -196,7 +203,9 @@ export class StoreService extends StoreCalls {
         else reject(toClientError(outcome, isInDoubt));
       };
       const start = ({ clientId, sequence, acknowledgedUpTo }: WriteSession) => {
-        if (signal.aborted || platform.now() >= deadlineMs) {
+        // A write that was queued here during an election has waited for a leader too.
+        const isLate = isResent || node.view.leader !== leader || node.view.currentTerm !== currentTerm;
+        if (signal.aborted || platform.now() >= deadlineMs || (isLate && mayHaveLeft(presence))) {
           window.finish(sequence, false, sizeBytes);
           return signal.aborted ? reject(signal.reason) : expire();
         }
@@ -204,7 +213,7 @@ export class StoreService extends StoreCalls {
         node.write(
           identity,
           request,
-          { deadlineMs, signal },
+          { deadlineMs, signal, presence },
           (outcome, isInDoubt) => platform.soon(() => finish(sequence, outcome, isInDoubt)),
         );
       };
@@ -258,6 +267,36 @@ export class StoreService extends StoreCalls {
       return first.only ?? (passCount === 1 ? [first] : [first, open()]);
     });
     return started === "grown" ? this.#startLarge(request, undefined, options, passCount) : started;
+  }
+}
+
+class CallerStore extends StoreCalls {
+  constructor(readonly store: StoreService, readonly presence: Presence) {
+    super();
+  }
+
+  override submit<Name extends keyof StoreCommands>(
+    name: Name,
+    fields: StoreCommands[Name],
+    options?: SubmitOptions,
+  ) {
+    return this.store.submit(name, fields, { ...options, presence: this.presence });
+  }
+
+  override query<Name extends keyof StoreQueries>(
+    name: Name,
+    fields: StoreQueries[Name],
+    options?: ReadOptions,
+  ) {
+    return this.store.query(name, fields, options);
+  }
+
+  override queryStream<Name extends keyof StoreQueries>(
+    name: Name,
+    fields: StoreQueries[Name],
+    options?: ReadOptions,
+  ) {
+    return this.store.queryStream(name, fields, options);
   }
 }
 

@@ -10,7 +10,7 @@ import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 
 /** Twice the largest handshake message that Deno accepts. An application data record is at most 17 KiB. */
-const MAX_BYTES_WITHOUT_DATA = 128 * 1024;
+export const MAX_BYTES_WITHOUT_DATA = 128 * 1024;
 
 export const CLOSED = "the connection was closed";
 
@@ -104,9 +104,14 @@ export function getHandle(socket: Socket): SocketHandle {
   return Reflect.get(socket, "_handle") ?? {};
 }
 
-/** Warns once per internal. Other runtimes need no workaround, and a destroyed socket has no handle. */
+/** Other runtimes need no workaround, and a destroyed socket has no handle. */
 function warnMissing(socket: Socket, internal: string, consequence: string): void {
-  if (!("Deno" in globalThis) || socket.destroyed || warned.has(internal)) return;
+  if ("Deno" in globalThis && !socket.destroyed) warnMissingInternal(internal, consequence);
+}
+
+/** Warns once per internal. `docs/internals/deno-internals.md` lists them. */
+export function warnMissingInternal(internal: string, consequence: string): void {
+  if (warned.has(internal)) return;
   warned.add(internal);
   Reflect.get(globalThis, "process").emitWarning(
     `drafty: this Deno version lacks the internal ${internal}, so ${consequence}; use the version in drafty's README`,

@@ -146,6 +146,6 @@ Deno.test("a rejoining node without a leader refuses an export as soon as it is 
   const etcd = new EtcdService(store, () => []);
   track("export", etcd.exportState(() => [].values(), new AbortController().signal, () => Promise.resolve()));
   assertEquals(await pass(5_000), []);
-  node.view.isOutOfSync = true;
+  node.view.hasLostLeader = true;
   assertEquals(await pass(100), ["export noLeader"]);
 });

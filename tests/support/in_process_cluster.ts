@@ -8,6 +8,8 @@ import { allocateAddresses, formatNodeTables } from "../../src/cli/commands/demo
 import { type ClusterConfig, type NodeAddress, parseClusterConfig } from "../../src/config/mod.ts";
 import { startNode } from "../../src/node/deno/mod.ts";
 import { RecordedLog } from "./recorded_log.ts";
+import type { Capacity } from "../../src/runtime/mod.ts";
+import { assertBalanced } from "./balance.ts";
 
 type StartOptions = Parameters<typeof startNode>[0];
 type StartedNode = Awaited<ReturnType<typeof startNode>>;
@@ -26,6 +28,8 @@ export class InProcessCluster implements AsyncDisposable {
   /** Node N keeps its data in `directory/N`. */
   readonly directory = Deno.makeTempDirSync({ prefix: "drafty-cluster-" });
   readonly #running = new Map<number, StartedNode>();
+  /** Of every node that has run. Disposal checks them for leaks. */
+  readonly #capacities: Capacity[] = [];
 
   /** Configures the cluster without starting any node. */
   constructor(
@@ -49,11 +53,13 @@ export class InProcessCluster implements AsyncDisposable {
 
   async start(node: number, options: Partial<StartOptions> = {}): Promise<StartedNode> {
     const dataDirectory = `${this.directory}/${node}`;
+    const hooks = { onCapacity: (capacity: Capacity) => this.#capacities.push(capacity) };
     const running = await startNode({
       config: this.config,
       node,
       dataDirectory,
       log: this.log.write,
+      ...hooks,
       ...options,
     });
     this.#running.set(node, running);
@@ -76,5 +82,6 @@ export class InProcessCluster implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([...this.#running.keys()].map((node) => this.stop(node)));
     await Deno.remove(this.directory, { recursive: true });
+    for (const capacity of this.#capacities) await assertBalanced(capacity);
   }
 }

@@ -53,10 +53,10 @@ export const ELECTION_METHODS = [
     paths: ["election/proclaim"],
     input: pb.ProclaimRequestSchema,
     output: pb.EmptyResponseSchema,
-    async handle({ leader, value }, { elections, member }, { timeoutMs }) {
+    async handle({ leader, value }, { elections, member }, options) {
       if (leader === undefined) throw etcdError("leaderMissing");
       return {
-        header: member.createHeader(await elections.proclaim(leader, value, timeoutMs).catch(dropStatus)),
+        header: member.createHeader(await elections.proclaim(leader, value, options).catch(dropStatus)),
       };
     },
   }),
@@ -65,9 +65,9 @@ export const ELECTION_METHODS = [
     paths: ["election/resign"],
     input: pb.ProclaimRequestSchema,
     output: pb.EmptyResponseSchema,
-    async handle({ leader }, { elections, member }, { timeoutMs }) {
+    async handle({ leader }, { elections, member }, options) {
       if (leader === undefined) throw etcdError("leaderMissing");
-      return { header: member.createHeader(await elections.resign(leader, timeoutMs).catch(dropStatus)) };
+      return { header: member.createHeader(await elections.resign(leader, options).catch(dropStatus)) };
     },
   }),
   defineMethod({

@@ -76,13 +76,11 @@ const GRPC_PATH = /^\/(etcdserverpb|v3lockpb|v3electionpb|grpc)\./;
 
 /** Unauthenticated bodies are not charged to the request pool. */
 const MAX_AUTHENTICATE_BYTES = 2_048;
-/** Forwarded writes share a client, which would take a shorter timeout as a sign that the leader is unresponsive. */
-const MIN_TIMEOUT_MS = 1_000;
 /** etcd's request timeout. A call that requires a leader wants to fail early, also if that leader cannot commit. */
 const REQUIRE_LEADER_TIMEOUT_MS = 7_000;
 /** How long a call with a later deadline, or none, waits for memory. */
 const MAX_WAIT_MS = 60_000;
-const MONITOR_MS = 1_000;
+const MONITOR_MS = 200;
 
 export interface EtcdGatewayOptions extends MemberOptions {
   readonly resources: GatewayResources;
@@ -153,21 +151,30 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     if (!("input" in method)) return this.#authenticate(request, protocol);
     const caller = this.#options.resources.callers.find(request);
     if (caller === undefined) return this.#handleUnauthenticated(request, protocol, method);
+    const deadlineMs = this.#options.clock.now() + parseTimeoutMs(request.headers.get("grpc-timeout"));
     const start = () =>
       "serve" in method
         ? this.#openStream(request, protocol, method, caller)
-        : this.#callUnary(request, protocol, method, caller);
-    return requiresLeader(request) ? this.#startWithLeader(request, method, start) : start();
+        : this.#callUnary(request, protocol, method, caller, deadlineMs);
+    return requiresLeader(request) ? this.#startWithLeader(request, method, deadlineMs, start) : start();
   }
 
   /** "no leader" promises that a write was not proposed, so the call waits for an election before it starts. */
   async #startWithLeader(
     request: HttpRequest,
     method: Method,
+    deadlineMs: number,
     start: () => Promise<HttpResponse>,
   ): Promise<HttpResponse> {
-    const { replica } = this.#options;
-    if (replica.node.view.leader === 0) await replica.whenLeaderKnown(REQUEST_TIMEOUT_MS);
+    const { clock, replica } = this.#options;
+    if (replica.node.view.leader === 0) {
+      await replica.whenLeaderKnown(Math.min(deadlineMs - clock.now(), REQUEST_TIMEOUT_MS), request).catch(
+        (error) => {
+          throw clock.now() >= deadlineMs ? etcdError("deadlineExceeded") : error;
+        },
+      );
+      if (request.isClosed || request.hasHungUp) throw etcdError("noLeader");
+    }
     if (!this.#member.hasLeader) throw etcdError("noLeader");
     if ("serve" in method) return await start();
     return await new Promise((resolve, reject) => {
@@ -225,18 +232,21 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     protocol: Protocol,
     method: UnaryMethod,
     caller: HttpCaller,
+    deadlineMs: number,
   ): Promise<HttpResponse> {
-    const { resources } = this.#options;
-    const wantedMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
+    const { clock, resources } = this.#options;
     const maxMs = requiresLeader(request) ? REQUIRE_LEADER_TIMEOUT_MS : REQUEST_TIMEOUT_MS;
-    const timeoutMs = Math.min(Math.max(wantedMs, MIN_TIMEOUT_MS), maxMs);
     const call = this.#getCall(caller, protocol);
     const permit = resources.outputs.open(request);
-    const options = { timeoutMs, permit, streamer: new KeyValueStreamer(protocol, request) };
+    const streamer = new KeyValueStreamer(protocol, request);
     // A write's error must not suggest that it had no effect.
     const report = (error: unknown) => method.readOnly ? toGrpcError(error) : etcdError("timeout");
     let isHandled = false;
     const build = async (bytes: Uint8Array, chargeBytes: (byteCount: number) => void) => {
+      // The waits for a leader, for memory and for the body count towards the caller's deadline.
+      const timeoutMs = Math.min(Math.ceil(deadlineMs - clock.now()), maxMs);
+      if (timeoutMs <= 0) throw etcdError("deadlineExceeded");
+      const options = { timeoutMs, permit, streamer, presence: request };
       const message = decodeRequest(protocol, method.input, bytes);
       chargeBytes(bytes.length + (method.estimateBytes?.(message) ?? 0)); // the command is a copy
       const encoded = protocol.encode(method.output, await method.handle(message, call, options), false);
@@ -250,7 +260,9 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
       const body = await resources.bodies.withBody(request, handle, {
         readOnly: method.readOnly,
         maxBytes: protocol.maxBodyBytes,
-        maxWaitMs: protocol === GRPC ? Math.min(wantedMs, MAX_WAIT_MS) : undefined,
+        maxWaitMs: protocol === GRPC
+          ? Math.max(0, Math.min(deadlineMs - clock.now(), MAX_WAIT_MS))
+          : undefined,
       });
       return body instanceof StreamedResponse ? body : toResponse(protocol, body);
     } catch (error) {
@@ -273,6 +285,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
       input: method.input,
       output: method.output,
       isUnary: method.isUnary,
+      isWatch: method.isWatch,
       request,
       protocol,
       account,

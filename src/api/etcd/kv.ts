@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { HistoryEntry } from "../../../packraft/mod.ts";
-import type { RangeRequest, RangeResponse } from "../../calls/mod.ts";
+import { ETCD_DATABASE, type HistoryEntry } from "../../../packraft/mod.ts";
+import { HistoryClient, type RangeRequest, type RangeResponse } from "../../calls/mod.ts";
 import type {
   Compare,
   DeleteRangeResponse,
@@ -80,8 +80,9 @@ export const KV_METHODS = [
     paths: ["kv/compaction"],
     input: pb.CompactionRequestSchema,
     output: pb.EmptyResponseSchema,
-    async handle(request, { etcd, member }, { timeoutMs }) {
-      const { revision } = await etcd.history.compact(Number(request.revision), { timeoutMs });
+    async handle(request, { caller, member }, { timeoutMs, presence }) {
+      const history = new HistoryClient(caller.store.onBehalfOf(presence), ETCD_DATABASE);
+      const { revision } = await history.compact(Number(request.revision), { timeoutMs });
       return { header: member.createHeader(revision) };
     },
   }),

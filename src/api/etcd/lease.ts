@@ -54,7 +54,7 @@ export const LEASE_METHODS = [
         const isCharged = stream.tryCharge(RENEWAL_BYTES);
         const renewal: typeof pending[number] = { chargedBytes: isCharged ? RENEWAL_BYTES : 0 };
         pending.push(renewal);
-        etcd.keepAlive(ID).then((lease) => {
+        etcd.keepAlive(ID, { presence: stream.request }).then((lease) => {
           renewal.response = toLeaseResponse(lease, member);
           stream.wake();
         }, (error) => stream.end(error));

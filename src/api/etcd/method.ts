@@ -9,6 +9,7 @@ import type { HttpCaller } from "../http/gateway/callers.ts";
 import type { LocalMember } from "./local_member.ts";
 import type { Deferred, Encoded, Protocol } from "./protocol.ts";
 import type { MessageStream } from "./stream.ts";
+import type { HttpPresence } from "../../net/http/mod.ts";
 
 /** What a caller's calls over one protocol share. */
 export interface Call {
@@ -45,7 +46,7 @@ export interface UnaryMethod<
   handle(
     request: MessageShape<Input>,
     call: Call,
-    options: Required<EtcdOptions<Encoded | Deferred>>,
+    options: Required<EtcdOptions<Encoded | Deferred>> & { readonly presence: HttpPresence },
   ): Response<Output> | Promise<Response<Output>>;
 }
 

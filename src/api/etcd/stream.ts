@@ -28,6 +28,7 @@ export interface StreamOptions<Input> {
   readonly input: Input;
   readonly output: DescMessage;
   readonly isUnary?: boolean;
+  readonly isWatch?: boolean;
   /** Charged for its watches and its unread input. */
   readonly account: Account;
   readonly unsent: Output;
@@ -91,7 +92,15 @@ export class MessageStream<Input extends DescMessage> {
     }
     // Not a generator, which would retain the previous chunk while it waits.
     const body = { [Symbol.asyncIterator]: () => ({ next: () => this.#nextChunk() }) };
-    return { status: 200, headers: protocol.headers, body, trailers: protocol.trailers && this.#trailers };
+    // A single lease renewal is a write, which gets its response after a half-close too.
+    const isFinite = protocol !== GRPC && !this.#options.isWatch && this.request.isFullyRead === true;
+    return {
+      status: 200,
+      headers: protocol.headers,
+      body,
+      isFinite,
+      trailers: protocol.trailers && this.#trailers,
+    };
   }
 
   /** Ends when the client has finished sending. */

@@ -4,8 +4,9 @@
  * @module
  */
 import type { Credentials } from "../../auth/mod.ts";
-import { type ClientOptions, type ClientPlatform, RpcClient } from "../../client/mod.ts";
+import { type ClientOptions, type ClientPlatform, OutcomeUnknownError, RpcClient } from "../../client/mod.ts";
 import type { HttpCaller } from "./gateway/callers.ts";
+import type { HttpPresence } from "../../net/http/mod.ts";
 
 export class ClusterClients {
   readonly #clients = new WeakMap<HttpCaller, RpcClient>();
@@ -15,7 +16,7 @@ export class ClusterClients {
     readonly getOptions: (credentials: Credentials) => ClientOptions & { readonly platform: ClientPlatform },
   ) {}
 
-  /** It is closed with the caller's store. */
+  /** For reads. It is closed with the caller's store. */
   get(caller: HttpCaller): RpcClient {
     const { credentials, store: { closed } } = caller;
     closed.throwIfAborted();
@@ -25,5 +26,31 @@ export class ClusterClients {
     this.#clients.set(caller, client);
     closed.addEventListener("abort", () => client.close());
     return client;
+  }
+
+  /** Makes a change that is not retried for a caller that has gone, by the same rules as a write (`Presence`). */
+  async change<Result>(
+    { credentials, store }: HttpCaller,
+    presence: HttpPresence,
+    send: (client: RpcClient, signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    store.closed.throwIfAborted();
+    const abandoned = new AbortController();
+    let isRetrying = false;
+    const stopIfGone = () => {
+      if (!presence.isClosed && !(presence.hasHungUp && isRetrying)) return;
+      abandoned.abort(new OutcomeUnknownError("the change was not retried, because its client hung up"));
+    };
+    presence.onHangUp(stopIfGone);
+    // A client of its own, so that the retries are those of this change.
+    using client = new RpcClient(this.getOptions(credentials), undefined, (isAfterPause) => {
+      isRetrying ||= isAfterPause;
+      stopIfGone();
+    });
+    const close = () => client.close();
+    store.closed.addEventListener("abort", close);
+    return await send(client, abandoned.signal).finally(() =>
+      store.closed.removeEventListener("abort", close)
+    );
   }
 }

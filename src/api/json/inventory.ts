@@ -95,7 +95,7 @@ async function listLeases({ caller: { store } }: ApiRequest, signal: AbortSignal
 
 async function revokeLease(request: ApiRequest): Promise<Reply> {
   const lease = request.integer("id") ?? 0;
-  const { result } = await request.caller.store.command("revokeLease", { lease }, {
+  const { result } = await request.writer.command("revokeLease", { lease }, {
     requestId: await request.requestId(),
   });
   if (result.rejection === "noSuchLease") {

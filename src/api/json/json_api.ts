@@ -103,6 +103,7 @@ export class JsonApi implements Gateway {
       const result = await resources.bodies.withBody(request, (body, chargeBytes) => {
         const parts = {
           caller,
+          presence: request,
           converter: this.#converters.forRequest(request),
           pathParameter,
           query: request.query,

@@ -164,7 +164,7 @@ export class KvConnectGateway implements Gateway {
         return {
           status: 200,
           headers: MESSAGE_HEADERS,
-          body: await handleWrite(store, database, body, chargeBytes),
+          body: await handleWrite(store.onBehalfOf(request), database, body, chargeBytes),
         };
       case "watch":
         return {

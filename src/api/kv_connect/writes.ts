@@ -10,7 +10,7 @@ import {
   type Mutation as StoreMutation,
 } from "../../../packraft/mod.ts";
 import { createEnqueue, RequestError, versionToCheck } from "../../calls/mod.ts";
-import type { StoreService } from "../../service/mod.ts";
+import type { StoreCalls } from "../../calls/mod.ts";
 import type { ChargeBytes } from "../http/limits/body_reader.ts";
 import { badRequest, type HttpError } from "../../net/http/mod.ts";
 import { type Check, type Enqueue, type Mutation, MutationType, ValueEncoding } from "./datapath_pb.ts";
@@ -36,7 +36,7 @@ const KINDS: { readonly [type: number]: StoreMutation["kind"] | undefined } = {
 };
 
 export async function handleWrite(
-  store: StoreService,
+  store: StoreCalls,
   database: string,
   body: Uint8Array,
   chargeBytes: ChargeBytes,

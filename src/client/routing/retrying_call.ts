@@ -44,7 +44,7 @@ export interface RoutingState {
   readonly attemptErrors: AttemptErrors;
   readonly onRedirect: ((leader: number, address: ServerAddress) => void) | undefined;
   /** Called whenever the policy decides to retry. */
-  readonly onRetry: (() => void) | undefined;
+  readonly onRetry: ((isAfterPause: boolean) => void) | undefined;
 }
 
 export interface Call {
@@ -148,7 +148,9 @@ export class RetryingCall {
     if (this.#isForLeader && mayLead) this.#possibleLeaders.push(server);
     this.#recordError(server, attempt);
     this.#updateRouting(server, attempt, this.#isForLeader && decision.kind === "done");
-    if (decision.kind === "try" || decision.kind === "pause") this.#shared.onRetry?.();
+    if (decision.kind === "try" || decision.kind === "pause") {
+      this.#shared.onRetry?.(decision.kind === "pause");
+    }
     switch (decision.kind) {
       case "done":
         return this.#finish(() => handler.onResponse(outcome.kind === "responded" ? outcome.responses : []));

@@ -71,6 +71,7 @@ export class Exchange implements HttpRequest {
   /** Whether the handler has started to read the body. */
   hasReader = false;
   isClosed = false;
+  hasHungUp = false;
   isRequestComplete = false;
   response: HttpResponse | undefined;
   isStreaming = false;
@@ -91,7 +92,6 @@ export class Exchange implements HttpRequest {
   /** Its connection's, unless it needs another share. */
   #account: Account;
   #chargedBytes = 0;
-  #hasHungUp = false;
   #hangUpListener: (() => void) | undefined;
 
   /** Every exchange must get a call to `respond`, even if it closes first. */
@@ -170,12 +170,12 @@ export class Exchange implements HttpRequest {
 
   onHangUp(listener: () => void): void {
     this.#hangUpListener = listener;
-    if (this.#hasHungUp) listener();
+    if (this.hasHungUp) listener();
     else this.onClose(listener);
   }
 
   receiveHangUp(): void {
-    this.#hasHungUp = true;
+    this.hasHungUp = true;
     this.#hangUpListener?.();
   }
 

@@ -59,6 +59,7 @@ const MAX_REMEMBERED_BYTES = 2 * 1024;
 const BDP_PING = new Uint8Array([2, 4, 16, 16, 9, 14, 7, 7]);
 /** That PING is acknowledged once per this much data. A sample widens no window until it is nearly three times as large. */
 const BDP_SAMPLE_BYTES = 16 * 1024;
+const KEEP_ALIVE_PING = new Uint8Array(8);
 
 const OWN_SETTINGS = [
   [SETTING.maxConcurrentStreams, MAX_STREAMS],
@@ -121,6 +122,7 @@ export class Http2Session implements Framing {
   #hasWindowGrown = false;
   #reserveBytes = 0;
   #unacknowledgedBytes = 0;
+  #unansweredPings = 0;
   #isBdpPingPending = false;
   #bdpSampleBytes = 0;
   #overheadCount = 0;
@@ -163,6 +165,11 @@ export class Http2Session implements Framing {
   receiveEnd(): void {
     this.shutdown();
     this.close();
+  }
+
+  ping(): void {
+    this.#unansweredPings++;
+    this.#startFrame(FRAME.ping, 0, 0, KEEP_ALIVE_PING.length).raw(KEEP_ALIVE_PING);
   }
 
   shutdown(): void {
@@ -236,8 +243,10 @@ export class Http2Session implements Framing {
 
   /** Priorities are validated but not used (5.3.2), and unknown types are ignored (5.5). */
   #onOverheadFrame({ type, flags, streamId, payload }: Frame): void {
-    this.#countOverhead();
     const isAck = (flags & FLAG.ack) !== 0;
+    // A client that was paused overnight answers thousands of pings together, which is no flood.
+    if (type === FRAME.ping && isAck && this.#unansweredPings > 0) this.#unansweredPings--;
+    else this.#countOverhead();
     switch (type) {
       case FRAME.settings:
         if (!isAck) return this.#onSettings(payload);

@@ -56,6 +56,8 @@ export interface HttpRequest extends RequestHead {
   readonly isFullyRead?: boolean;
   /** True once the response has been sent, or either side has cancelled the request. */
   readonly isClosed: boolean;
+  /** Whether an HTTP/1 client has closed its side of the connection. It may still be waiting for the response. */
+  readonly hasHungUp?: boolean;
   /** Calls `listener` when the request closes, or immediately if it is closed. */
   onClose(listener: () => void): void;
   /**
@@ -71,6 +73,9 @@ export interface HttpRequest extends RequestHead {
   /** Cancels a response that the client does not read, and logs the reason. Other HTTP/2 streams are unaffected. */
   abort(reason: string): void;
 }
+
+/** Tells whether a request's client is still there. */
+export type HttpPresence = Pick<HttpRequest, "isClosed" | "hasHungUp" | "onHangUp">;
 
 /** A body in several non-empty buffers, which are not copied into one. */
 export class ByteParts {

@@ -14,6 +14,7 @@ export {
   type ConnectionHandle,
   type Fields,
   type HttpHandler,
+  type HttpPresence,
   type HttpRequest,
   type HttpResponse,
   jsonResponse,

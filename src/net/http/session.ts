@@ -97,6 +97,10 @@ export class HttpSession implements Session, SessionHost {
     this.#framing?.fill?.();
   }
 
+  ping(): void {
+    this.#framing?.ping?.();
+  }
+
   shutdown(): void {
     if (this.#framing === undefined) this.connection.close();
     else this.#framing.shutdown?.();

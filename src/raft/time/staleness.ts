@@ -30,6 +30,10 @@ import type { NodeId } from "../types.ts";
 /** Staleness above both limits is more than an election or a slow disk would explain. */
 const OUT_OF_SYNC_MS = 5_000;
 const OUT_OF_SYNC_TIMEOUTS = 10;
+/** Early enough for a client to renew a lease of 5 s at another node. */
+const CUT_OFF_MS = 2_500;
+/** One timeout to notice that the leader is gone, and two for an election that has to be repeated. */
+const TIMEOUTS_PER_FAILOVER = 3;
 
 // --------------------------------------------------------------------------------------- the leader
 
@@ -114,9 +118,24 @@ export function isOutOfSync({ currentMs = 0, excusedMs, monotonicMs, options }: 
   return monotonicMs - Math.max(currentMs, excusedMs) > outOfSyncMs(options);
 }
 
-/** Whether there has been no leader for just as long. Unlike staleness, lag alone never causes this. */
-export function isCutOff({ nowMs, leaderSeenMs, options }: ServerState): boolean {
-  return nowMs - leaderSeenMs > outOfSyncMs(options);
+/** Whether there has been no leader for longer than an election takes. Unlike staleness, lag alone never causes this. */
+export function isCutOff(state: ServerState): boolean {
+  return state.nowMs - state.leaderSeenMs > cutOffMs(state);
+}
+
+/** Whether it is cut off, or hears from a leader without keeping up, as over a link that works in one direction. */
+export function hasLostLeader(state: ServerState): boolean {
+  return isCutOff(state) ||
+    (isOutOfSync(state) && (stalenessMs(state) ?? state.monotonicMs) > cutOffMs(state));
+}
+
+/** 2.7 s by default. It grows with the election timeout, which adapts to slow disks and links. */
+function cutOffMs({ options, electionTimeout }: ServerState): number {
+  return Math.max(
+    CUT_OFF_MS,
+    OUT_OF_SYNC_TIMEOUTS * options.electionTimeoutMs.max,
+    TIMEOUTS_PER_FAILOVER * electionTimeout.maxMs,
+  );
 }
 
 function outOfSyncMs({ electionTimeoutMs }: ServerState["options"]): number {

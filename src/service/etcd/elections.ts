@@ -24,11 +24,13 @@ import { RangeRead } from "../../kv/mod.ts";
 import type { StoreService } from "../store_service.ts";
 import type { Compare } from "./requests.ts";
 import type { EtcdService } from "./service.ts";
+import type { EtcdOptions } from "./response_reader.ts";
+import { undoneOnAbort } from "../requests/mod.ts";
 
 const database = ETCD_DATABASE;
 /** Of the lease that is granted if the caller has none. */
 const DEFAULT_TTL_SECONDS = 60;
-/** A waiter outlasts any outage. Its writes cannot be cancelled either, because it must know what to undo. */
+/** A waiter outlasts any outage. */
 const THROUGH_OUTAGES = { timeoutMs: 7 * 24 * 3_600_000 };
 /** No pool is charged for a cancelled call, so new ones wait while this many are still leaving their queues. */
 const MAX_LEAVING = 1_024;
@@ -87,17 +89,18 @@ export class Elections {
 
   async #contend({ name, lease, value }: CampaignRequest, signal: AbortSignal) {
     const etcd = this.#etcd;
-    lease ||= (await etcd.grantLease(0n, DEFAULT_TTL_SECONDS, THROUGH_OUTAGES)).id;
+    const whileWaiting = { ...THROUGH_OUTAGES, presence: undoneOnAbort(signal) };
+    lease ||= (await etcd.grantLease(0n, DEFAULT_TTL_SECONDS, whileWaiting)).id;
     const queue = toQueue(name);
     const key = concat([queue.key, encoder.encode(lease.toString(16))]);
     const create = { compare: [wasCreatedAt(key, 0n)], success: [{ put: { key, lease, value } }] };
-    let written = await etcd.txn(create, THROUGH_OUTAGES);
+    let written = await etcd.txn(create, whileWaiting);
     if (!written.succeeded) {
       // If an outage has delayed this call, the key belongs to the retry that replaced it.
       signal.throwIfAborted();
       // A retry keeps its place. It writes the key again, so that the cancelled call that it replaces cannot delete it.
       const failure = [{ put: { key, lease, value, ignoreValue: value === undefined } }];
-      written = await etcd.txn({ ...create, failure }, THROUGH_OUTAGES);
+      written = await etcd.txn({ ...create, failure }, whileWaiting);
     }
     const { revision, succeeded: isNew } = written;
     const createRevision = isNew ? revision : await this.#readCreateRevision(key);
@@ -146,21 +149,25 @@ export class Elections {
   }
 
   /** Resolves to the revision, or rejects with "notElected". */
-  async proclaim({ key, rev, lease }: LeaderKey, value: Uint8Array, timeoutMs?: number): Promise<number> {
+  async proclaim(
+    { key, rev, lease }: LeaderKey,
+    value: Uint8Array,
+    options?: EtcdOptions<unknown>,
+  ): Promise<number> {
     // Some clients send only the key and revision. Without its lease, the key would lead forever.
     const put = { key, value, lease, ignoreLease: lease === 0n };
     const { succeeded, revision } = await this.#etcd.txn({
       compare: [wasCreatedAt(key, rev)],
       success: [{ put }],
-    }, { timeoutMs });
+    }, options);
     if (!succeeded) throw new RejectedError("the caller is not the leader", "notElected");
     return revision;
   }
 
   /** Resolves to the revision, whether or not the caller was still the leader. */
-  async resign({ key, rev }: LeaderKey, timeoutMs?: number): Promise<number> {
+  async resign({ key, rev }: LeaderKey, options?: EtcdOptions<unknown>): Promise<number> {
     const request = { compare: [wasCreatedAt(key, rev)], success: [{ deleteRange: { key } }] };
-    return (await this.#etcd.txn(request, { timeoutMs })).revision;
+    return (await this.#etcd.txn(request, options)).revision;
   }
 
   /** Rejects with "noCandidate" if there is none. */

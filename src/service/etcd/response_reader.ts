@@ -24,6 +24,7 @@ import { RangeRead } from "../../kv/mod.ts";
 import type { ResponsePermit, StoreService } from "../store_service.ts";
 import { readKeys, readPage, readRange, ReadSize, RetainedRead, type SliceReader } from "./retained_read.ts";
 import type { PendingRead } from "./transaction.ts";
+import type { Presence } from "../requests/mod.ts";
 
 /** A response holds at most this much until it is sent. */
 const MAX_INLINE_BYTES = 15 * 1024;
@@ -48,6 +49,7 @@ export interface EntryStreamer<Kv> {
 
 export interface EtcdOptions<Kv> {
   readonly timeoutMs?: number;
+  readonly presence?: Presence;
   /** The caller releases it. */
   readonly permit?: ResponsePermit;
   /** Without one, the response is built in memory. */

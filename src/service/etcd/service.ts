@@ -33,7 +33,7 @@ import {
 } from "../../calls/mod.ts";
 import { Heap, type RevisionView } from "../../kv/mod.ts";
 import { cannotServeError, REQUEST_TIMEOUT_MS } from "../replica_reader.ts";
-import type { StoreService } from "../store_service.ts";
+import type { StoreService, WriteOptions } from "../store_service.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -102,7 +102,7 @@ export class EtcdService<Kv> {
   async txn(request: TxnRequest, options: EtcdOptions<Kv> = {}): Promise<TxnResponse<Kv>> {
     const { comparisons, operations, hasWrites, needsQuorum } = new FlatTransaction(request);
     const transaction = { database, comparisons, operations, writable: this.#claimRanges(operations) };
-    const { timeoutMs } = options;
+    const { timeoutMs, presence } = options;
     if (!hasWrites) {
       const stale = !needsQuorum && operations.length > 0;
       return retryIfCompacted(async () => {
@@ -119,7 +119,7 @@ export class EtcdService<Kv> {
     // In a nearly full store, this write or the next may evict the history that the response is read from.
     const release = hasReads && this.#store.machine.retainHistory(database);
     using _retention = release ? { [Symbol.dispose]: release } : undefined;
-    const { result } = await this.#store.submit("transaction", transaction, { timeoutMs });
+    const { result } = await this.#store.submit("transaction", transaction, { timeoutMs, presence });
     const builder = new ResponseBuilder<Kv>(request, decodeHistoryResult(result));
     return builder.reads.length === 0
       ? builder.response
@@ -142,7 +142,7 @@ export class EtcdService<Kv> {
   }
 
   /** An id of 0 picks an unused one. */
-  async grantLease(id: bigint, ttlSeconds: number, options?: CallOptions): Promise<LeaseResponse> {
+  async grantLease(id: bigint, ttlSeconds: number, options?: WriteOptions): Promise<LeaseResponse> {
     if (ttlSeconds > MAX_TTL_SECONDS) throw historyError("ttlTooLarge", ttlSeconds);
     const ttlMs = Math.max(ttlSeconds, MIN_TTL_SECONDS) * 1_000;
     const randomBits = () => BigInt(Math.floor(this.#store.replica.platform.random() * 2 ** 31));
@@ -156,12 +156,12 @@ export class EtcdService<Kv> {
   }
 
   /** Deletes the lease's keys in one revision. */
-  revokeLease(id: bigint, options?: CallOptions): Promise<{ revision: number }> {
+  revokeLease(id: bigint, options?: WriteOptions): Promise<{ revision: number }> {
     return this.#changeLease("revoke", id, 0, options);
   }
 
   /** The TTL is 0 if the lease does not exist. */
-  async keepAlive(id: bigint, options?: CallOptions): Promise<LeaseResponse> {
+  async keepAlive(id: bigint, options?: WriteOptions): Promise<LeaseResponse> {
     try {
       return await this.#changeLease("renew", id, 0, options);
     } catch (error) {
@@ -297,7 +297,7 @@ export class EtcdService<Kv> {
     action: AliasedLease["action"],
     alias: bigint,
     ttlMs: number,
-    options?: CallOptions,
+    options?: WriteOptions,
   ): Promise<LeaseResponse> {
     const command = {
       database,
@@ -309,6 +309,7 @@ export class EtcdService<Kv> {
     // Queued behind bulk writes, a renewal might not be sent before the lease expires.
     const { result } = await this.#store.submit("aliasedLease", command, {
       timeoutMs: options?.timeoutMs,
+      presence: options?.presence,
       urgent: action === "renew",
     });
     const { revision, outcomes: [grantedMs = 0] } = decodeHistoryResult(result);

@@ -21,7 +21,10 @@ export interface ServiceBackend {
   readonly store: Pick<ReplicatedState, "machine" | "slicer" | "lastApplied" | "versionAt">;
   readonly scheduler: Scheduler;
   /** As of the last flush. */
-  readonly view: Pick<RaftView, "role" | "leader" | "isOutOfSync" | "isCutOff" | "isStateComplete">;
+  readonly view: Pick<
+    RaftView,
+    "role" | "leader" | "currentTerm" | "hasLostLeader" | "isCutOff" | "isStateComplete"
+  >;
   /** See `Replica.cannotServe`. */
   readonly cannotServe: boolean;
   /** If so, `store` must not be read: it may have diverged, or failed in the middle of a command. */

@@ -1,7 +1,12 @@
 /**
- * Gets the writes of this node's own callers into the log. The leader proposes them itself, and a follower forwards
- * them as peer messages. Every attempt has the same session and sequence number, so a write applies once, however many
- * leaders receive it (docs/internals/design/request-path.md).
+ * Gets the writes of this node's own callers into the log, whichever node leads (docs/internals/design/request-path.md).
+ *
+ * Suppose that a put arrives at node 3 while node 1 leads. Node 3 forwards it as a peer message, which is one attempt.
+ * Node 1 crashes before it responds, so node 3 makes a second attempt as soon as node 2 is elected. Both have the same
+ * session and sequence number, so the put applies once even if the first attempt was committed too.
+ *
+ * Attempts stop when the caller has gone. It may have written a newer value through another node since, which a late
+ * attempt would overwrite.
  *
  * @module
  */
@@ -48,10 +53,42 @@ const NO_RESPONSE = createRejection(
 type Write = ClientRequestOf<"SubmitRequest">;
 export type WriteOutcome = ClientResponseOf<"SubmitResponse"> | ErrorResponse;
 
+/** Whether a write's caller is still there. An `HttpRequest` is one. It is polled, so a write needs no listener. */
+export interface Presence {
+  /** The caller has gone, so no attempt is made. */
+  readonly isClosed: boolean;
+  /**
+   * An HTTP/1 caller has ended its input. It has either gone or is waiting after a half-close, and the two look alike.
+   * So the write gets an immediate first attempt and its response, but neither waits for a leader nor is retried.
+   */
+  readonly hasHungUp?: boolean;
+  /**
+   * Set if this node undoes the write for a caller that has gone, as with a lock waiter's key. It must know what to
+   * undo, so once an attempt may have taken effect, the write is retried until its outcome is known.
+   */
+  readonly needsOutcome?: boolean;
+}
+
+export function mayHaveLeft(presence: Presence | undefined): boolean {
+  return presence !== undefined && (presence.isClosed || presence.hasHungUp === true);
+}
+
+/** For a write that this node undoes if `signal` is aborted. */
+export function undoneOnAbort(signal: AbortSignal): Presence {
+  return {
+    needsOutcome: true,
+    get isClosed() {
+      return signal.aborted;
+    },
+  };
+}
+
 export interface WriteLimits {
   readonly deadlineMs: number;
   /** Once it is aborted, no further attempt is made. */
   readonly signal: AbortSignal;
+  /** Undefined for the node's own clean-up. */
+  readonly presence?: Presence | undefined;
 }
 
 /**
@@ -115,13 +152,16 @@ export class WriteRouter {
     this.#pending.add(proposal);
     this.#pendingBytes += write.command.length;
     this.#cancelSweep ??= this.#host.platform.after(SWEEP_MS, this.#sweep);
-    this.#attempt(proposal);
+    if (!this.#hasExpired(proposal)) this.#attempt(proposal);
   }
 
   /** Call after each flush. A new leader gets all pending writes at once. */
   followLeader(): void {
     if (this.#pending.size === 0 || !this.#updateLeader()) return;
-    for (const proposal of this.#pending) this.#attempt(proposal);
+    for (const proposal of this.#pending) {
+      if (this.#hasExpired(proposal) || isAbandoned(proposal)) this.#finish(proposal, proposal.failure);
+      else this.#attempt(proposal);
+    }
   }
 
   receive(from: number, message: ProposalMessage): void {
@@ -159,12 +199,17 @@ export class WriteRouter {
     return true;
   }
 
+  /** Whether nothing waits for its outcome any more. */
+  #hasExpired(proposal: RoutedWrite, nowMs = this.#host.platform.now()): boolean {
+    const { deadlineMs, signal, presence } = proposal.limits;
+    return nowMs >= deadlineMs || signal.aborted || (presence?.isClosed === true && isAbandoned(proposal));
+  }
+
   #attempt(proposal: RoutedWrite): void {
     const { platform } = this.#host;
-    const { principal, write, openIds, limits } = proposal;
+    const { principal, write, openIds } = proposal;
     proposal.retryAtMs = Infinity;
     if (this.#leader === 0) return void (proposal.failure = NO_LEADER);
-    if (limits.signal.aborted) return;
     const id = this.#lastId = (this.#lastId ?? Math.floor(platform.random() * MAX_FIRST_ID)) + 1;
     this.#byAttempt.set(id, proposal);
     openIds.push(id);
@@ -217,9 +262,11 @@ export class WriteRouter {
     const { platform } = this.#host;
     const nowMs = platform.now();
     for (const proposal of this.#pending) {
-      const { deadlineMs, signal } = proposal.limits;
-      if (nowMs >= deadlineMs || signal.aborted) this.#finish(proposal, proposal.failure);
-      else if (nowMs >= proposal.retryAtMs) this.#attempt(proposal);
+      const mayRetry = !isAbandoned(proposal);
+      const expectsResponse = proposal.openIds.length > 0 && this.#leader !== 0;
+      if (this.#hasExpired(proposal, nowMs) || !(mayRetry || expectsResponse)) {
+        this.#finish(proposal, proposal.failure);
+      } else if (mayRetry && nowMs >= proposal.retryAtMs) this.#attempt(proposal);
     }
     this.#cancelSweep = this.#pending.size > 0 ? platform.after(SWEEP_MS, this.#sweep) : undefined;
   };
@@ -241,6 +288,12 @@ export class WriteRouter {
     const write = { type: "SubmitRequest", clientId, sequence, acknowledgedUpTo, command } as const;
     this.#host.propose(name === "" ? undefined : { name, isAdmin }, write, respond);
   }
+}
+
+/** Whether its caller's absence rules out another attempt. */
+function isAbandoned({ limits: { presence }, isInDoubt, openIds }: RoutedWrite): boolean {
+  if (presence?.needsOutcome && (isInDoubt || openIds.length > 0)) return false;
+  return mayHaveLeft(presence);
 }
 
 /** The only other response to a write is a redirect, from a node that no longer leads. */

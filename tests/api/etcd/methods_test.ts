@@ -8,6 +8,7 @@ import type { Encoded, Init } from "../../../src/api/etcd/protocol.ts";
 import { EtcdService } from "../../../src/service/mod.ts";
 import { FakeTime } from "../../support/client/fake_time.ts";
 import { FakeNode } from "../../support/service/fake_node.ts";
+import { TestRequest } from "../../support/api/test_request.ts";
 
 function createNode() {
   const time = new FakeTime();
@@ -26,6 +27,7 @@ function createNode() {
     ) as UnaryMethod;
     const permit = { acquire: () => Promise.resolve() };
     return await method.handle({} as never, context as never, {
+      presence: new TestRequest(),
       timeoutMs: 1_000,
       permit,
       streamer: undefined as never,

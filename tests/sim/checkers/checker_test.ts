@@ -85,6 +85,7 @@ function createView(
     isHardStateDurable: true,
     isOutOfSync: false,
     isCutOff: false,
+    hasLostLeader: false,
     isStateComplete: true,
     electionDeadlineMs: 0,
     nowMs: 0,

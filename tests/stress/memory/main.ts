@@ -22,7 +22,7 @@ if (import.meta.main) {
   const limitBytes = args["limit-mib"] === undefined ? SMALL_HOST_BYTES : Number(args["limit-mib"]) * 2 ** 20;
   const writeCount = Number(args.writes ?? 2_000);
   using cleanup = new DisposableStack();
-  const executable = args.program ??
+  const executable = args.program?.toString() ??
     cleanup.adopt(Deno.makeTempFileSync({ prefix: "drafty-" }), Deno.removeSync);
   if (args.program === undefined) await build(executable);
   for (const name of args._.length > 0 ? args._.map(String) : LOADS) {

@@ -18,6 +18,11 @@ export class MachineStore extends StoreService {
   /** Tests share it between tokens. */
   override close() {}
 
+  /** So that `write` records the gateway's writes. */
+  override onBehalfOf() {
+    return this;
+  }
+
   get watchCount(): number {
     return this.node.watchCount;
   }

@@ -130,8 +130,9 @@ export class BodyReader {
       if (!isWaiting) return;
       isWaiting = false;
       cancelTimer();
-      if (isAdmitted) return start();
-      cancelWait();
+      // The requests ahead of it may have been waiting for a leader, and its client may have moved on.
+      if (isAdmitted && !request.hasHungUp) return start();
+      if (!isAdmitted) cancelWait();
       reject(overloaded(memory));
     };
     const cancelTimer = this.#clock.after(maxWaitMs, () => finish(false));
