@@ -10,7 +10,7 @@ import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 
 /** Twice the largest handshake message that Deno accepts. An application data record is at most 17 KiB. */
-export const MAX_BYTES_WITHOUT_DATA = 128 * 1024;
+const MAX_BYTES_WITHOUT_DATA = 128 * 1024;
 
 export const CLOSED = "the connection was closed";
 
@@ -149,13 +149,18 @@ export function limitTlsIntake(socket: Socket): void {
     const before = getBytesRead();
     const result = receive(bytes);
     withoutData = getBytesRead() > before ? 0 : withoutData + bytes.length;
-    if (withoutData > MAX_BYTES_WITHOUT_DATA) {
-      const message = `received ${withoutData} bytes of TLS without application data, limit is ` +
-        `${MAX_BYTES_WITHOUT_DATA}; check what is running at that address`;
-      socket.destroy(Object.assign(new Error(message), { code: "EPROTO" }));
-    }
+    const error = checkTlsIntake(withoutData);
+    if (error !== undefined) socket.destroy(error);
     return result;
   };
+}
+
+/** Returns an error if that much ciphertext should have produced plaintext. */
+export function checkTlsIntake(bytesWithoutData: number): Error | undefined {
+  if (bytesWithoutData <= MAX_BYTES_WITHOUT_DATA) return undefined;
+  const message = `received ${bytesWithoutData} bytes of TLS without application data, limit is ` +
+    `${MAX_BYTES_WITHOUT_DATA}; check what is running at that address`;
+  return Object.assign(new Error(message), { code: "EPROTO" });
 }
 
 /**

@@ -90,8 +90,15 @@ Deno.test("the 192 MiB limit also applies during a burst", () => {
 });
 
 /** The backlog in MiB at which a write is first delayed beyond 100 ms. Node 2 leads term 1. */
-function limitWith(stateMebibytes: number, commits?: { from: number; term: number }): number {
-  const backlog = new Backlog({ approximateBytes: stateMebibytes * MEBIBYTE.length });
+function limitWith(
+  stateMebibytes: number,
+  commits?: { from: number; term: number },
+  budgetMebibytes = Infinity,
+): number {
+  const backlog = new Backlog(
+    { approximateBytes: stateMebibytes * MEBIBYTE.length },
+    () => budgetMebibytes * MEBIBYTE.length,
+  );
   let count = 0;
   while (!backlog.shouldDelayWrite) {
     backlog.onReceived([{ ...command(++count, 1), data: MEBIBYTE }]);
@@ -107,6 +114,10 @@ function limitWith(stateMebibytes: number, commits?: { from: number; term: numbe
 Deno.test("backlog limits grow with the state size", () => {
   assertEquals([limitWith(0), limitWith(100)], [192, 392]);
   assertEquals([0, 100].map((size) => limitWith(size, { from: 2, term: 1 })), [32, 132]);
+});
+
+Deno.test("the memory budget of a small host lowers the hard limit", () => {
+  assertEquals(limitWith(10, undefined, 24), 24);
 });
 
 Deno.test("only the current leader's commits show that a follower is outside the quorum", () => {

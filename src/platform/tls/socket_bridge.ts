@@ -12,7 +12,7 @@
  * @module
  */
 import type { Readable } from "node:stream";
-import { MAX_BYTES_WITHOUT_DATA } from "../../sockets/mod.ts";
+import { checkTlsIntake } from "../../sockets/mod.ts";
 import { closeQuietly } from "../net/socket_stream.ts";
 
 /** A dynamic import, so that CLI commands that don't use TLS never load it. */
@@ -67,7 +67,8 @@ export class SocketBridge extends Duplex {
   #onRead(byteCount: number | null): void {
     if (this.destroyed) return;
     this.#bytesWithoutData += byteCount ?? 0;
-    if (this.#bytesWithoutData > MAX_BYTES_WITHOUT_DATA) this.destroy();
+    const error = checkTlsIntake(this.#bytesWithoutData);
+    if (error !== undefined) this.destroy(error);
     else this.push(byteCount === null ? null : this.#buffer.slice(0, byteCount));
   }
 

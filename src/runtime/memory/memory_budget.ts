@@ -24,11 +24,13 @@ const LARGE_HOST_BYTES = 2_048 * MIB;
 /** Deno, the compiled code and the heap of a warm node without data. */
 const RUNTIME_BYTES = 96 * MIB;
 /** Dead buffers and closed sockets that await the garbage collector, and freed memory that the allocator keeps. */
-const GARBAGE_BYTES = 160 * MIB;
+const MIN_GARBAGE_BYTES = 160 * MIB;
+/** Both grow with the amount of live memory. */
+const GARBAGE_FRACTION = 1 / 8;
 /** Left unassigned, for what the kernel charges to the container: page tables, sockets and unwritten file pages. */
 const KERNEL_BYTES = 16 * MIB;
-/** The data, a second copy of what is overwritten while a snapshot or an export reads it, and allocator slack. */
-const MEMORY_PER_STORED_BYTE = 2.5;
+/** The data, and a second copy of what is overwritten while a snapshot or an export reads it. */
+const MEMORY_PER_STORED_BYTE = 2;
 
 const MAX_QUOTA_FRACTION = 1 / 4;
 const MIN_QUOTA_BYTES = 16 * MB;
@@ -76,6 +78,8 @@ export function divideMemory(hostBytes: number, settings: MemorySettings): Memor
   const scale = (smallMib: number, largeMib: number) =>
     Math.floor((smallMib + growth * (largeMib - smallMib)) * MIB);
 
+  const garbage = Math.max(MIN_GARBAGE_BYTES, Math.floor(hostBytes * GARBAGE_FRACTION));
+
   const watchBacklogBytes = scale(8, 64);
   const retainedHistoryBytes = scale(8, 32);
   const watchBuffers = settings.watchBufferBytes + watchBacklogBytes + retainedHistoryBytes;
@@ -86,7 +90,7 @@ export function divideMemory(hostBytes: number, settings: MemorySettings): Memor
   const replication = unwrittenLogBytes + Math.max(MIN_PEERS, settings.nodes.length - 1) * peerQueueBytes;
 
   // The store and the pools share the rest.
-  const restBytes = limitBytes - KERNEL_BYTES - RUNTIME_BYTES - GARBAGE_BYTES - watchBuffers - replication;
+  const restBytes = limitBytes - KERNEL_BYTES - RUNTIME_BYTES - garbage - watchBuffers - replication;
   const fittingBytes = (restBytes - (settings.limits.memoryBytes ?? MIN_MEMORY_BYTES)) /
     MEMORY_PER_STORED_BYTE;
   const roundedBytes = Math.floor(Math.min(fittingBytes, limitBytes * MAX_QUOTA_FRACTION) / MB) * MB;
@@ -106,7 +110,7 @@ export function divideMemory(hostBytes: number, settings: MemorySettings): Memor
     limitBytes,
     parts: {
       runtime: RUNTIME_BYTES,
-      garbage: GARBAGE_BYTES,
+      garbage,
       store: estimateStoreBytes(quotaBytes),
       pools: settings.limits.memoryBytes ?? defaultPoolBytes,
       watchBuffers,
@@ -158,7 +162,7 @@ function sumParts(parts: MemoryBudget["parts"]): number {
 }
 
 function estimateStoreBytes(storedBytes: number): number {
-  return Math.ceil(MEMORY_PER_STORED_BYTE * storedBytes);
+  return MEMORY_PER_STORED_BYTE * storedBytes;
 }
 
 function clamp(value: number, min: number, max: number): number {

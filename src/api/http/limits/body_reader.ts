@@ -1,7 +1,13 @@
 /**
- * Reads request bodies under a memory budget and a timeout. A request is charged from its first byte until
- * its response is ready, because thousands can pile up while there is no leader. One that does not fit waits with its
- * body unread, so that flow control slows its client down.
+ * Reads request bodies under a memory budget and a timeout.
+ *
+ * While there is no leader, thousands of writes can pile up, each holding its body. A request therefore reserves memory
+ * before its body is read, and keeps it until its response is ready. One that does not fit waits with its body unread, so
+ * that flow control slows its client down.
+ *
+ * For example, a gRPC put of 100 kB states no length. Once more than 4 KiB have arrived, it is known to be large, and waits
+ * until the largest possible body fits. It is then read, its charge shrinks to its real size, and its handler runs. The
+ * handler adds what decoding costs (`ChargeBytes`).
  *
  * @module
  */

@@ -1,11 +1,30 @@
 /**
- * Charges the responses and events of the HTTP APIs to the response pool until they are sent.
+ * Bounds the memory of HTTP responses and events that have been produced but not yet sent.
  *
- * A large response holds one page at a time, whose size is unknown until it has been read. That takes several steps, so
- * a token's responses take turns, and a turn starts only while half of its share is free. Until then, a request holds only
- * its unread source. If the size is known, as for an event or a single key, it reserves that and passes its turn on.
+ * Suppose that 500 clients with one token each request a page of 1 MB, and read it slowly. Building all the pages would
+ * take 500 MB. Checking for free memory first is not enough: a page's size is known only once it has been built, which
+ * takes several asynchronous steps, so all 500 would pass the check before the first was charged.
  *
- * Eviction cancels a stream and leaves its connection open, because clients resend a write whose response was lost.
+ * A token's large responses therefore take turns. One is built at a time, and only while half of the token's share of the
+ * response pool is free. With a share of 16 MB, eight pages are built. The other requests wait, holding almost nothing,
+ * and each page that a client finishes reading lets the next be built.
+ *
+ * ```text
+ *  acquire()            its turn             reserve(size)            release(), or the request closes
+ * ───────────▶ waiting ──────────▶ building ───────────────▶ charged ─────────────────────────────────▶
+ *                 │                (one per token)              │
+ *                 ▼                                             ▼
+ *        rejected after 20 s                  evicted if unread for 5 s while others wait
+ * ```
+ *
+ * There are three shortcuts:
+ *
+ * - If the size is known in advance, `acquire(size)` charges it when its turn comes, and passes the turn on at once.
+ * - A response of up to 16 KiB takes no turn. The transport accounts for it.
+ * - Small watch events take no turn either. `tryCharge` charges them to the half of the share that is kept free.
+ *
+ * `Outputs` has a `ResponseQueue` for each token, and opens an `Output` for each request. `ResponsePool` decides on
+ * evictions. On HTTP/2, one cancels only its stream: clients would resend the writes on a closed connection.
  *
  * @module
  */
@@ -13,7 +32,7 @@ import { Account, type Clock, type ResponsePool, type Share } from "../../../run
 import { REQUEST_TIMEOUT_MS, type ResponsePermit, SMALL_RESPONSE_BYTES } from "../../../service/mod.ts";
 import { type ConnectionHandle, HttpError, type HttpRequest } from "../../../net/http/mod.ts";
 
-/** A connection whose large responses hold this much of the pool waits for itself, and blocks no other. */
+/** A connection whose large responses hold this much of the pool is skipped, so one slow client cannot take every turn. */
 const CONNECTION_FRACTION = 1 / 8;
 /** A larger response counts as this much of its share: a list of 100,000 leases must not block all others. */
 const MAX_RESPONSE_FRACTION = 1 / 4;
@@ -45,7 +64,9 @@ export class Outputs {
 
 /** One token's large responses, which take turns. */
 class ResponseQueue {
+  /** Whose turn it is. */
   builder: Output | undefined;
+  /** In order of arrival, each with the function that starts its turn or rejects it. */
   readonly waiters = new Map<Output, (error?: HttpError) => void>();
   readonly #bytesByConnection = new WeakMap<ConnectionHandle, number>();
   #cancelWait: (() => void) | undefined;
@@ -115,9 +136,12 @@ function noCapacity(reason: string): HttpError {
 export class Output implements ResponsePermit {
   readonly #queue: ResponseQueue;
   #account: Account | undefined;
+  /** Set while it is waiting or building. */
   #turn: Promise<void> | undefined;
+  /** What `reserve` has charged. */
   #largeBytes = 0;
   #expectedBytes = 0;
+  /** The size of the unsent small events, which are charged in whole blocks. */
   #eventBytes = 0;
 
   constructor(readonly request: Recipient, queue: ResponseQueue) {
