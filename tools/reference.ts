@@ -26,7 +26,7 @@ Flags override variables, which override the file, so a node can run without a f
 | Listen address | \`DRAFTY_LISTEN\` | \`--listen\` |
 | Member to join through | \`DRAFTY_JOIN\` | \`--join\` |
 | Log format and level | \`DRAFTY_LOG\`, \`DRAFTY_LOG_LEVEL\` | \`--log\`, \`--log-level\` |
-| The [memory limit](../operating/running.md#the-memory-limit), if the node cannot read it | \`DRAFTY_MEMORY_LIMIT_BYTES\` | |
+| The [memory limit](../operating/memory.md#the-memory-limit), if the node cannot read it | \`DRAFTY_MEMORY_LIMIT_BYTES\` | |
 | A client's servers: \`a:9001,b:9001\` | \`DRAFTY_SERVER\` | \`--server\` |
 | A client's CA | \`DRAFTY_TLS_CA\` | \`--ca\` |
 | A client's token | \`DRAFTY_TOKEN\`, \`DRAFTY_TOKEN_FILE\` | \`--token-file\` |

@@ -139,3 +139,20 @@ Deno.test("a new node whose first write is slow sends no request with term 0", (
     new Set([1]),
   );
 });
+
+Deno.test("a follower has lost its leader after ten configured timeouts, or three lengthened ones", () => {
+  for (const [lateHeartbeats, timeouts] of [[0, 10], [3, 3 * 8]] as const) {
+    const follower = new TestServer(1, VOTERS);
+    follower.receiveDurably(2, appendRequest({ term: 1 }));
+    for (let count = 0; count < lateHeartbeats; count++) {
+      follower.wait(follower.view.electionTimeoutMs);
+      follower.receiveDurably(2, appendRequest({ term: 1 }));
+    }
+    follower.wait(ELECTION_MAX_MS * 10);
+    assertEquals(follower.view.hasLostLeader, false);
+    follower.wait(ELECTION_MAX_MS * (timeouts - 10));
+    assertEquals(follower.view.isCutOff, false);
+    follower.wait(1);
+    assertEquals([follower.view.isCutOff, follower.view.hasLostLeader], [true, true]);
+  }
+});

@@ -3,6 +3,7 @@ import { DEFAULT_LIMITS, defaultClusterConfig } from "../../../src/config/mod.ts
 import { computeMemoryPools, resolveLimits } from "../../../src/runtime/memory/memory_pools.ts";
 import { describeMemoryShortage, divideMemory } from "../../../src/runtime/mod.ts";
 import { MAX_COMMAND_BYTES } from "../../../packraft/mod.ts";
+import GUIDE from "../../../docs/operating/memory.md" with { type: "text" };
 
 const MIB = 1024 * 1024;
 
@@ -63,4 +64,14 @@ Deno.test("a connection setting overrides the memory budget, but not the open fi
     });
   assertGreater(resolve(65_536).connections, 5_000);
   assertLess(resolve(1_024).connections, 1_024);
+});
+
+Deno.test("the memory guide shows the real division", () => {
+  const budgets = [512, 1_024, 2_048, 4_096, 8_192].map((mib) => divideMemory(mib * MIB, DEFAULTS));
+  const columns = budgets.map((
+    { parts, quotaBytes },
+  ) => [...Object.values(parts).map((bytes) => Math.round(bytes / MIB)), quotaBytes / 1e6]);
+  const rows = GUIDE.split("\n").filter((line) => line.startsWith("|")).slice(2, 9);
+  const cells = rows.map((row) => row.replaceAll(",", "").split("|").slice(2).map(Number));
+  assertEquals(columns.map((_, at) => cells.map((row) => row[at])), columns);
 });

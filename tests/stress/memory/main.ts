@@ -2,7 +2,7 @@
  * Checks that nodes with default settings survive within a memory limit that the kernel enforces. Needs Linux and root.
  *
  * ```sh
- * deno task stress memory [fill|native|native-tls|etcd|etcd-tls ...] [--limit-mib 512] [--writes 2000] [--program ./drafty]
+ * deno task stress memory [LOAD...] [--limit-mib 512] [--writes 2000] [--program ./drafty]
  * ```
  *
  * @module
@@ -13,9 +13,9 @@ import { SMALL_HOST_BYTES } from "../../../src/runtime/memory/memory_budget.ts";
 import { build } from "../../../tools/build.ts";
 import { fillAndRestart } from "./fill.ts";
 import { LimitedCluster } from "./limited_cluster.ts";
-import { applyPressure, ETCD, NATIVE } from "./pressure.ts";
+import { applyCrowd, applyPressure, ETCD, NATIVE } from "./pressure.ts";
 
-const LOADS = ["fill", "native", "native-tls", "etcd", "etcd-tls"];
+const LOADS = ["fill", "native", "native-tls", "etcd", "etcd-tls", "crowd-tls"];
 
 if (import.meta.main) {
   const args = parseArgs(Deno.args, { string: ["limit-mib", "writes", "program"] });
@@ -30,6 +30,7 @@ if (import.meta.main) {
     await LimitedCluster.run({ executable, limitBytes, hasTls: name.endsWith("-tls") }, (cluster) => {
       console.log(`${name}: limit ${limitBytes / 2 ** 20} MiB, quota ${cluster.budget.quotaBytes / 1e6} MB`);
       if (name === "fill") return fillAndRestart(cluster);
+      if (name === "crowd-tls") return applyCrowd(cluster);
       return applyPressure(cluster, name.startsWith("etcd") ? ETCD : NATIVE, writeCount);
     });
   }

@@ -120,6 +120,26 @@ export async function applyPressure(cluster: LimitedCluster, api: Api, writeCoun
   await cluster.report(`the largest write, and ${2 * writeCount} more short connections`);
 }
 
+/** Many clients write and read the largest value at once, while hundreds more request it and never read. */
+export async function applyCrowd(cluster: LimitedCluster): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const leader = await cluster.processes.waitForLeader();
+  const clients = await Promise.all(
+    Array.from({ length: 64 }, async () => cleanup.use(await cluster.connect())),
+  );
+  const keyCount = Math.floor(QUOTA_FRACTION * cluster.budget.quotaBytes / VALUE.length);
+  for (let at = 0; at < keyCount; at++) await clients[0]!.put(`k/${at}`, VALUE);
+  for (let at = 0; at < 300; at++) {
+    const request = at % 2 ? NATIVE.watchRequest : formatRequest("GET /v1/kv/k/0");
+    await cleanup.use(await cluster.dial(leader)).write(new TextEncoder().encode(request));
+  }
+  await Promise.all(clients.map(async (client, at) => {
+    for (let round = 0; round < 3; round++) await client.put(`k/${at % keyCount}`, VALUE);
+    assertEquals((await client.get("k/0"))?.value.length, VALUE.length);
+  }));
+  await cluster.report(`${clients.length} clients of the largest value`);
+}
+
 async function connectBriefly(cluster: LimitedCluster, node: number): Promise<void> {
   using socket = await cluster.dial(node);
   await socket.write(new TextEncoder().encode(formatRequest("GET /healthz")));
