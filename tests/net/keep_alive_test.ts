@@ -1,5 +1,5 @@
 /** Traffic on quiet connections. `tests/platform/workarounds/` checks that the kernel accepts the interval. */
-import { assertEquals, assertFalse, assertLessOrEqual } from "@std/assert";
+import { assertEquals, assertLessOrEqual } from "@std/assert";
 import { Listener, ReadBuffers } from "../../src/net/mod.ts";
 import { PREFACE, requestFrames } from "../support/api/http2_frames.ts";
 import { HEAD, TOKEN, VirtualServer } from "../support/api/virtual_server.ts";
@@ -14,7 +14,7 @@ Deno.test("a waiting HTTP/2 client gets a PING every 30 s and need not answer, a
     assertEquals(http2.takeFrames(), ["ping"]);
   }
   assertEquals(http1.text, "");
-  assertFalse(http1.isClosed || http2.isClosed);
+  assertEquals(http1.isClosed || http2.isClosed, false);
 });
 
 Deno.test("connections that fall quiet together get their keepalives in batches", () => {

@@ -1,5 +1,5 @@
 /** TLS on a Deno that lacks `openFromRid`. */
-import { assert, assertEquals, assertFalse, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { TlsPort } from "../../../src/platform/tls/tls_port.ts";
@@ -52,7 +52,7 @@ testOnProcesses(
     server.start({ onRead() {}, onError() {}, onWritten });
     server.write(bytes);
     for (let before = -1; before < port.traffic.sentBytes; await sleep(100)) before = port.traffic.sentBytes;
-    assertFalse(isWritten);
+    assertEquals(isWritten, false);
 
     const buffer = new Uint8Array(2 ** 20);
     await new Promise<void>((resolve, onError) => {
