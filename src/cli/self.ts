@@ -39,6 +39,11 @@ export function selfCommand(args: readonly string[]): CommandLine {
 export function displayCommand(): string {
   const { pathname } = new URL(Deno.mainModule);
   if (Deno.build.standalone) return displayPath(withSlashes(Deno.execPath()));
+  // On Windows, a launcher next to the bundle runs it, and the path looks like /C:/shop/drafty.bundle.
+  const launcher = /^\/(.*)\.bundle$/.exec(decodeURIComponent(pathname))?.[1];
+  if (launcher !== undefined) {
+    return launcher.includes("/node_modules/") ? "npx drafty" : displayPath(launcher);
+  }
   if (isScript(pathname)) return displayPath(decodeURIComponent(pathname));
   // If Deno came from npm, it may not be on the PATH.
   const deno = withSlashes(Deno.execPath()).includes("/node_modules/")
@@ -52,7 +57,7 @@ function displayPath(path: string): string {
   return shellWord(path.startsWith(here) ? `./${path.slice(here.length)}` : path);
 }
 
-/** The executable bundle is self-contained and has no file extension. */
+/** The executable bundle is self-contained and has no JavaScript file extension. */
 function isScript(path: string): boolean {
   return !/\.[cm]?[jt]s$/.test(path);
 }
