@@ -29,6 +29,7 @@ import { Violation } from "../../../sim/checkers/violation.ts";
 import { MAX_WALL_SKEW_MS, SIM_EPOCH_MS } from "../../../sim/platform/wall_clock.ts";
 import { interceptMessages } from "../../../sim/dsl/message_interceptor.ts";
 import { World } from "../../../sim/world.ts";
+import { Account } from "../../../src/runtime/mod.ts";
 
 const encoder = new TextEncoder();
 const CLIENT = new Uint8Array(16).fill(7);
@@ -813,6 +814,20 @@ for (
     assertEquals(failure?.invariant, invariant);
   });
 }
+
+seen.add("balanced-accounts");
+Deno.test("balanced-accounts is violated if accounts are never closed", async () => {
+  using cleanup = new DisposableStack();
+  cleanup.adopt(Account.prototype.close, (close) => Account.prototype.close = close);
+  Account.prototype.close = () => {};
+  const { failure } = await runSeed({
+    seed: 1,
+    plan: [],
+    override: { nodes: 1, etcdClients: 1, safetyMs: 2_000 },
+  });
+  assertEquals(failure?.invariant, "balanced-accounts");
+  assert(failure?.detail.includes("pool requests"));
+});
 
 seen.add("atomic-apply");
 Deno.test("atomic-apply is violated by a read between slices, even if its error is caught", async () => {
