@@ -20,7 +20,7 @@ export interface Limits {
 
 const MIB = 1024 * 1024;
 /** Fits the smallest useful pools (`src/runtime/memory/memory_pools.ts`). */
-export const MIN_MEMORY_BYTES = 112 * MIB;
+export const MIN_MEMORY_BYTES = 120 * MIB;
 const CONNECTIONS = { min: 16, max: 1_000_000, typeName: "an integer" };
 
 /** The valid values of each setting. */

@@ -44,7 +44,7 @@ export const SETTINGS = {
   },
   limits: {
     memory_bytes:
-      "Memory budget for connections, watches, requests and responses. The default depends on the available memory, and is between 112 and 2,600 MiB.",
+      "Memory budget for connections, watches, requests and responses. The default depends on the available memory, and is between 120 and 2,600 MiB.",
     client_connections:
       "Maximum connections on the client port. The default depends on `memory_bytes` and the open file limit.",
     http_connections: "Maximum authenticated connections on the HTTP port, with the same default.",

@@ -826,7 +826,7 @@ Deno.test("balanced-accounts is violated if accounts are never closed", async ()
     override: { nodes: 1, etcdClients: 1, safetyMs: 2_000 },
   });
   assertEquals(failure?.invariant, "balanced-accounts");
-  assert(failure?.detail.includes("pool requests"));
+  assertEquals(failure?.detail.includes("pool requests"), true);
 });
 
 seen.add("atomic-apply");

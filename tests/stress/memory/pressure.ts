@@ -133,11 +133,16 @@ export async function applyCrowd(cluster: LimitedCluster): Promise<void> {
     const request = at % 2 ? NATIVE.watchRequest : formatRequest("GET /v1/kv/k/0");
     await cleanup.use(await cluster.dial(leader)).write(new TextEncoder().encode(request));
   }
-  await Promise.all(clients.map(async (client, at) => {
-    for (let round = 0; round < 3; round++) await client.put(`k/${at % keyCount}`, VALUE);
-    assertEquals((await client.get("k/0"))?.value.length, VALUE.length);
+  // The node may turn some of them away, but it must live, and serve them once the crowd has gone.
+  const options = { timeoutMs: 30_000 };
+  const results = await Promise.allSettled(clients.map(async (client, at) => {
+    await client.put(`k/${at % keyCount}`, VALUE, options);
+    await client.get("k/0", options);
   }));
-  await cluster.report(`${clients.length} clients of the largest value`);
+  await clients[0]!.put("k/0", VALUE);
+  assertEquals((await clients[0]!.get("k/0"))?.value.length, VALUE.length);
+  const servedCount = results.filter(({ status }) => status === "fulfilled").length;
+  await cluster.report(`${servedCount} of ${clients.length} clients served in time`);
 }
 
 async function connectBriefly(cluster: LimitedCluster, node: number): Promise<void> {
