@@ -190,14 +190,14 @@ async function main(): Promise<void> {
     );
   }
   log("building drafty");
-  await build(settings.programs.drafty, log);
+  const artifact = await build(settings.programs.drafty, log);
 
   const failed: string[] = [];
   for (const [name, { title, needsEtcd }] of parts) {
     log(`${name}: starting`);
     try {
       const etcdVersion = needsEtcd ? await prepareEtcd(settings) : undefined;
-      const result: PartResult = { title, ...provenance, etcdVersion, rows: [], errors: [] };
+      const result: PartResult = { title, ...provenance, artifact, etcdVersion, rows: [], errors: [] };
       for await (const sample of runPart(name, settings)) {
         addSample(result, sample);
         if ("error" in sample) log(`${name} failed: ${sample.error}`);

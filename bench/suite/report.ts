@@ -29,7 +29,7 @@ type SummaryRow = readonly [label: string, etcdApi: Cell | undefined, native: Ce
 const SUMMARY_ROWS: readonly SummaryRow[] = [
   summaryRow("Put, 1 client", "native", "Put, 1 client, p50"),
   summaryRow("Get, 1 client", "native", "Get, 1 client, p50"),
-  ["Put, 20 per second", ["everyday", "Put, warm nodes, p50"], undefined],
+  ["Put, 20 per second, warm nodes", ["everyday", "Put, warm nodes, p50"], undefined],
   summaryRow("Put, 256 clients", "native"),
   summaryRow("Get, 256 clients", "native"),
   summaryRow("Leader CPU/put, pipelined", "native", "Put, pipelined, leader CPU"),
@@ -167,7 +167,7 @@ function formatPart(part: PartResult, isFull: boolean): string {
     formatTable(...tabulate(part, isFull ? "full" : "guide")),
     `Measured on ${part.date} at commit \`${part.commit}\`${
       isFull ? `. ${part.host}. ${part.method}` : ""
-    }. ` + formatFileSystems([part]),
+    }. ` + (part.artifact ? `Build: ${part.artifact}. ` : "") + formatFileSystems([part]),
     ...part.errors.map((error) => `**Failed:** \`${error.split("\n")[0]?.replaceAll("`", "'")}\``),
   ].join("\n\n");
 }

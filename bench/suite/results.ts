@@ -21,6 +21,8 @@ export interface PartResult {
   readonly commit: string;
   readonly host: string;
   readonly fileSystem?: FileSystem;
+  /** What `deno task build` produced. */
+  readonly artifact?: string;
   readonly method: string;
   readonly etcdVersion?: string;
   readonly rows: Row[];
@@ -69,9 +71,12 @@ export function computeRatio(row: Row, side: string): number {
   return median(row, "drafty") / median(row, side);
 }
 
-/** Compares the medians in words, because a high ratio is good for throughput and bad for the rest. */
+/** A label for the chart, in words, because a high ratio is good for throughput and bad for the rest. */
 export function formatComparison(row: Row | undefined, peer = "etcd"): string {
-  return row === undefined ? "–" : describeRatios([computeRatio(row, peer)], row.unit);
+  if (row === undefined) return "–";
+  const ratios = findRatios(row, peer);
+  const isMixed = ratios.some((ratio) => ratio < 1) && ratios.some((ratio) => ratio > 1);
+  return isMixed ? "no clear winner" : describeRatios(ratios, row.unit);
 }
 
 /** "level", "1.4× faster", "1.2–1.5× faster" or "1.1× slower to 1.3× faster". */

@@ -6,7 +6,7 @@
 import { decodeTimestamp, type Entry } from "../../packraft/mod.ts";
 import { CLOCK_JITTER_MS, type LoggedTime } from "../../src/state_machine/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
-import { formatDuration } from "../../src/replica/mod.ts";
+import { formatClockOffset } from "../../src/replica/mod.ts";
 import { Violation } from "./violation.ts";
 import { MAX_WALL_SKEW_MS, SIM_EPOCH_MS } from "../platform/mod.ts";
 
@@ -42,13 +42,13 @@ export class TimeChecker {
       throw new Violation(
         "time-by-majority",
         `replicated time on node ${node} is ${
-          formatDuration(timeMs - SIM_EPOCH_MS - trueMs)
+          formatClockOffset(timeMs - SIM_EPOCH_MS - trueMs)
         } ahead, which only one clock reports`,
       );
     }
     const aheadMs = timeMs - (this.#readingsMs[lastApplied] ?? timeMs);
     if (aheadMs < 0 || aheadMs > CLOCK_JITTER_MS) {
-      const offset = `${formatDuration(Math.abs(aheadMs))} ${aheadMs < 0 ? "behind" : "ahead of"}`;
+      const offset = `${formatClockOffset(Math.abs(aheadMs))} ${aheadMs < 0 ? "behind" : "ahead of"}`;
       throw new Violation(
         "time-follows-clocks",
         `after entry ${lastApplied}, the replicated time on node ${node} is ${offset} the clocks of the majority`,
@@ -60,7 +60,7 @@ export class TimeChecker {
     if (backMs <= 0) return;
     throw new Violation(
       "monotonic-time",
-      `elapsed time on node ${node} decreased by ${formatDuration(backMs)}`,
+      `elapsed time on node ${node} decreased by ${formatClockOffset(backMs)}`,
     );
   }
 }

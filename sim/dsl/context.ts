@@ -8,7 +8,7 @@ import { appendPacket, ByteWriter, type ClientResponse } from "../../packraft/mo
 import { previewBytes } from "../../src/observability/mod.ts";
 import { type DiskFaults, type NetworkConditions, Random, SIM_EPOCH_MS } from "../platform/mod.ts";
 import type { NodeId, RaftView } from "../../src/raft/mod.ts";
-import { formatDuration } from "../../src/replica/mod.ts";
+import { formatClockOffset } from "../../src/replica/mod.ts";
 import { addressAt } from "../bootstrap.ts";
 import { Violation } from "../checkers/violation.ts";
 import type { HostService } from "../etcd/host_service.ts";
@@ -551,7 +551,7 @@ class WallClockSteps {
       while (offsetMs() < MIN_CLOCK_OFFSET_MS) wallClock.step();
       trace.log(
         nowMs,
-        () => `node ${id} has its wall clock set ${formatDuration(offsetMs())} ${side}`,
+        () => `node ${id} has its wall clock set ${formatClockOffset(offsetMs())} ${side}`,
         "highlight",
       );
     }

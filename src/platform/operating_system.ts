@@ -41,6 +41,6 @@ export class UnsupportedSystemError extends DraftyError {
 export function requirePosix(feature: string): void {
   if (!IS_WINDOWS) return;
   throw new UnsupportedSystemError(
-    `${feature} needs POSIX signals and a shell, which Windows lacks; run it in WSL`,
+    `${feature} does not work on Windows; run it in WSL`,
   );
 }

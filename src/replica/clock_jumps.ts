@@ -5,7 +5,7 @@
  */
 import type { LoggedTime } from "../state_machine/mod.ts";
 import type { LogPosition } from "../raft/mod.ts";
-import { formatDuration } from "./durations.ts";
+import { formatClockOffset } from "./durations.ts";
 
 const MIN_JUMP_MS = 60_000;
 /** Elapsed time excludes process stalls, so it falls behind slowly. Over idle weeks that must not add up to a jump. */
@@ -29,7 +29,7 @@ export function isClockJump(beforeMs: number, afterMs: number, passedMs: number)
 }
 
 export function formatClockJump({ direction, index, fromMs, toMs }: ClockJump): string {
-  const size = formatDuration(Math.abs(toMs - fromMs));
+  const size = formatClockOffset(Math.abs(toMs - fromMs));
   return `the cluster's wall-clock time jumped ${direction} by ${size} at entry ${index}; ` +
     "check the nodes' clocks: keys expire early while the time is ahead, and late while it is behind";
 }

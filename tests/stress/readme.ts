@@ -14,6 +14,7 @@ import { programProblem } from "../support/registration.ts";
 
 const CHECKOUT = fileURLToPath(new URL("../../", import.meta.url));
 const ORDINARY_USER = 4321;
+const WAIT_UNTIL_HEALTHY = "./drafty status --wait healthy --timeout 1m";
 const IS_ROOT = Deno.uid() === 0;
 /** The README's examples that need a program which may be missing. */
 const OPTIONAL_PROGRAMS = ["curl", "etcdctl", "python3"];
@@ -46,7 +47,12 @@ async function startProxy(localRequests: string[]): Promise<string> {
 function toScript(readme: string): string {
   const missing = OPTIONAL_PROGRAMS.filter((name) => programProblem(name) !== undefined);
   if (missing.length > 0) console.log(`skipping the examples for ${missing.join(", ")}`);
-  const lines = ["set -ex", "ulimit -Sn 256", "umask 002", "trap 'kill $(jobs -p) 2>/dev/null || true' EXIT"];
+  const lines = [
+    "set -ex",
+    "ulimit -n 256", // the hard limit too, or Deno would raise the soft one
+    "umask 002",
+    "trap 'kill $(jobs -p) 2>/dev/null || true' EXIT",
+  ];
   for (const [, language, code = ""] of readme.matchAll(/^```(sh|js)\n(.*?)^```/gms)) {
     if (language === "js") {
       lines.push(`cat >app.mjs <<'END'\n${code}END`, /`(npx [^`]* app\.mjs)`/.exec(readme)![1]!);
@@ -54,10 +60,14 @@ function toScript(readme: string): string {
     }
     for (const line of code.split("\n")) {
       const [startNode, node] = /^\.\/drafty --node (\d)/.exec(line) ?? [];
+      if (line === "./drafty client putrnd") {
+        lines.push("./drafty member transfer 3; kill $node3; wait $node3");
+      }
       if (line.startsWith("rm ")) lines.push("kill $(jobs -p); wait");
-      if (startNode !== undefined) lines.push(`${startNode} >node${node}.log 2>&1 &`);
+      if (startNode !== undefined) lines.push(`${startNode} >node${node}.log 2>&1 & node${node}=$!`);
       else if (!missing.some((name) => line.startsWith(name))) lines.push(line);
-      if (node === "3") lines.push("./drafty status --wait healthy --timeout 1m");
+      if (node === "3") lines.push(WAIT_UNTIL_HEALTHY);
+      if (line === "./drafty status") lines.push("./drafty --node 3 >>node3.log 2>&1 &", WAIT_UNTIL_HEALTHY);
     }
   }
   return lines.join("\n");

@@ -27,7 +27,13 @@ import { completeLine } from "./prompt_completion.ts";
 import { userHistory } from "./prompt_history.ts";
 import { PromptIo } from "./prompt_io.ts";
 import { PromptSession } from "./prompt_session.ts";
-import { requireClosedQuotes, requireWholeQuotes, tokenize, type Word } from "./tokenizer.ts";
+import {
+  requireClearJson,
+  requireClearQuotes,
+  requireClosedQuotes,
+  tokenize,
+  type Word,
+} from "./tokenizer.ts";
 
 const PROMPT = "drafty> ";
 /** "drafty help" also lists commands that the REPL lacks, such as token. */
@@ -146,6 +152,7 @@ async function runLine(
     const invocation = await parseCommandLine(CLIENT_COMMANDS, words, HELP_HINT);
     let exitCode: number = EXIT_CODES.success;
     if ("topic" in invocation) {
+      requireClearQuotes(line, typed);
       const help = await formatReplHelp(invocation.topic, helpColumns(io.columns));
       promptIo.out(isJson ? jsonLine({ help }) : help);
     } else exitCode = await session.run(keepTypedValue(invocation, line, typed), promptIo);
@@ -179,15 +186,23 @@ function parseLine(line: string): Word[] {
  */
 function keepTypedValue(invocation: Invocation, line: string, typed: readonly Word[]): Invocation {
   const [key = "", ...parts] = invocation.words;
-  if (invocation.command.name !== "set" || parts.length < 2) {
-    requireWholeQuotes(line, typed);
+  const { name } = invocation.command;
+  if (typed.at(-1)?.text === "--" && invocation.words.at(-1) !== "--") {
+    throw new UsageError("nothing follows --; to store it, quote the whole value");
+  }
+  if (name !== "set" || parts.length < 2) {
+    const isJsonValue = invocation.args.as === undefined
+      ? name === "queue enqueue"
+      : invocation.args.as === "json";
+    if (isJsonValue && parts[0] !== undefined) requireClearJson(line, parts[0]);
+    requireClearQuotes(line, typed);
     return invocation;
   }
   const first = typed.findLastIndex((_, at) => parts.every((part, i) => typed[at + i]?.text === part));
   if (first < 0) {
     throw new UsageError("an option is inside the value; move it to the end, or quote the value");
   }
-  requireWholeQuotes(line, typed.toSpliced(first, parts.length));
+  requireClearQuotes(line, typed.toSpliced(first, parts.length));
   const value = line.slice(typed[first]!.start, typed[first + parts.length - 1]!.end);
   return { ...invocation, words: [key, value] };
 }

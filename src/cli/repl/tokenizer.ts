@@ -6,6 +6,7 @@
  * @module
  */
 import { UsageError } from "../errors.ts";
+import { isOption } from "../arguments.ts";
 
 export interface Word {
   /** The text without its quotes. */
@@ -24,20 +25,41 @@ export interface Word {
 export function splitWords(line: string): string[] {
   const words = tokenize(line);
   requireClosedQuotes(words);
-  requireWholeQuotes(line, words);
+  requireClearQuotes(line, words);
   return words.map(({ text }) => text);
 }
 
 export function requireClosedQuotes(words: readonly Word[]): void {
   const quote = words.at(-1)?.openQuote;
-  if (quote !== undefined) throw new UsageError(`unterminated quote; add a closing ${quote}`);
+  if (quote !== undefined) {
+    throw new UsageError(
+      `unterminated quote; add a closing ${quote}, or put a value that contains quotes inside the other kind`,
+    );
+  }
 }
 
-export function requireWholeQuotes(line: string, words: readonly Word[]): void {
-  const word = words.find(({ isPartlyQuoted }) => isPartlyQuoted);
-  if (word === undefined) return;
-  const typed = line.slice(word.start, word.end);
-  throw new UsageError(`text follows the closing quote in ${typed}; put the whole argument in single quotes`);
+/** Rejects a word whose meaning would change if its quotes were just removed. */
+export function requireClearQuotes(line: string, words: readonly Word[]): void {
+  let mayBeOption = true;
+  for (const { text, start, end, isPartlyQuoted } of words) {
+    const typed = line.slice(start, end);
+    if (isPartlyQuoted) {
+      throw new UsageError(
+        `text follows the closing quote in ${typed}; put the whole argument in single quotes`,
+      );
+    }
+    if (mayBeOption && isOption(text) && !typed.startsWith("-")) {
+      throw new UsageError(`${typed} looks like an option; put -- before the arguments to use it as a value`);
+    }
+    if (typed === "--") mayBeOption = false;
+  }
+}
+
+/** For a value that is parsed as JSON: `"123"` would lose its quotes, and be stored as a number. */
+export function requireClearJson(line: string, value: string): void {
+  const typed = `"${value}"`;
+  if (/\s/.test(value) || !tokenize(line).some(({ start, end }) => line.slice(start, end) === typed)) return;
+  throw new UsageError(`the quotes of ${typed} would be removed; for a JSON string, write '${typed}'`);
 }
 
 /** The words of a line whose last word may be incomplete. */

@@ -113,7 +113,16 @@ promptTest("set stores a value of several words as it was typed", async (server,
     assertEquals((await piped(server, `set k ${value} --timeout 1m`)).exitCode, 0);
     assertEquals(cluster.entries.get("k"), value);
   }
-  for (const line of ["set refused use --json here", 'set refused "a":1', 'put refused "a":1']) {
+  const unclear = [
+    "set refused use --json here",
+    'set refused "a":1',
+    'put refused "a":1',
+    'set refused run "--json"',
+    'set refused ls "-h"',
+    "set refused wait --",
+    'put refused "1" --as json',
+  ];
+  for (const line of unclear) {
     assertEquals((await piped(server, line)).exitCode, 2, line);
   }
   assertEquals(cluster.entries.has("refused"), false);

@@ -38,7 +38,7 @@ Deno.test("quoted words round-trip with either quote character", () => {
   );
   fc.assert(
     fc.property(fc.array(texts), quotes, (words, quote) => {
-      assertEquals(splitWords(words.map((word) => quoted(word, quote)).join(" ")), words);
+      assertEquals(splitWords(`-- ${words.map((word) => quoted(word, quote)).join(" ")}`), ["--", ...words]);
     }),
     { examples: [[["--a='"], '"']] },
   );

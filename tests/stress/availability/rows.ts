@@ -60,13 +60,13 @@ export const ROWS: Readonly<Record<string, Row>> = {
   },
   "target-latency": {
     condition: "The leader's fsync takes 200 ms",
-    requirement: "Target: put and get p50 are at most twice the healthy cluster's",
+    requirement: "Put and get p50 are at most twice the healthy cluster's",
     isTarget: true,
     run: compareLatency,
   },
   "target-failover": {
     condition: "The leader of a calm cluster is killed",
-    requirement: "Target: writes resume within 300 ms",
+    requirement: "Writes resume within 300 ms",
     isTarget: true,
     run: measureFailover,
   },

@@ -92,7 +92,7 @@ export async function readFromHistory(
     : target;
   const at = parsePoint("at", point);
   const read = toPastRead(scope.database, { ...scope, ...WHOLE_RANGE }, at);
-  using progress = new Progress(context.io, { log: true });
+  using progress = new Progress(context.io, { log: true, quiet: context.args.json });
   const entries: EarlierEntry[] = [];
   for await (const page of context.calls.queryStream("readHistory", read)) {
     if (page.results.length > 0) entries.push(...decodeEntries(page, at, USE_BACKUP));

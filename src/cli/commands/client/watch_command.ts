@@ -46,11 +46,11 @@ ${TUPLES}`,
     "drafty watch --prefix config/ --after 42 --previous",
   ],
   async run(context) {
-    const { io, args, words, client } = context;
+    const { print, args, words, client } = context;
     const { database, selector } = parseSelector(args, words);
     for (const word of words.filter((word) => word.endsWith("/"))) {
       const key = printable(shellWord(word));
-      context.print({
+      print({
         note: `${key} is watched as one key; for all keys that start with it, use --prefix ${key}`,
       });
     }
@@ -64,12 +64,12 @@ ${TUPLES}`,
     // Readiness signal for scripts: no event after this line is missed.
     const announce = (point: PointInTime) => {
       const text = typeof point === "string" ? `version ${point}` : `revision ${point.revision}`;
-      io.err(`watching for changes after ${text}\n`);
+      print({ note: `watching for changes after ${text}`, noteFields: { after: point } });
     };
     let wasDisconnected = false;
     const onStatus = ({ connected, error }: ConnectionStatus) => {
-      if (!connected) io.err(`watch disconnected (${error?.code}); reconnecting\n`);
-      else if (wasDisconnected) io.err("watch reconnected\n");
+      if (!connected) print({ note: `watch disconnected (${error?.code}); reconnecting` });
+      else if (wasDisconnected) print({ note: "watch reconnected" });
       wasDisconnected = !connected;
     };
     using watcher = openDatabase(context, database).watch(selector, { initial, after, previous, onStatus });
@@ -84,7 +84,7 @@ ${TUPLES}`,
       });
       if (limit === 0) break;
       if (!batch.initial) continue;
-      context.print({ json: { kind: "loaded", version: batch.version } });
+      print({ json: { kind: "loaded", version: batch.version } });
       announce(batch.version);
     }
     return {};
