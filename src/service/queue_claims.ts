@@ -6,7 +6,7 @@
 import type { Watch } from "../../packraft/mod.ts";
 import { CompactedError, type QueueCalls } from "../calls/mod.ts";
 import type { StoreService, WriteOptions } from "./store_service.ts";
-import { undoneOnAbort } from "./requests/mod.ts";
+import { untilAborted } from "./requests/mod.ts";
 
 /** Resolves to the claim's version, or to undefined if no message becomes ready within `waitMs` or before `ended`. */
 export async function claimMessage(
@@ -22,7 +22,7 @@ export async function claimMessage(
   const timeout = new AbortController();
   const cancelTimer = platform.after(waitMs, () => timeout.abort());
   const signal = AbortSignal.any([ended, timeout.signal]);
-  const whileWaiting: WriteOptions = { presence: undoneOnAbort(ended) };
+  const whileWaiting: WriteOptions = { presence: untilAborted(ended, { needsOutcome: true }) };
   try {
     do {
       const idleMs = Math.max(0, Math.floor(idleUntilMs - platform.now()));

@@ -142,3 +142,23 @@ Deno.test("a slow observer gets every leader and value, or the current one after
   await observed.catch(() => {});
   assertEquals(node.watchCount, 0);
 });
+
+Deno.test("the delayed write of a cancelled campaign does not overwrite a later proclamation", async () => {
+  const { node, etcd, elections } = await setUp();
+  const request = { name, lease: 1n, value: encode("old") };
+  const controller = new AbortController();
+  const { leader } = await elections.campaign(request, controller.signal);
+  let writeCount = 0;
+  const delayed = new Elections(node.createService(), {
+    grantLease: etcd.grantLease.bind(etcd),
+    async txn(txn) {
+      if (++writeCount === 2) {
+        controller.abort();
+        await elections.proclaim(leader, encode("new"));
+      }
+      return await etcd.txn(txn);
+    },
+  });
+  await delayed.campaign(request, controller.signal).catch(() => {});
+  assertEquals(decode((await elections.leader(name)).kv.value), "new");
+});

@@ -43,8 +43,8 @@ export class ClusterClients {
     };
     presence.onHangUp(stopIfGone);
     // A client of its own, so that the retries are those of this change.
-    using client = new RpcClient(this.getOptions(credentials), undefined, (isAfterPause) => {
-      isRetrying ||= isAfterPause;
+    using client = new RpcClient(this.getOptions(credentials), undefined, (isRedirect) => {
+      isRetrying ||= !isRedirect;
       stopIfGone();
     });
     const close = () => client.close();

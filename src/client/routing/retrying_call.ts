@@ -44,7 +44,7 @@ export interface RoutingState {
   readonly attemptErrors: AttemptErrors;
   readonly onRedirect: ((leader: number, address: ServerAddress) => void) | undefined;
   /** Called whenever the policy decides to retry. */
-  readonly onRetry: ((isAfterPause: boolean) => void) | undefined;
+  readonly onRetry: ((isRedirect: boolean) => void) | undefined;
 }
 
 export interface Call {
@@ -149,7 +149,7 @@ export class RetryingCall {
     this.#recordError(server, attempt);
     this.#updateRouting(server, attempt, this.#isForLeader && decision.kind === "done");
     if (decision.kind === "try" || decision.kind === "pause") {
-      this.#shared.onRetry?.(decision.kind === "pause");
+      this.#shared.onRetry?.(decision.kind === "try" && decision.leader !== undefined);
     }
     switch (decision.kind) {
       case "done":

@@ -92,6 +92,7 @@ export class Exchange implements HttpRequest {
   /** Its connection's, unless it needs another share. */
   #account: Account;
   #chargedBytes = 0;
+  #hasInputEnded = false;
   #hangUpListener: (() => void) | undefined;
 
   /** Every exchange must get a call to `respond`, even if it closes first. */
@@ -170,12 +171,12 @@ export class Exchange implements HttpRequest {
 
   onHangUp(listener: () => void): void {
     this.#hangUpListener = listener;
-    if (this.hasHungUp) listener();
+    if (this.#hasInputEnded) listener();
     else this.onClose(listener);
   }
 
   receiveHangUp(): void {
-    this.hasHungUp = true;
+    this.hasHungUp = this.#hasInputEnded = true;
     this.#hangUpListener?.();
   }
 

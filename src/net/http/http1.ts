@@ -12,6 +12,8 @@ import { ParseFailure, RequestParser } from "./http1_parser.ts";
 const PARSE_BYTES = 8 * 1024;
 /** Reading pauses while a handler is this far behind. */
 const MAX_UNREAD_BYTES = 64 * 1024;
+const CR = 0x0d;
+const LF = 0x0a;
 const CLOSE_OPTION = /\bclose\b/i;
 
 /** Optional, but clients show them to users. */
@@ -73,7 +75,14 @@ export class Http1Session implements Framing {
   receive(bytes: Uint8Array, start: number, end: number): number {
     const exchange = this.#exchange;
     const maxUnreadBytes = exchange?.memory.hasCapacity ? MAX_UNREAD_BYTES : PARSE_BYTES;
-    if (exchange !== undefined && (!this.#isInBody || exchange.unreadBytes >= maxUnreadBytes)) return start;
+    if (exchange !== undefined && !this.#isInBody) {
+      // Some clients end a body with a blank line (section 2.2).
+      if (end - start === 2 && bytes[start] === CR && bytes[start + 1] === LF) return end;
+      // Reading pauses at the next request, so a close would go unnoticed. A write must then assume the worst.
+      exchange.hasHungUp = true;
+      return start;
+    }
+    if (exchange !== undefined && exchange.unreadBytes >= maxUnreadBytes) return start;
     try {
       return this.#parser.parse(bytes, start, Math.min(end, start + PARSE_BYTES));
     } catch (error) {

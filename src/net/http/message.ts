@@ -15,6 +15,8 @@ export interface ConnectionHandle {
   /** The IP address of the client. */
   readonly peerHost: string;
   readonly certificate?: HttpCertificate | undefined;
+  /** True for HTTP/2. */
+  readonly isMultiplexed?: boolean;
   /** How many of its requests are waiting for their handlers. */
   readonly handlerCount?: number;
   /** A handler is timed only up to its first `await`, so later work whose cost the client controls must run in it. */
@@ -56,7 +58,10 @@ export interface HttpRequest extends RequestHead {
   readonly isFullyRead?: boolean;
   /** True once the response has been sent, or either side has cancelled the request. */
   readonly isClosed: boolean;
-  /** Whether an HTTP/1 client has closed its side of the connection. It may still be waiting for the response. */
+  /**
+   * Whether an HTTP/1 client has closed its side of the connection, or a pipelined request hides whether it has. It may
+   * still be waiting for the response.
+   */
   readonly hasHungUp?: boolean;
   /** Calls `listener` when the request closes, or immediately if it is closed. */
   onClose(listener: () => void): void;

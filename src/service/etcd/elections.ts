@@ -25,7 +25,7 @@ import type { StoreService } from "../store_service.ts";
 import type { Compare } from "./requests.ts";
 import type { EtcdService } from "./service.ts";
 import type { EtcdOptions } from "./response_reader.ts";
-import { undoneOnAbort } from "../requests/mod.ts";
+import { untilAborted } from "../requests/mod.ts";
 
 const database = ETCD_DATABASE;
 /** Of the lease that is granted if the caller has none. */
@@ -89,17 +89,27 @@ export class Elections {
 
   async #contend({ name, lease, value }: CampaignRequest, signal: AbortSignal) {
     const etcd = this.#etcd;
-    const whileWaiting = { ...THROUGH_OUTAGES, presence: undoneOnAbort(signal) };
-    lease ||= (await etcd.grantLease(0n, DEFAULT_TTL_SECONDS, whileWaiting)).id;
+    const whileWaiting = { ...THROUGH_OUTAGES, presence: untilAborted(signal, { needsOutcome: true }) };
+    lease ||=
+      (await etcd.grantLease(0n, DEFAULT_TTL_SECONDS, { ...THROUGH_OUTAGES, presence: untilAborted(signal) }))
+        .id;
     const queue = toQueue(name);
     const key = concat([queue.key, encoder.encode(lease.toString(16))]);
     const create = { compare: [wasCreatedAt(key, 0n)], success: [{ put: { key, lease, value } }] };
     let written = await etcd.txn(create, whileWaiting);
-    if (!written.succeeded) {
+    while (!written.succeeded && !written.responses[0]?.txn?.succeeded) {
       // If an outage has delayed this call, the key belongs to the retry that replaced it.
       signal.throwIfAborted();
       // A retry keeps its place. It writes the key again, so that the cancelled call that it replaces cannot delete it.
-      const failure = [{ put: { key, lease, value, ignoreValue: value === undefined } }];
+      const put = { key, lease, value, ignoreValue: value === undefined };
+      // An outage can delay this write too, and it must not overwrite what its caller has written since.
+      const isUnchanged: Compare = {
+        key,
+        target: "modRevision",
+        operator: "less",
+        operand: BigInt(written.revision + 1),
+      };
+      const failure = [{ txn: { compare: [isUnchanged], success: [{ put }] } }];
       written = await etcd.txn({ ...create, failure }, whileWaiting);
     }
     const { revision, succeeded: isNew } = written;

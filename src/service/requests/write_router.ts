@@ -73,10 +73,10 @@ export function mayHaveLeft(presence: Presence | undefined): boolean {
   return presence !== undefined && (presence.isClosed || presence.hasHungUp === true);
 }
 
-/** For a write that this node undoes if `signal` is aborted. */
-export function undoneOnAbort(signal: AbortSignal): Presence {
+/** A caller that is there until `signal` is aborted. */
+export function untilAborted(signal: AbortSignal, { needsOutcome = false } = {}): Presence {
   return {
-    needsOutcome: true,
+    needsOutcome,
     get isClosed() {
       return signal.aborted;
     },

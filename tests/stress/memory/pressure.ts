@@ -10,6 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { TxnRequestSchema } from "../../../src/api/etcd/etcd_pb.ts";
 import { GRPC } from "../../../src/api/etcd/grpc.ts";
 import type { LimitedCluster } from "./limited_cluster.ts";
+import { ClientError } from "../../../src/client/mod.ts";
 
 const CLIENTS = 8;
 const WRITERS_PER_CLIENT = 16;
@@ -17,6 +18,8 @@ const KEYS_PER_WRITE = 100;
 const MEAN_VALUE_BYTES = 10_000;
 const QUOTA_FRACTION = 0.85;
 const WATCHER_INTERVAL_MS = 3_000;
+/** Unauthenticated, and more than the smallest node keeps with TLS. */
+const IDLE_CONNECTIONS = 600;
 const PAUSE_MS = 8_000;
 const MAX_RUN_MS = 15 * 60_000;
 const VALUE = new Uint8Array(1.5 * 2 ** 20).fill(97);
@@ -75,6 +78,9 @@ export async function applyPressure(cluster: LimitedCluster, api: Api, writeCoun
     clients[1]!(api.largestWrite.map((size, at) => ({ key: `large/${at}`, value: VALUE.subarray(0, size) })));
   const keyCount = Math.floor(QUOTA_FRACTION * cluster.budget.quotaBytes / MEAN_VALUE_BYTES);
   const counts = { written: 0, failed: 0, connections: 0 };
+  for (let count = 0; count < IDLE_CONNECTIONS; count++) {
+    await checkHealth(cleanup.use(await cluster.dial(leader)));
+  }
   const startMs = performance.now();
   let nextKey = 0;
 
@@ -133,20 +139,39 @@ export async function applyCrowd(cluster: LimitedCluster): Promise<void> {
     const request = at % 2 ? NATIVE.watchRequest : formatRequest("GET /v1/kv/k/0");
     await cleanup.use(await cluster.dial(leader)).write(new TextEncoder().encode(request));
   }
-  // The node may turn some of them away, but it must live, and serve them once the crowd has gone.
+  // Eight such uploads fit in the smallest transport pool.
+  await Promise.all(
+    clients.slice(0, 8).map(async (client, at) => {
+      for (let round = 0; round < 3; round++) await client.put(`k/${at}`, VALUE);
+    }),
+  );
+  // More of them evict each other, and the reads queue behind the stalled ones, so these may time out.
   const options = { timeoutMs: 30_000 };
-  const results = await Promise.allSettled(clients.map(async (client, at) => {
-    await client.put(`k/${at % keyCount}`, VALUE, options);
-    await client.get("k/0", options);
+  const served = { writes: 0, reads: 0 };
+  await Promise.all(clients.map(async (client, at) => {
+    try {
+      await client.put(`k/${at % keyCount}`, VALUE, options);
+      served.writes++;
+      await client.get("k/0", options);
+      served.reads++;
+    } catch (error) {
+      if (!(error instanceof ClientError) || error.fault === "caller") throw error;
+    }
   }));
+  assert(served.writes > 0, "no write succeeded in the crowd");
   await clients[0]!.put("k/0", VALUE);
   assertEquals((await clients[0]!.get("k/0"))?.value.length, VALUE.length);
-  const servedCount = results.filter(({ status }) => status === "fulfilled").length;
-  await cluster.report(`${servedCount} of ${clients.length} clients served in time`);
+  await cluster.report(
+    `${served.writes} writes and ${served.reads} reads of ${clients.length} succeeded in time`,
+  );
 }
 
 async function connectBriefly(cluster: LimitedCluster, node: number): Promise<void> {
   using socket = await cluster.dial(node);
+  await checkHealth(socket);
+}
+
+async function checkHealth(socket: Deno.Conn): Promise<void> {
   await socket.write(new TextEncoder().encode(formatRequest("GET /healthz")));
   assert(await socket.read(new Uint8Array(1_024)));
 }

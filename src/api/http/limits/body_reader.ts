@@ -31,6 +31,8 @@ const SWEEP_MS = 5_000;
 const MAX_SWEEPS = 4;
 /** Admitted requests poll an overdrawn share: in its queue, they would be behind those that wait for their memory. */
 const RETRY_MS = 50;
+/** A write that has waited this long for memory may have been behind others that were waiting for a leader. */
+const LONG_WAIT_MS = 200;
 
 /** Charges extra memory to the current request. Throws an {@linkcode HttpError} at twice the size of the pool. */
 export type ChargeBytes = (byteCount: number) => void;
@@ -71,6 +73,7 @@ export class BodyReader {
     const memory = (readOnly ? this.#reads : this.#writes).share(request.holder);
     const account = new Account(memory);
     let isReleased = false;
+    let waitingSinceMs: number | undefined;
     let pending: PendingBody;
     try {
       const body = await new Promise<Uint8Array>((resolve, reject) => {
@@ -87,6 +90,7 @@ export class BodyReader {
           const weight = REQUEST_BYTES + bodyBytes + (isSmall ? 0 : memory.limit * RESERVED_FRACTION);
           if (memory.canStart(weight, isSmall) || (isSmall && mayOvertake(request, memory))) return start();
           this.#pending.delete(pending);
+          waitingSinceMs = this.#clock.now();
           this.#wait(request, memory, { weight, urgent: isSmall, maxWaitMs }, start, reject);
         };
         if (request.contentLength !== undefined) return admit(request.contentLength);
@@ -99,14 +103,24 @@ export class BodyReader {
         if (memory.available < -memory.capacity) throw overloaded(memory);
         account.charge(byteCount);
       };
+      const isLateWrite = () =>
+        !readOnly && waitingSinceMs !== undefined && this.#clock.now() - waitingSinceMs >= LONG_WAIT_MS;
+      // If its client left during the wait, the end of the input is still in the socket, just behind the body.
+      if (isLateWrite() && request.connection.isMultiplexed === false) {
+        await new Promise<void>((resume) => this.#clock.after(RETRY_MS, resume));
+      }
       return await new Promise<Result>((resolve, reject) => {
         const run = () => {
           try {
             // The client will resend a write whose connection has closed.
-            if (request.isClosed) throw new HttpError("notDone", "the request was cancelled and not applied");
+            if (request.isClosed || (request.hasHungUp && isLateWrite())) {
+              throw new HttpError("notDone", "the request was cancelled and not applied");
+            }
             // The requests that were admitted with this one may have grown a hundredfold when they were decoded.
-            if (memory.isOverdrawn && memory.used > account.bytes) this.#clock.after(RETRY_MS, retry);
-            else handle(body, chargeBytes).then(resolve, reject);
+            if (memory.isOverdrawn && memory.used > account.bytes) {
+              waitingSinceMs ??= this.#clock.now();
+              this.#clock.after(RETRY_MS, retry);
+            } else handle(body, chargeBytes).then(resolve, reject);
           } catch (error) {
             reject(error);
           }
@@ -136,9 +150,8 @@ export class BodyReader {
       if (!isWaiting) return;
       isWaiting = false;
       cancelTimer();
-      // The requests ahead of it may have been waiting for a leader, and its client may have moved on.
-      if (isAdmitted && !request.hasHungUp) return start();
-      if (!isAdmitted) cancelWait();
+      if (isAdmitted) return start();
+      cancelWait();
       reject(overloaded(memory));
     };
     const cancelTimer = this.#clock.after(maxWaitMs, () => finish(false));
