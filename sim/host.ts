@@ -252,14 +252,13 @@ export class Host {
     checker.onStart(this.id, recovered, store.digest);
     const { truncatedBytes = 0, damage, copied } = storage instanceof DataDirectory ? storage.report : {};
     // Rejoining would hide the loss.
-    if (damage !== undefined && !this.disk.isTampered && this.disk.counts.lyingSync === 0) {
+    if (damage !== undefined && !this.disk.isTampered) {
       this.#report(
         new Violation("recovery-is-exact", `node ${this.id} corrupted its own files: ${damage.problem}`),
       );
     }
     if (
-      copied !== undefined && damage === undefined && !this.disk.hasForeignFiles &&
-      this.disk.counts.lyingSync === 0
+      copied !== undefined && damage === undefined && !this.disk.hasForeignFiles
     ) {
       this.#report(new Violation("recovery-is-exact", `node ${this.id} distrusts its own files: ${copied}`));
     }

@@ -12,9 +12,9 @@ const MAX_SEEDS = 200;
  * costs time. `deno task sim --mutants` prints the current ones.
  */
 const KILLING_SEEDS: Readonly<Record<string, number>> = {
-  "acknowledgement-kept": 5,
+  "acknowledgement-kept": 8,
   "always-truncates": 3,
-  "changes-while-changing": 3,
+  "changes-while-changing": 6,
   "counts-old-terms": 48,
   "fixed-election-timeout": 11,
   "leader-calls-itself-current": 3,
@@ -22,13 +22,12 @@ const KILLING_SEEDS: Readonly<Record<string, number>> = {
   "old-configuration-used": 3,
   "one-session-for-a-batch": 6,
   "promoted-too-early": 3,
-  "reads-before-own-commit": 3,
   "retry-with-new-id": 9,
   "service-renumbers-write": 3,
   "snapshot-needed-one-too-late": 7,
-  "staleness-unconfirmed": 3,
-  "vote-needs-both": 10,
-  "votes-twice": 15,
+  "staleness-unconfirmed": 19,
+  "vote-needs-both": 9,
+  "votes-twice": 4,
   "watch-skips": 3,
 };
 

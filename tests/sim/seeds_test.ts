@@ -36,7 +36,7 @@ const FAULT_KINDS = [
   "transfer",
   "back_up",
   "restore",
-  "wrongOwner",
+  "wrong_owner",
   "other_directory",
   "move_cluster",
   "flag_left",

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { segmentName } from "../../../src/storage/wal/segment_format.ts";
+import { segmentName, segmentSequence } from "../../../src/storage/wal/segment_format.ts";
 import type { TestCluster } from "./cluster.ts";
 import { eventually } from "../waiting.ts";
 
@@ -46,10 +46,13 @@ export class SystemCallTrace implements AsyncDisposable {
   }
 
   /**
-   * Injects a fault that affects only the log file, not sockets or stdio. Resolves once strace is attached.
+   * Injects a fault that affects only the active segment, not sockets or stdio. Resolves once strace is attached.
    */
   static attach(cluster: TestCluster, node: number, fault: SystemCallFault): Promise<SystemCallTrace> {
-    const logFile = `${cluster.dataDirectory}/${node}/${segmentName(1)}`;
+    const directory = `${cluster.dataDirectory}/${node}`;
+    // A node that is killed between two checkpoints restarts in a new segment.
+    const sequences = [...Deno.readDirSync(directory)].map(({ name }) => segmentSequence(name) ?? 0);
+    const logFile = `${directory}/${segmentName(Math.max(...sequences))}`;
     return SystemCallTrace.#attach(cluster, node, ["-P", logFile, "-e", `inject=${formatInjection(fault)}`]);
   }
 
