@@ -251,14 +251,16 @@ export class Host {
     this.#isJoinDue = false;
     checker.onStart(this.id, recovered, store.digest);
     const { truncatedBytes = 0, damage, copied } = storage instanceof DataDirectory ? storage.report : {};
+    // A scenario may make the disk lie on purpose. If a mutant does, that is the bug to catch.
+    const isDiskAtFault = this.disk.counts.lyingSync > 0 && !mutant?.lyingSync;
     // Rejoining would hide the loss.
-    if (damage !== undefined && !this.disk.isTampered) {
+    if (damage !== undefined && !this.disk.isTampered && !isDiskAtFault) {
       this.#report(
         new Violation("recovery-is-exact", `node ${this.id} corrupted its own files: ${damage.problem}`),
       );
     }
     if (
-      copied !== undefined && damage === undefined && !this.disk.hasForeignFiles
+      copied !== undefined && damage === undefined && !this.disk.hasForeignFiles && !isDiskAtFault
     ) {
       this.#report(new Violation("recovery-is-exact", `node ${this.id} distrusts its own files: ${copied}`));
     }

@@ -213,9 +213,11 @@ export class Directories {
 
   #backUp(node: NodeId): void {
     const { disk } = this.#world.host(node);
+    const { hasForeignFiles } = disk;
     const directory = disk.exchange(DATA_PATH, undefined);
     if (directory === undefined) throw new RangeError(`node ${node} has no directory`);
     disk.exchange(DATA_PATH, directory);
+    disk.hasForeignFiles = hasForeignFiles;
     this.#backups.set(node, {
       files: saveDirectory(disk, DATA_PATH),
       image: imageDirectory(directory),

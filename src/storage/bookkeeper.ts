@@ -40,8 +40,8 @@ interface BookkeepingTasks {
 
 export class Bookkeeper {
   readonly #host: BookkeepingHost;
-  readonly #fileCheck: RepeatedTask;
-  readonly #checkpoint: RepeatedTask;
+  readonly #tasks: BackgroundTask[] = [];
+  readonly #checkpoint: BackgroundTask;
   #onError: (error: unknown) => void;
   /** Why checkpoints are delayed, as last reported. */
   #delay: FileSystemError["code"] | "stalled" | undefined;
@@ -50,22 +50,30 @@ export class Bookkeeper {
   constructor(tasks: BookkeepingTasks, host: BookkeepingHost) {
     this.#host = host;
     this.#onError = (error) => host.fail(error);
-    const repeat = (intervalMs: number, createTask: () => DiskTask) =>
-      new RepeatedTask(host.platform, intervalMs, createTask, (error) => this.#onError(error));
-    this.#fileCheck = repeat(FILE_CHECK_INTERVAL_MS, () => tasks.checkFiles());
-    this.#checkpoint = repeat(CHECKPOINT_INTERVAL_MS, () => this.#reportDelay(tasks.checkpoint()));
+    this.#addTask(() => tasks.checkFiles()).repeat(FILE_CHECK_INTERVAL_MS);
+    this.#checkpoint = this.#addTask(() => this.#reportDelay(tasks.checkpoint()));
+    this.#checkpoint.repeat(CHECKPOINT_INTERVAL_MS);
   }
 
-  /** Takes a last checkpoint, and calls `onDone` once, with any I/O error, when that has ended or stalled. */
-  stop(onDone: (error: unknown) => void): void {
+  get callDisk(): CallDisk {
+    return this.#host.platform.callDisk;
+  }
+
+  /**
+   * Takes a last checkpoint, and runs `lastTask` beside it. Calls `onDone` once, with any I/O error, when both have ended
+   * or one has stalled.
+   */
+  stop(lastTask: DiskTask, onDone: (error: unknown) => void): void {
     let failure: unknown;
     let hasTimedOut = false;
     this.#onError = (error) => failure ??= error;
     const cancelTimeout = this.#host.platform.after(STOP_TIMEOUT_MS, () => {
       hasTimedOut = true;
+      if (this.#delay === undefined) this.#setDelay("stalled");
       onDone(failure);
     });
     this.cancel();
+    this.#addTask(() => lastTask).request();
     this.#checkpoint.request();
     this.whenIdle(() => {
       cancelTimeout();
@@ -75,13 +83,23 @@ export class Bookkeeper {
 
   /** Starts no further task. */
   cancel(): void {
-    this.#fileCheck.cancel();
-    this.#checkpoint.cancel();
+    for (const task of this.#tasks) task.cancel();
   }
 
   /** After `cancel`, calls `onIdle` as soon as no task is running. */
   whenIdle(onIdle: () => void): void {
-    this.#checkpoint.whenIdle(() => this.#fileCheck.whenIdle(onIdle));
+    let busyCount = this.#tasks.length;
+    for (const task of this.#tasks) {
+      task.whenIdle(() => {
+        if (--busyCount === 0) onIdle();
+      });
+    }
+  }
+
+  #addTask(createTask: () => DiskTask): BackgroundTask {
+    const task = new BackgroundTask(this.#host.platform, createTask, (error) => this.#onError(error));
+    this.#tasks.push(task);
+    return task;
   }
 
   *#reportDelay(checkpoint: DiskTask<FileSystemError | undefined>): DiskTask {
@@ -110,8 +128,9 @@ export class Bookkeeper {
   }
 }
 
-/** Runs a task now and at a fixed interval. Runs never overlap: one that is due waits for the previous one. */
-class RepeatedTask {
+/** Runs a task on request or on a timer. Runs never overlap: one that is due waits for the previous one. */
+class BackgroundTask {
+  readonly #platform: BookkeepingHost["platform"];
   readonly #start: () => void;
   readonly #idleCallbacks: (() => void)[] = [];
   #cancelTimer = () => {};
@@ -120,20 +139,21 @@ class RepeatedTask {
 
   constructor(
     platform: BookkeepingHost["platform"],
-    intervalMs: number,
     createTask: () => DiskTask,
     onError: (error: unknown) => void,
   ) {
+    this.#platform = platform;
     this.#start = () =>
       runInBackground(createTask(), platform.callDisk, () => this.#onEnded(), (error) => {
         onError(error);
         this.#onEnded();
       });
-    const tick = () => {
-      this.#cancelTimer = platform.after(intervalMs, tick);
-      this.request();
-    };
-    tick();
+  }
+
+  /** Runs it now, and then at this interval. */
+  repeat(intervalMs: number): void {
+    this.#cancelTimer = this.#platform.after(intervalMs, () => this.repeat(intervalMs));
+    this.request();
   }
 
   request(): void {

@@ -15,23 +15,29 @@
  *   files lack anything (`rejoin.ts`).
  *
  * **An untouched directory always passes.** A position is recorded only after its fsync, and the file is replaced
- * atomically, so a crash leaves the old checkpoint or the new one, and both are true. So does a checkpoint that fails.
+ * atomically, so a crash leaves the old checkpoint or the new one, and both are true. A failure leaves the old one.
  * The first one precedes the first segment. `chown`, `touch` and clock steps change no identity. A position in an earlier
  * segment counts as reached, because the next header says where that segment ends, and no recorded segment number is
- * ever reused.
+ * ever reused. A restore in place forgets which numbers were used, so the log then skips far ahead.
  *
  * **A suspect directory stays suspect.** Its log has no position to record until the readmitted node starts a new
  * segment, and only that batch may replace a checkpoint that is not genuine. Otherwise a second restart would trust it.
  *
- * **`lock` closes two gaps**, because it is overwritten in place. A backup made of hard links keeps the old checkpoint's
- * inode, but shares `lock`, which names every new segment. And a full disk has no space for a checkpoint, but `lock`
- * needs none. The later of the two positions counts, and each file header names the identity of `lock`.
+ * **`lock` holds a position too**, and the later of the two counts. It is overwritten in place, which closes three gaps:
+ *
+ * - It names each new segment right away, so deleting that segment is noticed before the next checkpoint.
+ * - A backup made of hard links keeps the old checkpoint's inode, but shares `lock`, which names the segments it lacks.
+ * - A full disk has no space for a checkpoint, but `lock` needs none.
+ *
+ * Each file header names the identity of `lock`, so that this evidence cannot be deleted or replaced unnoticed.
  *
  * **What goes unnoticed** is a rollback of the whole disk, inodes included, and after a crash, the loss of what was written
- * since the last checkpoint. `bookkeeper.ts` keeps that below five seconds, or warns.
+ * since the last checkpoint. `bookkeeper.ts` keeps that below five seconds, or warns. Without birth times, a reused inode
+ * number can hide a restore too. `docs/internals/data-directory.md` has the full list.
  *
  * @module
  */
+import { type DiskState, isNewer, lastIndexAfter } from "../raft/mod.ts";
 import type { DirectoryContext } from "./atomic_file.ts";
 import { CHECKPOINT_FILE_NAME, type DirectoryScan } from "./directory_scan.ts";
 import { appendAll } from "./disk_guard.ts";
@@ -115,6 +121,32 @@ export function examineDirectory(
   }
   const lostEnd = recorded && findLostEnd(fileSystem, log, recorded);
   return { lostEnd, missingSegment, copied, highestSequence };
+}
+
+/** The verdict: combines the findings with any corruption, and with what the hard state remembers. */
+export function classifyDiskState(
+  { log, damage, missingSegment, copied, hasSnapshot }: {
+    readonly log: RecoveredLog;
+    readonly damage: Damage | undefined;
+    readonly missingSegment: string | undefined;
+    readonly copied: string | undefined;
+    readonly hasSnapshot: boolean;
+  },
+  { isRejoining }: { readonly isRejoining?: boolean },
+): DiskState {
+  // The remaining files look like a copy or an empty disk. Treated as such, the nodes could resume together
+  // or bootstrap a cluster without acknowledged writes (docs/internals/design/storage.md).
+  if (missingSegment !== undefined) return "damaged";
+  if (!log.hasHardState && !hasSnapshot && damage === undefined) return "empty";
+  if (damage !== undefined || isRejoining === true) return "damaged";
+  if (log.hardState.suspicion?.kind === "rolledBack") return "damaged";
+  // A restored node may have resumed but not yet caught up. It then checks with its peers again, unless it is
+  // adopted.
+  const { hardState: { requiredLogEnd }, entries, base } = log;
+  const end = { index: lastIndexAfter(base, entries), term: entries.at(-1)?.term ?? base.term };
+  return copied === undefined && (requiredLogEnd === undefined || !isNewer(requiredLogEnd, end))
+    ? "intact"
+    : "restored";
 }
 
 function hasOriginalLock(fileSystem: FileSystem, directory: string, { owner }: DirectoryScan): boolean {

@@ -29,7 +29,7 @@ import { type DirectoryLock, type FileSystem, FileSystemError, isShortage } from
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { SnapshotFiles } from "./snapshot/snapshot_files.ts";
 import { isEmptyBatch, type WriteAheadLog } from "./wal/write_ahead_log.ts";
-import { type DiskTask, runSync } from "./disk_task.ts";
+import { type DiskTask, runInBackground, runSync } from "./disk_task.ts";
 import { Bookkeeper, type BookkeepingHost } from "./bookkeeper.ts";
 import type { CheckpointWriter } from "./checkpoint.ts";
 import type { FileWatch } from "./file_watch.ts";
@@ -102,7 +102,7 @@ export class DataDirectory implements DurableStorage {
     state: RestorableState,
   ): DataDirectory {
     try {
-      prepareDirectory(fileSystem, path);
+      ensurePrivateDirectory(fileSystem, path);
       const lock = takeLock(fileSystem, path);
       try {
         const guard = new DiskGuard();
@@ -117,7 +117,7 @@ export class DataDirectory implements DurableStorage {
         throw error;
       }
     } catch (error) {
-      // A full disk is fatal at startup, because there is no running node to retry.
+      // A new directory cannot do without its first files, and there is no running node to retry.
       if (error instanceof StorageBlockedError && error.cause instanceof FileSystemError) {
         throw toDirectoryError(error.cause, path);
       }
@@ -196,22 +196,32 @@ export class DataDirectory implements DurableStorage {
     this.#bookkeeper = new Bookkeeper(this, host);
   }
 
-  /** Takes the last checkpoint. Call it after the last batch, and `close` from `onDone`, which gets any I/O error. */
+  /**
+   * Seals the log and records where it ends, without blocking. Call it after the last batch, and `close` from `onDone`,
+   * which gets any I/O error. It waits for the log for as long as that takes, but gives up on stalled bookkeeping.
+   */
   stopBookkeeping(onDone: (error: unknown) => void): void {
-    if (this.#bookkeeper === undefined) onDone(undefined);
-    else this.#bookkeeper.stop(onDone);
+    const bookkeeper = this.#bookkeeper;
+    if (bookkeeper === undefined) return onDone(undefined);
+    bookkeeper.cancel();
+    const finish = (sealError: unknown) =>
+      bookkeeper.stop(this.#recordInLock(), (error) => onDone(sealError ?? error));
+    runInBackground(this.#seal(), bookkeeper.callDisk, () => finish(undefined), finish);
   }
 
-  /** Seals and closes the log, records where it ends, and releases the lock. */
+  /** Closes the files and releases the lock. Without bookkeeping, it first seals the log and records where it ends. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#bookkeeper?.cancel();
     try {
-      this.#log.close();
-      runSync(this.#recordInLock());
-      if (this.#bookkeeper === undefined) runSync(this.checkpoint());
+      if (this.#bookkeeper === undefined) {
+        runSync(this.#seal());
+        runSync(this.#recordInLock());
+        runSync(this.checkpoint());
+      }
     } finally {
+      this.#log.close();
       this.#checkpoints.close();
       this.#watch.close();
       const release = () => {
@@ -224,12 +234,21 @@ export class DataDirectory implements DurableStorage {
     }
   }
 
+  *#seal(): DiskTask {
+    try {
+      if (!this.#guard.hasFailed) yield* this.#log.seal();
+    } catch (error) {
+      // The log is valid without the seal.
+      if (!(error instanceof StorageBlockedError)) throw error;
+    }
+  }
+
   *#recordInLock(): DiskTask {
     if (!this.#guard.hasFailed) yield* this.#guard.attempt(this.#lock.record(this.#log.durable));
   }
 }
 
-function prepareDirectory(fileSystem: FileSystem, path: string): void {
+function ensurePrivateDirectory(fileSystem: FileSystem, path: string): void {
   const kind = fileSystem.kindOf(path);
   if (kind === "file" || kind === "other") {
     const what = kind === "file" ? "a file" : "a symbolic link or a special file";

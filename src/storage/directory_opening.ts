@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { type DiskState, isNewer, lastIndexAfter, type LogPosition, type Recovered } from "../raft/mod.ts";
+import { lastIndexAfter, type LogPosition, type Recovered } from "../raft/mod.ts";
 import { NO_POSITION, type RecoveredLog, recoverLog } from "./wal/recovery.ts";
 import {
   checkOwner,
@@ -22,14 +22,14 @@ import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
-import { CheckpointWriter, examineDirectory, readEvidence } from "./checkpoint.ts";
+import { CheckpointWriter, classifyDiskState, examineDirectory, readEvidence } from "./checkpoint.ts";
 import { type DurablePosition, isAfter } from "./durable_position.ts";
 import { FileWatch } from "./file_watch.ts";
 import { encodeSegmentHeader } from "./wal/segment_format.ts";
 import { restoreFrom, SnapshotFiles } from "./snapshot/snapshot_files.ts";
 import { SnapshotDamage } from "./snapshot/snapshot_reader.ts";
 import { type LogSettings, type OpenSegment, publishSegment, WriteAheadLog } from "./wal/write_ahead_log.ts";
-import { type DiskTask, runSync } from "./disk_task.ts";
+import { type DiskTask, io, runSync } from "./disk_task.ts";
 
 export const DEFAULT_SEGMENT_BYTES = 64 * 1024 * 1024;
 
@@ -122,7 +122,8 @@ export function openDirectory(
   const isInUse = isTrusted && log.end !== undefined;
   const garbage = findObsoleteFiles(scan, log, restored.info);
   const exposed = isInUse ? findExposedFiles(fileSystem, scan) : [];
-  for (const file of exposed) fileSystem.makePrivate(file);
+  // This fails if they belong to another user, and the node has access through its group.
+  for (const file of exposed) runSync(guard.probe(io(fileSystem, "makePrivate", file)));
   const lastIndex = log.end?.position.index ?? log.base.index;
   const commitIndex = Math.min(log.mark.commitIndex, lastIndex);
   const writeAheadLog = new WriteAheadLog(settings, {
@@ -144,7 +145,7 @@ export function openDirectory(
     if (isInUse) runSync(cleanUp(settings, garbage, durable));
     if (isTrusted) needsPersist = !runSync(writeAheadLog.resume()) && !isSynced;
   } catch (error) {
-    writeAheadLog.close(); // the disk has failed, so this writes nothing
+    writeAheadLog.close();
     throw error;
   }
   return {
@@ -300,31 +301,6 @@ export function restoreNewest(
   } finally {
     file.close();
   }
-}
-
-export function classifyDiskState(
-  { log, damage, missingSegment, copied, hasSnapshot }: {
-    readonly log: RecoveredLog;
-    readonly damage: Damage | undefined;
-    readonly missingSegment: string | undefined;
-    readonly copied: string | undefined;
-    readonly hasSnapshot: boolean;
-  },
-  { isRejoining }: Pick<OpenOptions, "isRejoining">,
-): DiskState {
-  // The remaining files look like a copy or an empty disk. Treated as such, the nodes could resume together
-  // or bootstrap a cluster without acknowledged writes (docs/internals/design/storage.md).
-  if (missingSegment !== undefined) return "damaged";
-  if (!log.hasHardState && !hasSnapshot && damage === undefined) return "empty";
-  if (damage !== undefined || isRejoining === true) return "damaged";
-  if (log.hardState.suspicion?.kind === "rolledBack") return "damaged";
-  // A restored node may have resumed but not yet caught up. It then checks with its peers again, unless it is
-  // adopted.
-  const { hardState: { requiredLogEnd }, entries, base } = log;
-  const end = { index: lastIndexAfter(base, entries), term: entries.at(-1)?.term ?? base.term };
-  return copied === undefined && (requiredLogEnd === undefined || !isNewer(requiredLogEnd, end))
-    ? "intact"
-    : "restored";
 }
 
 function findObsoleteFiles(

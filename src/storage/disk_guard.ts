@@ -45,13 +45,13 @@ export class DiskGuard {
   }
 
   /**
-   * Runs a read-only check, or returns undefined if it could not run. Only an I/O error is fatal: a wrong `chmod` often
+   * Runs a task that the node can do without, or returns undefined. Only an I/O error is fatal: a wrong `chmod` often
    * hits all nodes simultaneously, and their open files still work.
    */
-  *probe<Result>(check: DiskTask<Result>): DiskTask<Result | undefined> {
+  *probe<Result>(task: DiskTask<Result>): DiskTask<Result | undefined> {
     this.requireUsable();
     try {
-      return yield* check;
+      return yield* task;
     } catch (error) {
       if (error instanceof FileSystemError && error.code !== "io") return undefined;
       throw this.fail(error);

@@ -88,7 +88,10 @@ export interface ReadFile {
 export interface DirectoryLock {
   /** The last position that this or an earlier holder recorded (`lock_file.ts`). */
   readonly position: DurablePosition | undefined;
-  /** Durably records a position, if it is later. A full disk is returned, not thrown: the log is valid without it. */
+  /**
+   * Durably records a position, if it is later. If another call is running, leaves it to that one and returns early. A
+   * full disk is returned, not thrown: the log is valid without the record.
+   */
   record(position: DurablePosition | undefined): DiskTask<FileSystemError | undefined>;
   /** Whether the lock file was replaced, usually together with its directory. */
   isReplaced(): boolean;

@@ -9,14 +9,14 @@ import { type DiskState, type Entry, lastIndexAfter, lastIndexOf } from "../raft
 import { checkDirectoryMode } from "./data_directory.ts";
 import { findChain } from "./wal/segment_chain.ts";
 import { type RecoveredLog, recoverLog, type TornTail } from "./wal/recovery.ts";
-import { classifyDiskState, restoreNewest } from "./directory_opening.ts";
+import { restoreNewest } from "./directory_opening.ts";
 import { checkOwner, type DirectoryScan, scanDirectory, type SegmentFile } from "./directory_scan.ts";
 import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
 import type { FileSystem } from "./file_system.ts";
 import { decodeLockText, LOCK_FILE_NAME } from "./lock_file.ts";
-import { examineDirectory, readEvidence } from "./checkpoint.ts";
+import { classifyDiskState, examineDirectory, readEvidence } from "./checkpoint.ts";
 import type { DurablePosition } from "./durable_position.ts";
 import { decodeRecord, type RecordContent } from "./wal/log_content.ts";
 import { SegmentReader } from "./wal/segment_reader.ts";

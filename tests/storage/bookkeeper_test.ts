@@ -1,5 +1,5 @@
 /** The file check and the checkpoint, on their timers. */
-import { assert, assertEquals, assertInstanceOf, assertNotEquals, assertThrows } from "@std/assert";
+import { assert, assertEquals, assertInstanceOf, assertNotEquals, assertThrows, fail } from "@std/assert";
 import { readEvidence } from "../../src/storage/checkpoint.ts";
 import { type CallDisk, type DiskCall, runInBackground } from "../../src/storage/disk_task.ts";
 import { DataDirectoryError, StorageBlockedError, StorageIoError } from "../../src/storage/errors.ts";
@@ -146,15 +146,17 @@ Deno.test("a stalled checkpoint is reported, and holds up neither commits nor th
   assertEquals([node.isCheckpointCurrent, node.events.at(-1)], [true, "checkpointResumed"]);
 });
 
-Deno.test("a stopping node gives up on a stalled checkpoint, but keeps the lock until that ends", () => {
-  for (const method of ["openAppend", "sync", "renameDurably"]) {
+Deno.test("a stopping node gives up on a stalled checkpoint or lock file, but keeps the lock until that ends", () => {
+  for (const method of ["openAppend", "write", "renameDurably"]) {
     const node = new RunningNode().start();
     node.commit();
     node.stalledMethod = method;
     const results: unknown[] = [];
     node.opened.directory.stopBookkeeping((error) => results.push(error));
     node.advance(5_000);
+    node.disk.beforeOperation = () => fail("close() blocked on the disk");
     node.opened.directory.close();
+    node.disk.beforeOperation = undefined;
     assertThrows(() => open(node.disk), DataDirectoryError, "in use");
     node.endStall();
     assertEquals([results, node.events, node.disk.handles.size], [[undefined], ["checkpointDelayed"], 0]);
@@ -195,4 +197,36 @@ Deno.test("a wrong chown delays a rotation instead of stopping the node", () => 
   assertThrows(() => storage.append(persist(VOTE, entry(2, 1))), StorageBlockedError, "writable");
   disk.beforeOperation = undefined;
   storage.append(persist(VOTE, entry(2, 1)));
+});
+
+Deno.test("a wrong chown neither stops a node that opens its snapshot, nor one that cannot chmod at start", () => {
+  const node = new RunningNode();
+  const { disk, opened: { storage } } = node;
+  node.commit();
+  takeSnapshot(storage, { hardState: VOTE, log: [entry(1, 1)] }, 1);
+  const deny = () => {
+    throw new FileSystemError("denied", "open", "d", "Permission denied");
+  };
+  const { openRead } = disk;
+  disk.openRead = deny;
+  assertThrows(() => storage.openSnapshot(), StorageBlockedError);
+  disk.openRead = openRead;
+  node.commit();
+  storage.close();
+  disk.applyFsGroup("d");
+  disk.makePrivate = deny;
+  assertEquals(open(disk).storage.recovered.diskState, "intact");
+});
+
+Deno.test("a stopping node waits for a hung log in the background, so that its shutdown can time out", () => {
+  const node = new RunningNode().start();
+  node.commit();
+  node.stalledMethod = "sync";
+  const results: unknown[] = [];
+  node.opened.directory.stopBookkeeping((error) => results.push(error));
+  node.advance(30_000);
+  assertEquals(results, []);
+  node.endStall();
+  node.opened.directory.close();
+  assertEquals([results, open(node.disk).storage.report.sealed], [[undefined], true]);
 });

@@ -32,7 +32,7 @@ export interface ShutdownSteps {
   drainDisk(onIdle: (error: unknown) => void): void;
   /** Closes all connections, allowing responses `graceMs` to drain. */
   disconnect(graceMs: number, onClosed: () => void): void;
-  /** Takes the last checkpoint, or gives up on it after a few seconds. */
+  /** Seals the log, unless it has failed, and takes the last checkpoint. */
   stopBookkeeping(onDone: (error: unknown) => void): void;
   closeDirectory(): void;
 }
@@ -151,7 +151,7 @@ export class Shutdown {
         let error = drainError ?? checkpointError;
         cancelTimeout();
         try {
-          this.#steps.closeDirectory(); // a failed log is not sealed
+          this.#steps.closeDirectory();
         } catch (closeError) {
           error ??= closeError;
         }

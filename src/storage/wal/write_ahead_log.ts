@@ -29,7 +29,7 @@ import type { LastBatch } from "./log_content.ts";
 import { type Mark, RecordFormat } from "./log_format.ts";
 import { encodeSegmentHeader, segmentName, segmentSequence } from "./segment_format.ts";
 import { AtomicFile } from "../atomic_file.ts";
-import { type DiskTask, io, runSync } from "../disk_task.ts";
+import { type DiskTask, io } from "../disk_task.ts";
 import type { DurablePosition } from "../durable_position.ts";
 
 /** A write buffer that has grown beyond this size is released after use. */
@@ -166,7 +166,7 @@ export class WriteAheadLog {
    * Writes a batch: the hard state, then the entries. It is durable after {@linkcode WriteAheadLog.sync}.
    *
    * @throws RangeError if an entry would leave a gap; nothing was written
-   * @throws StorageBlockedError if the disk is full or the files were moved; nothing was written, so it can
+   * @throws StorageBlockedError if the disk is full or it cannot rotate; nothing was written, so it can
    * be retried
    * @throws StorageIoError if this or an earlier write failed
    */
@@ -191,6 +191,42 @@ export class WriteAheadLog {
     yield* this.#settings.guard.attempt(io(this.#current.file, "sync"));
     this.#commitBytes = this.#endBytes - this.#syncedBytes;
     this.#onSynced();
+  }
+
+  /** Starts a new segment, unless the active one has no entries or writes are blocked. Returns the last index. */
+  *rotate(): DiskTask<number> {
+    const hasEntries = (this.#current?.firstIndex ?? Infinity) <= this.#last.index;
+    if (hasEntries && !this.#mustRotate) yield* this.#tryStartSegment();
+    return this.#last.index;
+  }
+
+  /**
+   * Starts a new segment if the active one must not be appended to, for example because it is damaged. The segment and
+   * `hardState` are published atomically. Otherwise a crash in between would leave a log that looks intact and has no
+   * trace of the data loss.
+   *
+   * @throws StorageBlockedError, StorageIoError
+   */
+  *rotateIfRequired(hardState: HardState | undefined): DiskTask {
+    if (this.#mustRejoin) this.#requireRejoin(hardState);
+    if (this.#mustRotate) yield* this.#startSegment(hardState ?? this.#hardState);
+  }
+
+  /**
+   * Removes the segments covered by a durable snapshot at `index`. If it covers the whole log, rotates first,
+   * so that an idle node can reclaim the active segment too.
+   */
+  *dropUpTo(index: number): DiskTask {
+    this.#requireUsable();
+    const { fileSystem, guard } = this.#settings;
+    if (this.#last.index <= index) yield* this.rotate();
+    const successors = [...this.#closed.slice(1), this.#current];
+    const kept = successors.findIndex((next) => next === undefined || next.firstIndex > index + 1);
+    const dropped = this.#closed.splice(0, kept < 0 ? this.#closed.length : kept);
+    this.#offsets.removeSegments(new Set(dropped.map(({ path }) => path)));
+    for (const { path } of dropped) {
+      yield* guard.removeIfPossible(fileSystem, path, { isGarbage: true });
+    }
   }
 
   /**
@@ -253,42 +289,6 @@ export class WriteAheadLog {
     if (!this.#mustRejoin) yield* this.#tryStartSegment();
   }
 
-  /** Starts a new segment, unless the active one has no entries or writes are blocked. Returns the last index. */
-  *rotate(): DiskTask<number> {
-    const hasEntries = (this.#current?.firstIndex ?? Infinity) <= this.#last.index;
-    if (hasEntries && !this.#mustRotate) yield* this.#tryStartSegment();
-    return this.#last.index;
-  }
-
-  /**
-   * Starts a new segment if the active one must not be appended to, for example because it is damaged. The segment and
-   * `hardState` are published atomically. Otherwise a crash in between would leave a log that looks intact and has no
-   * trace of the data loss.
-   *
-   * @throws StorageBlockedError, StorageIoError
-   */
-  *rotateIfRequired(hardState: HardState | undefined): DiskTask {
-    if (this.#mustRejoin) this.#requireRejoin(hardState);
-    if (this.#mustRotate) yield* this.#startSegment(hardState ?? this.#hardState);
-  }
-
-  /**
-   * Removes the segments covered by a durable snapshot at `index`. If it covers the whole log, rotates first,
-   * so that an idle node can reclaim the active segment too.
-   */
-  *dropUpTo(index: number): DiskTask {
-    this.#requireUsable();
-    const { fileSystem, guard } = this.#settings;
-    if (this.#last.index <= index) yield* this.rotate();
-    const successors = [...this.#closed.slice(1), this.#current];
-    const kept = successors.findIndex((next) => next === undefined || next.firstIndex > index + 1);
-    const dropped = this.#closed.splice(0, kept < 0 ? this.#closed.length : kept);
-    this.#offsets.removeSegments(new Set(dropped.map(({ path }) => path)));
-    for (const { path } of dropped) {
-      yield* guard.removeIfPossible(fileSystem, path, { isGarbage: true });
-    }
-  }
-
   /**
    * Fsyncs, then appends a record that proves all earlier ones durable, so that recovery can distinguish
    * damage in the last batch from a torn write. Also releases the preallocated space.
@@ -309,18 +309,10 @@ export class WriteAheadLog {
     this.#isSealed = true;
   }
 
-  /** Seals the log unless it has failed, and closes the file. Blocks; no task may be running. */
+  /** No task may be running. */
   close(): void {
-    if (this.#isClosed) return;
-    try {
-      if (!this.#settings.guard.hasFailed) runSync(this.seal());
-    } catch (error) {
-      // The log is valid without the seal.
-      if (!(error instanceof StorageBlockedError)) throw error;
-    } finally {
-      this.#isClosed = true;
-      this.#current?.file.close();
-    }
+    if (!this.#isClosed) this.#current?.file.close();
+    this.#isClosed = true;
   }
 
   #onSynced(): void {
