@@ -15,7 +15,7 @@ const KILLING_SEEDS: Readonly<Record<string, number>> = {
   "acknowledgement-kept": 8,
   "always-truncates": 3,
   "changes-while-changing": 6,
-  "counts-old-terms": 48,
+  "counts-old-terms": 301,
   "fixed-election-timeout": 11,
   "leader-calls-itself-current": 3,
   "no-range-checks": 3,
@@ -26,8 +26,8 @@ const KILLING_SEEDS: Readonly<Record<string, number>> = {
   "service-renumbers-write": 3,
   "snapshot-needed-one-too-late": 7,
   "staleness-unconfirmed": 19,
-  "vote-needs-both": 9,
-  "votes-twice": 4,
+  "vote-needs-both": 18,
+  "votes-twice": 13,
   "watch-skips": 3,
 };
 
