@@ -260,7 +260,8 @@ export class Host {
       );
     }
     if (
-      copied !== undefined && damage === undefined && !this.disk.hasForeignFiles && !isDiskAtFault
+      copied !== undefined && damage === undefined && !this.disk.hasForeignFiles &&
+      this.disk.counts.lyingSync === 0
     ) {
       this.#report(new Violation("recovery-is-exact", `node ${this.id} distrusts its own files: ${copied}`));
     }

@@ -9,11 +9,12 @@ import type { Mutant } from "../mutant.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
 import { withOverrides } from "./platforms.ts";
 
-/** Reports each fsync as complete as soon as it has started. */
+/** Reports each fsync of the log as complete as soon as it has started. */
 function syncsLate(platform: Platform): Platform {
   return withOverrides(platform, {
     callDisk(call, onResult, onError) {
-      if (call.method !== "sync") return platform.callDisk(call, onResult, onError);
+      const isLogSync = call.method === "sync" && Reflect.get(call.target, "path")?.endsWith(".pack");
+      if (!isLogSync) return platform.callDisk(call, onResult, onError);
       platform.callDisk(call, () => {}, () => {});
       platform.soon(() => onResult(undefined));
     },
