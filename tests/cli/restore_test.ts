@@ -173,7 +173,15 @@ testOnLoopback("import carries over queued messages, and counts what it skips", 
     sqlite.exec("delete from queue where rowid = 1");
   }
   const { out } = await node.cli(["import", "--json", path]);
-  assertEquals(JSON.parse(out), { ok: true, keys: 0, messages: 3, skipped: 1 });
+  assertEquals(JSON.parse(out), {
+    ok: true,
+    keys: 0,
+    messages: 3,
+    skipped: 1,
+    skipped_by_reason: {
+      "from the queue (keysIfUndelivered must be an array of at most 10 items, got 11)": 1,
+    },
+  });
   const queue = node.store.database().queue("default");
   const received: unknown[] = [];
   const stop = new AbortController();

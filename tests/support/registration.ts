@@ -5,6 +5,7 @@
  * @module
  */
 import { straceProblem } from "./processes/strace.ts";
+import { getProcessLimits } from "../../src/platform/host_info.ts";
 
 const REQUIRED_PERMISSIONS = ["run", "net", "read", "write"] as const;
 
@@ -18,6 +19,13 @@ export function programProblem(...programs: string[]): string | undefined {
     !new Deno.Command("sh", { args: ["-c", `command -v ${name}`] }).outputSync().success
   );
   return missing && `needs ${missing} on the PATH`;
+}
+
+/** Why a test that needs this many file descriptors must be skipped. */
+export function descriptorProblem(count: number): string | undefined {
+  if (processProblem !== undefined) return processProblem;
+  const { openFiles } = getProcessLimits();
+  return openFiles > 0 && openFiles < count ? `needs ulimit -n ${count}, got ${openFiles}` : undefined;
 }
 
 /** `Deno.test` for a test that spawns processes. It is skipped if `problem` is set. */

@@ -12,7 +12,7 @@ import {
 } from "../../../src/client/mod.ts";
 import { MIN_MEMORY_BYTES } from "../../../src/config/mod.ts";
 import { deriveDatabaseId } from "../../../src/api/kv_connect/mod.ts";
-import { testOnProcesses } from "../../support/registration.ts";
+import { descriptorProblem, testOnProcesses } from "../../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { run, successText } from "../../support/cli/capture.ts";
 import { encodeStoreQuery } from "../../support/kv/store_commands.ts";
@@ -142,7 +142,7 @@ testOnProcesses("HTTP watches are limited per token", async () => {
   // Deno's client silently retries a 503, so only the log shows it.
   assertEquals(node.cluster.log.count({ text: /token guest .* watches.*limits\.token_percent/ }), 1);
   assertEquals(await node.postKv(SHOP, "watch", WATCH_A), 200);
-});
+}, descriptorProblem(8_192));
 
 testOnProcesses("HTTP connections are limited per token", async () => {
   await using node = await startNode("http_connections = 16");
