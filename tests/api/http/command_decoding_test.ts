@@ -6,7 +6,7 @@ import { writeTokens } from "../../support/api/token_files.ts";
 import { encodeStoreCommand } from "../../support/kv/store_commands.ts";
 import { WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
-Deno.test("a node decodes a scoped token's command only for its keys, its level and its cost, and to apply it", async () => {
+Deno.test("a node decodes a scoped token's command only for its keys, audit record, level and cost, and to apply it", async () => {
   using cleanup = new DisposableStack();
   const tokensFile = cleanup.adopt(Deno.makeTempFileSync(), Deno.removeSync);
   const token = "drafty_app";
@@ -27,11 +27,11 @@ Deno.test("a node decodes a scoped token's command only for its keys, its level 
     headers: { authorization: token },
     body,
   });
-  assertEquals([(await response.json()).succeeded, count], [true, 4]);
+  assertEquals([(await response.json()).succeeded, count], [true, 5]);
 
   using client = new RpcClient({ servers: cluster.servers, timeoutMs: WAIT_TIMEOUT_MS, token });
   await client.submit(
     encodeStoreCommand("transaction", { database: "etcd", comparisons: [], operations: [] }),
   );
-  assertEquals(count, 8);
+  assertEquals(count, 10);
 });
