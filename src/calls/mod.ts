@@ -137,6 +137,7 @@ export {
   describeKind,
   describeType,
   formatValue,
+  isRecord,
   isSignal,
   type OptionSchema,
   pickCallOptions,

@@ -144,6 +144,11 @@ export function formatValue(value: unknown): string {
   return typeof value === "string" ? JSON.stringify(value) : String(value);
 }
 
+/** An object other than an array. */
+export function isRecord(value: unknown): boolean {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
 /** Describes a value for error messages: "a number", "an array", "null". */
 export function describeKind(value: unknown): string {
   if (value === undefined || value === null) return `${value}`;

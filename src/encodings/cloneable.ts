@@ -45,7 +45,7 @@ class Copier {
     if ("toJSON" in object && typeof object.toJSON === "function") {
       const json = object.toJSON(this.#path.at(-1));
       if (json !== object) return this.copy(json, "toJSON()");
-    } else if (!Array.isArray(object) && !isPlain(object)) {
+    } else if (!isPlain(object)) {
       const name = object.constructor?.name || "a class";
       this.#reject(
         `an instance of ${name}, which may lose its content; pass plain data, or give the class a toJSON()`,
@@ -64,6 +64,9 @@ class Copier {
   #copyBuiltIn(object: object): object | undefined {
     const type = getTypeTag(object);
     if (type === "Object" || type === "Array") return undefined;
+    // A subclass may have private fields. Fake timers replace `Date` with one that has none.
+    const className = type === "Error" ? (object as Error).name : type;
+    if (object.constructor?.name !== className && object.constructor !== Date) return undefined;
     if (type === "String") return object;
     // The serializer would drop additional fields, such as an error's `code`.
     if (Object.keys(object).length > 0) return undefined;
@@ -108,6 +111,7 @@ class Copier {
 }
 
 function isPlain(object: object): boolean {
+  if (Array.isArray(object)) return object.constructor?.name === "Array";
   const prototype = Object.getPrototypeOf(object);
   return prototype === null || Object.getPrototypeOf(prototype) === null;
 }

@@ -29,8 +29,8 @@ export function watchEntries(
   watched: WatchedKeys,
 ): ReadableStream<readonly KvEntryMaybe<unknown>[]> {
   const cancellation = new AbortController();
-  const { signal, detach } = combineSignals([calls.closed, cancellation.signal]);
   const reporter = calls.createReporter("watch", undefined, watched);
+  const { signal, detach } = combineSignals([calls.closed, cancellation.signal, reporter.callbackFailed]);
   const cleanUp = () => {
     detach();
     reporter.stop();
@@ -45,6 +45,7 @@ export function watchEntries(
       });
       if (!done) return controller.enqueue(value);
       cleanUp();
+      reporter.callbackFailed.throwIfAborted();
       controller.close();
     },
     cancel() {

@@ -35,6 +35,7 @@ import {
   EXPIRY_OPTIONS,
   type ExpiryOptions,
   type GetOptions,
+  isRecord,
   type Key,
   keyBounds,
   keyBytes,
@@ -411,7 +412,8 @@ export class Client implements AsyncDisposable {
    * Resolves to the new value and version, in the form that `get()` uses.
    *
    * `change` receives the parsed JSON, or the text if it is not JSON. A string that it returns is stored as text, as by
-   * `put()`, unless it replaces a JSON string or you pass `json: true`. With that option, text is an error.
+   * `put()`, unless it replaces a JSON string or would be read back as JSON. With `json: true`, only JSON is read
+   * and written.
    *
    * @throws {TimeoutError} with reason "conflict" if you pass `timeoutMs` and conflicts last that long
    *
@@ -620,8 +622,8 @@ export class Client implements AsyncDisposable {
    * ```
    */
   watch<T = unknown>(watched: WatchSelector = {}, options: WatchOptions = {}): Watcher<T> {
-    const kind = describeKind(watched);
-    if (kind !== "an object") {
+    if (!isRecord(watched)) {
+      const kind = describeKind(watched);
       throw new RequestError(`watch(): selector must be { keys }, { prefix } or { start, end }, got ${kind}`);
     }
     validateOptions("watch()", watched, WATCHED_OPTIONS);
@@ -839,13 +841,23 @@ async function applyChange<T>(
     const changed = await change(entry.text as T);
     // A function that returns an object expected one, and has probably made nonsense of the text.
     if (typeof changed !== "string") throw notJson;
-    return encodedValue(database, changed);
+    return encodeText(database, changed);
   }
   const changed = await change(current);
   const keepsJson = requiresJson || typeof current === "string";
   return typeof changed === "string" && !keepsJson
-    ? encodedValue(database, changed)
+    ? encodeText(database, changed)
     : encodeJson(database, changed);
+}
+
+/** Quotes a string such as "1.10", which the next `update()` would otherwise read as the number 1.1. */
+function encodeText(database: string, text: string): EncodedValue {
+  try {
+    JSON.parse(text);
+  } catch {
+    return encodedValue(database, text);
+  }
+  return encodeJson(database, text);
 }
 
 /** Returns the version to check: null if the key must not exist, and undefined for an unconditional write. */

@@ -93,6 +93,8 @@ interface Claim<T> {
   /** Created on demand, because it costs more than the rest of a delivery. */
   controller?: AbortController;
   cancelTimeout?: () => void;
+  /** Set when the claim was lost while the event loop was blocked. The handler may run until the next renewal. */
+  isOverdue?: boolean;
 }
 
 class ClaimedJob<T> implements Job<T> {
@@ -179,6 +181,7 @@ export class QueueConsumer<T> {
     if (this.#options.signal?.aborted) return;
     const { signal } = this.#finished;
     const removers = [
+      onAbort(this.#reporter.callbackFailed, () => this.#fail(this.#reporter.callbackFailed.reason)),
       onAbort(closed, () => this.#finish(closed.reason)),
       onAbort(this.#options.signal, () => this.#stopping.abort()),
       onAbort(this.#stopping.signal, () => void this.#limitShutdown()),
@@ -336,11 +339,18 @@ export class QueueConsumer<T> {
 
   #onLost({ action, source: claim }: Update<T>): void {
     if (claim === undefined || action === "release") return;
+    this.#detectStall();
+    const wasBlocked = claim.job !== undefined && this.#stalledMs > claim.receivedMs;
+    // A handler that has rendered for 15 s may need only 50 ms more to save the result. Aborting it now would discard
+    // that success, and the same would happen to every worker after it.
+    if (action === "extend" && wasBlocked && !claim.isOverdue) {
+      claim.isOverdue = true;
+      return;
+    }
     // If the handler has just finished, the loss is reported when its outcome is rejected.
     if (action === "extend" && !this.#settle(claim)) return;
     // Unless handlers blocked the renewals, the cause was an outage, which must not count against the message.
-    this.#detectStall();
-    if (claim.job === undefined || this.#stalledMs <= claim.receivedMs) {
+    if (!wasBlocked) {
       this.#outcomes.push(createUpdate(claim, "release"));
     }
     this.#interrupt(

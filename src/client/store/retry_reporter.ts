@@ -60,13 +60,17 @@ export class RetryReporter {
   readonly #onStatus: StatusOptions["onStatus"];
   readonly #waits = new Map<Channel, Wait>();
   #connected: boolean | undefined;
-  /** What `onStatus` threw in a timer. The next report throws it into the call. */
-  #thrown: { readonly error: unknown } | undefined;
+  readonly #callbackFailed = new AbortController();
 
   constructor(context: ReporterContext, label: string, onStatus: StatusOptions["onStatus"]) {
     this.#context = context;
     this.label = label;
     this.#onStatus = onStatus;
+  }
+
+  /** Aborted with whatever `onStatus` throws. If that were thrown at the call, it might be retried as a transient error. */
+  get callbackFailed(): AbortSignal {
+    return this.#callbackFailed.signal;
   }
 
   get isFailing(): boolean {
@@ -122,18 +126,18 @@ export class RetryReporter {
     const { log, describeWait } = this.#context;
     const explain = () => lastError ?? new TimeoutError(`waiting for the cluster (${describeWait(sinceMs)})`);
     if (this.#onStatus === undefined) log.add(this, sinceMs, explain);
-    try {
-      if (!this.isFailing) this.#setStatus({ connected: false, error: explain() });
-    } catch (error) {
-      this.#thrown = { error };
-    }
+    if (!this.isFailing) this.#setStatus({ connected: false, error: explain() });
   }
 
   #setStatus(status: ConnectionStatus): void {
-    if (this.#thrown !== undefined) throw this.#thrown.error;
     if (this.#connected === status.connected) return;
     this.#connected = status.connected;
-    this.#onStatus?.(status);
+    const fail = (error: unknown) => this.#callbackFailed.abort(error);
+    try {
+      Promise.resolve(this.#onStatus?.(status)).catch(fail);
+    } catch (error) {
+      fail(error);
+    }
   }
 }
 
@@ -146,8 +150,8 @@ export class FailureLog {
   readonly #platform: ClientPlatform;
   readonly #failing = new Set<RetryReporter>();
   #printedMs = -Infinity;
-  /** The call that the last line named, until the end of the failure has been printed too. */
-  #printedLabel: string | undefined;
+  /** Whether a failure has been printed, but not yet its end. */
+  #isEndDue = false;
 
   constructor(platform: ClientPlatform) {
     this.#platform = platform;
@@ -158,7 +162,7 @@ export class FailureLog {
     const nowMs = this.#platform.now();
     if (nowMs - this.#printedMs < PRINT_INTERVAL_MS) return;
     this.#printedMs = nowMs;
-    this.#printedLabel = call.label;
+    this.#isEndDue = true;
     const seconds = Math.round((nowMs - sinceMs) / 1_000);
     const others = this.#failing.size > 1 ? ` (like ${this.#failing.size - 1} more)` : "";
     this.#platform.warn?.(
@@ -168,8 +172,8 @@ export class FailureLog {
 
   remove(call: RetryReporter, ending: string): void {
     this.#failing.delete(call);
-    if (this.#failing.size > 0 || this.#printedLabel === undefined) return;
-    this.#platform.warn?.(`drafty: ${this.#printedLabel} ${ending}`);
-    this.#printedLabel = undefined;
+    if (this.#failing.size > 0 || !this.#isEndDue) return;
+    this.#platform.warn?.(`drafty: ${call.label} ${ending}`);
+    this.#isEndDue = false;
   }
 }

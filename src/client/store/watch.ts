@@ -425,6 +425,8 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
       this.#rejectReady = reject;
     });
     this.ready.catch(() => {}); // awaiting it is optional: the iterator throws the same error
+    const callbackFailed = events.reporter?.callbackFailed;
+    onAbort(callbackFailed, () => this.#fail(callbackFailed?.reason));
     if (events.isAborted) this.close();
     else void this.#fetch();
   }
@@ -534,13 +536,17 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
       this.#part = part;
       this.#takenCount = 0;
     } catch (error) {
-      this.#failure = { error: nameError("watch", error) };
-      this.#rejectReady(error);
-      this.#unsubscribe();
+      this.#fail(error);
     } finally {
       this.#isFetching = false;
       for (const { wake } of this.#iterators) wake?.();
     }
+  }
+
+  #fail(error: unknown): void {
+    this.#failure = { error: nameError("watch", error) };
+    this.#rejectReady(error);
+    this.#unsubscribe();
   }
 
   #subscribe() {

@@ -51,6 +51,14 @@ virtualTest("an entry prints its key and value as text", async (client) => {
 });
 
 virtualTest("update() stores a string as put() does", async (client) => {
+  for (const text of ["12345678901234567890", "1.10", "null", '"a"', "", "dark"]) {
+    for (const handle of [client, client.database()]) {
+      await handle.delete("id");
+      await handle.update("id", () => text);
+      await handle.update("id", (read) => (assertEquals(read, text), read));
+    }
+  }
+  assertEquals((await client.database().get("id"))?.encoding, "v8");
   assertEquals((await client.update("text", () => "dark")).text, "dark");
   assertEquals((await client.update("text", (text) => `${text}er`)).text, "darker");
   await assertRejects(() => client.update<object>("text", (old) => ({ ...old })), RequestError);

@@ -56,7 +56,7 @@ browserTest("the dashboard follows a cluster through failures and runs admin act
     await cluster.json("DELETE /v1/kv/missing");
     return await page.locator(".health.healthy").waitFor({ timeout: 3_000 }).then(() => true, () => false);
   });
-  await waitForText(page, "Fault tolerance", "1 node may fail");
+  await waitForText(page, "Fault tolerance", "1 node");
   await waitForText(page, "Last backup", "Never");
   assertMatch(await page.locator(".session").innerText(), /admin[^]*node 1/);
 

@@ -102,14 +102,14 @@ export default [
     name: "an outage counts against a message",
     file: CONSUMER,
     test: UNIT,
-    find: "this.#stalledMs <= claim.receivedMs",
+    find: "!wasBlocked",
     replace: "false",
   },
   {
     name: "a blocked event loop is excused like an outage",
     file: CONSUMER,
     test: UNIT,
-    find: "this.#stalledMs <= claim.receivedMs",
+    find: "!wasBlocked",
     replace: "true",
   },
   {

@@ -56,7 +56,7 @@ function toleranceTile({ voters: { total, available, quorum }, leader }) {
   if (spare < 0) return tile(title, "down", "No quorum", detail);
   // Voters that this node can reach may still be partitioned from each other.
   if (leader === null) return tile(title, "degraded", "Unknown", detail);
-  const value = spare === 0 ? "None" : pluralize(spare, "node may fail", "nodes may fail");
+  const value = spare === 0 ? "None" : pluralize(spare, "node", "nodes");
   return tile(title, available < total ? "degraded" : "", value, detail);
 }
 
