@@ -15,6 +15,7 @@ export interface Settings {
   readonly name: string;
   readonly lockTtlMs: number;
   readonly lookupMs: number;
+  readonly timeoutMs?: number;
 }
 
 export type Activity = "read" | "write" | "watch" | "lock" | "election" | "worker";
@@ -29,7 +30,7 @@ export interface AppEvent {
 
 const STEP_MS = 400;
 const CONCURRENCY = 50;
-const { address, name, lockTtlMs, lookupMs }: Settings = JSON.parse(process.argv[2] ?? "");
+const { address, name, lockTtlMs, lookupMs, timeoutMs }: Settings = JSON.parse(process.argv[2] ?? "");
 const stop = new AbortController();
 const { signal } = stop;
 const heldLocks = new Map<Activity, Lock>();
@@ -106,7 +107,7 @@ const ACTIVITIES: Record<Activity, Behavior> = {
 };
 const NAMES = Object.keys(ACTIVITIES) as Activity[];
 const clients = Object.fromEntries(
-  NAMES.map((activity) => [activity, createClient(address, { token: name })]),
+  NAMES.map((activity) => [activity, createClient(address, { token: name, timeoutMs })]),
 ) as Record<Activity, Client>;
 
 /** Pauses the process while a read and a write are in flight. */

@@ -96,7 +96,8 @@ const CONDITIONS: Record<string, Condition> = {
   },
   // Every application ends with SIGTERM. This one has a job that outlasts it, and locks that would not expire.
   "SIGTERM": {
-    settings: { lockTtlMs: 3_600_000 },
+    // If a busy host made a grant time out, the client would never learn the lease's id, and it would stay for an hour.
+    settings: { lockTtlMs: 3_600_000, timeoutMs: 2 * WAIT_TIMEOUT_MS },
     async begin(app) {
       await app.queue.enqueue("long");
       await app.waitForEvent("worker", "long");
@@ -323,8 +324,13 @@ testOnProcesses("every activity of the client survives an application's life", a
       if (result.status === "rejected") throw result.reason;
     });
   }
-  await eventually("all leases and watches to end", WAIT_TIMEOUT_MS, async () => {
+  await eventually(
+    "all leases to end",
+    WAIT_TIMEOUT_MS,
+    async () => (await admin.admin.leases()).length === 0,
+  );
+  await eventually("all watches to end", WAIT_TIMEOUT_MS, async () => {
     const metrics = await (await cluster.send("GET /metrics")).text();
-    return metrics.includes("\ndrafty_watches 0\n") && (await admin.admin.leases()).length === 0;
+    return metrics.includes("\ndrafty_watches 0\n");
   });
 }, programProblem("node"));

@@ -21,8 +21,8 @@ export default [
   {
     name: "a waiter with a signal ignores its timeout",
     ...LOCK,
-    find: "[limit.signal, signal,",
-    replace: "[signal ?? limit.signal,",
+    find: "limit.signal,",
+    replace: "signal ?? limit.signal,",
   },
   {
     name: "a waiter misses a release between its read and its watch",
