@@ -118,15 +118,21 @@ export function isOutOfSync({ currentMs = 0, excusedMs, monotonicMs, options }: 
   return monotonicMs - Math.max(currentMs, excusedMs) > outOfSyncMs(options);
 }
 
-/** Whether there has been no leader for longer than an election takes. Unlike staleness, lag alone never causes this. */
+/**
+ * Whether there has been no leader for so long that the local state is the best there is. Unlike staleness, lag alone
+ * never causes this. The wait is capped, because a node's own full disk also lengthens its election timeout.
+ */
 export function isCutOff(state: ServerState): boolean {
-  return state.nowMs - state.leaderSeenMs > cutOffMs(state);
+  return state.nowMs - state.leaderSeenMs > Math.min(cutOffMs(state), outOfSyncMs(state.options));
 }
 
-/** Whether it is cut off, or hears from a leader without keeping up, as over a link that works in one direction. */
+/**
+ * Whether it has had no leader for longer than even a slow election takes, or hears from one without keeping up, as over
+ * a link that works in one direction.
+ */
 export function hasLostLeader(state: ServerState): boolean {
-  return isCutOff(state) ||
-    (isOutOfSync(state) && (stalenessMs(state) ?? state.monotonicMs) > cutOffMs(state));
+  const behindMs = isOutOfSync(state) ? stalenessMs(state) ?? state.monotonicMs : 0;
+  return Math.max(state.nowMs - state.leaderSeenMs, behindMs) > cutOffMs(state);
 }
 
 /** 2.7 s by default. It grows with the election timeout, which adapts to slow disks and links. */

@@ -151,7 +151,7 @@ Deno.test("a follower has lost its leader after ten configured timeouts, or thre
     follower.wait(ELECTION_MAX_MS * 10);
     assertEquals(follower.view.hasLostLeader, false);
     follower.wait(ELECTION_MAX_MS * (timeouts - 10));
-    assertEquals(follower.view.isCutOff, false);
+    assertEquals(follower.view.isCutOff, lateHeartbeats > 0); // it never waits for more than 5 s
     follower.wait(1);
     assertEquals([follower.view.isCutOff, follower.view.hasLostLeader], [true, true]);
   }
