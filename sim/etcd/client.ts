@@ -117,7 +117,7 @@ export class EtcdClient {
     const host = this.#random.pick(hosts);
     const service = host.service!;
     const id = this.platform.process.randomBytes(16);
-    const store = new StoreService(service.replica, ANONYMOUS, {
+    const store = new StoreService(service.reader, ANONYMOUS, {
       timeoutMs: TIMEOUTS.timeoutMs,
       clientId: id,
     });

@@ -12,7 +12,7 @@ import type { RequestDispatcher } from "../../src/service/requests/mod.ts";
 
 export class HostService {
   readonly platform: VirtualClientPlatform;
-  readonly replica: ReplicaReader;
+  readonly reader: ReplicaReader;
   readonly events = new EventCache<RevisionEvent & { length: number }>(() => this.platform.now());
   readonly hooks: MutantHooks;
   /** The log index of the last write that it acknowledged. */
@@ -34,7 +34,7 @@ export class HostService {
         platform.hasPendingEvents = true;
         work();
       });
-    this.replica = new ReplicaReader(node, {
+    this.reader = new ReplicaReader(node, {
       now: platform.now,
       random: () => process.random(),
       randomBytes: (count) => process.randomBytes(count),

@@ -23,11 +23,11 @@ const OPTIONS = { nodes: 3, source: "etcd's API guarantees", settings: { etcdCli
 const put = (key: string) => ({ put: { key: new TextEncoder().encode(key) } });
 
 /** Starts the first write of a session. The returned list gets the type of its outcome. */
-function write({ node }: ReplicaReader, identity: Identity, command: Uint8Array): string[] {
+function write({ backend }: ReplicaReader, identity: Identity, command: Uint8Array): string[] {
   const outcomes: string[] = [];
   const session = { clientId: new Uint8Array(16).fill(7), sequence: 1, acknowledgedUpTo: 0 };
   const limits = { deadlineMs: Infinity, signal: new AbortController().signal };
-  node.write(
+  backend.write(
     identity,
     { type: "SubmitRequest", ...session, command },
     limits,
@@ -44,9 +44,9 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
   }, (c) => {
     c.elect(1);
     c.settle();
-    const { replica, platform, hooks } = c.service(2);
+    const { reader, platform, hooks } = c.service(2);
     let chargeCount = 0;
-    const session = new WatchSession(new StoreService(replica, ANONYMOUS), {
+    const session = new WatchSession(new StoreService(reader, ANONYMOUS), {
       cache: new EventCache<string>(platform.now),
       encode: ({ kv }) => new TextDecoder().decode(kv.key),
       measure: ({ kv }) => kv.key.length,
@@ -82,7 +82,7 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
   }, (c) => {
     c.elect(1);
     c.settle();
-    const at = (node: number) => c.service(node).replica;
+    const at = (node: number) => c.service(node).reader;
     const readRevision = (node: number) => at(node).machine.histories.get(ETCD_DATABASE)?.revision;
     const transaction = { ...new FlatTransaction({ success: [put("x")] }), database: ETCD_DATABASE };
     const outcomes = write(at(1), ANONYMOUS, encodeCommand("transaction", transaction));
@@ -106,13 +106,13 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
     c.elect(1);
     c.settle();
     const alice = { ...ANONYMOUS, name: "alice" };
-    const outcomes = write(c.service(3).replica, alice, encodeCommand("grantLease", { ttlMs: 60_000 }));
+    const outcomes = write(c.service(3).reader, alice, encodeCommand("grantLease", { ttlMs: 60_000 }));
     c.advance(1.2); // the entry has reached the followers, and their responses have not left yet
     c.crash(1);
     c.elect(2);
     c.advance(1_000);
     c.expectEqual("the outcome of the write", outcomes, ["SubmitResponse"]);
-    const leases = [...c.service(2).replica.machine.query(encodeQuery("leases", {}))];
+    const leases = [...c.service(2).reader.machine.query(encodeQuery("leases", {}))];
     c.expectEqual("the leases' owners", leases.map((lease) => decodeResult(LEASE_REPORT, lease).owner), [
       "alice",
     ]);
@@ -125,7 +125,7 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
   }, (c) => {
     const lease = { database: ETCD_DATABASE, alias: 7n };
     const expectLeases = (when: string, count: number) =>
-      c.expectEqual(`the leases ${when}`, c.service(c.elect()).replica.machine.leaseCounts.leases, count);
+      c.expectEqual(`the leases ${when}`, c.service(c.elect()).reader.machine.leaseCounts.leases, count);
     const interrupt = (nodes: readonly number[], downMs: number) => {
       c.crash(...nodes);
       c.advance(downMs);

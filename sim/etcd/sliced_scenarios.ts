@@ -39,9 +39,9 @@ function startReads(c: ScenarioContext, at: number): (count: number) => void {
   const query = encodeQuery("read", { database: "", ranges: [range] });
   const queries = c.store.send({ type: "QueryRequest", mode: "stale", query }, { at });
   const lists = c.store.send({ type: "QueryRequest", mode: "stale", query: encodeQuery("data", {}) }, { at });
-  const { replica } = c.service(at);
+  const { reader } = c.service(at);
   let service: number | undefined;
-  replica.read({ stale: true }, () => service = [...replica.machine.entries()].length).catch(() => {});
+  reader.read({ stale: true }, () => service = [...reader.machine.entries()].length).catch(() => {});
   return (count) =>
     c.expectEqual("the list of key counts from a query, a scan and the service", [
       ...queries.map((each) =>

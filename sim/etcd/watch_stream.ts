@@ -42,11 +42,11 @@ export class WatchStream {
     this.#checker = checker;
     this.shortageRatio = random.pick([0, 0.1]);
     const maxDelayMs = random.pick([1, 100, 1_500]);
-    const { node } = service.replica;
-    const schedule = () => node.scheduler.runReader(node.store.slicer, "bulk", read);
+    const { backend } = service.reader;
+    const schedule = () => backend.scheduler.runReader(backend.store.slicer, "bulk", read);
     const wake = () => this.#cancelRead ??= service.platform.after(random.next() ** 3 * maxDelayMs, schedule);
     const read = () => {
-      if (this.#isClosed || node.isStopped) return;
+      if (this.#isClosed || backend.isStopped) return;
       this.#cancelRead = undefined;
       if (this.#unread !== undefined) this.#checkStreamed(this.#unread);
       for (let message = this.#session.take(); message !== undefined; message = this.#session.take()) {

@@ -9,7 +9,7 @@ import type { ReplicaReader } from "./replica_reader.ts";
 
 /** See `StoreService`. */
 type Store = Pick<ReplicaReader, "machine"> & {
-  readonly replica: ReplicaReader;
+  readonly reader: ReplicaReader;
   readonly closed: AbortSignal;
 };
 
@@ -22,7 +22,7 @@ export class QueryPages implements AsyncIterableIterator<QueryResult> {
 
   /** Reads the first page now, which fixes the point in time. The caller has authorized the query. */
   constructor(readonly store: Store, query: Uint8Array, readonly signal?: AbortSignal) {
-    const appliedIndex = store.replica.version;
+    const appliedIndex = store.reader.version;
     signal?.throwIfAborted();
     this.#pages = paginate({
       items: () => store.machine.query(query),
@@ -40,7 +40,7 @@ export class QueryPages implements AsyncIterableIterator<QueryResult> {
   next(): Promise<IteratorResult<QueryResult>> {
     const first = this.#first;
     this.#first = undefined;
-    return first ? Promise.resolve(first) : this.store.replica.runSlice("bulk", () => {
+    return first ? Promise.resolve(first) : this.store.reader.runSlice("bulk", () => {
       const aborted = [this.signal, this.store.closed].find((signal) => signal?.aborted);
       return aborted ? this.#pages.throw(aborted.reason) : this.#pages.next();
     });

@@ -15,7 +15,7 @@ export async function claimMessage(
   { ttlMs, waitMs }: { readonly ttlMs: number; readonly waitMs: number },
   ended: AbortSignal,
 ): Promise<number | undefined> {
-  const { platform } = store.replica;
+  const { platform } = store.reader;
   const consumer = Math.ceil(platform.random() * Number.MAX_SAFE_INTEGER);
   const idleUntilMs = platform.now() + waitMs;
   let idleVersion = 0;

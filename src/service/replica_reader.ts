@@ -36,7 +36,7 @@ interface Wait {
 export type ServicePlatform = Timers & Pick<Platform, "random" | "randomBytes">;
 
 export class ReplicaReader {
-  readonly node: ServiceBackend;
+  readonly backend: ServiceBackend;
   readonly platform: ServicePlatform;
   /** See `EtcdService.exportState`. */
   readonly exports = new Semaphore(1);
@@ -50,10 +50,10 @@ export class ReplicaReader {
   readonly #acknowledgedVersions = { etcd: 0, other: 0 };
   #cancelSweep: (() => void) | undefined;
 
-  constructor(node: ServiceBackend, platform: ServicePlatform) {
-    this.node = node;
+  constructor(backend: ServiceBackend, platform: ServicePlatform) {
+    this.backend = backend;
     this.platform = platform;
-    node.onFlush = () => this.#conditions.size > 0 && platform.soon(this.#checkConditions);
+    backend.onFlush = () => this.#conditions.size > 0 && platform.soon(this.#checkConditions);
   }
 
   /**
@@ -61,12 +61,12 @@ export class ReplicaReader {
    * snapshot install replaces its parts, so keep neither across an `await`.
    */
   get machine(): KeyValueMachine {
-    if (this.node.isStopped) throw clientClosed();
-    return this.node.store.machine as KeyValueMachine;
+    if (this.backend.isStopped) throw clientClosed();
+    return this.backend.store.machine as KeyValueMachine;
   }
 
   get version(): number {
-    return this.node.store.versionAt(this.node.store.lastApplied);
+    return this.backend.store.versionAt(this.backend.store.lastApplied);
   }
 
   /**
@@ -79,16 +79,16 @@ export class ReplicaReader {
     keyspace: Keyspace = "etcd",
   ): Promise<Result> {
     return new Promise((resolve, fail) => {
-      const { node } = this;
+      const { backend } = this;
       const limits = { deadlineMs: this.platform.now() + timeoutMs, signal };
       const version = Math.max(this.#acknowledgedVersions.etcd, this.#acknowledgedVersions[keyspace]);
-      const usesLocal = () => orLocal === true && node.view.isCutOff && node.view.isStateComplete;
+      const usesLocal = () => orLocal === true && backend.view.isCutOff && backend.view.isStateComplete;
       // A rejoining node may have lost data.
       const isReady = () =>
-        node.cannotServe || usesLocal() ||
-        (stale === true && this.version >= version && node.view.role !== "rejoining");
+        backend.cannotServe || usesLocal() ||
+        (stale === true && this.version >= version && backend.view.role !== "rejoining");
       const resume = () => {
-        if (node.cannotServe) return fail(cannotServeError());
+        if (backend.cannotServe) return fail(cannotServeError());
         this.#run("request", work.bind(undefined, usesLocal()), resolve, fail);
       };
       if (isReady()) return resume();
@@ -100,7 +100,7 @@ export class ReplicaReader {
   /** Waits through an election, but not once this node has lost its leader or the caller has hung up. */
   whenLeaderKnown(timeoutMs: number, presence?: Presence): Promise<void> {
     const isReady = () =>
-      this.node.view.leader !== 0 || this.node.view.hasLostLeader || mayHaveLeft(presence);
+      this.backend.view.leader !== 0 || this.backend.view.hasLostLeader || mayHaveLeft(presence);
     const limits = { deadlineMs: this.platform.now() + timeoutMs };
     return new Promise((resume, fail) => this.#add(this.#conditions, { limits, fail, resume, isReady }));
   }
@@ -121,7 +121,7 @@ export class ReplicaReader {
       : this.platform.now() + MAX_APPLY_WAIT_MS[keyspace];
     const isReady = () =>
       this.version >= version ||
-      (this.node.view.leader === 0 ? keyspace === "other" : this.platform.now() >= lateMs);
+      (this.backend.view.leader === 0 ? keyspace === "other" : this.platform.now() >= lateMs);
     const acknowledge = () => void (acknowledged[keyspace] = Math.max(acknowledged[keyspace], version));
     if (isReady()) return Promise.resolve(acknowledge());
     return new Promise((resolve, reject) =>
@@ -147,7 +147,7 @@ export class ReplicaReader {
     resolve: (result: Result) => void,
     reject: (error: unknown) => void,
   ): void {
-    this.node.scheduler.runReader(this.node.store.slicer, priority, () => {
+    this.backend.scheduler.runReader(this.backend.store.slicer, priority, () => {
       try {
         resolve(work());
       } catch (error) {
@@ -161,7 +161,7 @@ export class ReplicaReader {
     if (this.#barrier === "idle") return;
     this.platform.soon(() => {
       [this.#barrierReads, this.#nextReads] = [this.#nextReads, this.#barrierReads];
-      this.node.readIndex((failure) => this.platform.soon(() => this.#endBarrier(failure === undefined)));
+      this.backend.readIndex((failure) => this.platform.soon(() => this.#endBarrier(failure === undefined)));
     });
   }
 
@@ -190,7 +190,7 @@ export class ReplicaReader {
     const pendingCount = this.#expire(
       this.platform.now(),
       () =>
-        this.node.view.leader === 0
+        this.backend.view.leader === 0
           ? new NoLeaderError(
             "no leader: a majority of the nodes must be running and able to reach each other",
           )

@@ -54,14 +54,14 @@ type QueryOptions = ReadOptions & { readonly permit?: ResponsePermit };
 
 export class StoreService extends StoreCalls {
   readonly identity: Identity;
-  readonly replica: ReplicaReader;
+  readonly reader: ReplicaReader;
   readonly #closing = new AbortController();
   readonly #timeoutMs: number;
   /** The session. It bounds the writes in flight, so that the cluster has the result of any that is retried. */
   #window: WriteWindow;
 
   constructor(
-    replica: ReplicaReader,
+    reader: ReplicaReader,
     identity: Identity,
     { timeoutMs = REQUEST_TIMEOUT_MS, clientId }: {
       readonly timeoutMs?: number;
@@ -70,7 +70,7 @@ export class StoreService extends StoreCalls {
   ) {
     super();
     this.identity = identity;
-    this.replica = replica;
+    this.reader = reader;
     this.#timeoutMs = timeoutMs;
     this.#window = this.#createWindow(clientId);
   }
@@ -88,14 +88,14 @@ export class StoreService extends StoreCalls {
   /** Throws if the identity has been revoked since a read was authorized. */
   get machine(): ReplicaReader["machine"] {
     this.closed.throwIfAborted();
-    return this.replica.machine;
+    return this.reader.machine;
   }
 
   /** Must precede any direct use of `machine`. @throws ClientError */
   authorize<Name extends keyof StoreQueries>(name: Name, fields: StoreQueries[Name]): QueryRequest<Name> {
     this.closed.throwIfAborted();
     const request = new QueryRequest(name, fields);
-    const rejection = this.replica.node.authorize(this.identity, request);
+    const rejection = this.reader.backend.authorize(this.identity, request);
     if (rejection !== undefined) throw new ForbiddenError(rejection.message);
     return request;
   }
@@ -110,17 +110,17 @@ export class StoreService extends StoreCalls {
     fields: StoreCommands[Name],
     options: WriteOptions = {},
   ) {
-    const { replica } = this;
-    const deadlineMs = replica.platform.now() + (options.timeoutMs ?? this.#timeoutMs);
-    replica.node.countObservers(1);
+    const { reader } = this;
+    const deadlineMs = reader.platform.now() + (options.timeoutMs ?? this.#timeoutMs);
+    reader.backend.countObservers(1);
     try {
       const written = await this.#write(encodeCommand(name, fields), deadlineMs, options);
-      if (replica.version < written.index) {
-        await replica.whenApplied(written.index, deadlineMs, findKeyspace(fields));
+      if (reader.version < written.index) {
+        await reader.whenApplied(written.index, deadlineMs, findKeyspace(fields));
       }
       return written;
     } finally {
-      replica.node.countObservers(-1);
+      reader.backend.countObservers(-1);
     }
   }
 
@@ -168,11 +168,11 @@ export class StoreService extends StoreCalls {
     keepAliveMs?: number,
   ): StoreWatch<Message> {
     this.closed.throwIfAborted();
-    return new StoreWatch(this.replica, this.identity, watch, encoder, keepAliveMs);
+    return new StoreWatch(this.reader, this.identity, watch, encoder, keepAliveMs);
   }
 
-  #createWindow(clientId = this.replica.platform.randomBytes(CLIENT_ID_BYTES) as Uint8Array): WriteWindow {
-    return new WriteWindow(clientId, this.replica.platform);
+  #createWindow(clientId = this.reader.platform.randomBytes(CLIENT_ID_BYTES) as Uint8Array): WriteWindow {
+    return new WriteWindow(clientId, this.reader.platform);
   }
 
   /** Waits for a sequence number, and then for the outcome. */
@@ -182,9 +182,9 @@ export class StoreService extends StoreCalls {
     options: WriteOptions,
     isResent = false,
   ): Promise<{ result: Uint8Array; index: number }> {
-    const { replica: { node, platform }, identity, closed: signal } = this;
+    const { reader: { backend, platform }, identity, closed: signal } = this;
     const { urgent = false, requestId, presence } = options;
-    const { leader, currentTerm } = node.view;
+    const { leader, currentTerm } = backend.view;
     const window = requestId === undefined ? this.#window : this.#createWindow(requestId);
     const sizeBytes = command.length;
     if (sizeBytes > MAX_COMMAND_BYTES) {
@@ -204,13 +204,13 @@ export class StoreService extends StoreCalls {
       };
       const start = ({ clientId, sequence, acknowledgedUpTo }: WriteSession) => {
         // A write that was queued here during an election has waited for a leader too.
-        const isLate = isResent || node.view.leader !== leader || node.view.currentTerm !== currentTerm;
+        const isLate = isResent || backend.view.leader !== leader || backend.view.currentTerm !== currentTerm;
         if (signal.aborted || platform.now() >= deadlineMs || (isLate && mayHaveLeft(presence))) {
           window.finish(sequence, false, sizeBytes);
           return signal.aborted ? reject(signal.reason) : expire();
         }
         const request = { type: "SubmitRequest", clientId, sequence, acknowledgedUpTo, command } as const;
-        node.write(
+        backend.write(
           identity,
           request,
           { deadlineMs, signal, presence },
@@ -227,16 +227,16 @@ export class StoreService extends StoreCalls {
     options: QueryOptions,
     passCount: 1 | 2 = 1,
   ): Promise<QueryResult | Passes> {
-    this.replica.node.audit(this.identity, request);
+    this.reader.backend.audit(this.identity, request);
     const { query } = request;
-    return await this.replica.read(options, () => {
+    return await this.reader.read(options, () => {
       const found = this.machine.query(query);
       const sizeBytes = Array.isArray(found) ? 0 : this.#measure(request);
       if (sizeBytes === undefined || sizeBytes > SMALL_RESPONSE_BYTES) {
         return this.#startLarge(request, sizeBytes, options, passCount);
       }
       const results = Array.isArray(found) ? found : [...found].filter((result) => result !== PAUSE);
-      return { results, appliedIndex: this.replica.version, ageMs: undefined };
+      return { results, appliedIndex: this.reader.version, ageMs: undefined };
     }, findKeyspace(request.fields));
   }
 
@@ -258,7 +258,7 @@ export class StoreService extends StoreCalls {
     passCount: 1 | 2,
   ): Promise<QueryResult | Passes> {
     await options.permit?.acquire(sizeBytes);
-    const started = await this.replica.runSlice("bulk", (): QueryResult | Passes | "grown" => {
+    const started = await this.reader.runSlice("bulk", (): QueryResult | Passes | "grown" => {
       if (sizeBytes !== undefined && this.#measure(request)! > sizeBytes + SMALL_RESPONSE_BYTES) {
         return "grown";
       }

@@ -32,7 +32,7 @@ export interface WatchEncoder<Message> {
 }
 
 export class StoreWatch<Message extends object | boolean | number> extends Watch<Message> {
-  readonly #replica: ReplicaReader;
+  readonly #reader: ReplicaReader;
   readonly #stream: WatchStream;
   readonly #encoder: WatchEncoder<Message>;
   readonly #set: WatchSet<0, Message>;
@@ -40,25 +40,31 @@ export class StoreWatch<Message extends object | boolean | number> extends Watch
 
   /** @param keepAliveMs how long it may stay silent, or longer on a node with very many watches */
   constructor(
-    replica: ReplicaReader,
+    reader: ReplicaReader,
     identity: Identity,
     query: WatchQuery,
     encoder: WatchEncoder<Message>,
     keepAliveMs = 0,
   ) {
     super(keepAliveMs > 0);
-    const { node, platform } = this.#replica = replica;
-    const stream = node.subscribe(identity, { type: "SubscribeRequest", query: encodeQuery("watch", query) });
+    const { backend, platform } = this.#reader = reader;
+    const stream = backend.subscribe(identity, {
+      type: "SubscribeRequest",
+      query: encodeQuery("watch", query),
+    });
     if (stream === undefined || "type" in stream) throw toError(stream);
     this.#stream = stream;
     this.#encoder = encoder;
     const getTickMs = () =>
-      Math.max(keepAliveMs, Math.min(MAX_KEEP_ALIVE_MS, 1_000 * node.watchCount / KEEP_ALIVES_PER_SECOND)) /
+      Math.max(
+        keepAliveMs,
+        Math.min(MAX_KEEP_ALIVE_MS, 1_000 * backend.watchCount / KEEP_ALIVES_PER_SECOND),
+      ) /
       2;
     this.#set = new WatchSet(platform, () => this.#resume?.(), getTickMs);
     this.#set.add(0, this);
     stream.onEvents = () => this.markReady();
-    node.watchCount++;
+    backend.watchCount++;
   }
 
   /**
@@ -68,7 +74,7 @@ export class StoreWatch<Message extends object | boolean | number> extends Watch
   async next(): Promise<Message | undefined> {
     while (!this.isRemoved) {
       if (!this.#set.hasReady) await new Promise<void>((resume) => this.#resume = resume);
-      const message = await this.#replica.runSlice("bulk", () => this.#set.take());
+      const message = await this.#reader.runSlice("bulk", () => this.#set.take());
       if (message !== "paused" && message !== undefined) return message;
     }
   }
@@ -83,7 +89,7 @@ export class StoreWatch<Message extends object | boolean | number> extends Watch
     const encoder = this.#encoder;
     const { cursor } = stream.subscription as WatchSubscription;
     if (cursor.isClosed) return void this.close();
-    this.#replica.node.scheduler.spend(MESSAGE_COST_BYTES);
+    this.#reader.backend.scheduler.spend(MESSAGE_COST_BYTES);
     let change = cursor.peek();
     let count = 0;
     for (; typeof change === "object" && count < SLICE_CHANGES; change = cursor.peek(), count++) {
@@ -103,7 +109,7 @@ export class StoreWatch<Message extends object | boolean | number> extends Watch
   override close(): void {
     if (this.#set.remove(0) === undefined) return;
     this.#stream.close();
-    this.#replica.node.watchCount--;
+    this.#reader.backend.watchCount--;
     this.#resume?.();
   }
 }

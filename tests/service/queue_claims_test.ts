@@ -5,7 +5,7 @@ import { claimMessage, type StoreService } from "../../src/service/mod.ts";
 
 Deno.test("a poll is listed as idle for its whole wait, so that a late job does not wake every poll", async () => {
   const platform = { now: () => 0, random: () => 0.5, after: () => () => {} };
-  const store = { replica: { platform } } as unknown as StoreService;
+  const store = { reader: { platform } } as unknown as StoreService;
   const queue = {
     consume({ idleMs }) {
       assertEquals(idleMs, 20_000);

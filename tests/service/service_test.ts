@@ -31,10 +31,10 @@ Deno.test("reads share a barrier, and time out after 20 s whether they are queue
 
 Deno.test("a lagging node acknowledges a write only if it has a leader, and stale reads then wait for it", async () => {
   const { node, track, pass, put } = createNode();
-  const read = () => track("read", node.replica.read({ stale: true }, () => {}));
+  const read = () => track("read", node.reader.read({ stale: true }, () => {}));
   Object.assign(node.view, { role: "follower", leader: 0 });
-  track("short", node.replica.whenApplied(1, 1_000));
-  track("long", node.replica.whenApplied(1, Infinity));
+  track("short", node.reader.whenApplied(1, 1_000));
+  track("long", node.reader.whenApplied(1, Infinity));
   assertEquals(await pass(2_000), ["short outcomeUnknown"]);
   read();
   node.view.leader = 2;

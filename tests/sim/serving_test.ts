@@ -35,7 +35,7 @@ function get(c: ScenarioContext, at: number, mode: "any" | "stale" | "leader"): 
 /** The state that `etcdctl snapshot save` would get. */
 function chooseSnapshotState(c: ScenarioContext, node: number, withinMs: number): string {
   let state = "none";
-  c.service(node).replica.read({ orLocal: true }, (isLocal) => state = isLocal ? "local" : "current")
+  c.service(node).reader.read({ orLocal: true }, (isLocal) => state = isLocal ? "local" : "current")
     .catch(() => {});
   c.advance(withinMs);
   return state;

@@ -123,7 +123,7 @@ function defineWaitingMethod<Input extends DescMessage, Output extends DescMessa
       const expire = () => stream.end(etcdError("deadlineExceeded"));
       const timeoutMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
       if (timeoutMs < MAX_TIMER_MS) {
-        request.onClose(call.caller.store.replica.platform.after(timeoutMs, expire));
+        request.onClose(call.caller.store.reader.platform.after(timeoutMs, expire));
       }
       request.onHangUp(expire);
       let message: MessageShape<Input> | undefined;

@@ -166,9 +166,9 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     deadlineMs: number,
     start: () => Promise<HttpResponse>,
   ): Promise<HttpResponse> {
-    const { clock, replica } = this.#options;
-    if (replica.node.view.leader === 0) {
-      await replica.whenLeaderKnown(Math.min(deadlineMs - clock.now(), REQUEST_TIMEOUT_MS), request).catch(
+    const { clock, reader } = this.#options;
+    if (reader.backend.view.leader === 0) {
+      await reader.whenLeaderKnown(Math.min(deadlineMs - clock.now(), REQUEST_TIMEOUT_MS), request).catch(
         (error) => {
           throw clock.now() >= deadlineMs ? etcdError("deadlineExceeded") : error;
         },
@@ -276,8 +276,8 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     method: StreamMethod,
     caller: HttpCaller,
   ): Promise<HttpResponse> {
-    const { node } = this.#options.replica;
-    if (method.isWatch && node.cannotServe) throw etcdError("cannotServe");
+    const { backend } = this.#options.reader;
+    if (method.isWatch && backend.cannotServe) throw etcdError("cannotServe");
     const report = (error: unknown) => this.#report(request, error);
     const unsent = this.#options.resources.outputs.open(request);
     const account = caller.streams.open(request, unsent, () => stream.end(etcdError("clientClosed")));
@@ -293,7 +293,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
       // A lease renewal must not wait behind events or a long command.
       schedule: (take) =>
         method === WATCH
-          ? this.#options.replica.runSlice("bulk", take)
+          ? this.#options.reader.runSlice("bulk", take)
           : runStep(request.connection, "request", take),
       report,
     });
@@ -301,12 +301,12 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
       // A Lock or Campaign may have written its key.
       const end = (reason: "cannotServe" | "noLeader") =>
         stream.end(etcdError(method.isUnary ? "timeout" : reason));
-      if (method.isWatch && node.cannotServe) end("cannotServe");
+      if (method.isWatch && backend.cannotServe) end("cannotServe");
       else if (requiresLeader(request) && !this.#member.hasLeader) end("noLeader");
     });
     method.serve(stream, this.#getCall(caller, protocol)).catch((error) => {
       // Go clients close all their watches after "no leader", and reconnect after a timeout.
-      const shouldRetry = error instanceof NoLeaderError && (!requiresLeader(request) || node.cannotServe);
+      const shouldRetry = error instanceof NoLeaderError && (!requiresLeader(request) || backend.cannotServe);
       stream.end(shouldRetry ? etcdError("timeout") : error);
     });
     return stream.respond();
@@ -323,7 +323,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
   #scheduleMonitors(): void {
     this.#cancelMonitoring = this.#options.clock.after(MONITOR_MS, () => {
       this.#scheduleMonitors();
-      if (this.#member.hasLeader && !this.#options.replica.node.cannotServe) return;
+      if (this.#member.hasLeader && !this.#options.reader.backend.cannotServe) return;
       for (const check of this.#monitors) check();
     });
   }

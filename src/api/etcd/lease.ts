@@ -113,7 +113,7 @@ async function encodeInSlices(
   const encoded = [];
   for (let at = 0; at < items.length; at += ITEMS_PER_SLICE) {
     const encode = () => protocol.encodeItems(field, items.slice(at, at + ITEMS_PER_SLICE).map(convert));
-    encoded.push(await caller.store.replica.runSlice("bulk", encode));
+    encoded.push(await caller.store.reader.runSlice("bulk", encode));
   }
   return encoded;
 }

@@ -88,7 +88,7 @@ async function listLeases({ caller: { store } }: ApiRequest, signal: AbortSignal
   for (let at = 0; at < leases.length; at += LEASES_PER_SLICE) {
     const format = () =>
       JSON.stringify(leases.slice(at, at + LEASES_PER_SLICE).map(toLeaseInfo).map(leaseToJson)).slice(1, -1);
-    parts.push(await store.replica.runSlice("bulk", format));
+    parts.push(await store.reader.runSlice("bulk", format));
   }
   return jsonTextReply(`{"leases":[${parts.join()}]}`);
 }

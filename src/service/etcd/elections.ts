@@ -73,7 +73,7 @@ export class Elections {
     signal: AbortSignal,
   ): Promise<{ revision: number; leader: LeaderKey }> {
     this.#authorize(toQueue(request.name));
-    while (this.#store.replica.node.view.leader === 0 || this.#leavingCount >= MAX_LEAVING) {
+    while (this.#store.reader.backend.view.leader === 0 || this.#leavingCount >= MAX_LEAVING) {
       await this.#pause(signal);
     }
     signal.throwIfAborted();
@@ -227,7 +227,7 @@ export class Elections {
 
   /** Unlike a sorted range, it holds one entry however long the queue is. A compacted revision means the current one. */
   async #find(which: "oldest" | "newest", request: RangeRequest, options: ReadOptions): Promise<Found> {
-    const { replica } = this.#store;
+    const { reader } = this.#store;
     const scan = new RangeRead(this.#authorize(request));
     const sign = which === "oldest" ? 1 : -1;
     let kv: HistoryEntry | undefined;
@@ -240,8 +240,8 @@ export class Elections {
       if (best && best !== kv) kv = { ...best, key: best.key.slice(), value: best.value.slice() };
       return page;
     };
-    let page = await replica.read(options, step);
-    while (!scan.done) page = await replica.runSlice("bulk", step);
+    let page = await reader.read(options, step);
+    while (!scan.done) page = await reader.runSlice("bulk", step);
     if (page.status === "compacted") return this.#find(which, { ...request, revision: 0 }, options);
     if (page.status !== "ok") throw historyError(page.status);
     return { revision: request.revision || page.revision, kv };
@@ -249,19 +249,19 @@ export class Elections {
 
   /** Resolves to the revision of the next change, or to 0 if compaction may have hidden it. */
   async #waitForChange(span: KeySpan, afterRevision: number, signal: AbortSignal): Promise<number> {
-    const { replica } = this.#store;
+    const { reader } = this.#store;
     let woken = Promise.withResolvers<void>();
     const wake = () => woken.resolve();
     const watch = { database, ...toKeyRange(span), afterRevision, includePrevious: false };
-    const cursor = await replica.runSlice("request", () => this.#store.machine.watchHistory(watch, wake));
-    replica.node.watchCount++;
-    replica.node.countObservers(1);
+    const cursor = await reader.runSlice("request", () => this.#store.machine.watchHistory(watch, wake));
+    reader.backend.watchCount++;
+    reader.backend.countObservers(1);
     signal.addEventListener("abort", wake);
     try {
       while (true) {
         signal.throwIfAborted();
         woken = Promise.withResolvers();
-        const next = await replica.runSlice("request", () => {
+        const next = await reader.runSlice("request", () => {
           const change = cursor.peek();
           return typeof change === "object" ? change.revision : change;
         });
@@ -270,14 +270,14 @@ export class Elections {
       }
     } finally {
       signal.removeEventListener("abort", wake);
-      replica.node.watchCount--;
-      replica.node.countObservers(-1);
+      reader.backend.watchCount--;
+      reader.backend.countObservers(-1);
       cursor.close();
     }
   }
 
   async #pause(signal: AbortSignal): Promise<void> {
-    await new Promise<void>((resume) => this.#store.replica.platform.after(RETRY_MS, resume));
+    await new Promise<void>((resume) => this.#store.reader.platform.after(RETRY_MS, resume));
     signal.throwIfAborted();
   }
 }

@@ -79,7 +79,7 @@ export class EventBatch<Event extends { readonly length: number }> {
   retain(): void {
     const [first] = this.#fragments;
     this.#release ??= first &&
-      this.store.replica.machine.retainHistory(ETCD_DATABASE, this.#oldestNeeded(first));
+      this.store.reader.machine.retainHistory(ETCD_DATABASE, this.#oldestNeeded(first));
   }
 
   /** Undefined if there are no events. */

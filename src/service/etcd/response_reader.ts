@@ -78,7 +78,7 @@ export class ResponseReader<Kv> {
     this.#store.authorize("readHistory", read);
     const scan = new RangeRead(read);
     const options = { timeoutMs: this.#options.timeoutMs, stale: position > 0 || request.serializable };
-    return await this.#store.replica.read(options, () => {
+    return await this.#store.reader.read(options, () => {
       const page = this.#readPage(scan);
       if (scan.done && this.#inlineBytes + scan.returnedBytes <= MAX_INLINE_BYTES) {
         this.#inlineBytes += scan.returnedBytes;
@@ -173,7 +173,7 @@ export class ResponseReader<Kv> {
   }
 
   #runSlice<Result>(work: () => Result): Promise<Result> {
-    return this.#store.replica.runSlice("bulk", work);
+    return this.#store.reader.runSlice("bulk", work);
   }
 }
 

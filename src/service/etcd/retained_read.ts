@@ -47,7 +47,7 @@ export class RetainedRead<Item> implements Disposable {
     this.#store = store;
     this.#position = position;
     this.#readSlice = readSlice;
-    this.#release = store.replica.machine.retainHistory(ETCD_DATABASE, position);
+    this.#release = store.reader.machine.retainHistory(ETCD_DATABASE, position);
   }
 
   /** Converts the next items in the step that reads them. Resolves to undefined at the end. Fails like `take`. */
@@ -59,7 +59,7 @@ export class RetainedRead<Item> implements Disposable {
       return items && (items.length > 0 && convert(items));
     };
     for (;;) {
-      const result = await this.#store.replica.runSlice("bulk", step);
+      const result = await this.#store.reader.runSlice("bulk", step);
       if (result !== false) return result;
     }
   }

@@ -115,7 +115,7 @@ export class EtcdService<Kv> {
     }
     const hasReads = operations.some(({ kind }) => kind === "read");
     // The write would take effect, but this node could not read its response.
-    if (hasReads && this.#store.replica.node.cannotServe) throw cannotServeError();
+    if (hasReads && this.#store.reader.backend.cannotServe) throw cannotServeError();
     // In a nearly full store, this write or the next may evict the history that the response is read from.
     const release = hasReads && this.#store.machine.retainHistory(database);
     using _retention = release ? { [Symbol.dispose]: release } : undefined;
@@ -145,7 +145,7 @@ export class EtcdService<Kv> {
   async grantLease(id: bigint, ttlSeconds: number, options?: WriteOptions): Promise<LeaseResponse> {
     if (ttlSeconds > MAX_TTL_SECONDS) throw historyError("ttlTooLarge", ttlSeconds);
     const ttlMs = Math.max(ttlSeconds, MIN_TTL_SECONDS) * 1_000;
-    const randomBits = () => BigInt(Math.floor(this.#store.replica.platform.random() * 2 ** 31));
+    const randomBits = () => BigInt(Math.floor(this.#store.reader.platform.random() * 2 ** 31));
     for (let alias = id || (randomBits() << 31n) + randomBits() + 1n;; alias++) {
       try {
         return await this.#changeLease("grant", alias, ttlMs, options);
@@ -213,7 +213,7 @@ export class EtcdService<Kv> {
         heap.remove(heap.first);
       }
     };
-    while (heap.size > 0) await this.#store.replica.runSlice("bulk", takeSome);
+    while (heap.size > 0) await this.#store.reader.runSlice("bulk", takeSome);
     return { revision, ids };
   }
 
@@ -229,24 +229,26 @@ export class EtcdService<Kv> {
     write: (chunk: Chunk) => Promise<void>,
     onLocal?: (revision: number) => void,
   ): Promise<void> {
-    const { replica } = this.#store;
+    const { reader } = this.#store;
     this.#store.authorize("aliasedLeases", { database, alias: 0n, ranges: [] });
-    if (replica.node.view.role === "rejoining") {
+    if (reader.backend.view.role === "rejoining") {
       // It has no state to fall back on, so it need not wait for the timeout.
-      await replica.whenLeaderKnown(REQUEST_TIMEOUT_MS);
-      if (replica.node.view.leader === 0) throw new NoLeaderError("this node is rejoining and has no leader");
+      await reader.whenLeaderKnown(REQUEST_TIMEOUT_MS);
+      if (reader.backend.view.leader === 0) {
+        throw new NoLeaderError("this node is rejoining and has no leader");
+      }
     }
     signal.throwIfAborted();
     await new Promise<void>((resolve, reject) => {
       // No pool is charged for a cancelled call, so it must not stay in the queue.
-      const cancel = replica.exports.whenAvailable(() => resolve(replica.exports.adjust(1)));
+      const cancel = reader.exports.whenAvailable(() => resolve(reader.exports.adjust(1)));
       signal.addEventListener("abort", () => {
         cancel();
         reject(signal.reason);
       });
     });
     try {
-      using view = await replica.read({ signal, orLocal: true }, (isLocal) => {
+      using view = await reader.read({ signal, orLocal: true }, (isLocal) => {
         if (isLocal) onLocal?.(this.#store.machine.etcdRevision);
         return this.#store.machine.viewEtcdState();
       });
@@ -257,9 +259,9 @@ export class EtcdService<Kv> {
         if (!view.isReadable) throw historyError("compacted");
         return chunks.next();
       };
-      for (let next; !(next = await replica.runSlice("bulk", step)).done;) await write(next.value);
+      for (let next; !(next = await reader.runSlice("bulk", step)).done;) await write(next.value);
     } finally {
-      replica.exports.adjust(-1);
+      reader.exports.adjust(-1);
     }
   }
 

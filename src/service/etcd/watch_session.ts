@@ -67,7 +67,7 @@ export class WatchSession<Event extends { readonly length: number }> {
   constructor(store: StoreService, sink: WatchSink<Event>) {
     this.store = store;
     this.sink = sink;
-    this.set = new WatchSet(store.replica.platform, sink.wake);
+    this.set = new WatchSet(store.reader.platform, sink.wake);
   }
 
   /** The newest revision that may be sent now. */
@@ -77,7 +77,7 @@ export class WatchSession<Event extends { readonly length: number }> {
 
   /** @throws ClientError in which case the caller may `reject` the watch */
   async create(request: CreateRequest): Promise<void> {
-    const { replica } = this.store;
+    const { reader } = this.store;
     if (request.watchId && this.set.watches.has(request.watchId)) {
       return this.reject("mvcc: duplicate watch ID provided on the WatchStream");
     }
@@ -92,13 +92,13 @@ export class WatchSession<Event extends { readonly length: number }> {
     this.store.authorize("watch", { database: ETCD_DATABASE, keys: [], ranges: [spec], afterVersion: 0 });
     // Only a watch without a revision depends on what is current. As in etcd, neither kind needs a quorum.
     const options = { stale: Boolean(request.startRevision), orLocal: true };
-    await replica.read(options, () => this.#isClosed ? undefined : this.#add(request, spec));
+    await reader.read(options, () => this.#isClosed ? undefined : this.#add(request, spec));
   }
 
   #add(request: CreateRequest, spec: HistoryWatch): Promise<void> {
-    const { replica } = this.store;
+    const { reader } = this.store;
     if (!request.startRevision) spec = { ...spec, afterRevision: this.#revision };
-    const cursor = replica.machine.watchHistory(spec, () => this.set.markReady(watch));
+    const cursor = reader.machine.watchHistory(spec, () => this.set.markReady(watch));
     if (!this.sink.tryCharge(0, WATCH_BYTES + cursor.source.sizeBytes)) {
       cursor.close();
       throw new RejectedError("too many watches", "overloaded");
@@ -123,7 +123,7 @@ export class WatchSession<Event extends { readonly length: number }> {
   /** Clients resume every watch from the response's revision, so it must match exactly what they have received. */
   async requestProgress(): Promise<void> {
     this.store.authorize("historyStatus", { database: ETCD_DATABASE });
-    await this.store.replica.read({ orLocal: true }, () => {
+    await this.store.reader.read({ orLocal: true }, () => {
       // As in etcd, there is no response while a watch starts in the future.
       for (const watch of this.unstarted) {
         if (!watch.hasStarted(this.#revision)) return;
@@ -154,11 +154,11 @@ export class WatchSession<Event extends { readonly length: number }> {
   async #removeAll(): Promise<void> {
     const ids = this.set.watches.keys();
     const removeSome = () => ids.take(SLICE_WATCHES).forEach((id) => this.set.remove(id));
-    while (this.set.watches.size > 0) await this.store.replica.runSlice("bulk", removeSome);
+    while (this.set.watches.size > 0) await this.store.reader.runSlice("bulk", removeSome);
   }
 
   get #revision(): number {
-    return this.store.replica.machine.etcdRevision;
+    return this.store.reader.machine.etcdRevision;
   }
 
   #send(fields: Omit<WatchMessage<Event>, "revision">, isBarrier = false): Promise<void> {
@@ -235,8 +235,8 @@ class EtcdWatch<Event extends { readonly length: number }> extends Watch<WatchMe
   }
 
   #count(delta: 1 | -1): void {
-    const { node } = this.session.store.replica;
-    node.watchCount += delta;
-    node.countObservers(delta);
+    const { backend } = this.session.store.reader;
+    backend.watchCount += delta;
+    backend.countObservers(delta);
   }
 }

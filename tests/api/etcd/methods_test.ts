@@ -38,7 +38,7 @@ function createNode() {
 
 Deno.test("a node reports its status and alarms although it has not applied an acknowledged write", async () => {
   const { time, node, call } = createNode();
-  await Promise.all([node.replica.whenApplied(1, Infinity), time.pass(1_000)]);
+  await Promise.all([node.reader.whenApplied(1, Infinity), time.pass(1_000)]);
   for (const name of ["Maintenance/Status", "Maintenance/Alarm"]) {
     const [{ header }] = await Promise.all([call(name), time.pass(21_000)]);
     assertEquals(header, 1);

@@ -141,7 +141,7 @@ Deno.test("unread rejections do not keep an unauthenticated client connected", (
 Deno.test("the stall detector measures every page of a streamed response", () => {
   const generated = { count: 0 };
   let measuredCount = 0;
-  const measure = <Result>(_luid: string, _operation: string, step: () => Result) => {
+  const measure = <Result>(_source: unknown, _operation: string, step: () => Result) => {
     measuredCount -= generated.count;
     const result = step();
     measuredCount += generated.count;

@@ -45,7 +45,7 @@ Deno.test("a removed node keeps running if a later configuration includes it", (
     stopsAfter({
       kind: "configuration",
       configuration: initialConfiguration([1, 2, 3], learners),
-      reason: "entry 8",
+      reason: "appended",
     })
   );
   assertEquals(stops, [true, false]);

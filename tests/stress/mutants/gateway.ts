@@ -7,7 +7,7 @@ export default [
   {
     name: "reads skip the read index",
     file: "src/service/replica_reader.ts",
-    find: "this.node.readIndex((failure)",
+    find: "this.backend.readIndex((failure)",
     replace: "((onDone: (failure?: string) => void) => onDone())((failure)",
     test,
   },

@@ -12,7 +12,7 @@ export class MachineStore extends StoreService {
   failure: Error | undefined;
 
   constructor(readonly node = new FakeNode()) {
-    super(node.replica, ANONYMOUS);
+    super(node.reader, ANONYMOUS);
   }
 
   /** Tests share it between tokens. */

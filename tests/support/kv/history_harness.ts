@@ -27,14 +27,14 @@ export class Harness {
   interleave = () => {};
 
   constructor(quotaBytes = Infinity) {
-    this.machine.quota = this.replica.quota = { effectiveBytes: quotaBytes };
-    this.replica.slicer.shouldPause = () => true;
+    this.machine.quota = this.reader.quota = { effectiveBytes: quotaBytes };
+    this.reader.slicer.shouldPause = () => true;
     this.node.apply = (command) => this.apply(command);
-    const { replica } = this.node;
-    const read = replica.read.bind(replica);
-    const runSlice = replica.runSlice.bind(replica);
-    replica.read = (...args) => (this.interleave(), read(...args));
-    replica.runSlice = (...args) => (this.interleave(), runSlice(...args));
+    const { reader } = this.node;
+    const read = reader.read.bind(reader);
+    const runSlice = reader.runSlice.bind(reader);
+    reader.read = (...args) => (this.interleave(), read(...args));
+    reader.runSlice = (...args) => (this.interleave(), runSlice(...args));
   }
 
   apply(command: Uint8Array): Uint8Array {
