@@ -27,8 +27,8 @@ export class Harness {
   interleave = () => {};
 
   constructor(quotaBytes = Infinity) {
-    this.machine.quota = this.reader.quota = { effectiveBytes: quotaBytes };
-    this.reader.slicer.shouldPause = () => true;
+    this.machine.quota = this.replica.quota = { effectiveBytes: quotaBytes };
+    this.replica.slicer.shouldPause = () => true;
     this.node.apply = (command) => this.apply(command);
     const { reader } = this.node;
     const read = reader.read.bind(reader);
