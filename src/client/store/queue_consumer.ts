@@ -231,7 +231,11 @@ export class QueueConsumer<T> {
       this.#settle(claim, "release");
       this.#interrupt(
         claim,
-        createTimeoutError("shutdownTimeoutMs", shutdownTimeoutMs, "the job returns to the queue"),
+        createTimeoutError(
+          "shutdownTimeoutMs",
+          shutdownTimeoutMs,
+          "the job returns to the queue without using up an attempt",
+        ),
       );
     }
     await pause(platform, LAST_COMMAND_TIMEOUT_MS, signal);
