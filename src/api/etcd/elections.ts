@@ -8,14 +8,12 @@ import { create, type DescMessage, type MessageShape } from "@bufbuild/protobuf"
 import { isRejection } from "../../calls/mod.ts";
 import { etcdError, GrpcError, toGrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
-import { parseTimeoutMs } from "./grpc.ts";
 import { toKeyValue } from "./kv.ts";
 import { type Call, defineMethod, type Method, type Response, type StreamMethod } from "./method.ts";
 import type { Outgoing } from "./stream.ts";
 
 /** An estimate for the cursor, the signal and the suspended calls, excluding the stream. */
 const WAITER_BYTES = 8 * 1024;
-const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export const ELECTION_METHODS = [
   defineWaitingMethod({
@@ -115,17 +113,11 @@ function defineWaitingMethod<Input extends DescMessage, Output extends DescMessa
     ...signature,
     isWatch: true,
     async serve(stream, call) {
-      const { request } = stream;
       const ended = new AbortController();
       const unsent: Outgoing[] = [];
       stream.onEnd = () => ended.abort();
       stream.take = () => unsent.shift();
-      const expire = () => stream.end(etcdError("deadlineExceeded"));
-      const timeoutMs = parseTimeoutMs(request.headers.get("grpc-timeout"));
-      if (timeoutMs < MAX_TIMER_MS) {
-        request.onClose(call.caller.store.reader.platform.after(timeoutMs, expire));
-      }
-      request.onHangUp(expire);
+      stream.request.onHangUp(() => stream.end(etcdError("deadlineExceeded")));
       let message: MessageShape<Input> | undefined;
       for await (const each of stream.readRequests()) message ??= each;
       if (stream.isEnded) return;

@@ -81,6 +81,7 @@ const REQUIRE_LEADER_TIMEOUT_MS = 7_000;
 /** How long a call with a later deadline, or none, waits for memory. */
 const MAX_WAIT_MS = 60_000;
 const MONITOR_MS = 200;
+const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export interface EtcdGatewayOptions extends MemberOptions {
   readonly resources: GatewayResources;
@@ -154,7 +155,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     const deadlineMs = this.#options.clock.now() + parseTimeoutMs(request.headers.get("grpc-timeout"));
     const start = () =>
       "serve" in method
-        ? this.#openStream(request, protocol, method, caller)
+        ? this.#openStream(request, protocol, method, caller, deadlineMs)
         : this.#callUnary(request, protocol, method, caller, deadlineMs);
     return requiresLeader(request) ? this.#startWithLeader(request, method, deadlineMs, start) : start();
   }
@@ -275,8 +276,12 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     protocol: Protocol,
     method: StreamMethod,
     caller: HttpCaller,
+    deadlineMs: number,
   ): Promise<HttpResponse> {
-    const { backend } = this.#options.reader;
+    const { clock, reader: { backend } } = this.#options;
+    // The wait for a leader counts towards the caller's deadline.
+    const timeoutMs = Math.ceil(deadlineMs - clock.now());
+    if (timeoutMs <= 0) throw etcdError("deadlineExceeded");
     if (method.isWatch && backend.cannotServe) throw etcdError("cannotServe");
     const report = (error: unknown) => this.#report(request, error);
     const unsent = this.#options.resources.outputs.open(request);
@@ -297,8 +302,11 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
           : runStep(request.connection, "request", take),
       report,
     });
+    if (timeoutMs < MAX_TIMER_MS) {
+      request.onClose(clock.after(timeoutMs, () => stream.end(etcdError("deadlineExceeded"))));
+    }
     this.#monitor(request, () => {
-      // A Lock or Campaign may have written its key.
+      // A Lock or Campaign may have written its key. A lease renewal in flight gets "no leader", as it does from etcd.
       const end = (reason: "cannotServe" | "noLeader") =>
         stream.end(etcdError(method.isUnary ? "timeout" : reason));
       if (method.isWatch && backend.cannotServe) end("cannotServe");

@@ -61,6 +61,7 @@ slowTest("a write whose caller left while there was no leader is not applied onc
   cancelled.send({ key });
   cancelled.end();
   assertNotEquals((await etcd.grpc("kv/put", { key }, { "grpc-timeout": "50m" })).code, undefined);
+  assertEquals((await etcd.grpc("lease/keepalive", { ID: 1 }, { "grpc-timeout": "50m" })).code, 4);
   cancelled.cancel();
   const sent = await Promise.all(Object.entries(WRITES).map((write) => sendAndHalfClose(cluster, ...write)));
   for (const suffix of ["\r\n", "GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n"]) {
