@@ -82,6 +82,8 @@ export class Exchange implements HttpRequest {
   readonly #session: Framing;
   /** One buffer rather than a list, so that tiny frames cost no more than their content. */
   #unread: Uint8Array | ByteWriter = NO_BYTES;
+  /** Takes the place of `#unread` while a `read` waits. */
+  #destination: ByteWriter | undefined;
   readonly #closeListeners: (() => void)[] = [];
   /** What follows `unsent` in a body that is not streamed, in reverse order. */
   #parts: Uint8Array[] | undefined;
@@ -149,14 +151,16 @@ export class Exchange implements HttpRequest {
     });
   }
 
-  async read(): Promise<Uint8Array | undefined> {
+  async read(destination?: ByteWriter): Promise<Uint8Array | undefined> {
     this.hasReader = true;
     if (this.unreadBytes === 0 && !this.isRequestComplete && !this.isClosed) {
       this.#session.onBodyRead(this);
+      this.#destination = destination;
       await new Promise<void>((wake) => this.#wakeReader = wake);
+      this.#destination = undefined;
     }
     if (this.isClosed) throw new HttpError("badRequest", "incomplete request body; request not applied");
-    if (this.unreadBytes === 0) return undefined;
+    if (this.unreadBytes === 0) return this.isRequestComplete ? undefined : NO_BYTES;
     const bytes = this.#unread instanceof ByteWriter ? this.#unread.finish() : this.#unread;
     this.#unread = NO_BYTES;
     this.#charge(-bytes.length);
@@ -206,6 +210,10 @@ export class Exchange implements HttpRequest {
   /** Copies part of the request body. */
   receiveBody(bytes: Uint8Array, isLast = false): void {
     if (this.isClosed || bytes.length === 0) return;
+    if (this.#destination !== undefined) {
+      this.#destination.raw(bytes);
+      return this.#notifyReader();
+    }
     const unread = this.#unread;
     if (unread.length === 0) this.#unread = arena.copy(bytes);
     else {

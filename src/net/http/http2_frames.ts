@@ -64,7 +64,7 @@ export interface Frame {
   readonly type: number;
   readonly flags: number;
   readonly streamId: number;
-  /** Valid only until the next read. */
+  /** Valid only while the frame is being handled. */
   readonly payload: Uint8Array;
 }
 
@@ -122,6 +122,8 @@ export class FrameReader {
     if (countMissing() === 0) {
       const frame = partial.take();
       this.#onFrame(parseFrame(frame, 0, frame.length));
+      // A full frame is longer than a TLS record, so an upload would leave a copy of itself for the garbage collector.
+      if (frame.length > MAX_PAYLOAD_BYTES) frame.buffer.transfer(0);
     }
     return next;
   }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { ByteWriter } from "../../../packraft/mod.ts";
 import type { Scheduler, Share, ShareHolder } from "../../runtime/mod.ts";
 import type { HttpCertificate } from "../mod.ts";
 
@@ -52,8 +53,11 @@ export interface HttpRequest extends RequestHead {
   /**
    * Resolves to the body bytes that have arrived, or to undefined at the end. One call may be pending, also while the
    * response is streaming. Not reading applies backpressure. Rejects with an `HttpError` once the request is closed.
+   *
+   * @param destination gets the bytes that arrive while this call waits, and the result then omits them. That spares a
+   * large upload several copies. The caller must have reserved the memory.
    */
-  read(): Promise<Uint8Array | undefined>;
+  read(destination?: ByteWriter): Promise<Uint8Array | undefined>;
   /** Whether `read` is known to have returned the whole body. */
   readonly isFullyRead?: boolean;
   /** True once the response has been sent, or either side has cancelled the request. */

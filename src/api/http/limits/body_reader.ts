@@ -197,11 +197,13 @@ export async function readBody(request: HttpRequest, maxBytes: number): Promise<
   const { contentLength = 0 } = request;
   if (contentLength > maxBytes) throw tooLong(maxBytes);
   const writer = new ByteWriter(contentLength);
-  for (let chunk = await request.read(); chunk !== undefined; chunk = await request.read()) {
+  // Most bodies are one chunk. The rest of a longer one goes straight to the writer.
+  for (let chunk = await request.read(); chunk !== undefined; chunk = await request.read(writer)) {
     if (writer.length + chunk.length > maxBytes) throw tooLong(maxBytes);
     if (writer.length === 0 && request.isFullyRead) return chunk;
     writer.raw(chunk);
   }
+  if (writer.length > maxBytes) throw tooLong(maxBytes);
   // Trim the buffer, which may be twice the length that is charged.
   return writer.capacity === writer.length ? writer.view() : writer.finish();
 }
