@@ -159,13 +159,15 @@ export class RequestDispatcher implements ServiceBackend {
   }
 
   /** A write from this node's callers and one that a follower forwarded count against the same share. */
-  readonly #propose: WriteRouterHost["propose"] = (principal, write, respond) => {
+  readonly #propose: WriteRouterHost["propose"] = (principal, write, origin, respond) => {
     const { admission } = this.#options;
     const bytes = estimateRequestBytes(write);
     const holder = principal &&
       { name: principal.name, role: principal.isAdmin ? "admin" : "write" } as const;
     const memory = admission.capacity.requests.share(holder);
-    const rejection = admission.checkOverdraft(memory, bytes);
+    // A local write was admitted by its API, and holds memory in this share until it commits. Rejecting it frees nothing:
+    // a dozen large ones that overdraw the share together would block each other until they time out.
+    const rejection = origin === "forwarded" ? admission.checkOverdraft(memory, bytes) : undefined;
     if (rejection !== undefined) return respond(rejection);
     const account = Account.open(memory, bytes);
     this.#request(principal, write, (response) => {

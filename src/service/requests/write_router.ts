@@ -102,7 +102,12 @@ export interface WriteRouterHost {
   readonly platform: Pick<Platform, "now" | "after" | "random">;
   view(): Pick<RaftView, "id" | "leader" | "currentTerm" | "configuration">;
   /** Hands a write to this node's replica, charged to its principal. */
-  propose(principal: Principal | undefined, write: Write, respond: (response: ClientResponse) => void): void;
+  propose(
+    principal: Principal | undefined,
+    write: Write,
+    origin: "local" | "forwarded",
+    respond: (response: ClientResponse) => void,
+  ): void;
   /** See `PeerLink.send`. */
   send(to: number, message: ProposalMessage, onUnsent?: () => void): void;
 }
@@ -216,7 +221,12 @@ export class WriteRouter {
     proposal.failure = NO_RESPONSE;
     // The replica always responds, so only a message needs a timeout.
     if (this.#leader === this.#host.view().id) {
-      return this.#host.propose(principal, write, (response) => this.#onResponse(id, toOutcome(response)));
+      return this.#host.propose(
+        principal,
+        write,
+        "local",
+        (response) => this.#onResponse(id, toOutcome(response)),
+      );
     }
     const waitMs = (RESEND_MS + this.#pendingBytes / MIN_BYTES_PER_MS) * 2 ** (openIds.length - 1);
     proposal.retryAtMs = platform.now() + waitMs;
@@ -286,7 +296,7 @@ export class WriteRouter {
     // Bounds how late a message can take effect: its sender may have given up, or restarted.
     if (term !== this.#host.view().currentTerm) return respond(NO_LEADER);
     const write = { type: "SubmitRequest", clientId, sequence, acknowledgedUpTo, command } as const;
-    this.#host.propose(name === "" ? undefined : { name, isAdmin }, write, respond);
+    this.#host.propose(name === "" ? undefined : { name, isAdmin }, write, "forwarded", respond);
   }
 }
 
