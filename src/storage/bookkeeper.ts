@@ -3,7 +3,7 @@
  * checkpoint (`checkpoint.ts`).
  *
  * Neither runs in the replica's disk queues. A commit must not wait for them, a stalled checkpoint must not stop the
- * check, and a `stat` that the kernel answers from its cache must not make a hung disk look alive.
+ * check, and a `stat` that the kernel serves from its cache must not make a hung disk look alive.
  *
  * @module
  */

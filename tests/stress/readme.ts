@@ -1,5 +1,5 @@
 /**
- * `deno task stress readme`: follows the README of the last commit from top to bottom, as on somebody else's laptop.
+ * `deno task stress readme`: follows the README of the last commit from top to bottom, as on a new user's laptop.
  * That means an empty home directory whose path has spaces, a clone with Git for Windows' line endings, an HTTP proxy, no
  * root and 256 descriptors, all at once. It downloads Deno and the dependencies, and needs the README's ports.
  *

@@ -121,7 +121,7 @@ export class ResumableWatch {
   readonly #watch: Omit<Watch, "afterVersion">;
   readonly #reconnector: Reconnector;
   readonly #contents: WatchedContents | undefined;
-  /** Whoever created it stops it, because one call may use several watches in turn. */
+  /** Its creator stops it, because one call may use several watches in turn. */
   readonly reporter: RetryReporter | undefined;
   readonly signal: AbortSignal | undefined;
   /** Called whenever a node accepts the subscription. */

@@ -244,7 +244,7 @@ export class Http2Session implements Framing {
   /** Priorities are validated but not used (5.3.2), and unknown types are ignored (5.5). */
   #onOverheadFrame({ type, flags, streamId, payload }: Frame): void {
     const isAck = (flags & FLAG.ack) !== 0;
-    // A client that was paused overnight answers thousands of pings together, which is no flood.
+    // A client that was paused overnight acknowledges thousands of pings at once, which is not a flood.
     if (type === FRAME.ping && isAck && this.#unansweredPings > 0) this.#unansweredPings--;
     else this.#countOverhead();
     switch (type) {
