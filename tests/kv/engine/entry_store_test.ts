@@ -256,8 +256,15 @@ Deno.test("closing a newer read view hands over the data an older one needs, whi
   }
 });
 
+/** Allocates until the garbage collector has made `isDone` true, or has had ample time to. */
+async function collectGarbageUntil(isDone: () => boolean): Promise<void> {
+  for (let tries = 0; tries < 100 && !isDone(); tries++) {
+    Array.from({ length: 30 }, () => new Array<number>(500_000).fill(1));
+    await new Promise((resolve) => setTimeout(resolve, 5));
+  }
+}
+
 Deno.test("an abandoned read view, started or not, is closed by garbage collection", async () => {
-  const collect = () => Array.from({ length: 30 }, () => new Array<number>(500_000).fill(1)).length;
   const store = new EntryStore();
   for (let i = 0; i < 100; i++) put(store, testKey(i), "v");
   const drop = () => {
@@ -266,11 +273,22 @@ Deno.test("an abandoned read view, started or not, is closed by garbage collecti
   };
   drop();
   assertEquals(store.openViewCount, 2);
-  for (let tries = 0; tries < 100 && store.openViewCount > 0; tries++) {
-    collect();
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
+  await collectGarbageUntil(() => store.openViewCount === 0);
   assertEquals(store.openViewCount, 0);
+});
+
+Deno.test("a store is collected even if its owner stopped in the middle of a scan", async () => {
+  let isCollected = false;
+  const registry = new FinalizationRegistry<undefined>(() => isCollected = true);
+  const startAndDrop = () => {
+    const store = new EntryStore();
+    const owner = { scan: store.scan(), writtenRevisions: new Uint8Array(), beforeWrite() {} };
+    store.observer = owner;
+    registry.register(store, undefined);
+  };
+  startAndDrop();
+  await collectGarbageUntil(() => isCollected);
+  assertEquals(isCollected, true);
 });
 
 Deno.test("data that read views retain beyond one copy is counted until they close, even for deleted keys", () => {
