@@ -1,5 +1,5 @@
 /**
- * Counts, lists and durations in English.
+ * Counts, lists, sizes and durations in English.
  *
  * @module
  */
@@ -38,4 +38,16 @@ export function formatDuration(ms: number): string {
   if (ms < 90 * 60_000) return `${Math.round(ms / 60_000)} min`;
   const hours = ms / 3_600_000;
   return hours < 48 ? `${Math.round(hours)} h` : `${Math.round(hours / 24)} days`;
+}
+
+/** For example, "812 B" or "2.1 MB". */
+export function formatSize(bytes: number): string {
+  const units = ["B", "kB", "MB", "GB", "TB"];
+  let value = bytes;
+  let unit = 0;
+  while (value >= 1_000 && unit < units.length - 1) {
+    value /= 1_000;
+    unit++;
+  }
+  return `${unit === 0 ? value : value.toFixed(1)} ${units[unit]}`;
 }

@@ -7,7 +7,7 @@
 import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
 import { type DiskState, lastIndexOf } from "../../raft/mod.ts";
 import { formatClockJump, type ReplicaEvent } from "../../replica/mod.ts";
-import { nodeList } from "../../text/mod.ts";
+import { formatSize, nodeList } from "../../text/mod.ts";
 
 const MAX_SHOWN_BYTES = 40;
 
@@ -188,7 +188,7 @@ export function formatClientResponse(response: ClientResponse): string {
     case "UnsubscribeResponse":
       return "unsubscribed";
     case "SnapshotResponse":
-      return `snapshot saved up to entry ${response.index}, ${response.totalBytes} B`;
+      return `snapshot saved up to entry ${response.index}, ${formatSize(response.totalBytes)}`;
     case "RedirectResponse":
       return `redirect to the leader, node ${response.leader} at ${response.host}:${response.clientPort}`;
     case "ErrorResponse":
@@ -233,7 +233,7 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
     case "snapshotInstalled":
       return `installed a snapshot up to entry ${event.index} from node ${event.from}`;
     case "snapshotTaken":
-      return `saved a snapshot up to entry ${event.index}, ${event.totalBytes} B`;
+      return `saved a snapshot up to entry ${event.index}, ${formatSize(event.totalBytes)}`;
     case "snapshotFailed":
       return `failed to save a snapshot: ${event.reason}`;
     case "snapshotRejected":

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { formatSize } from "../../formats/render.ts";
 import { IRREVERSIBLE, type Output } from "../../output.ts";
 import { type CliIo, IoError, writeAllSync } from "../../terminal/io.ts";
 import { onExitSignal } from "../serve/stop_signals.ts";
+import { formatSize } from "../../../text/mod.ts";
 
 export function readChunks(path: string, io: CliIo): AsyncIterable<Uint8Array> {
   return path === "-" ? io.stream() : fileChunks(path);

@@ -10,13 +10,14 @@ import { flag, option, toFlag } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { parseKey, parseKeys } from "../../formats/key_syntax.ts";
-import { formatSize, printable } from "../../formats/render.ts";
+import { printable } from "../../formats/render.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
 import { entryFormat, formatRawValue } from "../../formats/value_syntax.ts";
 import { KEY_OPTIONS, LIMIT, pointOption, STALE, TUPLES } from "../../options.ts";
 import type { Result } from "../../output.ts";
 import { ignoreForbidden, openDatabase } from "./connection.ts";
 import { noSuchKey, readOptions } from "./results.ts";
+import { formatSize } from "../../../text/mod.ts";
 
 const HINT_TIMEOUT_MS = 5_000;
 const PAGE_SIZE = 1_000;

@@ -8,9 +8,9 @@ import { decodeHeaderPage } from "../../../state_machine/mod.ts";
 import { readBackupHeader, readPages, type RestorableState, SnapshotDamage } from "../../../storage/mod.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkFileKind } from "../../formats/file_kinds.ts";
-import { formatSize } from "../../formats/render.ts";
 import { type CliIo, IoError } from "../../terminal/io.ts";
 import { withReadProgress } from "./read_progress.ts";
+import { formatSize } from "../../../text/mod.ts";
 
 export interface BackupSummary {
   readonly path: string;

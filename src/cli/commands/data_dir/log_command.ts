@@ -17,10 +17,11 @@ import { flag, option } from "../../arguments.ts";
 import { defineCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { bytesToJson, toJsonValue } from "../../formats/json.ts";
-import { escapeBytes, formatSize } from "../../formats/render.ts";
+import { escapeBytes } from "../../formats/render.ts";
 import { integer } from "../../values.ts";
 import { withDirectory } from "./data_directory_argument.ts";
 import { withReadProgress } from "./read_progress.ts";
+import { formatSize } from "../../../text/mod.ts";
 
 type RecordContent = Extract<InspectedRecord, { kind: "record" }>["content"];
 type Entry = Extract<RecordContent, { type: "entry" }>["entry"];
