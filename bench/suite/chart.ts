@@ -56,8 +56,9 @@ const MARGIN = 28;
 const PANEL_WIDTH = 424;
 const HEADING_HEIGHT = 62;
 const ROW_HEIGHT = 38;
-const LABEL_WIDTH = 128;
-const BAR_WIDTH = 204;
+/** Fits "10.0–11.5× smaller" in the widest of the fonts. */
+const LABEL_WIDTH = 136;
+const BAR_WIDTH = 196;
 const BAR_HEIGHT = 13;
 
 /** The background is opaque, because a page's theme can differ from the color scheme that an image sees. */
@@ -127,7 +128,7 @@ function drawPanel(results: Results, { title, note, rows }: Panel, x: number, y:
       });
       return [
         drawText("label", x, top + 11, label),
-        drawText("note", x, top + 26, `drafty ${comparison}`),
+        drawText("note", x, top + 26, comparison),
         ...bars,
       ];
     }),

@@ -86,13 +86,12 @@ export function describeRatios(ratios: readonly number[], unit: Metric["unit"]):
     const factor = Math.max(ratio, 1 / ratio).toFixed(1);
     return { factor, word: factor === "1.0" ? undefined : describeDirection(ratio, unit) };
   });
-  const word = ends[0]?.word;
-  if (word !== undefined && ends.every((end) => end.word === word)) {
-    const factors = ends.map(({ factor }) => factor).sort((one, other) => Number(one) - Number(other));
-    return `${[...new Set(factors)].join("–")}× ${word}`;
-  }
-  const phrases = ends.map(({ factor, word }) => word === undefined ? "level" : `${factor}× ${word}`);
-  return [...new Set(phrases)].join(" to ");
+  const words = new Set(ends.flatMap(({ word }) => word ?? []));
+  if (words.size > 1) return ends.map(({ factor, word }) => `${factor}× ${word}`).join(" to ");
+  const [word] = words;
+  if (word === undefined) return "level";
+  const factors = ends.map(({ factor }) => factor).sort((one, other) => Number(one) - Number(other));
+  return `${[...new Set(factors)].join("–")}× ${word}`;
 }
 
 function describeDirection(ratio: number, unit: Metric["unit"]): string {

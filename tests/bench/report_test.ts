@@ -74,6 +74,7 @@ Deno.test("a ratio that varies between rounds is given as a range", () => {
     );
   assertEquals(compare(140, 284, 138), "1.4× faster");
   assertEquals(compare(50, 160, 60), "1.3–2.0× slower");
+  assertEquals(compare(102, 340, 120), "1.0–1.7× faster");
   assertEquals(compare(90, 280, 100), "1.1× slower to 1.4× faster");
 });
 
