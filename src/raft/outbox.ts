@@ -113,8 +113,14 @@ export class Outbox {
   }
 
   #sendWhenDurable(outgoing: Outgoing, sequence: number): void {
-    if (sequence <= this.#durableSequence) this.#messages.push(outgoing);
-    else if (this.#deferred.length < MAX_DEFERRED) this.#deferred.push({ outgoing, sequence });
+    if (sequence <= this.#durableSequence) {
+      this.#messages.push(outgoing);
+      return;
+    }
+    // A server whose disk is too full for a new term would otherwise keep a response to every heartbeat.
+    const last = this.#deferred.at(-1);
+    if (last?.sequence === sequence && supersedes(outgoing, last.outgoing)) this.#deferred.pop();
+    if (this.#deferred.length < MAX_DEFERRED) this.#deferred.push({ outgoing, sequence });
   }
 
   persistHardState(hardState: HardState): void {
@@ -251,12 +257,13 @@ export class Outbox {
   }
 }
 
-/** Whether an acknowledgement covers the previous one. A slow fsync can release thousands together. */
+/** Whether a response makes the previous one redundant. Thousands can wait for a slow or full disk. */
 function supersedes({ to, message }: Outgoing, previous: Outgoing | undefined): boolean {
   if (message.type !== "AppendEntriesResponse" || previous?.message.type !== message.type) return false;
-  const { success, requestTerm, matchIndex, readRound } = previous.message;
-  return to === previous.to && success && message.success && message.requestTerm === requestTerm &&
-    message.matchIndex >= matchIndex && message.readRound >= readRound;
+  const { success, requestTerm, matchIndex, prevLogIndex, readRound } = previous.message;
+  if (to !== previous.to || message.requestTerm !== requestTerm || message.success !== success) return false;
+  if (message.readRound < readRound) return false;
+  return success ? message.matchIndex >= matchIndex : message.prevLogIndex === prevLogIndex;
 }
 
 /**

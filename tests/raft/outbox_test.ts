@@ -1,0 +1,47 @@
+import { assertEquals } from "@std/assert";
+import { Outbox } from "../../src/raft/outbox.ts";
+import type { Outgoing } from "../../src/raft/types.ts";
+
+function createResponse(readRound: number, success = true): Outgoing {
+  const message = {
+    type: "AppendEntriesResponse",
+    term: 3,
+    requestTerm: 3,
+    success,
+    matchIndex: success ? 7 : 0,
+    prevLogIndex: 7,
+    conflictTerm: 0,
+    conflictIndex: 0,
+    readRound,
+    hashIndex: 0,
+    stateHash: 0,
+    clockMs: 0,
+    isWatched: false,
+  } as const;
+  return { to: 2, message };
+}
+
+function issueHardState(outbox: Outbox): number {
+  outbox.persistHardState({ currentTerm: 3, votedFor: 0 });
+  return outbox.take([], 0, false).persist!.sequence;
+}
+
+Deno.test("an hour of heartbeats on a full disk does not fill the outbox", () => {
+  for (const success of [true, false]) {
+    const outbox = new Outbox(0);
+    const sequence = issueHardState(outbox);
+    for (let round = 1; round <= 50_000; round++) outbox.sendAfterHardState(createResponse(round, success));
+    assertEquals(outbox.take([], 0, false).messages, []);
+    assertEquals(outbox.release(sequence).messages, [createResponse(50_000, success)]);
+  }
+});
+
+Deno.test("a response is not replaced by one that waits for a later write", () => {
+  const outbox = new Outbox(0);
+  const first = issueHardState(outbox);
+  outbox.sendAfterHardState(createResponse(1));
+  const second = issueHardState(outbox);
+  outbox.sendAfterHardState(createResponse(2));
+  assertEquals(outbox.release(first).messages, [createResponse(1)]);
+  assertEquals(outbox.release(second).messages, [createResponse(2)]);
+});
