@@ -19,10 +19,12 @@ slowTest("runSeed() is deterministic", async () => {
 
 slowTest("recording a trace does not change the run, and the trace text is deterministic", async () => {
   const silent = await runSeed({ seed: 3 });
-  const first = await runSeed({ seed: 3, recordTrace: true });
-  const second = await runSeed({ seed: 3, recordTrace: true });
-  assertEquals(first.traceHash, silent.traceHash);
-  assertEquals(second.lines, first.lines);
+  // From one call site, because a line can carry an error, whose stack names the caller.
+  const recorded = [];
+  for (let i = 0; i < 2; i++) recorded.push(await runSeed({ seed: 3, recordTrace: true }));
+  const [first, second] = recorded;
+  assertEquals(first!.traceHash, silent.traceHash);
+  assertEquals(second!.lines, first!.lines);
 });
 
 slowTest("different seeds produce different traces", async () => {
