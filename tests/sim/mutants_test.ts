@@ -27,7 +27,7 @@ const KILLING_SEEDS: Readonly<Record<string, number>> = {
   "snapshot-needed-one-too-late": 7,
   "staleness-unconfirmed": 19,
   "vote-needs-both": 18,
-  "votes-twice": 13,
+  "votes-twice": 4,
   "watch-skips": 3,
 };
 
