@@ -56,7 +56,7 @@ const MARGIN = 28;
 const PANEL_WIDTH = 424;
 const HEADING_HEIGHT = 62;
 const ROW_HEIGHT = 38;
-/** Fits "10.0–11.5× smaller" in the widest of the fonts. */
+/** Wide enough for a range, such as "1.2–1.6× slower". */
 const LABEL_WIDTH = 136;
 const BAR_WIDTH = 196;
 const BAR_HEIGHT = 13;

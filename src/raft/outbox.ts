@@ -190,6 +190,7 @@ export class Outbox {
     for (const deferred of this.#deferred) {
       if (deferred.sequence > this.#durableSequence) waiting.push(deferred);
       else if (supersedes(deferred.outgoing, messages.at(-1))) {
+        // They waited for different writes, which one fsync has now completed together.
         messages[messages.length - 1] = deferred.outgoing;
       } else messages.push(deferred.outgoing);
     }
