@@ -125,6 +125,23 @@ groups:
           summary: "A job in queue {{ $labels.queue }} has been waiting for a worker for more than 15 minutes."
           action: "Check that its workers are running (drafty queue stats). If they are busy, add workers or raise their concurrency."
 
+      - alert: DraftyQueueFillingUp
+        expr: max by (job, database, queue) (drafty_queue_used_bytes / drafty_queue_limit_bytes) > 0.5
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Queue {{ $labels.queue }} uses more than half of its space, and will reject enqueues when it is full."
+          action: "Check its workers and failed messages (drafty queue stats), or raise storage.quota_bytes on every voter."
+
+      - alert: DraftyQueueSpaceLow
+        # A thousand small queues can use up the space together, and each stays far below its limit until the very end.
+        expr: max by (job) (drafty_queue_limit_bytes / ignoring (database, queue) group_left drafty_quota_bytes) < 0.15
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Other data and queues leave no queue more than 15% of the storage quota."
+          action: "Look for queues without workers (drafty queue stats), or raise storage.quota_bytes on every voter, before enqueues are rejected."
+
       - alert: DraftyQueueMessagesFailed
         expr: max by (job, database, queue) (drafty_queue_messages{state="failed"}) > 0
         labels: { severity: ticket }

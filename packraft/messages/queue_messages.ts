@@ -7,7 +7,18 @@ import { ByteReader } from "../bytes/byte_reader.ts";
 import { ByteWriter } from "../bytes/byte_writer.ts";
 import { PackraftError } from "../errors.ts";
 import { MAX_CLAIMS, MAX_QUEUE_KEY_BYTES } from "../limits.ts";
-import { bool, bytes, list, oneOf, record, type Schema, text, varint, varintUpTo } from "../schema.ts";
+import {
+  bool,
+  bytes,
+  list,
+  oneOf,
+  record,
+  type Schema,
+  text,
+  varint,
+  varintUpTo,
+  withOptional,
+} from "../schema.ts";
 import { KEY } from "./records.ts";
 import { DATABASE_NAME, ENCODING, type Encoding } from "./store_fields.ts";
 
@@ -15,14 +26,20 @@ import { DATABASE_NAME, ENCODING, type Encoding } from "./store_fields.ts";
 export const QUEUE_DATABASE = "drafty.queues";
 /** The queue that the Deno KV API uses. */
 export const DEFAULT_QUEUE = "default";
-/** The longest delivery delay: 30 days. */
-export const MAX_QUEUE_DELAY_MS = 2_592_000_000;
+/** The longest delivery delay: 366 days. */
+export const MAX_QUEUE_DELAY_MS = 31_622_400_000;
 /** The maximum size of a message's payload. */
-export const MAX_QUEUE_PAYLOAD_BYTES = 65_536;
+export const MAX_QUEUE_PAYLOAD_BYTES = 262_144;
 /** The maximum length of a backoff schedule. */
-export const MAX_BACKOFF_INTERVALS = 10;
-/** The longest interval in a backoff schedule. */
-export const MAX_BACKOFF_INTERVAL_MS = 3_600_000;
+export const MAX_BACKOFF_INTERVALS = 25;
+/** The longest interval in a backoff schedule: a week. */
+export const MAX_BACKOFF_INTERVAL_MS = 604_800_000;
+/** Deno KV's lower limits, which its APIs keep: 30 days, 64 KiB and an hour. */
+export const DENO_QUEUE_LIMITS = {
+  delayMs: 2_592_000_000,
+  payloadBytes: 65_536,
+  backoffIntervalMs: 3_600_000,
+} as const;
 /** The maximum number of dead-letter keys of a message. */
 export const MAX_UNDELIVERED_KEYS = 10;
 /** Deno's default backoff schedule. */
@@ -91,10 +108,10 @@ export const DELIVERIES: Schema<Deliveries> = record({
   lastError: text({ max: 2 * MAX_QUEUE_ERROR_BYTES }), // the store may add a note
 });
 
-/** The size of a queue's failed messages, and how many have been deleted at their retention age. */
-export type FailureTotals = { readonly keptBytes: number; readonly droppedCount: number };
+/** How many of a queue's failed messages have been deleted at their retention age. */
+export type FailureTotals = { readonly droppedCount: number };
 /** Schema for {@linkcode FailureTotals}. */
-export const FAILURE_TOTALS: Schema<FailureTotals> = record({ keptBytes: varint, droppedCount: varint });
+export const FAILURE_TOTALS: Schema<FailureTotals> = record({ droppedCount: varint });
 
 /** How many messages were acknowledged, and how many attempts failed. */
 export type OutcomeCounts = { readonly completed: number; readonly failedAttempts: number };
@@ -125,27 +142,51 @@ export const MESSAGE_ID: Schema<MessageId> = record({ version: varint, position:
 
 /** What a consumer does with a message that it has claimed. */
 export type ClaimUpdate = {
-  /** `release` returns the message unhandled. If the claim has lapsed, that no longer counts against the message. */
-  readonly action: "acknowledge" | "fail" | "extend" | "release" | "failPermanently";
+  /**
+   * Three actions give the message back without using an attempt: `release` behind the ready messages, `releaseToFront`
+   * ahead of them, and `postpone` after `delayMs`. If the claim has lapsed, a release withdraws that lapse.
+   */
+  readonly action:
+    | "acknowledge"
+    | "fail"
+    | "extend"
+    | "release"
+    | "failPermanently"
+    | "releaseToFront"
+    | "postpone";
   readonly id: MessageId;
   /** The version of the command that claimed it. */
   readonly claim: number;
   /** For `fail`, and for `failPermanently`, which skips the remaining retries. */
   readonly error: string;
+  /** For `postpone`. Default: 0. */
+  readonly delayMs?: number;
 };
 /** Schema for {@linkcode ClaimUpdate}. */
-export const CLAIM_UPDATE: Schema<ClaimUpdate> = record({
-  action: oneOf("acknowledge", "fail", "extend", "release", "failPermanently"),
-  id: MESSAGE_ID,
-  claim: varint,
-  error: text({ max: MAX_QUEUE_ERROR_BYTES }),
-});
+export const CLAIM_UPDATE: Schema<ClaimUpdate> = withOptional(
+  record({
+    action: oneOf(
+      "acknowledge",
+      "fail",
+      "extend",
+      "release",
+      "failPermanently",
+      "releaseToFront",
+      "postpone",
+    ),
+    id: MESSAGE_ID,
+    claim: varint,
+    error: text({ max: MAX_QUEUE_ERROR_BYTES }),
+    delayMs: varintUpTo(MAX_QUEUE_DELAY_MS),
+  }),
+  "delayMs",
+);
 
 const QUEUE_NAME = bytes({ min: 1, max: MAX_QUEUE_KEY_BYTES });
 /** A consumer updates the claims that it holds, and releases those that it has just lost. */
 const MAX_UPDATES = 2 * MAX_CLAIMS;
 
-/** Updates a consumer's claims, and then claims up to `limit` ready messages. */
+/** Updates a consumer's claims, and then claims up to `limit` ready messages, or fewer if they are large. */
 export type Consume = {
   readonly database: string;
   readonly queue: Uint8Array;
@@ -175,12 +216,21 @@ export const CONSUME: Schema<Consume> = record({
   idleVersion: varint,
 });
 
-/** Deletes messages, or makes failed ones ready again. */
+/** Finds a message by its id, in any state. */
+export type MessageQuery = { readonly database: string; readonly queue: Uint8Array; readonly id: MessageId };
+/** Schema for {@linkcode MessageQuery}. */
+export const MESSAGE_QUERY: Schema<MessageQuery> = record({
+  database: DATABASE_NAME,
+  queue: QUEUE_NAME,
+  id: MESSAGE_ID,
+});
+
+/** Deletes messages, or makes failed or delayed ones ready. */
 export type ChangeMessages = {
   readonly database: string;
   readonly queue: Uint8Array;
   readonly action: "delete" | "retry";
-  /** Messages in other states are left alone. Must be `failed` for `retry`. */
+  /** Messages in other states are left alone. Must be `failed` for a `retry` without an id. */
   readonly state: "any" | "ready" | "delayed" | "claimed" | "failed";
   /** Selects this message or, if there is none, the first `limit` ones. */
   readonly ids: readonly MessageId[];

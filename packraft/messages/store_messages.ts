@@ -18,7 +18,14 @@ import {
   MAX_SUMS,
   MAX_WATCHED,
 } from "../limits.ts";
-import { CHANGE_MESSAGES, type ChangeMessages, CONSUME, type Consume } from "./queue_messages.ts";
+import {
+  CHANGE_MESSAGES,
+  type ChangeMessages,
+  CONSUME,
+  type Consume,
+  MESSAGE_QUERY,
+  type MessageQuery,
+} from "./queue_messages.ts";
 import { KEY, VALUE } from "./records.ts";
 import {
   bool,
@@ -590,6 +597,8 @@ export type StoreQueries = {
    * has the oldest readable revision and its time.
    */
   readonly revisionAt: { readonly database: string; readonly timeMs: number };
+  /** Returns the {@linkcode KeyValue} of a message in the queue database, or nothing. */
+  readonly queueMessage: MessageQuery;
 };
 
 /** Query tags and schemas. `number` is the second byte; the first is 0. */
@@ -608,4 +617,5 @@ export const STORE_QUERIES: Numbered<StoreQueries> = {
   transaction: { number: 9, schema: TRANSACTION },
   aliasedLeases: { number: 10, schema: ALIAS_QUERY },
   revisionAt: { number: 11, schema: record({ database: DATABASE_NAME, timeMs: varint }) },
+  queueMessage: { number: 12, schema: MESSAGE_QUERY },
 };

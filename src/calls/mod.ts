@@ -100,6 +100,8 @@ export {
 } from "./keys.ts";
 export { decodeContender, decodeLockKey } from "./lock_entries.ts";
 export {
+  checkedDelayMs,
+  checkedIntervalMs,
   checkedQueueState,
   createEnqueue,
   createQueueCalls,
@@ -114,6 +116,7 @@ export {
   parseMessageId,
   QueueCalls,
   type QueueStats,
+  RetryLaterError,
 } from "./queue_calls.ts";
 export { type EventBatch, type QueryResult, type ReadAge, readAge } from "./read_results.ts";
 export { isTransient, toRejectedError } from "./rejections.ts";

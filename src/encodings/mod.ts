@@ -35,6 +35,7 @@ export {
   QueueKeys,
   type QueueSection,
   type QueueState,
+  toQueueState,
 } from "./queue_keys.ts";
 export { toCloneable } from "./cloneable.ts";
 export { addOutcomes, listMinutes, NO_ACTIVITY } from "./queue_activity.ts";

@@ -7,7 +7,7 @@
  *
  * ```
  * 0xff 0x00, varint used bytes, varint additional bytes, varint quota, varint bytes that compaction can free
- * 0xff 0x01, varint bytes of a queue's failed messages, varint their limit, text database, text queue
+ * 0xff 0x01, varint bytes of a queue, varint additional bytes, varint its limit, text database, text queue
  * ```
  *
  * @module
@@ -26,7 +26,7 @@ export const MAX_HISTORY_EXCESS_FRACTION = 0.25;
 
 /** No other result starts with this byte. */
 const QUOTA_MARKER = 0xff;
-const STORE_FULL = 0, TOO_MANY_FAILURES = 1;
+const STORE_FULL = 0, QUEUE_FULL = 1;
 /** A queue's name is cut short, so that the result stays within its size limit. */
 const MAX_NAME_LENGTH = 100;
 const NAME = text({ max: 3 * MAX_NAME_LENGTH });
@@ -55,20 +55,21 @@ export function encodeQuotaResult(
   return writer.finish();
 }
 
-export function encodeFailuresResult(
-  failedBytes: number,
-  maxBytes: number,
+export function encodeQueueFullResult(
+  usedBytes: number,
+  growthBytes: number,
+  limitBytes: number,
   { database, name }: { readonly database: string; readonly name: string },
 ): Uint8Array {
   const writer = new ByteWriter(64);
   writer.u8(QUOTA_MARKER);
-  writer.u8(TOO_MANY_FAILURES);
-  for (const bytes of [failedBytes, maxBytes]) writer.varint(bytes);
+  writer.u8(QUEUE_FULL);
+  for (const bytes of [usedBytes, growthBytes, limitBytes]) writer.varint(bytes);
   for (const each of [database, name]) NAME.write(writer, each.slice(0, MAX_NAME_LENGTH).toWellFormed());
   return writer.finish();
 }
 
-/** Returns an error response if the result is from {@linkcode encodeQuotaResult} or {@linkcode encodeFailuresResult}. */
+/** Returns an error response if the result is from {@linkcode encodeQuotaResult} or {@linkcode encodeQueueFullResult}. */
 export function checkQuotaResult(result: Uint8Array): ClientResponse | undefined {
   if (result.length === 0 || result[0] !== QUOTA_MARKER) return undefined;
   const reader = new ByteReader(result, 1);
@@ -77,21 +78,21 @@ export function checkQuotaResult(result: Uint8Array): ClientResponse | undefined
     code: "quotaExceeded",
     outcome: "notDone",
     retryAfterMs: 0,
-    message: reader.u8() === STORE_FULL ? formatStoreFull(reader) : formatTooManyFailures(reader),
+    message: reader.u8() === STORE_FULL ? formatStoreFull(reader) : formatQueueFull(reader),
     reason: "",
   };
 }
 
-function formatTooManyFailures(reader: ByteReader): string {
-  const failedBytes = reader.varint();
-  const maxBytes = reader.varint();
+function formatQueueFull(reader: ByteReader): string {
+  const usedBytes = reader.varint();
+  const growthBytes = reader.varint();
+  const limitBytes = reader.varint();
   const database = NAME.read(reader);
   const name = NAME.read(reader);
   const queue = JSON.stringify(name) + (database && ` in database ${JSON.stringify(database)}`);
-  return `queue ${queue} accepts no new messages: its failed messages use ${failedBytes} B, and their share of the ` +
-    `storage quota is ${maxBytes} B; fix the cause and retry them with retryAll(), or purge unneeded ones with ` +
-    'purge({ state: "failed" }); or use the dashboard or the command line ' +
-    "(docs/guides/queues.md#failed-messages)";
+  return `queue ${queue} is full: it uses ${usedBytes} B and the write needs ${growthBytes} B more, but other data ` +
+    `and queues leave it ${limitBytes} B of the storage quota; let workers catch up, retry failed messages, or raise ` +
+    "storage.quota_bytes on every voter (docs/guides/queues.md#a-full-queue)";
 }
 
 function formatStoreFull(reader: ByteReader): string {

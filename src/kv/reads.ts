@@ -47,6 +47,15 @@ const MAX_EAGER_ENTRIES = 1_024;
 /** The minimum encoded size of an entry's metadata. */
 const MIN_METADATA_BYTES = STORED_ENTRY.minBytes - KEY_VALUE_PAIR.minBytes;
 const INITIAL_BUFFER_BYTES = 1_024;
+const BEFORE_ANY_EXPIRY: StoreTime = { timeMs: -1, elapsedMs: -1, index: 0, cutoffs: [] };
+
+/**
+ * Reads hide the keys that have expired by this time. A queue message whose key has expired is not gone, but waits to be
+ * moved to its next state. If 100,000 fall due together, that takes a while, and counts and lists must not omit them.
+ */
+function getReadTime(entries: EntryStore, state: KeyValueState): StoreTime {
+  return entries.queueUsage === undefined ? state.now : BEFORE_ANY_EXPIRY;
+}
 
 /**
  * Runs a range query.
@@ -75,7 +84,7 @@ function readEagerly(
   let leftBytes = maxBytes;
   for (const [number, range] of ranges.entries()) {
     const found = isSingleKey(range)
-      ? findOne(entries, range, state.now)
+      ? findOne(entries, range, getReadTime(entries, state))
       : findSome(entries, range, state, left, leftBytes);
     const result = found &&
       encodeRangeResult(number, range, found, history, state.currentElapsedMs, leftBytes);
@@ -108,7 +117,7 @@ function findSome(
   maxCount: number,
   maxBytes: number,
 ): Found | undefined {
-  if (state.mayHaveExpiredKeys(store)) return undefined;
+  if (getReadTime(store, state) !== BEFORE_ANY_EXPIRY && state.mayHaveExpiredKeys(store)) return undefined;
   const total = store.countIn(toScanRange(range));
   if (range.select === "count") return { entries: [], total };
   range.select satisfies "entries" | "keys";
@@ -221,7 +230,7 @@ function startRead(
   if (entries === undefined) return emptyResults(read.ranges);
   const metadata = state.histories.get(read.database)?.metadata;
   return readEagerly(read, state, PAGE_BYTES) ??
-    { entries, metadata, now: state.now, elapsedMs: state.currentElapsedMs };
+    { entries, metadata, now: getReadTime(entries, state), elapsedMs: state.currentElapsedMs };
 }
 
 function toScanRange({ from, before, reverse }: Range): ScanRange {

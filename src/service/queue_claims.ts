@@ -38,7 +38,7 @@ export async function claimMessage(
       else {
         // The worker has gone, and a lapse would count against the message.
         for (const { id } of await queue.readClaimed(version)) {
-          await queue.update({ action: "release", id, claim: version, error: "" });
+          await queue.update({ action: "releaseToFront", id, claim: version, error: "" });
         }
       }
     } while (!signal.aborted);

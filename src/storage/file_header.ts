@@ -30,7 +30,7 @@ import {
 } from "../../packraft/mod.ts";
 
 /** The version that this build writes, and the only one that it reads. */
-export const FORMAT_VERSION = 5;
+export const FORMAT_VERSION = 6;
 /** The unit of atomic disk writes. */
 export const SECTOR_BYTES = 512;
 export const FILE_HEADER_BYTES = SECTOR_BYTES;

@@ -285,6 +285,14 @@ const READS: Builders<keyof StoreQueries | "GetRequest"> = {
       ),
     })),
   transaction: (fields) => query(encodeStoreQuery("transaction", drawTransaction(fields))),
+  queueMessage: (fields) =>
+    query(
+      encodeStoreQuery("queueMessage", {
+        database: fields.database(),
+        queue: fields.key(),
+        id: { version: 1, position: 0 },
+      }),
+    ),
   revisionAt: (fields) =>
     query(encodeStoreQuery("revisionAt", { database: fields.knownDatabase(), timeMs: 1 })),
   historyStatus: (fields) => query(encodeStoreQuery("historyStatus", { database: fields.knownDatabase() })),

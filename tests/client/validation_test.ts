@@ -73,6 +73,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     listen: [() => {}],
     stats: [],
     list: ["ready"],
+    get: ["id"],
     cancel: ["id"],
     retry: ["id"],
     retryAll: [],

@@ -260,7 +260,7 @@ testOnProcesses("alerts on failed queue messages, and on those that retention dr
   );
 }, problem);
 
-testOnProcesses("alerts on an old backlog, but not on a new one", async () => {
+testOnProcesses("alerts on an old or large backlog, but not on a new and small one", async () => {
   await using cluster = await ScrapedCluster.create(1);
   await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
   await client.queue().enqueue("job");
@@ -268,6 +268,13 @@ testOnProcesses("alerts on an old backlog, but not on a new one", async () => {
   await assertAlerts(cluster.scrapes.slice(-1));
   const age = (text: string) => text.replace(/^(drafty_queue_age_seconds\S+) .*/m, "$1 1000");
   await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueueBacklogOld");
+  const resize = (used: number, limit: number) =>
+    editScrape(cluster.scrapes.at(-1), (text) =>
+      text.replace(/^(drafty_quota_bytes) .*/m, "$1 100e6")
+        .replace(/^(drafty_queue_used_bytes\S+) .*/m, `$1 ${used}`)
+        .replace(/^(drafty_queue_limit_bytes\S+) .*/m, `$1 ${limit}`));
+  await assertAlerts(resize(30e6, 58e6), "DraftyQueueFillingUp");
+  await assertAlerts(resize(1e3, 14e6), "DraftyQueueSpaceLow");
 }, problem);
 
 testOnProcesses("alerts on a hung disk and on a much longer election timeout", async () => {

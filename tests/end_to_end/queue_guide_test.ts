@@ -65,7 +65,7 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
   for (
     const line of [
       "enqueue mail hello",
-      "enqueue mail 1 --delay 31d",
+      "enqueue mail 1 --delay 367d",
       "retry mail",
       "cancel mail 7",
       "purge mail --state dead",
@@ -73,10 +73,14 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
   ) {
     failureText(await queue(line), 2);
   }
-  failureText(await queue(`retry mail ${id}`), 1);
+  assertMatch(successText(await queue(`get mail ${id}`)), /^state: +delayed until 2/m);
   const listed: { state: string; json: unknown }[] = JSON.parse(successText(await queue("list mail --json")));
   assertEquals(listed.map(({ state, json }) => [state, json]), [["delayed", "hello"], ["ready", [1]]]);
+  assertEquals(JSON.parse(successText(await queue(`get mail ${id} --json`))), listed[0]);
+  successText(await queue(`retry mail ${id}`));
+  failureText(await queue(`retry mail ${id}`), 1);
   assertEquals(successText(await queue(`cancel mail ${id}`, "yes")), "deleted 1 message\n");
+  assertMatch(failureText(await queue(`get mail ${id}`), 1), /completed, cancelled, dropped or unknown/);
   assertEquals(successText(await queue("purge mail --yes", "no")), "deleted 1 message\n");
 });
 

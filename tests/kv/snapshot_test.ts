@@ -220,7 +220,7 @@ Deno.test("restore() rejects malformed snapshots", () => {
     "entries twice": [header, sessions, ...headers, entries, entries],
     "entries before sessions": [header, ...headers, entries, sessions],
     "unknown version": [changed(header, 0, 7, 9), sessions, ...headers, entries],
-    "unknown store version": [header, sessions, changed(machineHeader, 0, 3, 9), databaseHeader, entries],
+    "unknown store version": [header, sessions, changed(machineHeader, 0, 4, 3), databaseHeader, entries],
     "different state machine": [otherMachine, sessions, ...headers, entries],
     "trailing byte after the entries": [header, sessions, ...headers, longer(entries)],
     "trailing byte after the sessions": [header, longer(sessions), ...headers, entries],

@@ -93,7 +93,7 @@ export class JsonApi implements Gateway {
     let action = "";
     let response: HttpResponse;
     try {
-      const { operation, pathParameter } = findOperation(this.#operations, method, path);
+      const { operation, pathParameters } = findOperation(this.#operations, method, path);
       action = `${method} ${operation.path}`;
       const caller = resources.callers.authenticate(request);
       checkRequest(operation, caller.identity, header);
@@ -105,7 +105,7 @@ export class JsonApi implements Gateway {
           caller,
           presence: request,
           converter: this.#converters.forRequest(request),
-          pathParameter,
+          pathParameters,
           query: request.query,
           header,
           body,
@@ -173,11 +173,8 @@ const SAFETY_HEADERS = ["If-Match", "If-None-Match", "Idempotency-Key"] as const
 
 function findOperation(operations: readonly Operation[], method: string, path: string) {
   const candidates = operations.flatMap((operation) => {
-    const at = operation.path.indexOf("{");
-    if (at < 0) return path === operation.path ? [{ operation, pathParameter: "" }] : [];
-    const suffix = operation.path.slice(operation.path.indexOf("}") + 1);
-    const matches = path.startsWith(operation.path.slice(0, at)) && path.endsWith(suffix);
-    return matches ? [{ operation, pathParameter: path.slice(at, path.length - suffix.length) }] : [];
+    const pathParameters = matchPath(operation.path, path);
+    return pathParameters === undefined ? [] : [{ operation, pathParameters }];
   });
   if (candidates.length === 0) {
     throw new HttpError("noSuchPath", "unknown path; GET /v1/ lists this node's operations");
@@ -186,6 +183,18 @@ function findOperation(operations: readonly Operation[], method: string, path: s
   if (found !== undefined) return found;
   const allow = candidates.map(({ operation }) => operation.method).join(", ");
   throw new HttpError("badMethod", `method ${method} is not allowed; this path accepts ${allow}`, { allow });
+}
+
+/** Returns the values of a template's parameters, if the path matches it. They may contain slashes, as keys do. */
+function matchPath(template: string, path: string): string[] | undefined {
+  const start = template.indexOf("{");
+  if (start < 0) return path === template ? [] : undefined;
+  if (!path.startsWith(template.slice(0, start))) return undefined;
+  const rest = template.slice(template.indexOf("}") + 1);
+  const [separator = ""] = rest.split("{", 1);
+  const end = path.lastIndexOf(separator);
+  const others = end < 0 ? undefined : matchPath(rest, path.slice(end));
+  return others && [path.slice(start, end), ...others];
 }
 
 /** The service checks the scopes. */

@@ -4,7 +4,13 @@
  *
  * @module
  */
-import { MAX_CHECKS, MAX_MUTATIONS, MAX_RANGES, MAX_USER_KEY_BYTES } from "../../../packraft/mod.ts";
+import {
+  DENO_QUEUE_LIMITS,
+  MAX_CHECKS,
+  MAX_MUTATIONS,
+  MAX_RANGES,
+  MAX_USER_KEY_BYTES,
+} from "../../../packraft/mod.ts";
 import { badRequest } from "../../net/http/mod.ts";
 import {
   type Check,
@@ -34,6 +40,7 @@ const MAX_BOUND_BYTES = MAX_USER_KEY_BYTES + 1;
 const MAX_VALUE_BYTES = 65_536;
 const MAX_ENTRIES = 1_000;
 export const MAX_WATCHED_KEYS = 10;
+export const MAX_BACKOFF_INTERVALS = 10;
 const MAX_MUTATION_BYTES = 819_200;
 const MAX_MUTATION_KEY_BYTES = 81_920;
 
@@ -76,7 +83,14 @@ export function checkWrite(write: WriteMessage): WriteMessage {
     keyBytes += key.length;
     valueBytes += length;
   }
-  for (const { payload, keysIfUndelivered } of enqueues) {
+  for (const { payload, keysIfUndelivered, backoffSchedule } of enqueues) {
+    const { payloadBytes, backoffIntervalMs } = DENO_QUEUE_LIMITS;
+    if (payload.length > payloadBytes) {
+      throw badRequest(`enqueue payload too large (max ${payloadBytes} bytes)`);
+    }
+    if (backoffSchedule.some((ms) => ms > backoffIntervalMs)) {
+      throw badRequest(`Invalid backoffSchedule, interval too long (max ${backoffIntervalMs} ms)`);
+    }
     keysIfUndelivered.forEach(checkKey);
     valueBytes += payload.length;
   }

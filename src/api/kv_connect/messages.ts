@@ -19,7 +19,6 @@ import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import {
   type ByteWriter,
   formatVersionstamp,
-  MAX_BACKOFF_INTERVALS,
   MAX_CHECKS,
   MAX_MUTATIONS,
   MAX_RANGES,
@@ -42,7 +41,13 @@ import {
   WatchKeySchema,
   WatchOutputSchema,
 } from "./datapath_pb.ts";
-import { MAX_WATCHED_KEYS, type ReadMessage, type WatchMessage, type WriteMessage } from "./limits.ts";
+import {
+  MAX_BACKOFF_INTERVALS,
+  MAX_WATCHED_KEYS,
+  type ReadMessage,
+  type WatchMessage,
+  type WriteMessage,
+} from "./limits.ts";
 import { WIRE_ENCODINGS } from "./values.ts";
 import { countFields } from "../http/limits/protobuf.ts";
 

@@ -3,14 +3,7 @@
  *
  * @module
  */
-import {
-  DEFAULT_DATABASE,
-  DEFAULT_QUEUE,
-  MAX_BACKOFF_INTERVAL_MS,
-  MAX_QUEUE_DELAY_MS,
-  MAX_QUEUE_PAYLOAD_BYTES,
-  type Mutation,
-} from "../../../packraft/mod.ts";
+import { DEFAULT_DATABASE, DEFAULT_QUEUE, DENO_QUEUE_LIMITS, type Mutation } from "../../../packraft/mod.ts";
 import { createEnqueue, RequestError } from "../../calls/mod.ts";
 import { encodeKey, encodeValue } from "./entries.ts";
 import { validateKvOptions } from "./options.ts";
@@ -23,7 +16,7 @@ export function prepareEnqueue(message: unknown, options?: KvEnqueueOptions): ()
   validateKvOptions("enqueue()", options, ["delay", "keysIfUndelivered", "backoffSchedule"]);
   const { delay = 0, backoffSchedule, keysIfUndelivered } = options ?? {};
   if (delay < 0) throw new TypeError(`Delay must be >= 0: received ${delay}`);
-  if (delay > MAX_QUEUE_DELAY_MS) {
+  if (delay > DENO_QUEUE_LIMITS.delayMs) {
     throw new TypeError(`Delay cannot be greater than 30 days: received ${delay}`);
   }
   if (Number.isNaN(delay)) throw new TypeError("Delay cannot be NaN");
@@ -31,15 +24,15 @@ export function prepareEnqueue(message: unknown, options?: KvEnqueueOptions): ()
     throw new TypeError(`Invalid backoffSchedule, max ${MAX_INTERVALS} intervals allowed`);
   }
   for (const [index, ms] of Array.from(backoffSchedule ?? []).entries()) {
-    if (ms >= 0 && ms <= MAX_BACKOFF_INTERVAL_MS) continue;
+    if (ms >= 0 && ms <= DENO_QUEUE_LIMITS.backoffIntervalMs) continue;
     throw new TypeError(`Invalid backoffSchedule, interval at index ${index} is invalid`);
   }
   const { value, encoding } = encodeValue(message);
   // The caller may reuse its buffer before the commit.
   const payload = { value: encoding === "bytes" ? new Uint8Array(value) : value, encoding };
   return () => {
-    if (value.length > MAX_QUEUE_PAYLOAD_BYTES) {
-      throw new TypeError(`enqueue payload too large (max ${MAX_QUEUE_PAYLOAD_BYTES} bytes)`);
+    if (value.length > DENO_QUEUE_LIMITS.payloadBytes) {
+      throw new TypeError(`enqueue payload too large (max ${DENO_QUEUE_LIMITS.payloadBytes} bytes)`);
     }
     try {
       // The mutation is the same in every named database.

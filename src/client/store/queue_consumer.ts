@@ -15,6 +15,7 @@ import {
   type MessageRecord,
   NonRetryableError,
   type QueueCalls,
+  RetryLaterError,
 } from "../../calls/mod.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
@@ -46,7 +47,7 @@ export interface ListenOptions<T = unknown> extends StatusOptions {
   readonly timeoutMs?: number | undefined;
   /** Stops claiming messages. `listen()` resolves when the running handlers have finished. */
   readonly signal?: AbortSignal | undefined;
-  /** How long after `signal` to abort unfinished jobs and return their messages to the queue. Default: 7,000. */
+  /** How long after `signal` to abort unfinished jobs and return them to the front of the queue. Default: 7,000. */
   readonly shutdownTimeoutMs?: number | undefined;
   /**
    * Receives the handler's errors, a `DOMException` named "TimeoutError" for either timeout, and `ClaimLostError`.
@@ -121,6 +122,8 @@ interface Update<T> extends ClaimUpdate {
   claim: number;
   readonly source?: Claim<T>;
 }
+
+type UpdateDetails = Partial<Pick<ClaimUpdate, "error" | "delayMs">>;
 
 export class QueueConsumer<T> {
   readonly #queue: QueueCalls<RpcCalls>;
@@ -228,7 +231,7 @@ export class QueueConsumer<T> {
     if (this.#held.size > 0) await pause(platform, shutdownTimeoutMs, signal);
     this.#isPastShutdownTimeout = true;
     for (const claim of this.#held) {
-      this.#settle(claim, "release");
+      this.#settle(claim, "releaseToFront");
       this.#interrupt(
         claim,
         createTimeoutError(
@@ -276,7 +279,7 @@ export class QueueConsumer<T> {
   /** The claims that are held, or whose handler's outcome is unconfirmed. */
   get #unsettled(): Claim<T>[] {
     const claims = [...this.#held];
-    for (const { action, source } of this.#outcomes) if (source && action !== "release") claims.push(source);
+    for (const { action, source } of this.#outcomes) if (source && !isRelease(action)) claims.push(source);
     return claims;
   }
 
@@ -342,7 +345,7 @@ export class QueueConsumer<T> {
   }
 
   #onLost({ action, source: claim }: Update<T>): void {
-    if (claim === undefined || action === "release") return;
+    if (claim === undefined || isRelease(action)) return;
     this.#detectStall();
     const wasBlocked = claim.job !== undefined && this.#stalledMs > claim.receivedMs;
     // A handler that has rendered for 15 s may need only 50 ms more to save the result. Aborting it now would discard
@@ -382,7 +385,7 @@ export class QueueConsumer<T> {
       if (this.#resumeDelivery(record, version)) continue;
       const claim = { record, version, isSuspect: suspect !== undefined, receivedMs };
       this.#held.add(claim);
-      if (this.#isPastShutdownTimeout) this.#settle(claim, "release");
+      if (this.#isPastShutdownTimeout) this.#settle(claim, "releaseToFront");
     }
     if (this.#tickMs === undefined) void this.#watchEventLoop();
   }
@@ -427,7 +430,7 @@ export class QueueConsumer<T> {
     if (timeoutMs !== undefined) {
       claim.cancelTimeout = this.#calls.platform.after(timeoutMs, () => {
         const error = createTimeoutError("timeoutMs", timeoutMs, "the attempt has failed");
-        this.#settle(claim, "fail", formatJobError(error));
+        this.#settle(claim, "fail", { error: formatJobError(error) });
         this.#interrupt(claim, error);
       });
     }
@@ -436,18 +439,22 @@ export class QueueConsumer<T> {
       await this.#handler(job.message, job);
       this.#settle(claim, "acknowledge");
     } catch (error) {
+      if (error instanceof RetryLaterError) {
+        this.#settle(claim, "postpone", { delayMs: error.delayMs });
+        return;
+      }
       // A handler that the shutdown signal itself has interrupted is not at fault.
-      if (isAbortOf(this.#options.signal, error)) return void this.#settle(claim, "release");
+      if (isAbortOf(this.#options.signal, error)) return void this.#settle(claim, "releaseToFront");
       const action = error instanceof NonRetryableError ? "failPermanently" : "fail";
-      if (this.#settle(claim, action, formatJobError(error))) this.#report(error, job);
+      if (this.#settle(claim, action, { error: formatJobError(error) })) this.#report(error, job);
     }
   }
 
   /** Only a claim's first outcome counts. Returns false for a later one. */
-  #settle(claim: Claim<T>, action?: ClaimUpdate["action"], error?: string): boolean {
+  #settle(claim: Claim<T>, action?: ClaimUpdate["action"], details?: UpdateDetails): boolean {
     if (!this.#held.delete(claim)) return false;
     claim.cancelTimeout?.();
-    if (action !== undefined) this.#outcomes.push(createUpdate(claim, action, error));
+    if (action !== undefined) this.#outcomes.push(createUpdate(claim, action, details));
     this.#wake();
     return true;
   }
@@ -518,8 +525,17 @@ export class QueueConsumer<T> {
   }
 }
 
-function createUpdate<T>(source: Claim<T>, action: ClaimUpdate["action"], error = ""): Update<T> {
-  return { action, id: source.record.id, claim: source.version, error, source };
+function createUpdate<T>(
+  source: Claim<T>,
+  action: ClaimUpdate["action"],
+  details?: UpdateDetails,
+): Update<T> {
+  return { action, id: source.record.id, claim: source.version, error: "", source, ...details };
+}
+
+/** A release is not the outcome of a handler, so there is nothing to report if it is refused. */
+function isRelease(action: ClaimUpdate["action"]): boolean {
+  return action === "release" || action === "releaseToFront";
 }
 
 function abortJob<T>(claim: Claim<T>, reason: unknown): void {

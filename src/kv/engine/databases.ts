@@ -83,6 +83,11 @@ export class Databases {
     return this.native.entries.usedBytes + this.#usedBytes;
   }
 
+  /** The queue database's part of `usedBytes`. */
+  get queueBytes(): number {
+    return this.#named.get(QUEUE_DATABASE)?.usedBytes ?? 0;
+  }
+
   get size(): number {
     return this.native.entries.size + this.#size;
   }

@@ -4,7 +4,7 @@
  *
  * ```
  * header page
- *   0      varint format version (3), wall-clock time, elapsed time, lease count, database count, version
+ *   0      varint format version (4), wall-clock time, elapsed time, lease count, database count, version
  *          offset, time of the last backup; then, to the end of the page, each expiry cutoff:
  *          varint beforeVersion, wall-clock time
  *
@@ -59,7 +59,7 @@ import type { EntryStore, EntryView } from "./entry_store.ts";
 import type { KeyValueState } from "../state.ts";
 
 const PAGE_BYTES = 64 * 1024;
-const VERSION = 3;
+const VERSION = 4;
 const ENCODING_BITS = 2;
 
 /** Serializes the state as of the time the first page is pulled. */

@@ -46,7 +46,7 @@ async function loadContract(cluster: ApiCluster) {
   async function call(status: number, line: string, options: Call = {}) {
     const [target = "", query] = line.split("?");
     const operation = operations.find(({ line }) =>
-      new RegExp(`^${line.replace(/{.*}/, ".*")}$`).test(target)
+      new RegExp(`^${line.replace(/{.*?}/g, ".*")}$`).test(target)
     );
     assert(operation !== undefined, `${line} is not documented`);
     const validate = (body: Body | undefined, type: string, data: unknown) =>
@@ -177,19 +177,22 @@ slowTest("the server and its OpenAPI document agree", async () => {
   const { id } = await post(200, "messages", job, "job");
   assertEquals(await post(200, "messages", job, "job"), { id });
   await post(422, "messages", { json: 2 }, "job");
-  for (const action of ["release", "fail", "acknowledge"]) {
+  for (const action of ["release", "postpone", "fail", "acknowledge"]) {
     const { receipt, ...message } =
       (await call(200, "POST /v1/queues/a/b/claim?db=d", { json: { ttl_ms: 60_000 } })).message;
     assertEquals(message, { id, attempt: 1, suspect: false, json: job.json });
     for (const status of [200, 409]) {
-      for (const each of ["extend", action]) await post(status, each, { receipt });
+      for (const each of ["extend", action]) {
+        await post(status, each, { receipt, ...each === "postpone" && { delay_ms: 600_000 } });
+      }
     }
     const { messages } = await call(
       200,
-      "GET /v1/queues/a/b/messages?db=d&state=failed&limit=1&cursor=&preview=9",
+      "GET /v1/queues/a/b/messages?db=d&state=failed&limit=1&cursor=&preview=9&reverse",
     );
     assertEquals(messages.length, Number(action === "fail"));
-    await post(action === "fail" ? 200 : 404, "retry", { id });
+    await call(action === "acknowledge" ? 404 : 200, `GET /v1/queues/a/b/messages/${id}?db=d&preview=9`);
+    await post(action === "fail" || action === "postpone" ? 200 : 404, "retry", { id });
   }
   await post(404, "cancel", { id });
   await post(200, "cancel", await post(200, "messages", job));

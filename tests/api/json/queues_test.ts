@@ -1,5 +1,5 @@
 /** Long polls, scopes and paging of the queue operations. `contract_test.ts` calls each of them. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { connect } from "../../../src/client/mod.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { testOnLoopback } from "../../support/loopback.ts";
@@ -69,6 +69,10 @@ testOnLoopback("a scoped token lists only its own queues and messages", async ()
   const first = await list("00");
   const second = await list(first.cursor);
   assertEquals([first.messages[0].json, second.messages[0].json, second.cursor], [1, 2, null]);
+  const lookUp = (name: string) =>
+    cluster.json(`GET /v1/queues/${name}/messages/${first.messages[0].id}`, { as });
+  assertEquals(await lookUp("shop/a"), first.messages[0]);
+  assertEquals([(await lookUp("shop/b")).code, (await lookUp("bank")).code], ["notFound", "forbidden"]);
   const json = { json: 1, keys_if_undelivered: ["bank/pin"] };
   assertEquals((await cluster.json("POST /v1/queues/shop/a/messages", { as, json })).code, "forbidden");
 });
@@ -90,3 +94,17 @@ testOnLoopback(
     assertEquals([failed, delayed, failed_attempts], [1, 0, 1]);
   },
 );
+
+testOnLoopback("a JSON worker puts a job of the largest size off, and its status can be read", async () => {
+  await using cluster = await ApiCluster.start();
+  const post = (action: string, json: object) => cluster.json(`POST /v1/queues/hooks/${action}`, { json });
+  const json = "x".repeat(262_000);
+  const { id } = await post("messages", { json, delay_ms: -0.5, backoff_schedule_ms: [36_000_000.5] });
+  const { receipt } = (await post("claim", {})).message;
+  assertMatch((await post("postpone", { receipt })).error, /^delay_ms must be a number/);
+  await post("postpone", { receipt, delay_ms: 7_200_000 });
+  assertEquals((await post("acknowledge", { receipt })).code, "claimLost");
+  const { time, ...status } = await cluster.json(`GET /v1/queues/hooks/messages/${id}`);
+  assertEquals(status, { id, state: "delayed", attempts: 0, error: null, json });
+  assertEquals(Math.round((Date.parse(time) - Date.now()) / 3_600_000), 2);
+});

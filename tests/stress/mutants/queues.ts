@@ -127,11 +127,11 @@ export default [
     replace: "if (platform.now() >= this.#renewAtMs)",
   },
   {
-    name: "failed messages cause no backpressure",
+    name: "a full queue causes no backpressure",
     file: STORE,
     test: "tests/kv/queues_test.ts",
-    find: "if (failedBytes > maxBytes)",
-    replace: "if (false)",
+    find: "if (space.canGrow(keys, bytes, takenBytes))",
+    replace: "if (true)",
   },
   {
     name: "dead letters grow a full store",
