@@ -7,9 +7,8 @@ import type { ClientRequest } from "../../../packraft/mod.ts";
 import { onAbort } from "../abort_listeners.ts";
 import { needsLeader } from "./response_types.ts";
 import type { BurstTime } from "./call_limits.ts";
-import { Connection, type Deadline, type Outcome } from "../transport/connection.ts";
-import type { ExpectedCluster, TokenSource } from "../transport/handshake.ts";
-import type { EventPlatform } from "../transport/event_platform.ts";
+import { Connection, type ConnectionOptions, type Outcome } from "../transport/connection.ts";
+import { type Deadline, fixedLimits, type WaitLimits } from "../transport/timeouts.ts";
 import type { Page, PageQueue } from "../transport/page_queue.ts";
 import { formatServerAddress, type ServerAddress } from "../transport/platform.ts";
 
@@ -18,13 +17,9 @@ const MAX_CACHED_TIME_AGE_MS = 10;
 
 export const NO_DEADLINE: Deadline = { deadlineMs: Infinity };
 
-export interface ServersOptions {
+export interface ServersOptions extends ConnectionOptions {
   readonly servers: readonly ServerAddress[];
-  readonly attemptTimeoutMs: number;
   readonly oneShot: boolean;
-  readonly cluster: ExpectedCluster;
-  readonly token?: TokenSource;
-  readonly platform: EventPlatform;
 }
 
 export class Servers {
@@ -89,10 +84,10 @@ export class Servers {
     timeoutCount = 0,
   ): void {
     const { attemptTimeoutMs, servers } = this.#options;
-    const limitMs = Math.min(deadline.deadlineMs - this.cachedNowMs, attemptTimeoutMs);
     // Leaving a live node helps only if another one can serve the request, and that one may be just as slow.
     const hasAlternative = servers.length > 1 && !needsLeader(request);
     const maxWaitMs = hasAlternative ? attemptTimeoutMs * 2 ** timeoutCount : Infinity;
+    const limits = this.#limits(deadline, maxWaitMs);
     const onPage = pages && ((page: Page) => pages.push(page));
     // A streamed response gets a dedicated connection, to avoid head-of-line blocking and allow cancellation.
     // Subscriptions don't need one: their pages are small, and they can unsubscribe.
@@ -101,7 +96,7 @@ export class Servers {
     const connection = oneShot ? this.#openOneShot(server) : this.#connectionTo(server);
     try {
       const settle = oneShot ? this.#releasingFirst(connection, onDone, pages) : onDone;
-      const id = connection.send(request, limitMs, this.cachedNowMs, settle, onPage, deadline, maxWaitMs);
+      const id = connection.send(request, limits, settle, onPage);
       if (pages !== undefined) {
         pages.cancel = () => isSubscription ? connection.unsubscribe(id) : connection.close();
       }
@@ -128,20 +123,17 @@ export class Servers {
       stopListening();
       onDone(outcome);
     });
-    const send = () =>
-      void connection.send(
-        { type: "SnapshotRequest" },
-        Math.max(0, deadlineMs - this.cachedNowMs),
-        this.cachedNowMs,
-        settle,
-      );
+    const send = () => {
+      const timeoutMs = Math.max(0, deadlineMs - this.cachedNowMs);
+      connection.send({ type: "SnapshotRequest" }, fixedLimits(this.cachedNowMs, timeoutMs), settle);
+    };
     if (this.#options.servers.length === 1) return send(); // no failover is possible
-    const limitMs = Math.min(remainingMs, this.#options.attemptTimeoutMs);
+    const limits = this.#limits({ deadlineMs }, this.#options.attemptTimeoutMs);
     const onPing = (outcome: Outcome) =>
       outcome.kind === "responded" && outcome.responses[0]?.type === "PingResponse"
         ? send()
         : settle(outcome);
-    connection.send({ type: "PingRequest" }, limitMs, this.cachedNowMs, onPing, undefined, { deadlineMs });
+    connection.send({ type: "PingRequest" }, limits, onPing);
   }
 
   /** The token may be sent only to configured servers and to members reported by a trusted server. */
@@ -188,12 +180,18 @@ export class Servers {
     this.#last = undefined;
   }
 
+  #limits(deadline: Deadline, maxWaitMs: number): WaitLimits {
+    const sinceMs = this.cachedNowMs;
+    const maxSilenceMs = Math.min(deadline.deadlineMs - sinceMs, this.#options.attemptTimeoutMs);
+    return { sinceMs, maxSilenceMs, maxWaitMs, deadline };
+  }
+
   #connectionTo(server: ServerAddress): Connection {
     if (this.#last?.server === server && !this.#last.connection.isClosed) return this.#last.connection;
     const name = formatServerAddress(server);
     let connection = this.#connections.get(name);
     if (connection === undefined || connection.isClosed) {
-      connection = this.#connect(server);
+      connection = new Connection(server, this.#options);
       this.#connections.set(name, connection);
     }
     this.#last = { server, connection };
@@ -206,14 +204,9 @@ export class Servers {
     this.#spares.delete(name);
     const connection = spare?.isClosed === false
       ? spare
-      : this.#connect(server, this.#options.attemptTimeoutMs + this.#oneShotConnectMs);
+      : new Connection(server, this.#options, this.#options.attemptTimeoutMs + this.#oneShotConnectMs);
     this.#oneShots.add(connection);
     return connection;
-  }
-
-  #connect(server: ServerAddress, connectTimeoutMs?: number): Connection {
-    const { platform, attemptTimeoutMs, cluster, token } = this.#options;
-    return new Connection(server, platform, attemptTimeoutMs, cluster, token, connectTimeoutMs);
   }
 
   #releasingFirst(

@@ -6,6 +6,7 @@ import { Connection } from "../../../src/client/transport/connection.ts";
 import { toEventPlatform } from "../../../src/client/transport/event_platform.ts";
 import { connectSocket } from "../../../src/client/transport/node_socket.ts";
 import { type ByteStream, type ServerAddress, writeAll } from "../../../src/client/transport/platform.ts";
+import { fixedLimits } from "../../../src/client/transport/timeouts.ts";
 import { HOST, readToEnd, testOnLoopback } from "../../support/loopback.ts";
 import { ManualStream, NO_TIMEOUTS, patternBytes } from "../../support/manual_stream.ts";
 
@@ -30,10 +31,15 @@ async function sendSlowly(address: ServerAddress, keys: readonly Uint8Array[]) {
     random: () => 0,
     connect: () => Promise.resolve(stream),
   });
-  const connection = new Connection(address, platform, 1_000, { id: "", uid: "" });
+  const connection = new Connection(address, {
+    platform,
+    attemptTimeoutMs: 1_000,
+    cluster: { id: "", uid: "" },
+  });
+  const limits = fixedLimits(0, 1_000);
   for (let i = 0; i < keys.length || socket.isWriting; i++) {
     const key = keys[i];
-    if (key !== undefined) connection.send({ type: "GetRequest", key, mode: "leader" }, 1_000, 0, () => {});
+    if (key !== undefined) connection.send({ type: "GetRequest", key, mode: "leader" }, limits, () => {});
     socket.accept(STEP_BYTES);
     await setImmediate();
   }

@@ -1,6 +1,6 @@
 import { assertEquals } from "@std/assert";
 import fc from "../../support/fast_check.ts";
-import { RequestTable } from "../../../src/client/transport/connection.ts";
+import { RequestTable } from "../../../src/client/transport/request_table.ts";
 
 Deno.test("RequestTable behaves like a Map, including for long-lived requests", () => {
   // Each step adds requests and removes some by offset from the newest, so old ones linger as watches do.

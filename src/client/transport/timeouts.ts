@@ -1,0 +1,294 @@
+/**
+ * Decides when a connection gives up on a request or on its node. It does no I/O and reads no clock: the connection
+ * reports what happens, and calls `check()` from one timer.
+ *
+ * A dead node should be left quickly, but leaving a busy one only repeats the work. To tell them apart, a node sends a
+ * keepalive every 150 ms while it owes a response. Take a request that is issued at 0 s on an open connection, with an
+ * attempt timeout of 1 s and a deadline at 5 s:
+ *
+ * - **Silent node.** Nothing arrives. At 1 s the connection fails, with all its requests.
+ * - **Slow node.** Only keepalives arrive. A read that another node can serve expires at 1 s (its `maxWaitMs`), and the
+ *   connection stays open. A write needs this node, so it keeps waiting. So does any request while responses to earlier
+ *   ones keep arriving, since it is merely queued behind them.
+ * - **Deadline.** At 5 s the request expires, however alive the node is.
+ * - **Paused process.** The client is frozen from 0.1 s to 3 s. The check that was due at 1 s runs before the socket
+ *   is read, so the node seems silent. The check sees that it is late, and waits until 3.5 s: a quarter of the time
+ *   that is left, and at most one attempt timeout.
+ *
+ * Had the connection still been opening at 1 s, the request would have left for another node without being sent.
+ * Once a response's first page has arrived, other limits apply; see {@linkcode RequestKind}.
+ *
+ * Giving up ends one attempt, not the call, which is retried until its deadline. Whether the attempt can have taken
+ * effect does not depend on why it ended, only on whether it was written to the socket; see `connection.ts`.
+ *
+ * @module
+ */
+
+/** The minimum interval between checks. A timeout can be late by this much. */
+const MIN_CHECK_INTERVAL_MS = 20;
+/** The maximum interval, which bounds how late an idle subscription is probed. */
+const MAX_CHECK_INTERVAL_MS = 1_000;
+/** A check this late means that the client process itself was paused. */
+const CLIENT_PAUSE_MS = 50;
+/**
+ * Requests wait for this fraction of the attempt timeout at a connection that is already overdue. A call then cycles
+ * quickly through the servers, and finds the one that connects first.
+ */
+const OVERDUE_WAIT_FRACTION = 0.25;
+/** A connection that carries only subscriptions is pinged after this much idle time. */
+const SUBSCRIPTION_PROBE_MS = 2_000;
+/** Nodes send a progress notification every five seconds on an idle subscription. */
+const SUBSCRIPTION_TIMEOUT_MS = 12_000;
+/** A response cannot move to another node once it has started, so giving up early on a slow link gains nothing. */
+const PAGE_TIMEOUT_MS = 60_000;
+
+/** On the platform's monotonic clock. A write's deadline can advance while the write is pending. */
+export interface Deadline {
+  readonly deadlineMs: number;
+}
+
+/** How long a request waits for its next response or page. */
+export interface WaitLimits {
+  /** When the request was issued, or its latest page arrived. */
+  readonly sinceMs: number;
+  /** How long to wait for a node that is silent. */
+  readonly maxSilenceMs: number;
+  /** How long to wait for a node that is alive. */
+  readonly maxWaitMs: number;
+  readonly deadline: Deadline;
+}
+
+/** Returns the limits of a request that waits for `timeoutMs`, whether or not the node is alive. */
+export function fixedLimits(sinceMs: number, timeoutMs: number): WaitLimits {
+  const deadline = { deadlineMs: sinceMs + timeoutMs };
+  return { sinceMs, maxSilenceMs: timeoutMs, maxWaitMs: timeoutMs, deadline };
+}
+
+/** Every request is a `call` until a page arrives that is not its last. From then on, its call's deadline does not apply. */
+export type RequestKind =
+  /** Waits within the limits that it was sent with. */
+  | "call"
+  /** Waits a minute for each page, unless the node falls silent. */
+  | "pagedRead"
+  /** Waits a minute for each page, even in silence. */
+  | "backup"
+  /** Waits 12 s for each event or progress notification. */
+  | "subscription";
+
+/** The part of a pending request that its timeout depends on. Only this module changes it. */
+export interface TimedRequest {
+  /** Sequential per connection, starting at 1. */
+  readonly number: number;
+  kind: RequestKind;
+  limits: WaitLimits;
+  /** Starts at `sinceMs + maxSilenceMs`. Checks postpone it while there is a reason to keep waiting. */
+  expiresMs: number;
+}
+
+export interface Expiry<Request> {
+  readonly request: Request;
+  readonly waitedMs: number;
+  /** Whether the node has sent anything meanwhile. */
+  readonly isNodeAlive: boolean;
+}
+
+/** What to give up on. */
+export type CheckResult<Request> =
+  /** All requests, because connecting or forwarding is taking too long. */
+  | { readonly kind: "notOpen"; readonly waitedMs: number }
+  /** The connection, so that its other requests don't each wait out their timeout. */
+  | { readonly kind: "silent"; readonly waitedMs: number }
+  /** Only these requests, usually none. */
+  | { readonly kind: "expired"; readonly expiries: readonly Expiry<Request>[] };
+
+export class Timeouts {
+  readonly attemptTimeoutMs: number;
+  /** Until when requests wait for connecting, then for forwarding. Infinity once the connection is open. */
+  #openByMs: number;
+  #openSinceMs = -Infinity;
+  /** When data last arrived. Before that, when connecting started or succeeded. */
+  #lastContactMs: number;
+  #hasReceived = false;
+  /** When the latest response or page arrived. Keepalives and subscription events don't count. */
+  #lastResponseMs = 0;
+  /** The number of the earliest request to receive one since the last check. */
+  #firstResponded = Infinity;
+  #nextCheckMs = Infinity;
+  /** The end of the grace period after a pause of this process. Reset whenever data arrives. */
+  #graceUntilMs = -Infinity;
+
+  constructor(nowMs: number, attemptTimeoutMs: number, connectTimeoutMs: number) {
+    this.attemptTimeoutMs = attemptTimeoutMs;
+    this.#lastContactMs = nowMs;
+    this.#openByMs = nowMs + connectTimeoutMs;
+  }
+
+  /** Whether the node has ever sent a byte. */
+  get hasReceived(): boolean {
+    return this.#hasReceived;
+  }
+
+  isNodeAlive(nowMs: number): boolean {
+    return this.#hasReceived && nowMs - this.#lastContactMs < this.attemptTimeoutMs;
+  }
+
+  /** If connecting is already overdue, gives it a little more time for a new request, and returns true. */
+  extendOverdueConnect(nowMs: number): boolean {
+    if (nowMs < this.#openByMs) return false;
+    this.#openByMs = nowMs + OVERDUE_WAIT_FRACTION * this.attemptTimeoutMs;
+    return true;
+  }
+
+  /** The socket is connected, but the node must still connect to the target, and then wait for its response. */
+  onForwarding(nowMs: number): void {
+    this.#lastContactMs = nowMs;
+    this.#openByMs = nowMs + 2 * this.attemptTimeoutMs;
+  }
+
+  /** Requests can be sent from now on. */
+  onOpen(nowMs: number): void {
+    this.#lastContactMs = nowMs;
+    this.#openSinceMs = nowMs;
+    this.#openByMs = Infinity;
+  }
+
+  onData(nowMs: number): void {
+    this.#hasReceived = true;
+    this.#lastContactMs = nowMs;
+    this.#graceUntilMs = -Infinity;
+  }
+
+  /** The latest data held a response or page for this request, so later requests have moved up the node's queue. */
+  onResponse(number: number): void {
+    this.#lastResponseMs = this.#lastContactMs;
+    if (number < this.#firstResponded) this.#firstResponded = number;
+  }
+
+  /** A large response is arriving slowly, and all others are queued behind it. */
+  onPartialResponse(): void {
+    this.onResponse(0);
+  }
+
+  /** Starts the wait for the request's next page. */
+  onPage(request: TimedRequest, kind: Exclude<RequestKind, "call">): void {
+    const timeoutMs = kind === "subscription" ? SUBSCRIPTION_TIMEOUT_MS : PAGE_TIMEOUT_MS;
+    const limits = fixedLimits(this.#lastContactMs, timeoutMs);
+    request.kind = kind;
+    request.limits = kind === "pagedRead" ? { ...limits, maxSilenceMs: request.limits.maxSilenceMs } : limits;
+    request.expiresMs = limits.sinceMs + request.limits.maxSilenceMs;
+  }
+
+  /** Whether the next check would come too late for this new request. */
+  needsEarlierCheck({ expiresMs }: TimedRequest): boolean {
+    return expiresMs + MIN_CHECK_INTERVAL_MS < this.#nextCheckMs;
+  }
+
+  /** Returns in how many milliseconds `check()` must be called for these requests, or undefined if there are none. */
+  planCheck(nowMs: number, requests: readonly TimedRequest[]): number | undefined {
+    if (requests.length === 0) {
+      this.#nextCheckMs = Infinity;
+      return undefined;
+    }
+    let dueMs = this.#openWithGraceByMs;
+    for (const { expiresMs } of requests) dueMs = Math.min(dueMs, expiresMs);
+    const probeMs = this.probeDueMs(requests);
+    if (probeMs > nowMs) dueMs = Math.min(dueMs, probeMs);
+    const delayMs = Math.max(
+      MIN_CHECK_INTERVAL_MS,
+      Math.min(Math.ceil(dueMs - nowMs), MAX_CHECK_INTERVAL_MS),
+    );
+    this.#nextCheckMs = nowMs + delayMs;
+    return delayMs;
+  }
+
+  /** When to ping the node. Subscriptions get no keepalives, so alone they would take 12 s to notice a dead node. */
+  probeDueMs(requests: readonly TimedRequest[]): number {
+    const onlySubscriptions = requests.length > 0 && requests.every(({ kind }) => kind === "subscription");
+    return onlySubscriptions ? this.#lastContactMs + SUBSCRIPTION_PROBE_MS : Infinity;
+  }
+
+  /** Decides what to give up on, given all pending requests. */
+  check<Request extends TimedRequest>(nowMs: number, requests: readonly Request[]): CheckResult<Request> {
+    this.#allowForPause(nowMs, requests);
+    if (nowMs >= this.#openWithGraceByMs) {
+      this.#graceUntilMs = -Infinity; // the next requests may need their own
+      return { kind: "notOpen", waitedMs: Math.round(this.#openByMs - this.#lastContactMs) };
+    }
+    this.#allowForProgress(requests);
+    if (requests.every(({ expiresMs }) => expiresMs > nowMs)) return { kind: "expired", expiries: [] };
+
+    const expiries: Expiry<Request>[] = [];
+    for (const request of requests) {
+      const { expiresMs, limits: { sinceMs, maxSilenceMs } } = request;
+      // One request's short timeout must not fail the whole connection, and a long one may be used in full.
+      const silenceMs = Math.max(this.attemptTimeoutMs, maxSilenceMs);
+      const connectionFailsMs = this.#connectionFailsMs(sinceMs, silenceMs);
+      if (nowMs >= connectionFailsMs) return { kind: "silent", waitedMs: Math.round(silenceMs) };
+      // If the connection is about to fail too, wait for that. Expiring the request alone would keep the connection,
+      // and the next request would stall on it as well.
+      if (expiresMs > nowMs || connectionFailsMs <= expiresMs + MIN_CHECK_INTERVAL_MS) continue;
+      const isNodeAlive = this.#hasReceived && this.#lastContactMs + maxSilenceMs > expiresMs;
+      expiries.push({ request, waitedMs: Math.round(expiresMs - sinceMs), isNodeAlive });
+    }
+    return { kind: "expired", expiries };
+  }
+
+  get #isOpen(): boolean {
+    return this.#openByMs === Infinity;
+  }
+
+  get #openWithGraceByMs(): number {
+    return Math.max(this.#openByMs, this.#graceUntilMs);
+  }
+
+  /** When a request that has been waiting since `sinceMs` gives up on the whole connection, if nothing more arrives. */
+  #connectionFailsMs(sinceMs: number, silenceMs: number): number {
+    if (!this.#isOpen) return this.#openWithGraceByMs;
+    const silentSinceMs = Math.max(this.#lastContactMs, sinceMs);
+    return Math.max(silentSinceMs + silenceMs, this.#graceUntilMs);
+  }
+
+  /**
+   * A paused client did no I/O, so that time should not count against the node. Granted only once until data
+   * arrives; otherwise a busy client would never leave a frozen node.
+   */
+  #allowForPause(nowMs: number, requests: readonly TimedRequest[]): void {
+    const lateMs = nowMs - this.#nextCheckMs;
+    if (lateMs < CLIENT_PAUSE_MS || this.#graceUntilMs !== -Infinity) return;
+    let graceMs = Math.min(lateMs, this.attemptTimeoutMs);
+    for (const { limits } of requests) {
+      // The node may really be frozen, so leave each request most of its time for failover.
+      const remainingMs = limits.deadline.deadlineMs - nowMs;
+      if (remainingMs > 0) graceMs = Math.min(graceMs, remainingMs / 4);
+    }
+    this.#graceUntilMs = nowMs + graceMs;
+    for (const request of requests) {
+      const { deadlineMs } = request.limits.deadline;
+      if (deadlineMs > nowMs) {
+        postpone(request, this.#graceUntilMs);
+      } else if (deadlineMs + MIN_CHECK_INTERVAL_MS >= this.#nextCheckMs) {
+        // The deadline passed during the pause. Exceed it, since the response may be waiting in the socket.
+        request.expiresMs = this.#graceUntilMs;
+      }
+    }
+  }
+
+  /** Retrying at a node that makes progress would duplicate work, and lengthen its queue until every request timed out. */
+  #allowForProgress(requests: readonly TimedRequest[]): void {
+    for (const request of requests) {
+      const { sinceMs, maxSilenceMs, maxWaitMs } = request.limits;
+      // The time spent opening the connection does not count.
+      if (!this.#isOpen) postpone(request, this.#openByMs);
+      const waitUntilMs = Math.max(sinceMs, this.#openSinceMs) + maxWaitMs;
+      postpone(request, Math.min(this.#lastContactMs + maxSilenceMs, waitUntilMs));
+      const isQueued = request.number > this.#firstResponded;
+      if (isQueued) postpone(request, this.#lastResponseMs + maxSilenceMs);
+    }
+    this.#firstResponded = Infinity;
+  }
+}
+
+/** Never postpones a request beyond its deadline. */
+function postpone(request: TimedRequest, untilMs: number): void {
+  request.expiresMs = Math.max(request.expiresMs, Math.min(untilMs, request.limits.deadline.deadlineMs));
+}
