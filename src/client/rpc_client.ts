@@ -38,6 +38,7 @@ import {
   type QueryResult,
   readAge,
   type ReadOptions,
+  TimeoutError,
   validateOptions,
 } from "../calls/mod.ts";
 import { interruptible } from "./interruptible.ts";
@@ -49,6 +50,7 @@ import {
   type StateMachineCallOptions,
 } from "./options.ts";
 import { type CallLimits, unlessAborted } from "./routing/call_limits.ts";
+import type { FailureSummary } from "./routing/attempt_errors.ts";
 import { Caller, type CallerOptions } from "./routing/caller.ts";
 import { PageStream, type ResponseStream, type StreamOptions } from "./routing/page_stream.ts";
 import { expectResponse } from "./routing/response_types.ts";
@@ -244,7 +246,12 @@ export class RpcClient {
     const open = () =>
       batches = this.openSubscription(query, options, (events, progressIndex) => ({ events, progressIndex }));
     async function* iterate() {
-      for await (const batch of open()) yield batch;
+      try {
+        for await (const batch of open()) yield batch;
+      } catch (error) {
+        if (!(error instanceof TimeoutError) || error.reason !== "interrupted") throw error;
+        throw new TimeoutError(`${error.detail}; subscribe again and expect missed events`, error.reason);
+      }
     }
     return interruptible(iterate(), () => void batches?.return());
   }
@@ -361,6 +368,11 @@ export class RpcClient {
   /** What has delayed requests since `sinceMs`, per server. */
   describeWait(sinceMs: number): string {
     return this.#caller.describeWait(sinceMs);
+  }
+
+  /** The attempts that have failed since `sinceMs`, if any. */
+  recentFailures(sinceMs: number): FailureSummary | undefined {
+    return this.#caller.recentFailures(sinceMs);
   }
 
   /** Creates a client of the same cluster with the same options, but with its own session and connections. */

@@ -40,6 +40,7 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     clone: null,
     holdWrites: null,
     describeWait: null,
+    recentFailures: null,
     close: null,
   }],
   [store, {

@@ -5,6 +5,7 @@
  * @module
  */
 import { type Attempt, isNotLeader, isSlow, isUnresponsive } from "./retry_policy.ts";
+import { formatServerAddress } from "../transport/platform.ts";
 import {
   type ClientError,
   NoLeaderError,
@@ -35,7 +36,18 @@ interface AttemptError {
   readonly text: string;
   /** The `reason` of the node's error response, if any. */
   readonly reason?: string;
+  /** Whether the server sent nothing in time. */
+  readonly isSilent?: boolean;
+  /** The target of a redirect. */
+  readonly leader?: { readonly node: number; readonly address: string };
   readonly atMs: number;
+}
+
+export interface FailureSummary {
+  /** For people, with addresses. */
+  readonly description: string;
+  /** Each server's failure, without its address. */
+  readonly causes: readonly string[];
 }
 
 export class AttemptErrors {
@@ -68,11 +80,27 @@ export class AttemptErrors {
     this.#byServer.clear();
   }
 
-  /** Describes the failures at or after `sinceMs`, one per server. */
-  describe(sinceMs: number): string[] {
-    return [...this.#byServer].filter(([, { atMs }]) => atMs >= sinceMs).map(([server, { text }]) =>
-      server + text
+  /** Summarizes the failures at or after `sinceMs`, if there are any. */
+  summarize(sinceMs: number): FailureSummary | undefined {
+    const recent = new Map([...this.#byServer].filter(([, { atMs }]) => atMs >= sinceMs));
+    if (recent.size === 0) return undefined;
+    const failures = [...recent.values()];
+    // A dead host first leaves a request without a response, and then a connection attempt. That is one cause.
+    const causes = failures.map(({ isSilent, text }) => isSilent ? "silence" : text);
+    // Until their election timeout, followers redirect to a dead leader and fail to forward to it. Say so just once.
+    const leader = failures.findLast(({ kind }) => kind === "redirected" || kind === "noLeader")?.leader;
+    const atLeader = leader && recent.get(leader.address);
+    const isLeaderReached = failures.some(({ kind }) =>
+      kind === "slow" || kind === "noSpace" || kind === "rejected"
     );
+    if (
+      leader !== undefined && !isLeaderReached && (atLeader?.kind === "unreachable" || atLeader?.isSilent)
+    ) {
+      const description =
+        `the leader, node ${leader.node}, is down or unreachable at ${leader.address}${atLeader.text}`;
+      return { description, causes };
+    }
+    return { description: [...recent].map(([server, { text }]) => server + text).join(", "), causes };
   }
 
   /** Builds the timeout error for a request that started at `sinceMs`. */
@@ -151,14 +179,17 @@ function toAttemptError(attempt: Attempt, atMs: number): AttemptError | undefine
     return { kind: "tooManyConnections", text: `: ${attempt.reason}`, atMs };
   }
   if (attempt.kind === "unreachable" && isUnresponsive(attempt)) {
-    return { kind: "connecting", text: `: ${attempt.reason}`, atMs };
+    return { kind: "connecting", text: `: ${attempt.reason}`, isSilent: true, atMs };
   }
   if (attempt.kind !== "responded") {
-    return { kind: isSlow(attempt) ? "slow" : attempt.kind, text: `: ${attempt.reason}`, atMs };
+    const kind = isSlow(attempt) ? "slow" : attempt.kind;
+    return { kind, text: `: ${attempt.reason}`, isSilent: isUnresponsive(attempt), atMs };
   }
   const { response } = attempt;
   if (response.type === "RedirectResponse") {
-    return { kind: "redirected", text: `: redirected to node ${response.leader}`, atMs };
+    const { leader: node, host, clientPort: port } = response;
+    const leader = { node, address: formatServerAddress({ host, port }) };
+    return { kind: "redirected", text: `: redirected to node ${node}`, leader, atMs };
   }
   if (response.type !== "ErrorResponse") return undefined;
   const { code, message, reason } = response;

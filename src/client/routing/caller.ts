@@ -20,7 +20,7 @@ import { ServerProbe } from "./server_probe.ts";
 import { ServerOrder } from "./server_order.ts";
 import { Servers, type ServersOptions } from "./servers.ts";
 import { WaitMonitor } from "./wait_monitor.ts";
-import { AttemptErrors, SIGNIFICANT_WAIT_MS } from "./attempt_errors.ts";
+import { AttemptErrors, type FailureSummary, SIGNIFICANT_WAIT_MS } from "./attempt_errors.ts";
 import { PendingReads } from "./pending_reads.ts";
 
 export interface CallerOptions extends ServersOptions {
@@ -66,9 +66,13 @@ export class Caller {
 
   /** What has delayed requests since `sinceMs`, per server. */
   describeWait(sinceMs: number): string {
-    const { servers, attemptErrors } = this.#shared;
-    return servers.describeWaits(this.nowMs - SIGNIFICANT_WAIT_MS).join(", ") ||
-      attemptErrors.describe(sinceMs).join(", ") || "no response yet";
+    const pending = this.#shared.servers.describeWaits(this.nowMs - SIGNIFICANT_WAIT_MS);
+    if (pending.length > 0) return pending.join(", ");
+    return this.recentFailures(sinceMs)?.description ?? "no response yet";
+  }
+
+  recentFailures(sinceMs: number): FailureSummary | undefined {
+    return this.#shared.attemptErrors.summarize(sinceMs);
   }
 
   /** Returns the limits for a call that starts now. */

@@ -285,10 +285,10 @@ function interruptedError(
     return new RequestError(last.message, last.reason);
   }
   const reason = outcome.kind === "responded" ? describeResponse(last) : outcome.reason;
-  const fix = request.type === "SubscribeRequest"
-    ? "watch() resumes automatically; after subscribe(), subscribe again and expect missed events"
-    : "restart the request";
-  return new TimeoutError(`response from ${formatServerAddress(server)} was interrupted (${reason}); ${fix}`);
+  const message = `response from ${formatServerAddress(server)} was interrupted (${reason})`;
+  // Watches, locks and workers subscribe again by themselves, so only `subscribe()` adds advice.
+  const fix = request.type === "SubscribeRequest" ? "" : "; restart the request";
+  return new TimeoutError(message + fix, "interrupted");
 }
 
 function describeResponse(last: ClientResponse | undefined): string {

@@ -47,6 +47,11 @@ export function mergeOptions<More extends Omit<ClientOptions, "servers">>(
 ): More & ClientOptions {
   validateOptions(call, more, schema);
   if (typeof to === "string" || isList(to)) return { ...more, servers: parseAddresses(to) };
+  if (to === undefined) {
+    throw new RequestError(
+      'addresses must be "HOST:PORT,...", got undefined; if they come from an environment variable, set it',
+    );
+  }
   validateOptions(call, to, schema);
   return { ...more, ...to };
 }

@@ -2,9 +2,14 @@
  * Reports the failures of calls that retry indefinitely. Without it, a worker with a wrong address would look exactly
  * like one whose queue is empty.
  *
+ * The first error is rarely the one that matters. When a node restarts with a certificate that the worker does not
+ * trust, the worker sees a closed connection, then refused ones, and only then the certificate. So a failing call looks
+ * up its current cause every five seconds, and reports it if it has changed.
+ *
  * @module
  */
 import { type ClientError, TimeoutError } from "../../calls/mod.ts";
+import type { RpcClient } from "../rpc_client.ts";
 import { type ClientPlatform, startTimeout } from "../transport/platform.ts";
 
 /** Whether the cluster is serving a call that retries in the background. */
@@ -18,8 +23,9 @@ export interface ConnectionStatus {
 /** The option that `watch()`, `listen()`, `observe()`, `elect()` and `lock()` share. */
 export interface StatusOptions {
   /**
-   * Called when the call connects, and whenever it is disconnected or recovers. If it throws, the call fails. By default,
-   * a failure that lasts for 5 s is printed to standard error, at most once a minute, and so is its end.
+   * Called when the call connects, is disconnected or recovers, and when the cause of a failure changes. If it throws,
+   * the call fails. By default, a failure that lasts for 5 s is printed to standard error, and so are a new cause, a
+   * reminder every minute, and the end.
    */
   readonly onStatus?: ((status: ConnectionStatus) => void) | undefined;
 }
@@ -28,7 +34,10 @@ export interface StatusOptions {
 const CHECK_INTERVAL_MS = 1_000;
 /** Longer than an ordinary failover. */
 const LASTING_CHECKS = 5;
-const PRINT_INTERVAL_MS = 60_000;
+const LASTING_MS = LASTING_CHECKS * CHECK_INTERVAL_MS;
+const REMINDER_INTERVAL_MS = 60_000;
+/** How many of its latest reports a `CauseFilter` remembers. */
+const REMEMBERED_REPORTS = 32;
 
 /** A queue consumer watches and sends requests concurrently, and either can fail while the other works. */
 type Channel = "main" | "commands";
@@ -36,16 +45,22 @@ type Channel = "main" | "commands";
 interface Wait {
   readonly sinceMs: number;
   checkCount: number;
-  /** The latest attempt's error. */
-  error?: ClientError;
+  /** The call's latest error. */
+  failure?: { readonly error: ClientError; readonly atMs: number };
   cancelCheck?: () => void;
+}
+
+interface Cause {
+  /** Equal for failures that differ only in their numbers, or in which server had which error. */
+  readonly key: string;
+  readonly error: ClientError;
 }
 
 /** What a reporter needs from its client. */
 interface ReporterContext {
   readonly platform: ClientPlatform;
   readonly log: FailureLog;
-  describeWait(sinceMs: number): string;
+  readonly client: Pick<RpcClient, "describeWait" | "recentFailures">;
 }
 
 /**
@@ -59,6 +74,7 @@ export class RetryReporter {
   readonly #context: ReporterContext;
   readonly #onStatus: StatusOptions["onStatus"];
   readonly #waits = new Map<Channel, Wait>();
+  readonly #causes = new CauseFilter();
   #connected: boolean | undefined;
   readonly #callbackFailed = new AbortController();
 
@@ -83,18 +99,19 @@ export class RetryReporter {
   }
 
   failed(error: ClientError, channel: Channel = "main"): void {
-    this.#startWait(channel).error = error;
-    this.#setStatus({ connected: false, error });
+    const wait = this.#startWait(channel);
+    wait.failure = { error, atMs: this.#context.platform.now() };
+    if (!this.isFailing) this.#reportFailure({ key: this.#findCause(wait).key, error });
   }
 
   succeeded(channel: Channel = "main"): void {
     this.#waits.get(channel)?.cancelCheck?.();
     this.#waits.delete(channel);
     for (const other of this.#waits.values()) {
-      if (other.error !== undefined || other.checkCount >= LASTING_CHECKS) return;
+      if (other.failure !== undefined || other.checkCount >= LASTING_CHECKS) return;
     }
     this.#context.log.remove(this, "works again");
-    this.#setStatus({ connected: true });
+    if (this.#connected !== true) this.#setStatus({ connected: true });
   }
 
   /** The call no longer retries. */
@@ -122,15 +139,30 @@ export class RetryReporter {
     });
   }
 
-  #reportLasting({ sinceMs, error: lastError }: Wait): void {
-    const { log, describeWait } = this.#context;
-    const explain = () => lastError ?? new TimeoutError(`waiting for the cluster (${describeWait(sinceMs)})`);
-    if (this.#onStatus === undefined) log.add(this, sinceMs, explain);
-    if (!this.isFailing) this.#setStatus({ connected: false, error: explain() });
+  #reportLasting(wait: Wait): void {
+    const { log, platform } = this.#context;
+    const cause = this.#findCause(wait);
+    if (this.#onStatus === undefined) log.add(this, wait.sinceMs, cause);
+    if (!this.isFailing || this.#causes.isNews(cause.key, platform.now())) this.#reportFailure(cause);
+  }
+
+  /** Prefers the client's latest attempts, since one request may be retried for minutes before the call gets an error. */
+  #findCause({ sinceMs, failure }: Wait): Cause {
+    const { client, platform } = this.#context;
+    const recentMs = platform.now() - LASTING_MS;
+    const attempts = client.recentFailures(Math.max(sinceMs, recentMs));
+    if (attempts !== undefined) return createCause(attempts.causes, waitingError(attempts.description));
+    const isRecent = failure !== undefined && failure.atMs >= recentMs;
+    const error = isRecent ? failure.error : waitingError(client.describeWait(sinceMs));
+    return createCause([error.detail], error);
+  }
+
+  #reportFailure({ key, error }: Cause): void {
+    this.#causes.record(key, this.#context.platform.now());
+    this.#setStatus({ connected: false, error });
   }
 
   #setStatus(status: ConnectionStatus): void {
-    if (this.#connected === status.connected) return;
     this.#connected = status.connected;
     const fail = (error: unknown) => this.#callbackFailed.abort(error);
     try {
@@ -138,6 +170,43 @@ export class RetryReporter {
     } catch (error) {
       fail(error);
     }
+  }
+}
+
+function waitingError(description: string): ClientError {
+  return new TimeoutError(`waiting for the cluster (${description})`);
+}
+
+function createCause(reasons: readonly string[], error: ClientError): Cause {
+  const distinct = new Set(reasons.map((reason) => reason.replaceAll(/[\d.]+/g, "")));
+  return { key: [...distinct].sort().join("\n"), error };
+}
+
+/**
+ * Decides when a changed cause is worth reporting. A node in a crash loop refuses and drops connections in turn, for
+ * hours. So a new cause is reported promptly, but one that returns waits 10 s after its last report, then 20 s, and so
+ * on up to a minute.
+ */
+class CauseFilter {
+  /** Oldest first. */
+  readonly #reports: { readonly key: string; readonly atMs: number }[] = [];
+
+  get lastReportMs(): number {
+    return this.#reports.at(-1)?.atMs ?? -Infinity;
+  }
+
+  isNews(key: string, nowMs: number): boolean {
+    if (key === this.#reports.at(-1)?.key) return false;
+    // The calls that share a log are checked at about the same time, and each may have a cause of its own.
+    if (nowMs - this.lastReportMs < LASTING_MS - CHECK_INTERVAL_MS) return false;
+    const earlier = this.#reports.filter((report) => report.key === key);
+    const delayMs = Math.min(LASTING_MS * 2 ** earlier.length, REMINDER_INTERVAL_MS);
+    return earlier.every(({ atMs }) => nowMs - atMs >= delayMs);
+  }
+
+  record(key: string, nowMs: number): void {
+    this.#reports.push({ key, atMs: nowMs });
+    if (this.#reports.length > REMEMBERED_REPORTS) this.#reports.shift();
   }
 }
 
@@ -149,31 +218,35 @@ export class RetryReporter {
 export class FailureLog {
   readonly #platform: ClientPlatform;
   readonly #failing = new Set<RetryReporter>();
-  #printedMs = -Infinity;
-  /** Whether a failure has been printed, but not yet its end. */
-  #isEndDue = false;
+  readonly #causes = new CauseFilter();
+  /** The labels whose failure has been printed, but not yet its end. */
+  readonly #printedLabels = new Set<string>();
 
   constructor(platform: ClientPlatform) {
     this.#platform = platform;
   }
 
-  add(call: RetryReporter, sinceMs: number, explain: () => ClientError): void {
+  add(call: RetryReporter, sinceMs: number, { key, error }: Cause): void {
     this.#failing.add(call);
     const nowMs = this.#platform.now();
-    if (nowMs - this.#printedMs < PRINT_INTERVAL_MS) return;
-    this.#printedMs = nowMs;
-    this.#isEndDue = true;
+    const isReminderDue = nowMs - this.#causes.lastReportMs >= REMINDER_INTERVAL_MS;
+    if (!isReminderDue && !this.#causes.isNews(key, nowMs)) return;
+    this.#causes.record(key, nowMs);
+    this.#printedLabels.add(call.label);
     const seconds = Math.round((nowMs - sinceMs) / 1_000);
     const others = this.#failing.size > 1 ? ` (like ${this.#failing.size - 1} more)` : "";
     this.#platform.warn?.(
-      `drafty: ${call.label} has been retrying for ${seconds} s${others}: ${explain().detail}`,
+      `drafty: ${call.label} has been retrying for ${seconds} s${others}: ${error.detail}`,
     );
   }
 
+  /** Prints the ending if a line has named this call, and no other call of that name is still failing. */
   remove(call: RetryReporter, ending: string): void {
-    this.#failing.delete(call);
-    if (this.#failing.size > 0 || !this.#isEndDue) return;
+    if (!this.#failing.delete(call) || !this.#printedLabels.has(call.label)) return;
+    for (const other of this.#failing) {
+      if (other.label === call.label) return;
+    }
+    this.#printedLabels.delete(call.label);
     this.#platform.warn?.(`drafty: ${call.label} ${ending}`);
-    this.#isEndDue = false;
   }
 }

@@ -70,11 +70,7 @@ export class RpcCalls extends StoreCalls {
     const log = this.#failureLogs.get(operation) ?? new FailureLog(platform);
     this.#failureLogs.set(operation, log);
     const label = `${operation}(${typeof name === "string" ? JSON.stringify(name) : ""})`;
-    return new RetryReporter(
-      { platform, log, describeWait: (sinceMs) => client.describeWait(sinceMs) },
-      label,
-      onStatus,
-    );
+    return new RetryReporter({ platform, log, client }, label, onStatus);
   }
 
   /** Closes the client immediately. Resolves when its locks are released, or the attempt has timed out. */

@@ -158,3 +158,23 @@ Deno.test("attempts to reach dead hosts are bounded, do not delay their recovery
   cluster.caller.close();
   assertEquals(cluster.timers.size, 0);
 });
+
+Deno.test("a delete that fails as unreachable is not sent when the connection opens after all", () => {
+  // The first expires by itself, and the second leaves each server with all its waiting requests.
+  for (const timeoutMs of [500, 5_000]) {
+    const cluster = new FakeCluster();
+    cluster.connectMs = 12_000;
+    const results = startWrites(cluster, 1, { timeoutMs });
+    cluster.pass(30_000);
+    assertEquals(cluster.call(1, GET), ["done"]);
+    assertEquals([results, cluster.takeRecipients("DeleteRequest")], [["unreachable"], []]);
+  }
+});
+
+Deno.test("a wait for a dead leader names it once, without the redirects that lead there", () => {
+  const cluster = createCluster();
+  cluster.frozen = [3];
+  cluster.start(1, GET);
+  cluster.pass(1_200);
+  assertMatch(cluster.caller.describeWait(0), /^the leader, node 3, is down or unreachable at a:3: [^,]*$/);
+});

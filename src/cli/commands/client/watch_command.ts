@@ -68,7 +68,8 @@ ${TUPLES}`,
     };
     let wasDisconnected = false;
     const onStatus = ({ connected, error }: ConnectionStatus) => {
-      if (!connected) print({ note: `watch disconnected (${error?.code}); reconnecting` });
+      if (!connected && wasDisconnected) print({ note: `watch still disconnected: ${error?.detail}` });
+      else if (!connected) print({ note: `watch disconnected (${error?.code}); reconnecting` });
       else if (wasDisconnected) print({ note: "watch reconnected" });
       wasDisconnected = !connected;
     };
