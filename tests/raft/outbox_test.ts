@@ -45,3 +45,13 @@ Deno.test("a response is not replaced by one that waits for a later write", () =
   assertEquals(outbox.release(first).messages, [createResponse(1)]);
   assertEquals(outbox.release(second).messages, [createResponse(2)]);
 });
+
+Deno.test("an acceptance and a rejection of the same entries do not replace each other", () => {
+  for (const success of [true, false]) {
+    const outbox = new Outbox(0);
+    const sequence = issueHardState(outbox);
+    const responses = [createResponse(1, success), createResponse(2, !success)];
+    for (const response of responses) outbox.sendAfterHardState(response);
+    assertEquals(outbox.release(sequence).messages, responses);
+  }
+});

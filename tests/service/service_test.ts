@@ -149,3 +149,21 @@ Deno.test("a rejoining node without a leader refuses an export as soon as it is 
   node.view.hasLostLeader = true;
   assertEquals(await pass(100), ["export noLeader"]);
 });
+
+Deno.test("a write that was queued during an election is dropped if its caller has left", async () => {
+  const { node, store, track, pass } = createNode();
+  const write = node.write.bind(node);
+  const held: Parameters<typeof write>[] = [];
+  node.write = (...args) => void held.push(args);
+  let count = 0;
+  // Fill the session's window, so that the next writes are queued.
+  while (held.length === count++) void store.submit("recordBackup", {});
+  const presence = { isClosed: false, onHangUp() {} };
+  track("stayed", store.submit("recordBackup", {}, { presence: { ...presence } }));
+  track("left", store.submit("recordBackup", {}, { presence }));
+  presence.isClosed = true;
+  node.view.currentTerm++;
+  node.write = write;
+  for (const args of held) write(...args);
+  assertEquals((await pass(0)).sort(), ["left timeout", "stayed"]);
+});

@@ -150,6 +150,19 @@ Deno.test("a readmitted node acknowledges nothing until it has replaced a copied
   assertDiskState(disk, "intact");
 });
 
+Deno.test("only readmission replaces a copied checkpoint, since the timer would share its temporary file", () => {
+  const { disk, storage, backup } = createNode();
+  storage.close();
+  restoreFiles(disk, "d", backup);
+  const { storage: restored } = open(disk);
+  failWrites(disk, "d/checkpoint");
+  assertThrows(() => restored.append(READMITTED), StorageBlockedError);
+  const operations: string[] = [];
+  disk.beforeOperation = (operation) => operations.push(operation);
+  restored.checkpoint();
+  assertEquals(operations, []);
+});
+
 Deno.test("a power cut during readmission never leaves the restored hard state trusted", () => {
   for (let step = 0, isCut = true; isCut; step++) {
     const { disk, storage, backup } = createNode();

@@ -70,6 +70,6 @@ export function findRelativeImports(file: SourceFile): string[] {
 /** Blanks out comments, preserving line numbers. */
 export function withoutComments(text: string): string {
   return text
-    .replace(/\/\*[\s\S]*?\*\//g, (comment) => comment.replace(/[^\n]/g, " "))
+    .replace(/(?<=^|[\s({[])\/\*[\s\S]*?\*\//g, (comment) => comment.replace(/[^\n]/g, " "))
     .replace(/(^|\s)\/\/.*$/gm, "$1");
 }

@@ -187,8 +187,8 @@ export class WriteAheadLog {
   /** Makes all appended batches durable; a no-op if they already are. @throws StorageIoError */
   *sync(): DiskTask {
     this.#requireUsable();
-    if (this.#current === undefined || this.#syncedBytes === this.#endBytes) return;
-    yield* this.#settings.guard.attempt(io(this.#current.file, "sync"));
+    if (this.#syncedBytes === this.#endBytes) return;
+    yield* this.#settings.guard.attempt(io(this.#requireSegment().file, "sync"));
     this.#commitBytes = this.#endBytes - this.#syncedBytes;
     this.#onSynced();
   }
@@ -295,7 +295,7 @@ export class WriteAheadLog {
    */
   *seal(): DiskTask {
     yield* this.sync();
-    if (this.#isSealed || this.#mustRotate || this.#current === undefined) return;
+    if (this.#isSealed || this.#mustRotate) return;
     this.#writer.reset();
     const crc = this.#format.writeSealed(
       this.#writer,
@@ -305,7 +305,7 @@ export class WriteAheadLog {
     );
     yield* this.#write();
     this.#crc = crc;
-    yield* this.#settings.guard.attempt(this.#truncateToEnd(this.#current.file));
+    yield* this.#settings.guard.attempt(this.#truncateToEnd(this.#requireSegment().file));
     this.#isSealed = true;
   }
 
@@ -315,11 +315,17 @@ export class WriteAheadLog {
     this.#isClosed = true;
   }
 
+  /** A log without a segment must rotate before it writes. Carrying on would acknowledge entries that are in no file. */
+  #requireSegment() {
+    if (this.#current === undefined) throw new Error("the write-ahead log has no active segment");
+    return this.#current;
+  }
+
   #onSynced(): void {
     this.#syncedBytes = this.#endBytes;
     // An fsync proves nothing about a recovered batch, whose pages an earlier, failed one may have marked clean.
-    if (this.#current === undefined || this.#lastBatch !== undefined) return;
-    this.#durable = { segment: this.#current.sequence, offset: this.#endBytes, crc: this.#crc };
+    if (this.#lastBatch !== undefined) return;
+    this.#durable = { segment: this.#requireSegment().sequence, offset: this.#endBytes, crc: this.#crc };
   }
 
   #mark(): Mark {
@@ -364,9 +370,11 @@ export class WriteAheadLog {
 
   /** @param offsets where each entry starts in the active segment */
   #index(entries: readonly Entry[], offsets: readonly number[]): void {
-    const path = this.#current?.file.path ?? "";
+    const { path } = this.#requireSegment().file;
     entries.forEach((entry, at) => {
-      this.#offsets.add(entry, path, this.#format, offsets[at] ?? 0, offsets[at + 1] ?? this.#endBytes);
+      const offset = offsets[at];
+      if (offset === undefined) throw new Error(`entry ${entry.index} was not written to ${path}`);
+      this.#offsets.add(entry, path, this.#format, offset, offsets[at + 1] ?? this.#endBytes);
     });
   }
 
@@ -376,8 +384,7 @@ export class WriteAheadLog {
 
   *#write(): DiskTask {
     const bytes = this.#writer.view();
-    if (bytes.length === 0 || this.#current === undefined) return;
-    const { file } = this.#current;
+    const { file } = this.#requireSegment();
     try {
       yield* appendAll(file, bytes, this.#endBytes);
     } catch (error) {

@@ -46,7 +46,7 @@ export default [{
 }, {
   name: "failed-sync-recorded",
   file: "src/storage/wal/write_ahead_log.ts",
-  find: " || this.#lastBatch !== undefined",
+  find: "if (this.#lastBatch !== undefined) return;",
   replace: "",
   test: "tests/storage/wal/failed_sync_test.ts",
 }, {
