@@ -1,7 +1,7 @@
 /**
  * Peer messages.
  *
- * Peer messages are one-shot: a response arrives on a different connection than its request. It therefore
+ * Connections are one-way: a response arrives on a different connection than its request. It therefore
  * carries the fields needed to correlate the two (`requestTerm`, `matchIndex`, `readRound`).
  *
  * @module

@@ -100,7 +100,7 @@ export async function parseArguments<O extends Options>(
   if (spelling !== undefined) {
     const name = spelling.replace(/^--?/, "");
     if (name === "token") throw new UsageError(TOKEN_OPTION_MESSAGE);
-    const hint = await findHint?.(name);
+    const hint = names.includes(name) ? `did you mean --${name}?` : await findHint?.(name);
     const match = hint === undefined ? await suggestion(name, known, "--") : `; ${hint}`;
     throw new UsageError(`unknown option ${spelling}${match || `; see ${helpPage}`}`);
   }

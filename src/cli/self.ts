@@ -42,7 +42,7 @@ export function displayCommand(): string {
   // On Windows, a launcher next to the bundle runs it, and the path looks like /C:/shop/drafty.bundle.
   const launcher = /^\/(.*)\.bundle$/.exec(decodeURIComponent(pathname))?.[1];
   if (launcher !== undefined) {
-    return launcher.includes("/node_modules/") ? "npx drafty" : displayPath(launcher);
+    return launcher.includes("/node_modules/") ? "npx --no-install @drafty/server" : displayPath(launcher);
   }
   if (isScript(pathname)) return displayPath(decodeURIComponent(pathname));
   // If Deno came from npm, it may not be on the PATH.

@@ -81,8 +81,8 @@ export class StoreService extends StoreCalls {
   }
 
   /** Fails the requests in progress and all later ones. */
-  close(): void {
-    this.#closing.abort(clientClosed());
+  close(reason = clientClosed()): void {
+    this.#closing.abort(reason);
   }
 
   /** Throws if the identity has been revoked since a read was authorized. */

@@ -49,3 +49,8 @@ Deno.test("-h requests help unless it is an option value", async () => {
   const value = await parseArguments(["--prefix", "-h"], OPTIONS);
   assertEquals([help.wantsHelp, value.wantsHelp, value.args.prefix], [true, false, "-h"]);
 });
+
+Deno.test("an option with a single dash gets its own spelling as the hint", async () => {
+  const findHint = () => Promise.resolve("it belongs to another command");
+  await assertRejects(() => parseArguments(["-json"], OPTIONS, findHint), UsageError, "did you mean --json?");
+});

@@ -44,3 +44,9 @@ tidyTest("the files that the tasks run exist", () => {
     [],
   );
 });
+
+// The npm name `drafty` is someone else's, and the scope `@drafty` is not reserved yet.
+tidyTest("nothing tells npx to download a drafty package", () => {
+  const download = /\bnpx\s+((--yes|-y)\s+)?@?drafty\b/;
+  assertEquals(textFiles().filter(({ text }) => download.test(text)).map(({ path }) => path), []);
+});

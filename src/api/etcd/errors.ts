@@ -91,6 +91,9 @@ export function toGrpcError(error: unknown): GrpcError {
   if (!(error instanceof ClientError || error instanceof HttpError)) {
     return new GrpcError("Internal", `${error}`);
   }
+  if (error instanceof ClientError && error.reason === "tokenChanged") {
+    return new GrpcError("Unavailable", error.message);
+  }
   const hasReason = error instanceof ClientError &&
     (error.code === "rejected" || error.reason === "cannotServe");
   const reason = hasReason ? error.reason : error.code;

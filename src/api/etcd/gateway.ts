@@ -285,7 +285,7 @@ export class EtcdGateway implements Pick<Gateway, "hasPath" | "handle" | "reject
     if (method.isWatch && backend.cannotServe) throw etcdError("cannotServe");
     const report = (error: unknown) => this.#report(request, error);
     const unsent = this.#options.resources.outputs.open(request);
-    const account = caller.streams.open(request, unsent, () => stream.end(etcdError("clientClosed")));
+    const account = caller.streams.open(request, unsent, (reason) => stream.end(toGrpcError(reason)));
     const stream: MessageStream<DescMessage> = new MessageStream({
       input: method.input,
       output: method.output,

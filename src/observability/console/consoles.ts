@@ -100,7 +100,9 @@ export class Consoles<Connection extends object> {
     words: readonly string[],
   ): readonly string[] {
     if (command === undefined) {
-      throw new ConsoleError(`unknown command "${word}"; type help for a list`);
+      // A command of one of drafty's ancestors; see docs/learn/ancestors.md.
+      const hint = word === "youre_the_leader" ? "use new-state leader" : "type help for a list";
+      throw new ConsoleError(`unknown command "${word}"; ${hint}`);
     }
     const { name, parameters } = command;
     if (words.length > parameters.length) {

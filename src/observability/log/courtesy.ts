@@ -7,7 +7,13 @@
 import type { ClientRequest, ClientResponse, PeerMessage, VoteRejection } from "../../../packraft/mod.ts";
 import { lastIndexOf } from "../../raft/mod.ts";
 import { AYE, notTheLeader, POLITE_NOT_FOUND } from "./courteous_replies.ts";
-import { formatClientRequest, formatClientResponse, previewBytes } from "./message_format.ts";
+import {
+  formatClientRequest,
+  formatClientResponse,
+  previewBytes,
+  previewCommand,
+  previewQuery,
+} from "./message_format.ts";
 
 export function politePeerMessage(message: PeerMessage): string {
   const { term } = message;
@@ -98,9 +104,9 @@ export function politeRequest(request: ClientRequest): string {
     case "PutRequest":
       return `Please set ${previewBytes(request.key)} to ${previewBytes(request.value)}.`;
     case "SubmitRequest":
-      return `Please do ${previewBytes(request.command)}.`;
+      return `Please apply the command ${previewCommand(request)}.`;
     case "QueryRequest":
-      return `Would you tell me ${previewBytes(request.query)}, please?`;
+      return `Would you answer the query ${previewQuery(request)}, please?`;
     case "DeleteRequest":
       return `Please delete ${previewBytes(request.key)}.`;
     case "TransferRequest":
@@ -130,9 +136,8 @@ export function politeResponse(response: ClientResponse): string {
       return response.found ? `It is ${previewBytes(response.value)}.` : POLITE_NOT_FOUND;
     case "PutResponse":
     case "DeleteResponse":
-      return AYE;
     case "SubmitResponse":
-      return response.result.length === 0 ? AYE : `${AYE} ${previewBytes(response.result)}.`;
+      return AYE;
     case "RedirectResponse":
       return notTheLeader(response.leader);
     case "ErrorResponse":

@@ -4,7 +4,14 @@
  *
  * @module
  */
-import type { ClientRequest, ClientResponse, PeerMessage } from "../../../packraft/mod.ts";
+import {
+  type ClientRequest,
+  type ClientResponse,
+  KEY_VALUE_NAME,
+  type MachineField,
+  type PeerMessage,
+} from "../../../packraft/mod.ts";
+import { findCommandType, findQueryType } from "../../kv/mod.ts";
 import { type DiskState, lastIndexOf } from "../../raft/mod.ts";
 import { formatClockJump, type ReplicaEvent } from "../../replica/mod.ts";
 import { formatSize, nodeList } from "../../text/mod.ts";
@@ -113,11 +120,11 @@ export function formatClientRequest(request: ClientRequest): string {
     case "ConsoleRequest":
       return request.line === "" ? "poll console" : `console command: ${request.line}`;
     case "SubmitRequest":
-      return `submit ${previewBytes(request.command)} (sequence ${request.sequence})`;
+      return `submit ${previewCommand(request)} (sequence ${request.sequence})`;
     case "QueryRequest":
-      return `query ${previewBytes(request.query)}${READ_MODE_SUFFIXES[request.mode]}`;
+      return `query ${previewQuery(request)}${READ_MODE_SUFFIXES[request.mode]}`;
     case "SubscribeRequest":
-      return `subscribe to ${previewBytes(request.query)}`;
+      return `subscribe to ${previewQuery(request)}`;
     case "UnsubscribeRequest":
       return `cancel subscription ${request.subscription}`;
     case "PingRequest":
@@ -143,6 +150,19 @@ export function formatClientRequest(request: ClientRequest): string {
     case "DeleteRequest":
       return `delete ${previewBytes(request.key)} (sequence ${request.sequence})`;
   }
+}
+
+/** The store's queries are binary, so their names say more than their bytes. */
+export function previewQuery({ machine, query }: MachineField & { readonly query: Uint8Array }): string {
+  const type = machine === KEY_VALUE_NAME ? findQueryType(query) : undefined;
+  return type === undefined ? previewBytes(query) : `"${type.name}"`;
+}
+
+export function previewCommand(
+  { machine, command }: MachineField & { readonly command: Uint8Array },
+): string {
+  const type = machine === KEY_VALUE_NAME ? findCommandType(command) : undefined;
+  return type === undefined ? previewBytes(command) : `"${type.name}"`;
 }
 
 function abbreviateList(items: readonly string[]): string {
@@ -179,8 +199,11 @@ export function formatClientResponse(response: ClientResponse): string {
       return `${response.text.split("\n").length - 1} lines of console output`;
     case "SubmitResponse":
       return `applied at entry ${response.index}: ${previewBytes(response.result)}`;
-    case "QueryResponse":
-      return `${response.results.length} results${response.more ? ", more to come" : ""}`;
+    case "QueryResponse": {
+      // Not their number, which reads as a number of keys although one result can hold many.
+      const sizeBytes = response.results.reduce((sum, { length }) => sum + length, 0);
+      return `${formatSize(sizeBytes)} of results${response.more ? ", more to come" : ""}`;
+    }
     case "SubscribeResponse":
       return `${response.events.length} events${response.done ? ", end of stream" : ""}`;
     case "KeepAliveResponse":

@@ -106,7 +106,7 @@ slowTest("probes need no credentials, and other calls stay within the caller's r
   assertEquals(await readError(interrupted), {
     grpc_code: 14,
     http_code: 503,
-    message: "etcdserver: server stopped",
+    message: "drafty: the token expired, or was revoked or changed",
     http_status: "Service Unavailable",
   });
   assertEquals((await readError(await observe())).http_status, "Unauthorized");

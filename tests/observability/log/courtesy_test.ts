@@ -1,6 +1,7 @@
 /** The classroom preset has a courteous phrase for every message. */
 import { assert, assertEquals } from "@std/assert";
-import { isProposalMessage, type PeerMessage } from "../../../packraft/mod.ts";
+import { isProposalMessage, KEY_VALUE_NAME, type PeerMessage } from "../../../packraft/mod.ts";
+import { encodeQuery } from "../../../src/calls/mod.ts";
 import { politePeerMessage, politeRequest, politeResponse } from "../../../src/observability/log/courtesy.ts";
 import { VALID_VECTORS } from "../../support/packraft/vectors.ts";
 
@@ -31,5 +32,13 @@ Deno.test("keeps the tone of the original systems", () => {
   assertEquals(
     politeResponse({ type: "RedirectResponse", leader: 2, host: "h", clientPort: 1 }),
     "I am not the leader. The last leader I heard from is node 2.",
+  );
+});
+
+Deno.test("names a store query instead of printing its bytes", () => {
+  const query = encodeQuery("read", { database: "", ranges: [] });
+  assertEquals(
+    politeRequest({ type: "QueryRequest", mode: "any", machine: KEY_VALUE_NAME, query }),
+    'Would you answer the query "read", please?',
   );
 });

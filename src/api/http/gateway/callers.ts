@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { ClientClosedError } from "../../../calls/mod.ts";
 import type { Credentials, Identity } from "../../../auth/mod.ts";
 import type { Capacity, Clock } from "../../../runtime/mod.ts";
 import type { StoreService } from "../../../service/mod.ts";
@@ -83,8 +84,10 @@ export class HttpCallers {
     for (const [identity, { store, streams }] of this.#byIdentity) {
       if (this.#options.authenticator.access.isCurrent(identity)) continue;
       this.#byIdentity.delete(identity);
-      streams.revoke();
-      store.close();
+      // Not an authentication error, since a token whose role has changed can simply retry.
+      const reason = new ClientClosedError("the token expired, or was revoked or changed", "tokenChanged");
+      streams.revoke(reason);
+      store.close(reason);
     }
   }
 }

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { ClientClosedError, type ClientError } from "../../../calls/mod.ts";
 import { Account, type Capacity, type Share, type ShareHolder } from "../../../runtime/mod.ts";
 import { HttpError, type HttpRequest, overloaded } from "../../../net/http/mod.ts";
 import type { Output } from "../limits/output.ts";
@@ -17,8 +18,8 @@ export class Streams {
   readonly #watches: Share;
   readonly #idleTimeoutMs: number;
   /** Each with its `end`. Includes streams that have ended but whose last frame is unsent. */
-  readonly #open = new Map<Output, () => void>();
-  #isClosed = false;
+  readonly #open = new Map<Output, (reason: ClientError) => void>();
+  #closeReason: ClientError | undefined;
 
   constructor(holder: ShareHolder, { watches, limits }: Capacity) {
     this.#watches = watches.share(holder);
@@ -32,8 +33,8 @@ export class Streams {
    * @param retainedBytes its keys, and whatever else depends on the request
    * @throws {HttpError} if it exceeds the token's share
    */
-  open(request: HttpRequest, output: Output, end: () => void, retainedBytes = 0): Account {
-    if (this.#isClosed) throw new HttpError("notDone", "this node is not accepting new watches");
+  open(request: HttpRequest, output: Output, end: (reason: ClientError) => void, retainedBytes = 0): Account {
+    if (this.#closeReason !== undefined) throw new HttpError("notDone", this.#closeReason.message);
     const account = new Account(this.#watches);
     reserveWatch(account, STREAM_BYTES + retainedBytes);
     request.keepOpen(this.#watches);
@@ -46,14 +47,14 @@ export class Streams {
   }
 
   /** Ends all streams and rejects new ones. */
-  close(): void {
-    this.#isClosed = true;
-    for (const end of this.#open.values()) end();
+  close(reason: ClientError = new ClientClosedError("this node is shutting down; use another one")): void {
+    this.#closeReason = reason;
+    for (const end of this.#open.values()) end(reason);
   }
 
   /** Ends all streams because their token was revoked. A client that never drains them would hold memory forever. */
-  revoke(): void {
-    this.close();
+  revoke(reason: ClientError): void {
+    this.close(reason);
     for (const output of this.#open.keys()) output.limitStall(this.#idleTimeoutMs);
   }
 }
