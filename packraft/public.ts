@@ -6,6 +6,9 @@
  * This entry point has what a client needs: framing, requests and responses, and the store's commands, queries and
  * results. `examples/packraft/client.ts` uses nothing else. Most applications want `@drafty/drafty/client` instead.
  *
+ * **Unstable.** The bytes on the wire are stable, but these TypeScript names may change in any release; see
+ * `docs/reference/stability.md`.
+ *
  * @example
  * ```ts
  * import { assertEquals } from "@std/assert";

@@ -13,8 +13,6 @@ export interface Job {
   readonly name: string;
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** Other jobs run the same tests, so only this job's failures are counted. */
-  readonly isRepeat?: boolean;
   /** Whether a skipped test counts as a failure, because no other job runs it. */
   readonly failOnSkip?: boolean;
   /** Runs at the lowest CPU priority, so it must have no real-time deadlines. It must not use ports either. */

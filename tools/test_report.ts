@@ -66,8 +66,7 @@ export class TestReport implements JobListener {
   }
 
   #sum(count: "passed" | "failed" | "ignored"): number {
-    return this.#outcomes.filter(({ job }) => count === "failed" || !job.isRepeat)
-      .reduce((sum, outcome) => sum + outcome[count], 0);
+    return this.#outcomes.reduce((sum, outcome) => sum + outcome[count], 0);
   }
 }
 

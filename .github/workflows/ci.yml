@@ -40,7 +40,7 @@ jobs:
           node-version: 22
       - run: npx --yes deno@2.9.6 task build
       - run: npx --yes deno@2.9.6 task demo
-      - run: npx --yes deno@2.9.6 test tests/packraft tests/storage/wal
+      - run: npx --yes deno@2.9.6 test
       - run: npx --yes deno@2.9.6 test --allow-all --doc src/testing/test_cluster.ts
       - run: npx --yes deno@2.9.6 task test
         if: runner.os != 'Windows'

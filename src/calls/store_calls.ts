@@ -75,11 +75,7 @@ const COMMAND_MARKER = 0;
 
 const MAX_CONCURRENT_READS = 100;
 
-/**
- * The commands and queries of the key-value store. A subclass decides how they reach it.
- *
- * @internal
- */
+/** The commands and queries of the key-value store. A subclass decides how they reach it. */
 export abstract class StoreCalls {
   /** Sends a command and returns its encoded result. */
   abstract submit<Name extends keyof StoreCommands>(

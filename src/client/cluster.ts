@@ -88,7 +88,7 @@ export class Cluster {
 
   readonly #rpc: RpcClient;
 
-  /** Use `client.cluster`. */
+  /** @ignore Use `client.cluster`. */
   constructor(rpc: RpcClient) {
     this.#rpc = rpc;
   }

@@ -4,10 +4,19 @@
  * @module
  */
 export * from "./public.ts";
+export { Entry } from "../calls/mod.ts";
+export { Kv } from "./deno_kv/kv.ts";
+export { Client } from "./store/client.ts";
 export { RpcClient } from "./rpc_client.ts";
 export { CLIENT_OPTIONS } from "./options.ts";
 export { RpcCalls } from "./store/rpc_calls.ts";
-export { formatServerAddress, isSameServer, withConnect, writeAll } from "./transport/platform.ts";
+export {
+  formatServerAddress,
+  isSameServer,
+  type Route,
+  withConnect,
+  writeAll,
+} from "./transport/platform.ts";
 export { denoPlatform, nodePlatform, runtimePlatform } from "./transport/runtimes.ts";
 export { tlsPlatform } from "./transport/tls.ts";
 export type { Member, MemberAddress, MembersResponse, StatusResponse } from "../../packraft/mod.ts";
@@ -19,5 +28,5 @@ export { Caller } from "./routing/caller.ts";
 export { DELETE, PUT, submitTo, Write, type WriteKind, Writer } from "./session/write.ts";
 export type { Outcome } from "./transport/connection.ts";
 export { WaitMonitor } from "./routing/wait_monitor.ts";
-export { ResumableWatch } from "./store/watch.ts";
+export { ResumableWatch, Watcher } from "./store/watch.ts";
 export { classifyConnectError } from "./transport/node_socket.ts";

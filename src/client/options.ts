@@ -75,7 +75,7 @@ export interface ClientOptions {
   readonly readFrom?: "leader" | "any" | undefined;
   /** Called when the client follows a redirect to the leader. */
   readonly onRedirect?: ((leader: number, address: ServerAddress) => void) | undefined;
-  /** Overrides the runtime's clock, randomness and sockets. */
+  /** Overrides the runtime's clock, randomness and sockets. Unstable: its shape may change in any release. */
   readonly platform?: ClientPlatform | undefined;
 }
 

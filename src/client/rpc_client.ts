@@ -68,8 +68,6 @@ const SUBSCRIBE_OPTIONS: OptionSchema = { ...MACHINE_OPTIONS, serverIndex: "any"
  *
  * Methods reject with a `ClientError`, or with the signal's reason when aborted. Strings are sent as UTF-8.
  * Bytes are not copied and may be resent, so do not modify a `Uint8Array` until the promise settles.
- *
- * @internal
  */
 export class RpcClient {
   /** The number of configured servers. */

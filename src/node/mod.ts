@@ -15,6 +15,7 @@ export type {
   NodeExit,
   NodeNotice,
   NodeOptions,
+  NodeSettings,
   UnregisteredNotice,
 } from "./node_options.ts";
 export { type LocalConnection, LocalPort } from "./local_port.ts";

@@ -2,6 +2,7 @@
  * The public surface of the client.
  */
 import { assertEquals, assertInstanceOf } from "@std/assert";
+import { Entry } from "../../src/calls/mod.ts";
 import * as api from "../../src/client/public.ts";
 import { VirtualHost, VirtualStore } from "../support/client/virtual_store.ts";
 
@@ -13,7 +14,7 @@ Deno.test("a watch event is an entry, and an entry can be written back", async (
     using watcher = client.watch();
     await client.put("k", "v");
     const { value: event } = await watcher[Symbol.asyncIterator]().next();
-    assertInstanceOf(event, api.Entry);
+    assertInstanceOf(event, Entry);
     assertEquals<unknown>({ ...event }, { ...await client.get("k"), kind: "set", previous: undefined });
     await client.put("copy", event);
     assertEquals((await client.get("copy"))?.text, "v");

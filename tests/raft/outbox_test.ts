@@ -55,3 +55,15 @@ Deno.test("an acceptance and a rejection of the same entries do not replace each
     assertEquals(outbox.release(sequence).messages, responses);
   }
 });
+
+Deno.test("a response is not replaced by one that says less, or goes to another node", () => {
+  const first = createResponse(2);
+  const shorter = { ...first.message, matchIndex: 6 };
+  for (const second of [createResponse(1), { ...first, message: shorter }, { ...first, to: 3 }]) {
+    const outbox = new Outbox(0);
+    const sequence = issueHardState(outbox);
+    outbox.sendAfterHardState(first);
+    outbox.sendAfterHardState(second);
+    assertEquals(outbox.release(sequence).messages, [first, second]);
+  }
+});

@@ -150,20 +150,34 @@ Deno.test("a rejoining node without a leader refuses an export as soon as it is 
   assertEquals(await pass(100), ["export noLeader"]);
 });
 
-Deno.test("a write that was queued during an election is dropped if its caller has left", async () => {
-  const { node, store, track, pass } = createNode();
+/** Fills the session's window, so that further writes are queued until the returned function is called. */
+function fillWindow({ node, store }: ReturnType<typeof createNode>): () => void {
   const write = node.write.bind(node);
   const held: Parameters<typeof write>[] = [];
   node.write = (...args) => void held.push(args);
-  let count = 0;
-  // Fill the session's window, so that the next writes are queued.
-  while (held.length === count++) void store.submit("recordBackup", {});
+  for (let count = 0; held.length === count; count++) store.submit("recordBackup", {}).catch(() => {});
+  node.write = write;
+  return () => held.forEach((args) => write(...args));
+}
+
+Deno.test("a write that was queued during an election is dropped if its caller has left", async () => {
+  const fixture = createNode();
+  const { node, store, track, pass } = fixture;
+  const release = fillWindow(fixture);
   const presence = { isClosed: false, onHangUp() {} };
   track("stayed", store.submit("recordBackup", {}, { presence: { ...presence } }));
   track("left", store.submit("recordBackup", {}, { presence }));
   presence.isClosed = true;
   node.view.currentTerm++;
-  node.write = write;
-  for (const args of held) write(...args);
+  release();
   assertEquals((await pass(0)).sort(), ["left timeout", "stayed"]);
+});
+
+Deno.test("a queued write is dropped if its token is revoked", async () => {
+  const fixture = createNode();
+  const release = fillWindow(fixture);
+  fixture.track("write", fixture.store.submit("recordBackup", {}));
+  fixture.store.close();
+  release();
+  assertEquals(await fixture.pass(0), ["write clientClosed"]);
 });

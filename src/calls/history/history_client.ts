@@ -28,11 +28,7 @@ const RESULT: Pick<Codec<HistoryResult>, "read"> = {
   },
 };
 
-/**
- * A request that the store rejects throws a `RejectedError` with a `HistoryReason`.
- *
- * @internal
- */
+/** A request that the store rejects throws a `RejectedError` with a `HistoryReason`. */
 export class HistoryClient {
   readonly #calls: StoreCalls;
   readonly #database: string;

@@ -42,7 +42,7 @@ export class Kv implements Disposable {
   readonly #calls: RpcCalls;
   readonly #database: string;
 
-  /** Use `openKv()`. */
+  /** @ignore Use `openKv()`. */
   constructor(calls: RpcCalls, database: string) {
     this.#calls = calls;
     this.#database = database;

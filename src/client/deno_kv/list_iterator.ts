@@ -42,7 +42,7 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
   #isLastBatch = false;
   #count = 0;
 
-  /** Use `kv.list()`. */
+  /** @ignore Use `kv.list()`. */
   constructor(readBatch: ReadBatch, selector: KvListSelector, options: KvListOptions) {
     const { limit, cursor, reverse } = options;
     checkPositive("Limit", limit);

@@ -3,10 +3,10 @@
  *
  * @module
  */
-export { AtomicOperation as KvAtomicOperation } from "./atomic_operation.ts";
+export type { AtomicOperation as KvAtomicOperation } from "./atomic_operation.ts";
 export { UnreadableValueError } from "./entries.ts";
-export { Kv } from "./kv.ts";
-export { KvListIterator } from "./list_iterator.ts";
+export type { Kv } from "./kv.ts";
+export type { KvListIterator } from "./list_iterator.ts";
 export { openKv } from "./open_kv.ts";
 export type {
   AtomicCheck,

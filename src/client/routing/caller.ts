@@ -13,7 +13,7 @@ import { type CallOptions, clientClosed, type ClientError, RequestError } from "
 import { Forwarding } from "./forwarding.ts";
 import { LeaderSearch } from "./leader_search.ts";
 import { isPage, type PageQueue } from "../transport/page_queue.ts";
-import type { ServerAddress } from "../transport/platform.ts";
+import type { Route, ServerAddress } from "../transport/platform.ts";
 import { type Call, type CallHandler, RetryingCall, type RoutingState } from "./retrying_call.ts";
 import { PutBatch } from "../session/put_batch.ts";
 import { ServerProbe } from "./server_probe.ts";
@@ -129,12 +129,12 @@ export class Caller {
   }
 
   /** The leader's address, if known. */
-  get leader(): ServerAddress | undefined {
+  get leader(): Route | undefined {
     return this.#shared.search.leader;
   }
 
   /** The next request for the leader goes to this server first. */
-  expectLeaderAt(server: ServerAddress): void {
+  expectLeaderAt(server: Route): void {
     this.#shared.search.found(server);
   }
 

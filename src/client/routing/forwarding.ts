@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClientResponseOf } from "../../../packraft/mod.ts";
-import { formatServerAddress, isSameServer, type ServerAddress } from "../transport/platform.ts";
+import { formatServerAddress, isSameServer, type Route } from "../transport/platform.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { Attempt } from "./retry_policy.ts";
 import { NO_DEADLINE, type Servers } from "./servers.ts";
@@ -30,7 +30,7 @@ export class Forwarding {
   #probeAtMs = -Infinity;
   #reconnectAtMs: number | undefined;
 
-  constructor(configured: readonly ServerAddress[], servers: Servers, search: Pick<LeaderSearch, "lost">) {
+  constructor(configured: readonly Route[], servers: Servers, search: Pick<LeaderSearch, "lost">) {
     this.#known = new Set(configured.map(formatServerAddress));
     this.#hasOneAddress = configured.length === 1;
     this.#servers = servers;
@@ -38,7 +38,7 @@ export class Forwarding {
   }
 
   /** Records an attempt, and returns it as the retry policy should see it. */
-  review(server: ServerAddress, attempt: Attempt): Attempt {
+  review(server: Route, attempt: Attempt): Attempt {
     const name = formatServerAddress(server);
     const response = attempt.kind === "responded" ? attempt.response : undefined;
     const code = response?.type === "ErrorResponse" ? response.code : undefined;
@@ -61,7 +61,7 @@ export class Forwarding {
   }
 
   /** If `route` is forwarded, pings its target directly, and abandons the route if that works. */
-  probe(route: ServerAddress | undefined): void {
+  probe(route: Route | undefined): void {
     if (route?.forward === undefined) return;
     const { node, address } = route.forward;
     const servers = this.#servers;
@@ -82,7 +82,7 @@ export class Forwarding {
     this.#failingSinceMs.delete(name);
   }
 
-  #chooseRoute(source: ServerAddress, redirect: ClientResponseOf<"RedirectResponse">): ServerAddress {
+  #chooseRoute(source: Route, redirect: ClientResponseOf<"RedirectResponse">): Route {
     const address = { host: redirect.host, port: redirect.clientPort };
     const name = formatServerAddress(address);
     const failingMs = this.#servers.cachedNowMs - (this.#failingSinceMs.get(name) ?? Infinity);
@@ -97,7 +97,7 @@ export class Forwarding {
   }
 
   /** A load balancer may have picked a partitioned node, and picks again only for a new connection. */
-  #maybeReconnect(server: ServerAddress): void {
+  #maybeReconnect(server: Route): void {
     const nowMs = this.#servers.cachedNowMs;
     this.#reconnectAtMs ??= nowMs + PROBE_INTERVAL_MS;
     if (nowMs >= this.#reconnectAtMs && this.#servers.closeIfIdle(server)) this.#reconnectAtMs = undefined;

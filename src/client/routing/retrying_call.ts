@@ -14,7 +14,7 @@ import type { EventPlatform } from "../transport/event_platform.ts";
 import type { Forwarding } from "./forwarding.ts";
 import type { LeaderSearch } from "./leader_search.ts";
 import type { PageQueue } from "../transport/page_queue.ts";
-import { formatServerAddress, type ServerAddress } from "../transport/platform.ts";
+import { formatServerAddress, type Route, type ServerAddress } from "../transport/platform.ts";
 import type { ServerOrder } from "./server_order.ts";
 import type { Servers } from "./servers.ts";
 import { type AttemptErrors, SIGNIFICANT_WAIT_MS } from "./attempt_errors.ts";
@@ -166,7 +166,7 @@ export class RetryingCall {
     }
   }
 
-  #redirect(source: ServerAddress, leader: number, route: ServerAddress): void {
+  #redirect(source: ServerAddress, leader: number, route: Route): void {
     const address = route.forward?.address ?? route;
     const { platform, servers, onRedirect } = this.#shared;
     const follow = () => {

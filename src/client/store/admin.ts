@@ -42,7 +42,7 @@ export class Admin {
 
   readonly #calls: RpcCalls;
 
-  /** Use `client.admin`. */
+  /** @ignore Use `client.admin`. */
   constructor(calls: RpcCalls) {
     this.#calls = calls;
   }

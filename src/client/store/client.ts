@@ -59,7 +59,7 @@ import {
 import type { RpcCalls } from "./rpc_calls.ts";
 import { Admin } from "./admin.ts";
 import { DatabaseHistory } from "./history.ts";
-import { Lease, type LeaseOptions } from "./lease.ts";
+import { type Lease, type LeaseOptions, RenewingLease } from "./lease.ts";
 import { EntryList, type ListOptions } from "./list.ts";
 import { type Lock, type LockHolder, type LockOptions, Locks } from "./lock.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../encodings/mod.ts";
@@ -174,7 +174,7 @@ export class Client implements AsyncDisposable {
   readonly #calls: RpcCalls;
   #history: DatabaseHistory | undefined;
 
-  /** Use `connect()`. */
+  /** @ignore Use `connect()`. */
   constructor(calls: RpcCalls, databaseName = "") {
     const rpc = calls.client;
     this.#calls = calls;
@@ -688,7 +688,7 @@ export class Client implements AsyncDisposable {
    */
   async lease(options?: LeaseOptions): Promise<Lease> {
     validateOptions("lease()", options, LEASE_OPTIONS);
-    return await Lease.grant(this.#calls, options);
+    return await RenewingLease.grant(this.#calls, options);
   }
 
   /**

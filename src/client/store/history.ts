@@ -79,7 +79,7 @@ export class DatabaseHistory {
   readonly #client: HistoryClient;
   readonly #database: string;
 
-  /** Use `client.history`. */
+  /** @ignore Use `client.history`. */
   constructor(calls: RpcCalls, database: string) {
     this.#client = new HistoryClient(calls, database);
     this.#database = database;

@@ -45,10 +45,25 @@ const SAFE_TTL_FRACTION = 0.85;
  * console.log(await client.get("workers/1")); // undefined
  * ```
  */
-export class Lease implements AsyncDisposable {
+export interface Lease extends AsyncDisposable {
   /** The id of the lease in the cluster. */
   readonly id: number;
   /** The lifetime after the last renewal. */
+  readonly ttlMs: number;
+  /** Aborted with a `LeaseLostError` when the lease may be lost, ahead of its expiry in the cluster. */
+  readonly signal: AbortSignal;
+  /** Whether the lease is still valid. After a process pause, this turns false before `signal` is aborted. */
+  readonly isAlive: boolean;
+  /**
+   * Revokes the lease and deletes its keys, as the end of an `await using` block does. Never rejects: if the cluster
+   * is unreachable, the lease expires later.
+   */
+  revoke(): Promise<void>;
+}
+
+/** Implements {@linkcode Lease}, and lets locks control when its local deadline applies. */
+export class RenewingLease implements Lease {
+  readonly id: number;
   readonly ttlMs: number;
   readonly #calls: RpcCalls;
   readonly #lost = new AbortController();
@@ -64,19 +79,17 @@ export class Lease implements AsyncDisposable {
   #revocation: Promise<void> | undefined;
 
   /**
-   * Use `client.lease()`.
-   *
    * @param isStrict abort `signal` as soon as the lease may have expired, rather than once the cluster
    * confirms it
    */
-  static async grant(calls: RpcCalls, options: LeaseOptions = {}, isStrict = true): Promise<Lease> {
+  static async grant(calls: RpcCalls, options: LeaseOptions = {}, isStrict = true): Promise<RenewingLease> {
     const { ttlMs = DEFAULT_TTL_MS } = options;
     checkInteger("ttlMs", ttlMs, MIN_TTL_MS, MAX_TIMEOUT_MS);
     // Measure from before the request, because the cluster starts the TTL before the response arrives.
     const sinceMs = calls.platform.now();
     const { version, result } = await calls.command("grantLease", { ttlMs }, asUrgent(options));
     if (result.status !== "done") throw toRejectedError(result);
-    return new Lease(calls, version, ttlMs, sinceMs, isStrict);
+    return new RenewingLease(calls, version, ttlMs, sinceMs, isStrict);
   }
 
   private constructor(calls: RpcCalls, id: number, ttlMs: number, sinceMs: number, isStrict: boolean) {
@@ -91,12 +104,10 @@ export class Lease implements AsyncDisposable {
     void this.#renew(sinceMs);
   }
 
-  /** Aborted with a `LeaseLostError` when the lease may be lost, ahead of its expiry in the cluster. */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
-  /** Whether the lease is still valid. After a process pause, this turns false before `signal` is aborted. */
   get isAlive(): boolean {
     return !this.#stopped.signal.aborted && this.#calls.platform.now() < this.#validUntilMs;
   }
@@ -118,15 +129,10 @@ export class Lease implements AsyncDisposable {
     this.#resetExpiryTimer();
   }
 
-  /**
-   * Revokes the lease and deletes its keys. Never rejects: if the cluster is unreachable, the lease expires
-   * later.
-   */
   revoke(): Promise<void> {
     return this.#revocation ??= this.#revoke();
   }
 
-  /** Revokes the lease at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.revoke();
   }

@@ -61,7 +61,7 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
   readonly #at: ParsedPoint | undefined;
   #version = Infinity;
 
-  /** Use `client.list()`. */
+  /** @ignore Use `client.list()`. */
   constructor(calls: RpcCalls, database: string, selector: Selector, options: ListOptions) {
     const { limit, pageSize } = options;
     if (limit !== undefined) checkInteger("limit", limit, 1);

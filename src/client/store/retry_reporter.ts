@@ -63,11 +63,7 @@ interface ReporterContext {
   readonly client: Pick<RpcClient, "describeWait" | "recentFailures">;
 }
 
-/**
- * Follows the attempts of one call.
- *
- * @internal
- */
+/** Follows the attempts of one call. */
 export class RetryReporter {
   /** Names the call in the log, as in `listen("mail")`. */
   readonly label: string;
@@ -210,11 +206,7 @@ class CauseFilter {
   }
 }
 
-/**
- * Prints the lasting failures of one kind of call. A client's thousand watches fail together, so they share a line.
- *
- * @internal
- */
+/** Prints the lasting failures of one kind of call. A client's thousand watches fail together, so they share a line. */
 export class FailureLog {
   readonly #platform: ClientPlatform;
   readonly #failing = new Set<RetryReporter>();

@@ -31,11 +31,7 @@ import { FailureLog, RetryReporter, type StatusOptions } from "./retry_reporter.
 /** Short, because the lease expires anyway, but long enough to try another node if the leader does not respond. */
 const REVOKE_TIMEOUT_MS = 3_000;
 
-/**
- * Sends the store's commands and queries to a cluster.
- *
- * @internal
- */
+/** Sends the store's commands and queries to a cluster. */
 export class RpcCalls extends StoreCalls {
   /** The underlying RPC client. */
   readonly client: RpcClient;

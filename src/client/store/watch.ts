@@ -111,11 +111,7 @@ interface Attempt {
 /** One per client, shared by its watches and lock waiters in all databases. */
 const reconnectors = new WeakMap<WatchSource["client"], Reconnector>();
 
-/**
- * Delivers each watch response once, across reconnections.
- *
- * @internal
- */
+/** Delivers each watch response once, across reconnections. */
 export class ResumableWatch {
   readonly #calls: WatchSource;
   readonly #watch: Omit<Watch, "afterVersion">;
@@ -416,7 +412,7 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
   readonly #iterators = new Set<{ wake?: () => void }>();
   #isClosed = false;
 
-  /** Use `client.watch()`. */
+  /** @ignore Use `client.watch()`. */
   constructor(events: ResumableWatch, clientClosed?: AbortSignal) {
     this.#clientClosed = clientClosed;
     this.#source = events;

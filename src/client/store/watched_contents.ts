@@ -9,11 +9,7 @@ import { keyBounds, type WatchChange } from "../../calls/mod.ts";
 
 const EMPTY = new Uint8Array();
 
-/**
- * The state behind the `initial` and `resync` options.
- *
- * @internal
- */
+/** The state behind the `initial` and `resync` options. */
 export class WatchedContents {
   /** Whether compaction causes another read instead of an error. */
   readonly resync: boolean;

@@ -24,7 +24,7 @@ import { Dialer } from "./dialer.ts";
 import type { EventPlatform, EventStream, StreamEvents } from "./event_platform.ts";
 import { type ExpectedCluster, Handshake, HELLO_ID, type TokenSource } from "./handshake.ts";
 import { hasMore, isPage, type Page } from "./page_queue.ts";
-import type { ServerAddress } from "./platform.ts";
+import type { Route } from "./platform.ts";
 import { parseTransactionId, RequestTable } from "./request_table.ts";
 import { RequestWriter } from "./request_writer.ts";
 import { ResponseReader } from "./response_reader.ts";
@@ -71,7 +71,7 @@ export interface ConnectionOptions {
 }
 
 export class Connection implements StreamEvents {
-  readonly address: ServerAddress;
+  readonly address: Route;
   readonly #platform: EventPlatform;
   readonly #dialer: Dialer;
   readonly #handshake: Handshake;
@@ -86,7 +86,7 @@ export class Connection implements StreamEvents {
 
   /** Starts connecting. Requests can be issued right away. */
   constructor(
-    address: ServerAddress,
+    address: Route,
     options: ConnectionOptions,
     connectTimeoutMs = options.attemptTimeoutMs,
   ) {

@@ -11,11 +11,11 @@ export interface ServerAddress {
   readonly host: string;
   /** The client port. */
   readonly port: number;
-  /**
-   * The member to which this server forwards the connection, and that member's own address.
-   *
-   * @internal
-   */
+}
+
+/** A way to reach a node: directly, or through the server at this address. */
+export interface Route extends ServerAddress {
+  /** The member to which this server forwards the connection, and that member's own address. */
   readonly forward?: { readonly node: number; readonly address: ServerAddress };
 }
 
@@ -117,12 +117,12 @@ export function startTimeout(
 }
 
 /** Returns `host:port`, with IPv6 addresses in brackets. */
-export function formatServerAddress({ host, port, forward }: ServerAddress): string {
+export function formatServerAddress({ host, port, forward }: Route): string {
   const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
   return forward === undefined ? address : `node ${forward.node} via ${address}`;
 }
 
 /** Avoids building strings, because each attempt compares a dozen addresses. */
-export function isSameServer(one: ServerAddress, other: ServerAddress | undefined): boolean {
+export function isSameServer(one: Route, other: Route | undefined): boolean {
   return one.port === other?.port && one.host === other.host && one.forward?.node === other.forward?.node;
 }

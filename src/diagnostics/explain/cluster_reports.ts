@@ -7,6 +7,7 @@ import type { ClientResponseOf, Configuration, Member } from "../../../packraft/
 import {
   type ClientError,
   formatServerAddress,
+  type Route,
   type ServerAddress,
   UnauthenticatedError,
 } from "../../client/mod.ts";
@@ -131,7 +132,7 @@ export class ClusterPoller implements Disposable {
   }
 
   /** A target given only by address may be a tunnel, and the only way to reach the members that it reports. */
-  #findForwardedRoute({ node, address }: Target): ServerAddress | undefined {
+  #findForwardedRoute({ node, address }: Target): Route | undefined {
     const entry = this.#targets.find((target) => target.node === undefined);
     return entry === undefined || node === undefined
       ? undefined

@@ -5,7 +5,7 @@ import { setImmediate } from "node:timers/promises";
 import { Connection } from "../../../src/client/transport/connection.ts";
 import { toEventPlatform } from "../../../src/client/transport/event_platform.ts";
 import { connectSocket } from "../../../src/client/transport/node_socket.ts";
-import { type ByteStream, type ServerAddress, writeAll } from "../../../src/client/transport/platform.ts";
+import { type ByteStream, type Route, writeAll } from "../../../src/client/transport/platform.ts";
 import { fixedLimits } from "../../../src/client/transport/timeouts.ts";
 import { HOST, readToEnd, testOnLoopback } from "../../support/loopback.ts";
 import { ManualStream, NO_TIMEOUTS, patternBytes } from "../../support/manual_stream.ts";
@@ -14,7 +14,7 @@ const ADDRESS = { host: "node", port: 1 };
 const STEP_BYTES = 19;
 
 /** Issues reads of `keys`, one per partial write, and returns the requests that arrive. */
-async function sendSlowly(address: ServerAddress, keys: readonly Uint8Array[]) {
+async function sendSlowly(address: Route, keys: readonly Uint8Array[]) {
   const socket = new ManualStream();
   const stream: ByteStream = {
     read: () => new Promise(() => {}),

@@ -42,8 +42,20 @@ testOnProcesses("every export is documented", async () => {
   }
 });
 
-interface DocumentedModule {
-  symbols: { name: string; declarations: { declarationKind: string; location: { filename: string } }[] }[];
+interface DocumentedSymbol {
+  name: string;
+  declarations: {
+    declarationKind: string;
+    location: { filename: string };
+    def?: Partial<Record<"constructors" | "properties" | "methods", { name: string }[]>>;
+  }[];
+}
+
+/** For example, "Lease: id, isAlive, revoke". A method that was meant for the client's own use then shows in a diff. */
+function formatWithMembers({ name, declarations }: DocumentedSymbol): string {
+  const { constructors = [], properties = [], methods = [] } = declarations[0]!.def ?? {};
+  const members = new Set([...constructors, ...properties, ...methods].map(({ name }) => name).sort());
+  return members.size === 0 ? name : `${name}: ${[...members].join(", ")}`;
 }
 
 testOnProcesses(
@@ -53,9 +65,11 @@ testOnProcesses(
     const files = new Map<string, string>();
     for (const [entry, path] of Object.entries<string>(exports)) {
       const { output } = await deno("doc", "--quiet", "--json", path);
-      const symbols = Object.values<DocumentedModule>(JSON.parse(output).nodes)[0]!.symbols
+      const symbols = Object.values<{ symbols: DocumentedSymbol[] }>(JSON.parse(output).nodes)[0]!.symbols
         .filter(({ declarations }) => declarations[0]!.declarationKind !== "private");
-      golden(entry, symbols.map(({ name }) => name).sort());
+      // The root repeats the client and the node, and packraft's names are unstable.
+      const hasMembers = entry !== "." && entry !== "./packraft";
+      golden(entry, symbols.map(hasMembers ? formatWithMembers : ({ name }) => name).sort());
       for (const { name, declarations } of symbols) {
         if (name === "startNode") continue; // mod.ts wraps it, to load it lazily
         const { filename } = declarations[0]!.location;
