@@ -3,7 +3,6 @@
  */
 import { assertEquals, assertInstanceOf } from "@std/assert";
 import { Entry } from "../../src/calls/mod.ts";
-import * as api from "../../src/client/public.ts";
 import { VirtualHost, VirtualStore } from "../support/client/virtual_store.ts";
 
 Deno.test("a watch event is an entry, and an entry can be written back", async () => {

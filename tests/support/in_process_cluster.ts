@@ -6,12 +6,18 @@
  */
 import { allocateAddresses, formatNodeTables } from "../../src/cli/commands/demo/local_addresses.ts";
 import { type ClusterConfig, type NodeAddress, parseClusterConfig } from "../../src/config/mod.ts";
-import { startNode } from "../../src/node/deno/mod.ts";
+import {
+  type EmbeddedNodeOptions,
+  type RunningNode,
+  startNode,
+  type StartNodeOptions,
+} from "../../src/node/deno/mod.ts";
 import { RecordedLog } from "./recorded_log.ts";
 import type { Capacity } from "../../src/runtime/mod.ts";
 import { assertBalanced } from "./balance.ts";
 
-type StartOptions = Parameters<typeof startNode>[0];
+/** Includes the options that only the CLI sets. */
+export type StartOptions = EmbeddedNodeOptions & Omit<StartNodeOptions, "config" | "join">;
 type StartedNode = Awaited<ReturnType<typeof startNode>>;
 
 export interface InProcessClusterOptions {
@@ -71,7 +77,7 @@ export class InProcessCluster implements AsyncDisposable {
   }
 
   connectInProcess(node: number) {
-    return this.#running.get(node)?.connect();
+    return (this.#running.get(node) as RunningNode | undefined)?.connect();
   }
 
   async stop(node: number): Promise<void> {

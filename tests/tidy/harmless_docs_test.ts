@@ -1,13 +1,13 @@
 /** Following the docs in a clone neither commits a secret nor deletes the reader's files. */
 import { assert, assertEquals } from "@std/assert";
 import { testOnProcesses } from "../support/registration.ts";
-import { ROOT, textFiles } from "../support/source_files.ts";
+import { ROOT, textFiles, tidyTest } from "../support/source_files.ts";
 
 const SAVED_TOKEN = /drafty token (?:add|rotate) [^\n>`]*> *([\w./-]+)/g;
 /** What `drafty cert`, `drafty token` and `drafty init` create by themselves. */
 const GENERATED = ["tls/ca-1f.key", "certs/node-1.old-1f.key", "tokens.toml", "prod/admin/admin.token"];
 
-testOnProcesses("Git ignores every key and token that a documented command creates", () => {
+tidyTest("Git ignores every key and token that a documented command creates", () => {
   const tokens = textFiles().filter(({ path }) => !path.startsWith("tests/"))
     .flatMap(({ text }) => [...text.matchAll(SAVED_TOKEN)].map(([, path = ""]) => path));
   assert(tokens.includes("shop.token"));

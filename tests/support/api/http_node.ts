@@ -3,9 +3,8 @@
  *
  * @module
  */
-import type { StartNodeOptions } from "../../../src/node/deno/mod.ts";
 import type { RecordedLog } from "../recorded_log.ts";
-import { InProcessCluster } from "../in_process_cluster.ts";
+import { InProcessCluster, type StartOptions } from "../in_process_cluster.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../waiting.ts";
 
 export interface TextResponse {
@@ -18,7 +17,7 @@ export class HttpCluster extends InProcessCluster {
     super(nodeCount, { settings, clusterId, hasHttp: true });
   }
 
-  override start(node: number, options: Partial<StartNodeOptions> = {}) {
+  override start(node: number, options: Partial<StartOptions> = {}) {
     return super.start(node, { newCluster: true, ...options });
   }
 
@@ -49,7 +48,7 @@ export class HttpNode implements AsyncDisposable {
     this.#cluster = cluster;
   }
 
-  static async start(nodeCount = 1, options: Partial<StartNodeOptions> = {}): Promise<HttpNode> {
+  static async start(nodeCount = 1, options: Partial<StartOptions> = {}): Promise<HttpNode> {
     const cluster = new HttpCluster(nodeCount);
     await cluster.start(1, options);
     return new HttpNode(cluster);
