@@ -63,20 +63,23 @@ const MAX_SHORT_STRING_LENGTH = 128;
 /** Suits an arena because encoded strings live only until their request completes. */
 const arena = new ByteArena(64 * 1024);
 
-function toBytes(data: Uint8Array | string, what: string): Uint8Array {
+/** Encodes a string as UTF-8. `what` names it in errors. */
+export function toBytes(data: Uint8Array | string, what: string): Uint8Array {
   if (typeof data !== "string") {
     if (isBytes(data)) return data;
     throw new RequestError(`${what} must be a string or Uint8Array, got ${describeKind(data)}`);
   }
   // The encoder would silently substitute U+FFFD.
   if (!data.isWellFormed()) {
-    throw new RequestError(`${what} contains a lone surrogate, which UTF-8 cannot encode`);
+    throw new RequestError(
+      `${what} contains a lone surrogate, which UTF-8 cannot encode; remove it, or send bytes`,
+    );
   }
   return encodeShortAscii(data) ?? encoder.encode(data);
 }
 
 /** An array from another realm (a test runner's sandbox, an iframe) fails `instanceof`. */
-function isBytes(data: unknown): data is Uint8Array {
+export function isBytes(data: unknown): data is Uint8Array {
   return data instanceof Uint8Array ||
     (ArrayBuffer.isView(data) && Object.prototype.toString.call(data) === "[object Uint8Array]");
 }

@@ -15,7 +15,7 @@ export {
   type ExpiryOptions,
   versionToCheck,
 } from "./atomic_operation.ts";
-export { decodeData, Entry, type EntryFields, MAX_DATE_MS } from "./entry.ts";
+export { decodeData, Entry, type EntryFields, formatAsText, MAX_DATE_MS } from "./entry.ts";
 export {
   ClaimLostError,
   clientClosed,
@@ -81,14 +81,11 @@ export {
   toWatchedRange,
   type WatchRequest,
 } from "./history/requests.ts";
-export { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue } from "./inputs.ts";
+export { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue, toBytes } from "./inputs.ts";
 export {
   boundsToDelete,
   checkedDatabase,
   type DeleteSelector,
-  type EncodedValue,
-  encodedValue,
-  encodeJson,
   type Key,
   keyBounds,
   keyBytes,
@@ -96,8 +93,18 @@ export {
   type Selector,
   SELECTOR_OPTIONS,
   selectorBounds,
-  type Value,
 } from "./keys.ts";
+export {
+  type DataEncoding,
+  defaultEncoding,
+  encodeData,
+  type EncodedValue,
+  encodedValue,
+  encodeParsedJson,
+  encodeText,
+  JOB_ENCODING,
+  type Value,
+} from "./values.ts";
 export { decodeContender, decodeLockKey } from "./lock_entries.ts";
 export {
   checkedDelayMs,

@@ -12,7 +12,14 @@ export {
   type TupleKey,
   tuplePrefixRange,
 } from "./tuple_key.ts";
-export { checkKeySize, formatKeyText, keyPartsFromJson, keyPartToJson, parseKeyText } from "./key_text.ts";
+export {
+  checkKeySize,
+  formatKeyText,
+  keyPartsFromJson,
+  keyPartToJson,
+  type KeyUse,
+  parseKeyText,
+} from "./key_text.ts";
 export { runToEnd, type Sliced } from "./sliced.ts";
 export { decodeU64, encodeU64, MAX_U64 } from "./u64.ts";
 export { decodeV8Number, encodeV8Number } from "./v8_numbers.ts";
@@ -20,6 +27,8 @@ export {
   decodeV8String,
   formatV8AsJson,
   formatV8AsJsonInSlices,
+  formatV8AsText,
+  JSON_CHARACTERS_PER_BYTE,
   type JsonNotation,
   previewV8,
 } from "./v8_preview.ts";
@@ -37,5 +46,6 @@ export {
   type QueueState,
   toQueueState,
 } from "./queue_keys.ts";
-export { toCloneable } from "./cloneable.ts";
+export { describeChangedNumber } from "./json_numbers.ts";
+export { toSerializable } from "./serializable.ts";
 export { addOutcomes, listMinutes, NO_ACTIVITY } from "./queue_activity.ts";

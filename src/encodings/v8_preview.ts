@@ -9,6 +9,7 @@
  */
 import { runToEnd, type Sliced } from "./sliced.ts";
 import { V8Input } from "./v8_input.ts";
+import { decodeV8Number } from "./v8_numbers.ts";
 import {
   ERROR_CLASS_TAGS,
   ERROR_TAG,
@@ -18,8 +19,13 @@ import {
   VIEW_TAGS,
   VIEW_TRACKS_LENGTH,
 } from "./v8_tags.ts";
+import { MAX_V8_DEPTH } from "./v8_writer.ts";
 
-const MAX_DEPTH = 100;
+const MAX_PREVIEW_DEPTH = 100;
+/** More than any value needs, unless it refers to the same object several times. */
+export const JSON_CHARACTERS_PER_BYTE = 8;
+/** What such references may add outside a node. Without a limit, 300 bytes could expand to terabytes. */
+const MAX_REPEATED_CHARACTERS = 200_000;
 /** Conversion to decimal takes superlinear time, so larger BigInts are shown by their size. */
 const MAX_BIGINT_BYTES = 256;
 const MAX_BUFFER_BYTES = 64;
@@ -38,7 +44,7 @@ export type JsonNotation = "exactJson" | "lenientJson";
 export function previewV8(bytes: Uint8Array, maxLength: number): string {
   const output = new Output();
   try {
-    runToEnd(new Formatter(bytes, output, maxLength, "preview").value());
+    runToEnd(new Formatter(bytes, output, maxLength, "preview").run());
     return output.slice();
   } catch (error) {
     if (error instanceof LimitError) return `${output.slice().toWellFormed()}…`;
@@ -47,7 +53,7 @@ export function previewV8(bytes: Uint8Array, maxLength: number): string {
 }
 
 /** The value as JSON text; undefined if it is malformed, or JSON cannot represent it in `maxLength` characters. */
-export function formatV8AsJson(bytes: Uint8Array, maxLength: number): string | undefined {
+export function formatV8AsJson(bytes: Uint8Array, maxLength = maxJsonLength(bytes)): string | undefined {
   return runToEnd(formatV8AsJsonInSlices(bytes, maxLength));
 }
 
@@ -59,11 +65,25 @@ export function* formatV8AsJsonInSlices(
 ): Sliced<string | undefined> {
   const output = new Output();
   try {
-    yield* new Formatter(bytes, output, maxLength, notation).value();
+    yield* new Formatter(bytes, output, maxLength, notation).run();
     return output.slice();
   } catch {
     return undefined;
   }
+}
+
+/**
+ * The whole value as text: a string as it is, a number or bigint in decimal, and anything else as JSON. Returns
+ * undefined if there is no such form, as for a Map.
+ */
+export function formatV8AsText(bytes: Uint8Array): string | undefined {
+  return decodeV8String(bytes) ??
+    runToEnd(formatV8AsJsonInSlices(bytes, maxJsonLength(bytes), "lenientJson")) ??
+    decodeV8Number(bytes)?.toString();
+}
+
+function maxJsonLength(bytes: Uint8Array): number {
+  return JSON_CHARACTERS_PER_BYTE * bytes.length + MAX_REPEATED_CHARACTERS;
 }
 
 /** Returns undefined unless the bytes encode a string. */
@@ -104,6 +124,9 @@ class Output {
 /** The target of a back-reference: a range of the output, without `end` while incomplete, or a buffer's contents. */
 type Referent = { readonly start: number; end?: number } | Uint8Array;
 
+/** Yields nothing to end a slice, or a nested task that must finish before it continues. */
+type Task = Generator<Task | undefined, void, void>;
+
 class Formatter {
   readonly #input: V8Input;
   readonly #output: Output;
@@ -126,8 +149,19 @@ class Formatter {
     this.#space = this.#json ? "" : " ";
   }
 
+  /** Keeps its own stack, because the generators for a deeply nested value would overflow the call stack. */
+  *run(): Sliced {
+    const stack = [this.value()];
+    for (let task = stack.at(-1); task !== undefined; task = stack.at(-1)) {
+      const step = task.next();
+      if (step.done) stack.pop();
+      else if (step.value === undefined) yield;
+      else stack.push(step.value);
+    }
+  }
+
   /** Every value writes at least one character, so the length limit bounds the work, apart from omitted fields. */
-  *value(tag = this.#input.tag()): Sliced {
+  *value(tag = this.#input.tag()): Task {
     if (this.#output.length - this.#sliceStart >= CHARACTERS_PER_SLICE) {
       this.#sliceStart = this.#output.length;
       yield;
@@ -155,12 +189,12 @@ class Formatter {
     if (literal !== undefined) return this.#write(literal);
     const scalar = this.#readScalar(tag);
     if (scalar === undefined) {
-      if (this.#depth++ > MAX_DEPTH) throw new LimitError();
+      if (this.#depth++ > (this.#json ? MAX_V8_DEPTH : MAX_PREVIEW_DEPTH)) throw new LimitError();
       const referent = this.#addReferent();
-      yield* this.#object(tag);
+      yield this.#object(tag);
       referent.end = this.#output.length;
       this.#depth--;
-    } else if (Object.is(scalar, -0)) this.#writeNonJson("-0");
+    } else if (Object.is(scalar, -0)) this.#write("-0");
     else if (typeof scalar === "number" && !Number.isFinite(scalar)) this.#writeNonJson(`${scalar}`);
     else this.#write(JSON.stringify(scalar));
   }
@@ -179,7 +213,7 @@ class Formatter {
     else this.#write(this.#output.slice(referent.start, referent.end));
   }
 
-  *#object(tag: number): Sliced {
+  *#object(tag: number): Task {
     const input = this.#input;
     switch (tag) {
       case TAG.object:
@@ -220,7 +254,7 @@ class Formatter {
     throw input.malformed(`unsupported tag ${tag}`);
   }
 
-  *#mapEntry(tag: number): Sliced {
+  *#mapEntry(tag: number): Task {
     yield* this.value(tag);
     this.#write(" => ");
     yield* this.value();
@@ -231,8 +265,8 @@ class Formatter {
     open: string,
     close: string,
     endTag: number,
-    formatItem: (tag: number) => Sliced | undefined,
-  ): Sliced {
+    formatItem: (tag: number) => Task | undefined,
+  ): Task {
     let separator = "";
     this.#write(open);
     for (let tag = this.#input.tag(); tag !== endTag; tag = this.#input.tag()) {
@@ -247,7 +281,7 @@ class Formatter {
   }
 
   /** V8 also uses the sparse format, index-value pairs, for arrays that no longer have holes. */
-  *#array(dense: boolean): Sliced {
+  *#array(dense: boolean): Task {
     const length = this.#input.varint();
     let count = 0;
     yield* this.#items("[", "]", dense ? TAG.denseArrayEnd : TAG.sparseArrayEnd, (tag) => {
@@ -262,7 +296,7 @@ class Formatter {
     if (this.#input.varint() !== count) this.#writeNonJson(` (length ${length})`);
   }
 
-  *#property(name: string): Sliced {
+  *#property(name: string): Task {
     this.#write(`${!this.#json && /^\w+$/.test(name) ? name : JSON.stringify(name)}:${this.#space}`);
     yield* this.value();
   }
@@ -290,7 +324,7 @@ class Formatter {
     referent.end = this.#output.length;
   }
 
-  *#error(): Sliced {
+  *#error(): Task {
     const input = this.#input;
     let tag = input.tag();
     const name = findName(ERROR_CLASS_TAGS, tag);

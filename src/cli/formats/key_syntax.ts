@@ -6,6 +6,7 @@
  */
 import { DEFAULT_DATABASE, hasPlainKeys } from "../../../packraft/mod.ts";
 import { checkedDatabase } from "../../calls/mod.ts";
+import type { KeyUse } from "../../encodings/mod.ts";
 import { encodeKeyText, keyToJson, type ParsedKey, requirePrefix } from "../../formats/mod.ts";
 import { UsageError } from "../errors.ts";
 import type { KeyArguments } from "../options.ts";
@@ -23,29 +24,31 @@ export function selectedDatabase(args: KeyArguments): string {
   return args.db ?? "";
 }
 
-export function parseKey(args: KeyArguments, word: string): ParsedKey {
+export function parseKey(args: KeyArguments, word: string, use: KeyUse = "key"): ParsedKey {
   const dbOption = selectedDatabase(args) || args.db;
   if (dbOption && hasPlainKeys(dbOption)) return { database: dbOption, bytes: parseBytes(args, word) };
   const isTuple = word.startsWith("[") && !args.native && !args.escaped;
   if (isTuple) {
     return {
       database: dbOption ?? DEFAULT_DATABASE,
-      bytes: encodeKeyText(word, ", or --native for a plain key"),
+      bytes: encodeKeyText(word, use, ", or --native for a plain key"),
     };
   }
   if (dbOption === undefined) return { database: "", bytes: parseBytes(args, word) };
-  if (!args.escaped) return { database: checkedDatabase(dbOption), bytes: encodeKeyText(word) };
+  if (!args.escaped) return { database: checkedDatabase(dbOption), bytes: encodeKeyText(word, use) };
   throw new UsageError(
     `--escaped is for plain keys; in database ${dbOption}, write bytes as '[{"hex":"00ff"}]'`,
   );
 }
 
-/** The keys must be all plain or all tuples. */
+/** The keys must be all plain or all tuples. A prefix comes last in the result. */
 export function parseKeys(
   args: KeyArguments,
   words: readonly string[],
+  prefix?: string,
 ): { database: string; keys: Uint8Array[] } {
   const keys = words.map((word) => parseKey(args, word));
+  if (prefix !== undefined) keys.push(parseKey(args, prefix, "prefix"));
   const [first] = keys;
   if (keys.some(({ database }) => database !== first?.database)) {
     throw new UsageError("cannot mix tuple keys and plain keys; use --native to treat all as plain keys");
@@ -75,6 +78,6 @@ export function parseSelection(
   if ([word, args.prefix, args.all].filter((given) => given !== undefined).length !== 1) {
     throw new UsageError(`${command} requires exactly one of a key, --prefix and --all`);
   }
-  const key = parseKey(args, word ?? args.prefix ?? "");
-  return args.prefix === undefined ? key : requirePrefix(key, "--all");
+  if (args.prefix === undefined) return parseKey(args, word ?? "");
+  return requirePrefix(parseKey(args, args.prefix, "prefix"), "--all");
 }

@@ -26,11 +26,11 @@ import {
   commitIncrement,
   type CommitResult,
   commitTouch,
+  defaultEncoding,
   type DeleteSelector,
   describeKind,
-  type EncodedValue,
+  encodeData,
   encodedValue,
-  encodeJson,
   Entry,
   EXPIRY_OPTIONS,
   type ExpiryOptions,
@@ -64,6 +64,7 @@ import { EntryList, type ListOptions } from "./list.ts";
 import { type Lock, type LockHolder, type LockOptions, Locks } from "./lock.ts";
 import { queueKeyPrefix, tuplePrefixRange } from "../../encodings/mod.ts";
 import { Queue } from "./queue.ts";
+import { applyChange } from "./update.ts";
 import { WatchedContents } from "./watched_contents.ts";
 import { backOff, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
 import { nameErrorsOfMethods, rethrowAs } from "../operation_names.ts";
@@ -78,6 +79,7 @@ const PUT_OPTIONS: OptionSchema<PutOptions & WriteCondition> = {
   ...CONDITIONS,
   json: "boolean",
 };
+const UPDATE_OPTIONS: OptionSchema<UpdateOptions> = { ...WRITE_OPTIONS, json: "boolean", text: "boolean" };
 const DELETE_OPTIONS: OptionSchema<CallOptions & WriteCondition> = { ...CALL_OPTIONS, ...CONDITIONS };
 const LIST_OPTIONS: OptionSchema<ListOptions> = {
   limit: "any",
@@ -112,6 +114,12 @@ export interface WriteCondition {
 export interface PutOptions extends ExpiryOptions, CallOptions {
   /** Stores even a string as JSON, so that `json()` can read it. */
   readonly json?: boolean | undefined;
+}
+
+/** Options for `client.update()`. */
+export interface UpdateOptions extends PutOptions {
+  /** Passes the value to the function as text, and stores the string that it returns as `put()` would. */
+  readonly text?: boolean | undefined;
 }
 
 /** Several ranges read at a single point in time. */
@@ -349,7 +357,9 @@ export class Client implements AsyncDisposable {
     const expected = parseCondition(options);
     const isPlain = options?.ttlMs === undefined && options?.expiresAt === undefined &&
       options?.lease === undefined && expected === undefined;
-    const { value: bytes, encoding } = (options?.json ? encodeJson : encodedValue)(this.databaseName, value);
+    const { value: bytes, encoding } = options?.json
+      ? encodeData(defaultEncoding(this.databaseName), value)
+      : encodedValue(this.databaseName, value);
     if (isPlain && this.databaseName === "" && encoding === "bytes") {
       // Fast path: plain puts are batched and skip the encoding of an atomic operation.
       const { index } = await this.#calls.client.put(
@@ -411,24 +421,32 @@ export class Client implements AsyncDisposable {
    * `change` again, so that function should have no side effects. Like `put()`, it replaces the key's expiry.
    * Resolves to the new value and version, in the form that `get()` uses.
    *
-   * `change` receives the parsed JSON, or the text if it is not JSON. A string that it returns is stored as text, as by
-   * `put()`, unless it replaces a JSON string or would be read back as JSON. With `json: true`, only JSON is read
-   * and written.
+   * `change` receives the parsed JSON, or in a database the JavaScript value, or undefined if the key does not exist.
+   * With `text: true`, it receives and returns text. On a plain key, it can return a string only with `text` or `json`.
    *
+   * @throws {RequestError} with reason "notJson" if the value is of another kind, or if writing it back would change
+   * it, as when it contains a 64-bit integer. Nothing is written.
    * @throws {TimeoutError} with reason "conflict" if you pass `timeoutMs` and conflicts last that long
    *
    * @example
    * ```ts ignore
    * const updated = await client.update<string[]>("tags", (tags = []) => [...tags, "new"]);
    * console.log(updated.json().length); // 1
+   *
+   * await client.put("release", "1.10");
+   * const release = await client.update<string>("release", (name) => `${name}-rc`, { text: true });
+   * console.log(release.text); // 1.10-rc
    * ```
    */
   async update<T>(
     key: Key,
     change: (value: T | undefined) => T | Promise<T>,
-    options: PutOptions = {},
+    options: UpdateOptions = {},
   ): Promise<Pick<Entry<T>, "value" | "text" | "json" | "version">> {
-    validateOptions("update()", options, { ...WRITE_OPTIONS, json: "boolean" });
+    validateOptions("update()", options, UPDATE_OPTIONS);
+    if (options.text && options.json) {
+      throw new RequestError("update(): text and json are mutually exclusive", "invalidOption");
+    }
     if (typeof change !== "function") {
       throw new RequestError(`update(): expected a function, got ${describeKind(change)}`);
     }
@@ -436,7 +454,7 @@ export class Client implements AsyncDisposable {
     const startMs = platform.now();
     for (let conflicts = 0;; conflicts++) {
       const entry = await this.#get<T>(key, pickCallOptions(options));
-      const value = await applyChange(this.databaseName, entry, change, options.json === true);
+      const value = await applyChange(this.databaseName, entry, change, options);
       const { ttlMs, expiresAt, lease } = options;
       const result = await this.#atomicIf(key, entry?.version ?? null).set(key, value, {
         ttlMs,
@@ -823,41 +841,6 @@ class Transaction extends AtomicOperation {
   override commit(options?: CallOptions): Promise<CommitResult> {
     return super.commit(options).catch(rethrowAs("commit"));
   }
-}
-
-/** Computes the value that `update()` writes. */
-async function applyChange<T>(
-  database: string,
-  entry: Entry<T> | undefined,
-  change: (value: T | undefined) => T | Promise<T>,
-  requiresJson: boolean,
-): Promise<EncodedValue> {
-  let current: T | undefined;
-  try {
-    current = entry?.json();
-  } catch (notJson) {
-    const isText = entry?.encoding === "bytes" && !entry.text.includes("\ufffd");
-    if (requiresJson || !isText) throw notJson;
-    const changed = await change(entry.text as T);
-    // A function that returns an object expected one, and has probably made nonsense of the text.
-    if (typeof changed !== "string") throw notJson;
-    return encodeText(database, changed);
-  }
-  const changed = await change(current);
-  const keepsJson = requiresJson || typeof current === "string";
-  return typeof changed === "string" && !keepsJson
-    ? encodeText(database, changed)
-    : encodeJson(database, changed);
-}
-
-/** Quotes a string such as "1.10", which the next `update()` would otherwise read as the number 1.1. */
-function encodeText(database: string, text: string): EncodedValue {
-  try {
-    JSON.parse(text);
-  } catch {
-    return encodedValue(database, text);
-  }
-  return encodeJson(database, text);
 }
 
 /** Returns the version to check: null if the key must not exist, and undefined for an unconditional write. */

@@ -1,5 +1,6 @@
 /** JSON values, conditions, counters, initial watches, tryLock and backpressure, on virtual time. */
 import { inspect } from "node:util";
+import { serialize } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import {
@@ -37,7 +38,16 @@ virtualTest("JSON values round-trip, and lossy ones are rejected", async (client
       assertEquals((await handle.get(key))?.json(), value);
     }
   }
-  for (const value of [NaN, { a: new Map() }, Promise.resolve(), undefined as never]) {
+  for (
+    const value of [
+      NaN,
+      [new Date(NaN)],
+      { toJSON() {} },
+      { a: new Map() },
+      Promise.resolve(),
+      undefined as never,
+    ]
+  ) {
     assertEquals((await assertRejects(() => client.put("k", value), RequestError)).reason, "notJson");
   }
 });
@@ -50,20 +60,62 @@ virtualTest("an entry prints its key and value as text", async (client) => {
   assertEquals(JSON.stringify(await client.get("k")), JSON.stringify({ keyText: "k", text: "v", version }));
 });
 
-virtualTest("update() stores a string as put() does", async (client) => {
-  for (const text of ["12345678901234567890", "1.10", "null", '"a"', "", "dark"]) {
-    for (const handle of [client, client.database()]) {
-      await handle.delete("id");
-      await handle.update("id", () => text);
-      await handle.update("id", (read) => (assertEquals(read, text), read));
-    }
-  }
-  assertEquals((await client.database().get("id"))?.encoding, "v8");
-  assertEquals((await client.update("text", () => "dark")).text, "dark");
-  assertEquals((await client.update("text", (text) => `${text}er`)).text, "darker");
-  await assertRejects(() => client.update<object>("text", (old) => ({ ...old })), RequestError);
+virtualTest("update() works on text only if it is told to", async (client) => {
+  const append = (name: unknown) => `${name}-rc`;
+  await client.put("k", "1.10");
+  await assertRejects(() => client.update("k", append), RequestError, "{ text: true }");
+  await assertRejects(
+    () => client.update("k", () => 1, { text: true }),
+    RequestError,
+    "must return a string",
+  );
+  await assertRejects(
+    () => client.update("k", append, { text: true, json: true }),
+    RequestError,
+    "exclusive",
+  );
+  assertEquals((await client.update("k", append, { text: true })).text, "1.10-rc");
+  await assertRejects(() => client.update("k", () => ({})), RequestError, "is not JSON");
   assertEquals((await client.update("json", () => "dark", { json: true })).text, '"dark"');
-  assertEquals((await client.update("json", (text) => `${text}er`)).text, '"darker"');
+});
+
+virtualTest("update() leaves a 64-bit counter alone", async (client) => {
+  for (const store of [client, client.database()]) {
+    await store.atomic().sum("hits", 7n).commit();
+    await assertRejects(() => store.update("hits", (old) => old), RequestError, "increment()");
+  }
+});
+
+virtualTest(
+  "update() turns a plain key's JavaScript value into JSON only if nothing is lost",
+  async (client) => {
+    await client.put("k", { value: serialize({ at: new Date(0) }), encoding: "v8" });
+    await assertRejects(() => client.update("k", (old) => old), RequestError, "no JSON form");
+    await client.put("k", { value: serialize({ a: 1 }), encoding: "v8" });
+    await client.update<object>("k", (old) => ({ ...old, b: 2 }));
+    assertEquals(new TextDecoder().decode((await client.get("k"))?.value), '{"a":1,"b":2}');
+  },
+);
+
+virtualTest("a database's numbers, bytes and optional fields can be read as text", async (client) => {
+  const shop = client.database("shop");
+  for (
+    const [value, text] of [[2n ** 64n, "18446744073709551616"], [Uint8Array.of(97), "a"], [{
+      a: 1,
+      b: undefined,
+    }, '{"a":1}']]
+  ) {
+    assertEquals((await shop.update("k", () => value)).text, text);
+  }
+});
+
+virtualTest("a versionstamp's prefix can end in a slash, but a range's bounds cannot", async (client) => {
+  const site = client.database("site");
+  await site.atomic().setVersionstamped("docs/", "page").commit();
+  for (const range of [{ start: "docs/" }, { end: "docs/" }]) {
+    await assertRejects(() => site.deleteRange(range), RequestError, "ends in a slash");
+  }
+  assertEquals((await site.list({ prefix: ["docs"] }).toArray()).map(({ keyTuple }) => keyTuple.length), [2]);
 });
 
 virtualTest("dates and objects from another realm are accepted", async (client) => {

@@ -347,7 +347,7 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
   await page.clock.setFixedTime(Date.now() + 1_800_000);
   await press(page, "Edit");
   assert(Number(await dialog.getByLabel("TTL").inputValue()) <= 1_800);
-  for (const number of ["9007199254740993", "1e999"]) {
+  for (const number of ["9007199254740993", "1212161655204048896", "1e999"]) {
     await dialog.locator("textarea").fill(`{"id": ${number}}`);
     await press(dialog, "Save");
     await dialog.getByRole("alert").getByText(number).waitFor();
@@ -375,6 +375,27 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
   await confirm(page, "Overwrite");
   const saved = await tuples.get(key);
   assertEquals([saved?.data, saved?.expiresAt, saved?.ttlMs !== undefined], [3, undefined, true]);
+
+  await press(page, "New key");
+  await dialog.locator("textarea").fill("1");
+  for (
+    const [name, problem] of [["docs/", "ends in a slash"], [
+      "[1212161655204048896]",
+      "would become",
+    ]] as const
+  ) {
+    await dialog.getByRole("textbox", { name: /^Key/ }).fill(name);
+    await press(dialog, "Save");
+    await dialog.getByRole("alert").getByText(problem).waitFor();
+  }
+
+  // A plain key holds the text as it was typed.
+  await dialog.getByLabel("Database").fill("");
+  await dialog.getByRole("textbox", { name: /^Key/ }).fill("user");
+  await dialog.getByRole("combobox").selectOption("JSON");
+  await dialog.locator("textarea").fill('{"id": 1212161655204048896}');
+  await confirm(page, "Save");
+  assertEquals((await client.get("user"))?.text, '{"id": 1212161655204048896}');
 });
 
 browserTest("a failed job is found with its error, retried and purged in the dashboard", async (browser) => {

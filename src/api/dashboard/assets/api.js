@@ -24,6 +24,24 @@ export class ApiError extends Error {
   }
 }
 
+/** JSON that a request carries as the user typed it. Parsing it here would round a 64-bit id before the node can object. */
+export class JsonText {
+  /** @param {string} text @throws {SyntaxError} unless it is one JSON value */
+  constructor(text) {
+    JSON.parse(text);
+    this.text = text;
+  }
+}
+
+/** Like `JSON.stringify`, but inserts a `JsonText` unchanged. @param {unknown} value @returns {string} */
+function stringify(value) {
+  if (value instanceof JsonText) return value.text;
+  if (Array.isArray(value)) return `[${value.map(stringify).join()}]`;
+  if (typeof value !== "object" || value === null) return JSON.stringify(value);
+  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringify(field)}`).join()}}`;
+}
+
 /** Keeps a token until the tab closes, or discards it. @param {string | null} token */
 export function storeToken(token) {
   if (token === null) return sessionStorage.removeItem(TOKEN_KEY);
@@ -68,7 +86,7 @@ export async function request(path, { method, json, signal, timeoutMs = TIMEOUT_
   const timeout = AbortSignal.timeout(timeoutMs);
   const options = {
     method,
-    body: JSON.stringify(json),
+    body: json === undefined ? undefined : stringify(json),
     signal: AbortSignal.any([timeout, signal ?? timeout]),
   };
   return (await send(path, options)).json().catch(throwNoResponse);

@@ -13,9 +13,10 @@ import {
   listPrefixes,
   parseKey,
   startsWith,
+  toTypedKey,
   tryParseJson,
 } from "./key_format.js";
-import { computeTtlMs, parseExactJson, readEntry, toEditable, Value, VALUE_TYPES } from "./values.js";
+import { computeTtlMs, readEntry, toEditable, Value, VALUE_TYPES } from "./values.js";
 import { ActionDialog, field } from "./widgets.js";
 /** @import { Entry, Key } from "../api_types.ts" */
 /** @import { Route } from "./key_format.js" */
@@ -27,7 +28,7 @@ function useConditionalWrite(entry) {
   const current = conflict ? conflict.current : entry;
   /** @param {string} db @param {Key} key @param {object} write @returns {Promise<boolean>} false on a conflict */
   const commit = async (db, key, write) => {
-    const checks = [{ key, version: current?.version ?? null }];
+    const checks = [{ key: "set" in write ? write.set : key, version: current?.version ?? null }];
     try {
       await request(withQuery("txn", { db }), { method: "POST", json: { checks, writes: [write] } });
       return true;
@@ -144,20 +145,17 @@ export function Editor({ app, route, entry, loadedMs }) {
     return { ...entry && toEditable(entry), ttl: ttlMs < Infinity ? `${Math.ceil(ttlMs / 1_000) || 1}` : "" };
   });
   const [chosenType, setType] = useState(initial.type);
-  const type = chosenType ?? (hasPlainKeys(db) ? "Text (UTF-8 bytes)" : "Deno KV value (JSON)");
+  const type = chosenType ?? (hasPlainKeys(db) ? "Text (UTF-8 bytes)" : "JSON");
   /** @param {Record<string, string>} fields */
   const run = async ({ name = "", text = "", ttl }) => {
-    if (!hasPlainKeys(db) && name.startsWith("[") && !tryParseJson(name)) {
-      throw new Error(`the key ${name} is not valid JSON; use the form ["users", 1]`);
-    }
-    if (Array.isArray(tryParseJson(name)) && !hasPlainKeys(db)) parseExactJson(name);
     if (type === "Text (UTF-8 bytes)" && !json.check(text)) return undefined;
     const key = entry?.key ?? parseKey(db, name);
     // After a conflict, the original expiry time may have passed, and saving it would delete the key.
     const expiry = ttl === initial.ttl && entry?.expires_at && entry.expires_at === current?.expires_at
       ? { expires_at: entry.expires_at }
       : ttl && { ttl_ms: Number(ttl) * 1_000 };
-    if (!await commit(db, key, { set: key, ...VALUE_TYPES[type](text), ...expiry })) return undefined;
+    const write = { set: entry?.key ?? toTypedKey(db, name), ...VALUE_TYPES[type](text, db), ...expiry };
+    if (!await commit(db, key, write)) return undefined;
     if (!entry) location.hash = formatLink({ db, key, prefix: findFolder(app, db, key) });
     return `Saved ${formatKey(key)}.`;
   };

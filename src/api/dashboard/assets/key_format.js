@@ -32,6 +32,19 @@ export function parseKey(db, text) {
   return text === "" ? [] : text.replace(/\/$/, "").split("/");
 }
 
+/**
+ * A new key for a write. `parseKey` is for browsing, and drops a final slash or rounds a number. This leaves the text
+ * for the node to parse, which rejects both.
+ *
+ * @param {string} db @param {string} text @returns {Key}
+ */
+export function toTypedKey(db, text) {
+  const key = parseKey(db, text);
+  const json = tryParseJson(text);
+  if (Array.isArray(key)) return Array.isArray(json) ? text.trim() : text;
+  return typeof json === "string" ? json : key;
+}
+
 /** @param {string} text */
 export function tryParseJson(text) {
   try {

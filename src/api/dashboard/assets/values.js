@@ -5,9 +5,9 @@
  */
 import { h } from "preact";
 import { useMemo } from "preact/hooks";
-import { ApiError, request } from "./api.js";
+import { ApiError, JsonText, request } from "./api.js";
 import { count } from "./format.js";
-import { formatKeyPath, toHex, tryParseJson } from "./key_format.js";
+import { formatKeyPath, hasPlainKeys, toHex, tryParseJson } from "./key_format.js";
 /** @import { Entry, Key } from "../api_types.ts" */
 
 const MAX_SHOWN_LENGTH = 100_000;
@@ -19,33 +19,24 @@ const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g;
 
 const removeSpaces = (/** @type {string} */ text) => text.replaceAll(/\s/g, "");
 
-/** By name, how each type's text becomes the fields of a write. @satisfies {Record<string, (text: string) => object>} */
+/** By name, how each type's text becomes the fields of a write. @satisfies {Record<string, (text: string, db: string) => object>} */
 export const VALUE_TYPES = {
   "Text (UTF-8 bytes)": (value) => ({ value }),
   "Binary (hex)": (text) => ({ value: { hex: removeSpaces(text) } }),
-  "Deno KV value (JSON)": (text) => ({ json: parseExactJson(text) }),
+  "JSON": (text, db) => {
+    const json = new JsonText(text);
+    return hasPlainKeys(db) ? { value: json.text } : { json };
+  },
   "64-bit counter": (text) => ({ u64: text.trim() }),
   "Deno KV value (V8, hex)": (text) => ({ v8: removeSpaces(text) }),
 };
-
-/** Rejects the numbers that would be stored as another integer, or as null. @param {string} text */
-export function parseExactJson(text) {
-  const json = JSON.parse(text);
-  const inexact = text.match(JSON_TOKEN)?.find((token) => {
-    const number = Number(token);
-    return Math.abs(number) === Infinity ||
-      /^-?\d+$/.test(token) && `${number}` !== token && BigInt(number) !== BigInt(token);
-  });
-  if (inexact === undefined) return json;
-  throw new Error(`the number ${inexact} would be rounded to ${Number(inexact)}; put it in quotes`);
-}
 
 /** @param {Entry} entry @returns {{ type: keyof typeof VALUE_TYPES, text: string }} */
 export function toEditable({ value, json, u64, v8 }) {
   const groupBytes = (/** @type {string} */ hex) => hex.replaceAll(/..(?!$)/g, "$& ");
   if (u64 !== undefined) return { type: "64-bit counter", text: u64 };
   if (v8 !== undefined) return { type: "Deno KV value (V8, hex)", text: groupBytes(v8) };
-  if (value === undefined) return { type: "Deno KV value (JSON)", text: JSON.stringify(json, null, 2) };
+  if (value === undefined) return { type: "JSON", text: JSON.stringify(json, null, 2) };
   if (typeof value === "string" && !CONTROL_CHARACTER.test(value)) {
     return { type: "Text (UTF-8 bytes)", text: value };
   }

@@ -12,7 +12,7 @@ import { EXIT_CODES, UsageError } from "../../errors.ts";
 import { parseKey, parseKeys } from "../../formats/key_syntax.ts";
 import { printable } from "../../formats/render.ts";
 import { shellWord } from "../../formats/shell_quoting.ts";
-import { entryFormat, formatRawValue } from "../../formats/value_syntax.ts";
+import { entryFormat, formatRawValue, formatSingleValue } from "../../formats/value_syntax.ts";
 import { KEY_OPTIONS, LIMIT, pointOption, STALE, TUPLES } from "../../options.ts";
 import type { Result } from "../../output.ts";
 import { ignoreForbidden, openDatabase } from "./connection.ts";
@@ -28,7 +28,7 @@ const READ_OPTIONS = {
   ...KEY_OPTIONS,
 };
 const GET_OPTIONS = {
-  raw: flag("print the exact bytes, without a trailing newline"),
+  raw: flag("print the whole value, without a trailing newline"),
   out: option("FILE", "write the value to a file"),
   printVersion: flag("print the key's version (20 hex digits) instead of its value"),
   ...READ_OPTIONS,
@@ -92,8 +92,9 @@ ${TUPLES} A tuple prefix matches the longer tuples that start with it; '[]' matc
     }
     const prefix = args.prefix ?? words[0];
     const { start, end, limit, reverse, keysOnly, at } = args;
-    const bounds = Object.entries({ prefix, start, end }).filter(([, word]) => word);
-    const { database, keys } = parseKeys(args, bounds.map(([, word = ""]) => word));
+    const bounds = Object.entries({ start, end, prefix }).filter(([, word]) => word);
+    const limits = [start ?? "", end ?? ""].filter((word) => word !== "");
+    const { database, keys } = parseKeys(args, limits, prefix || undefined);
     const selector = Object.fromEntries(bounds.map(([name], i) => [name, keys[i]]));
     const store = openDatabase(context, database);
     const read = { at, ...readOptions(context) };
@@ -122,8 +123,7 @@ async function getOne(context: ClientContext<typeof GET_OPTIONS>): Promise<Resul
     return { note: await suggestEtcdDatabase(context, key), exitCode: EXIT_CODES.failure };
   }
   if (args.printVersion) return { text: `${entry.version}\n` };
-  const value = formatRawValue(entry);
-  const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;
+  const bytes = args.raw || args.out !== undefined ? formatRawValue(entry) : formatSingleValue(entry);
   if (args.out !== undefined && args.out !== "-") {
     io.save(args.out, bytes);
     const json = { ...entryFormat(key.database, true).json(entry), file: args.out, bytes: bytes.length };

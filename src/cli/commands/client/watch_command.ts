@@ -101,7 +101,7 @@ function parseSelector(
     throw new UsageError("watch requires keys or --prefix, or --all on its own");
   }
   if (isAll) return { database: selectedDatabase(args), selector: {} };
-  const { database, keys } = parseKeys(args, [...words, ...(prefix === undefined ? [] : [prefix])]);
+  const { database, keys } = parseKeys(args, words, prefix);
   if (prefix === undefined) return { database, selector: { keys } };
   return { database, selector: { keys: keys.slice(0, -1), prefix: keys.at(-1) ?? "" } };
 }

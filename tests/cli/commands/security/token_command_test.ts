@@ -98,8 +98,9 @@ tokenTest(
     assertEquals(await runForExitCode("add", "a", "--role", "admin", "--db", "db"), 2);
     assertEquals(await runForExitCode("add", "a", "--role", "read", "--db", "db", "--prefix", "[text"), 2);
     assertEquals(await runForExitCode("add", "a", "--role", "read", "--prefix", "[oops"), 2);
+    assertEquals(await runForExitCode("add", "a", "--role", "read", "--prefix", "[9007199254740993]"), 2);
     assertEquals([...Deno.readDirSync(folder)].map(({ name }) => name), ["cluster.toml"]);
-    await runForExitCode("add", "a", "--role", "read");
+    assertEquals(await runForExitCode("add", "a", "--role", "read", "--db", "db", "--prefix", "docs/"), 0);
     Deno.chmodSync(`${folder}/tokens.toml`, 0o644);
     const { exitCode, err } = await run("token", "list", "--config", config);
     assertEquals(exitCode, 3);

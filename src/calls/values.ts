@@ -1,0 +1,89 @@
+/**
+ * Encodes values and jobs by the rules of `docs/reference/values.md`.
+ *
+ * @module
+ */
+import { type Encoding, hasPlainKeys } from "../../packraft/mod.ts";
+import { encodeJsonAsV8, encodeV8, type Sliced, toSerializable } from "../encodings/mod.ts";
+import { Entry } from "./entry.ts";
+import { formatCause, RequestError } from "./errors.ts";
+import { checkedValue, isBytes } from "./inputs.ts";
+
+/** A value with an explicit encoding. */
+export interface EncodedValue {
+  /** The bytes of the value. */
+  readonly value: Uint8Array;
+  /** How `value` is encoded. */
+  readonly encoding: Encoding;
+}
+
+/**
+ * Strings are stored as UTF-8, bytes unchanged, and anything else as JSON. In a database, everything but bytes is
+ * V8-serialized, as in Deno KV.
+ */
+export type Value = string | Uint8Array | EncodedValue | number | boolean | null | object;
+
+/** How text and structured data are stored: as UTF-8 and JSON in "bytes", or as JavaScript values in "v8". */
+export type DataEncoding = "bytes" | "v8";
+
+/** A job is a JavaScript value in every database, so that its handler need not parse it. */
+export const JOB_ENCODING: DataEncoding = "v8";
+
+/** Plain and etcd keys hold what curl and etcdctl can read, and other databases what Deno KV can. */
+export function defaultEncoding(database: string): DataEncoding {
+  return hasPlainKeys(database) ? "bytes" : "v8";
+}
+
+/** Encodes the argument of `put()` or `set()`. */
+export function encodedValue(database: string, value: Value): EncodedValue {
+  if (typeof value === "string") return encodeText(defaultEncoding(database), value);
+  if (isBytes(value)) return { value: checkedValue(value), encoding: "bytes" };
+  if (isEncodedValue(value)) {
+    // An entry that was read can be written back as a value. In any other object, an extra field is a mistake.
+    const extra = Object.keys(value).find((name) => name !== "value" && name !== "encoding");
+    if (extra !== undefined && !(value instanceof Entry)) {
+      throw new RequestError(
+        `value: unknown field ${
+          JSON.stringify(extra)
+        }; pass { value, encoding }, and options as the next argument`,
+        "unknownOption",
+      );
+    }
+    return { value: checkedValue(value.value), encoding: value.encoding };
+  }
+  return encodeData(defaultEncoding(database), value);
+}
+
+/** JSON cannot contain bytes, so no JSON value is mistaken for one. */
+function isEncodedValue(value: Value): value is EncodedValue {
+  return typeof value === "object" && value !== null && !ArrayBuffer.isView(value) && "encoding" in value &&
+    "value" in value &&
+    ArrayBuffer.isView(value.value);
+}
+
+/** The inverse of `Entry.text`. */
+export function encodeText(encoding: DataEncoding, text: string): EncodedValue {
+  return { value: checkedValue(encoding === "v8" ? encodeV8(text) : text), encoding };
+}
+
+/** The inverse of `Entry.json()`. */
+export function encodeData(encoding: DataEncoding, value: unknown): EncodedValue {
+  let serialized: string | Uint8Array | undefined;
+  try {
+    serialized = encoding === "v8"
+      ? encodeV8(toSerializable(value, "v8", "value"))
+      : JSON.stringify(toSerializable(value, "json", "value"));
+  } catch (error) {
+    throw new RequestError(`cannot serialize the value: ${formatCause(error)}`, "notJson");
+  }
+  if (value === undefined || serialized === undefined) {
+    throw new RequestError("value is undefined; use null, or delete the key", "notJson");
+  }
+  return { value: checkedValue(serialized), encoding };
+}
+
+/** Like {@linkcode encodeData} for a result of `JSON.parse`, which needs no checks. A node can interrupt it. */
+export function* encodeParsedJson(encoding: DataEncoding, json: unknown): Sliced<EncodedValue> {
+  if (encoding === "bytes") return encodeText(encoding, JSON.stringify(json));
+  return { value: yield* encodeJsonAsV8(json), encoding };
+}

@@ -1,0 +1,187 @@
+/**
+ * Decides what a value may contain, for plain keys, databases and jobs alike.
+ *
+ * JSON and V8's format both keep only the public fields of a class instance. A `Money` with a private `#cents` would
+ * silently arrive as `{}`. Private fields cannot be detected, so every instance is replaced by its `toJSON()`, or else
+ * rejected. The formats differ only in the built-in types that they keep.
+ *
+ * @module
+ */
+import { formatFieldPath } from "./field_path.ts";
+import { ERROR_CLASS_TAGS } from "./v8_tags.ts";
+import { checkDepth, getTypeTag } from "./v8_writer.ts";
+
+/** Built-in types that contain no other values, and that V8's format restores. */
+const LEAF_TYPES = new Set(["Date", "RegExp", "ArrayBuffer", "Boolean", "Number", "BigInt"]);
+
+/**
+ * Returns a copy that `JSON.stringify` or `encodeV8` serializes without losing content. For V8's format, shared and
+ * circular references are kept.
+ *
+ * @param name starts the path in an error, as in `message.items[0].price`
+ * @throws {TypeError} for a function, a symbol, a Buffer, a class instance without `toJSON()`, or a type that the
+ * format lacks
+ */
+export function toSerializable(value: unknown, format: "json" | "v8", name: string): unknown {
+  return new Copier(format).copy(value, name);
+}
+
+class Copier {
+  readonly #isJson: boolean;
+  /** For JSON, which repeats a shared object, it holds only the objects that enclose the current one. */
+  readonly #copies = new Map<object, unknown>();
+  readonly #path: string[] = [];
+
+  constructor(format: "json" | "v8") {
+    this.#isJson = format === "json";
+  }
+
+  copy(value: unknown, field: string): unknown {
+    this.#path.push(field);
+    const isObject = typeof value === "object" && value !== null;
+    const copy = isObject ? this.#copyObject(value) : this.#checkedPrimitive(value);
+    this.#path.pop();
+    return copy;
+  }
+
+  #checkedPrimitive(value: unknown): unknown {
+    if (typeof value === "function" || typeof value === "symbol") {
+      this.#reject(`a ${typeof value}; remove it`);
+    }
+    if (!this.#isJson) return value;
+    if (typeof value === "number" && !Number.isFinite(value)) {
+      this.#rejectForJson(`${value}`, "null or a string");
+    }
+    // Some applications define BigInt.prototype.toJSON.
+    if (typeof value === "bigint" && !hasToJson(Object(value))) this.#rejectForJson("a bigint", "a string");
+    return value;
+  }
+
+  #copyObject(object: object): unknown {
+    const known = this.#copies.get(object);
+    if (known !== undefined) {
+      return this.#isJson ? this.#rejectForJson("a circular reference", "an id") : known;
+    }
+    checkDepth(this.#path.length);
+    // Buffers and built-in types come first, because a Buffer and a Date have a `toJSON()` too.
+    if (isBuffer(object)) {
+      const alternative = this.#isJson ? "" : " or new Uint8Array(buffer)";
+      this.#reject(
+        `a Buffer, which would arrive as another type; pass buffer.toString("base64")${alternative}`,
+      );
+    }
+    const builtIn = this.#isJson ? undefined : this.#copyBuiltIn(object);
+    if (builtIn !== undefined) return builtIn;
+    if (hasToJson(object)) {
+      const json = object.toJSON(this.#path.at(-1));
+      if (json === null && getTypeTag(object) === "Date") {
+        this.#reject("an invalid Date; pass a valid one, or null");
+      }
+      if (json !== object) return this.copy(json, "toJSON()");
+    } else if (!isPlain(object)) {
+      this.#rejectInstance(object);
+    }
+    return this.#copyFields(object as Record<string, unknown>);
+  }
+
+  #copyFields(object: Record<string, unknown>): object {
+    const fields = Object.keys(object);
+    const isArray = Array.isArray(object);
+    // Named fields are listed after an array's indexes.
+    if (this.#isJson && isArray && /\D/.test(fields.at(-1) ?? "")) {
+      this.#rejectForJson(
+        `an array with the field ${JSON.stringify(fields.at(-1))}`,
+        "[...array] or an object",
+      );
+    }
+    const copy = this.#remember(object, isArray ? new Array(object.length) : {}) as Record<string, unknown>;
+    for (const field of fields) {
+      const value = this.copy(object[field], field);
+      // Assigning to "__proto__" would set the prototype instead.
+      if (field in copy) Object.defineProperty(copy, field, { value, enumerable: true });
+      else copy[field] = value;
+    }
+    if (this.#isJson) this.#copies.delete(object);
+    return copy;
+  }
+
+  /** Goes by type tags, since an object from another realm, such as a test runner's sandbox, fails `instanceof`. */
+  #copyBuiltIn(object: object): object | undefined {
+    const type = getTypeTag(object);
+    if (type === "Object" || type === "Array") return undefined;
+    // A subclass may have private fields. Fake timers replace `Date` with one that has none.
+    const className = type === "Error" ? (object as Error).name : type;
+    if (object.constructor?.name !== className && object.constructor !== Date) return undefined;
+    if (type === "String" || ArrayBuffer.isView(object)) return object;
+    // The serializer would drop additional fields, such as an error's `code`.
+    if (Object.keys(object).length > 0) return undefined;
+    if (type === "Map") return this.#copyMap(object as Map<unknown, unknown>);
+    if (type === "Set") return this.#copySet(object as Set<unknown>);
+    if (type === "Error") return this.#copyError(object as Error);
+    return LEAF_TYPES.has(type) ? object : undefined;
+  }
+
+  #copyMap(map: Map<unknown, unknown>): object {
+    const copy = this.#remember(map, new Map());
+    for (const [key, value] of map) {
+      const field = typeof key === "string" ? key : `${copy.size}`;
+      copy.set(this.copy(key, "keys()"), this.copy(value, field));
+    }
+    return copy;
+  }
+
+  #copySet(set: Set<unknown>): object {
+    const copy = this.#remember(set, new Set());
+    for (const item of set) copy.add(this.copy(item, `${copy.size}`));
+    return copy;
+  }
+
+  #copyError(error: Error): object | undefined {
+    const { name, message, stack } = error;
+    if (name !== "Error" && !Object.hasOwn(ERROR_CLASS_TAGS, name)) return undefined;
+    const copy = this.#remember(error, Object.assign(new Error(message), { name, stack }));
+    if ("cause" in error) copy.cause = this.copy(error.cause, "cause");
+    return copy;
+  }
+
+  #remember<Copy>(original: object, copy: Copy): Copy {
+    this.#copies.set(original, copy);
+    return copy;
+  }
+
+  #rejectInstance(object: object): never {
+    const type = getTypeTag(object);
+    const instance = `an instance of ${object.constructor?.name || "a class"}`;
+    if (type === "Promise") this.#reject("a Promise; await it");
+    if (this.#isJson) {
+      if (type === "Map" || type === "Set") this.#rejectForJson(instance, "an array of its items");
+      if (type === "ArrayBuffer" || ArrayBuffer.isView(object)) this.#rejectForJson(instance, "base64 text");
+    }
+    this.#reject(
+      `${instance}, which may lose its content; pass the fields that you need, or give the class a toJSON()`,
+    );
+  }
+
+  #rejectForJson(found: string, replacement: string): never {
+    this.#reject(`${found}, which has no JSON form; pass ${replacement}`);
+  }
+
+  #reject(problem: string): never {
+    throw new TypeError(`${formatFieldPath(this.#path)} is ${problem}`);
+  }
+}
+
+function hasToJson(object: object): object is { toJSON(field?: string): unknown } {
+  return "toJSON" in object && typeof object.toJSON === "function";
+}
+
+/** Works without the global `Buffer`, which not every runtime has. */
+function isBuffer(object: object): boolean {
+  return ArrayBuffer.isView(object) && "isBuffer" in object.constructor;
+}
+
+function isPlain(object: object): boolean {
+  if (Array.isArray(object)) return object.constructor?.name === "Array";
+  const prototype = Object.getPrototypeOf(object);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}

@@ -1,0 +1,158 @@
+/** What any API writes, every API reads, unless the write is rejected: the rules of `docs/reference/values.md`. */
+import { fileURLToPath } from "node:url";
+import { assert, assertEquals } from "@std/assert";
+import { type Client, connect, openKv } from "../../../src/client/public.ts";
+import { HttpCluster } from "../../support/api/http_node.ts";
+import fc from "../../support/fast_check.ts";
+import { programProblem, testOnProcesses } from "../../support/registration.ts";
+import {
+  assertData,
+  assertRejected,
+  crossJobs,
+  crossKeys,
+  crossValues,
+  DATABASES,
+  libraryProducers,
+  libraryReaders,
+  libraryWorker,
+  libraryWriters,
+  open,
+  type Readers,
+} from "./matrix.ts";
+import { inexactJson, json, KEYS, type KeySample, object, SAMPLES, text } from "./samples.ts";
+import {
+  cliProducer,
+  httpProducer,
+  parse,
+  toolReaders,
+  Tools,
+  toolWorkers,
+  toolWriters,
+  tupleWriters,
+  writeBack,
+} from "./tools.ts";
+
+/** Of each kind. The nightly runs use other seeds. */
+const GENERATED_COUNT = 3;
+const generate = <T>(arbitrary: fc.Arbitrary<T>) => fc.sample(arbitrary, GENERATED_COUNT);
+
+const documents = generate(fc.array(fc.jsonValue({ stringUnit: "binary" }), { minLength: 5 }))
+  .map((document) => JSON.stringify(document));
+const samples = [
+  ...SAMPLES,
+  ...documents.map(json),
+  ...documents.map((document) => object(JSON.parse(document), document)),
+  ...generate(fc.string({ unit: "binary" })).map(text),
+  // A double prints with at most 17 significant digits, and these have 19.
+  ...generate(fc.bigInt(10n ** 17n, 9n * 10n ** 17n)).map((id) => inexactJson(`{"id":${id}1}`, `${id}1 at `)),
+];
+const keyPart = fc.oneof(fc.string({ unit: "grapheme" }), fc.maxSafeInteger(), fc.boolean());
+const keys = [
+  ...KEYS,
+  ...generate(fc.array(keyPart, { minLength: 1 })).map((tuple): KeySample => [JSON.stringify(tuple), tuple]),
+];
+
+testOnProcesses(
+  `every writer agrees with every reader (seed ${fc.readConfigureGlobal().seed})`,
+  async (test) => {
+    await using cluster = new HttpCluster(1);
+    await cluster.start(1);
+    const tools = new Tools(cluster);
+    await using client = await connect(tools.address, { timeoutMs: 30_000 });
+    using kv = await openKv(tools.address, { database: "shop", timeoutMs: 30_000 });
+    const writers = [...libraryWriters(client), ...toolWriters(tools)];
+    const readers = { ...libraryReaders(client), ...toolReaders(tools) };
+    const rewriter: Readers = {
+      async "writing the printed entry back"(location, expected) {
+        await writeBack(tools, location);
+        assertData((await open(client, location.db).get(location.key))?.data, expected);
+      },
+    };
+
+    await test.step("keys", () => crossKeys(client, keys, writers, { ...readers, ...rewriter }));
+    await test.step("a prefix can end in a slash", () => checkPrefixes(client, tools));
+    await test.step("input that has no UTF-8 form is rejected", async () => {
+      const set = (key: string) =>
+        tools.http("POST", "/v1/txn?db=etcd", `{"writes":[{"set":${key},"value":""}]}`);
+      await assertRejected(() => set('["a"]'), "key must be a string");
+      await assertRejected(() => set('"\\ud800"'), "key contains a lone surrogate");
+    });
+    await test.step("values, and updates of them", async () => {
+      await crossValues(client, samples, [...writers, ...tupleWriters(tools, kv)], {
+        ...readers,
+        async "openKv()"({ db, key }, expected) {
+          if (db === "shop") assertData((await kv.get([key])).value, expected);
+        },
+        ...rewriter,
+      });
+    });
+    await test.step("jobs, and their dead letters", async () => {
+      const workers = { ...toolWorkers(tools), ...libraryWorker(client) };
+      await crossJobs(client, samples, [...libraryProducers(client), httpProducer(tools)], {
+        ...workers,
+        ...readers,
+      });
+      // The CLI cannot name a key for undelivered jobs.
+      await crossJobs(client, samples, [cliProducer(tools)], workers);
+    });
+    await test.step("export and import of all that", () => checkExport(client, tools));
+    await test.step({
+      name: "the library on Node",
+      ignore: programProblem("node") !== undefined,
+      fn: () => runOnNode(tools.address),
+    });
+  },
+);
+
+async function checkPrefixes(client: Client, tools: Tools): Promise<void> {
+  const site = client.database("site");
+  const cli = (line: string, stdin?: string) => tools.cli([...line.split(" "), "--db", "site"], stdin);
+  await site.put("docs", "index");
+  for (
+    const deletePrefix of [
+      () => site.deleteRange({ prefix: "docs/" }),
+      () => cli("delete --prefix docs/"),
+      () => cli("atomic", "delete --prefix docs/"),
+      () => tools.http("DELETE", "/v1/kv?db=site&prefix=docs/"),
+      () => tools.http("POST", "/v1/txn?db=site", '{"writes":[{"delete_prefix":"docs/"}]}'),
+    ]
+  ) {
+    await site.put("docs/a", "page");
+    assertEquals(parse(await cli("list docs/ --start a --end z --count")), 1);
+    await deletePrefix();
+    assertEquals((await site.list({}).toArray()).map(({ keyText }) => keyText), ["docs"]);
+  }
+  await assertRejected(() => cli("delete docs/"), "ends in a slash");
+}
+
+async function checkExport(client: Client, tools: Tools): Promise<void> {
+  const readAll = async () => {
+    const lists = await Promise.all(DATABASES.map((db) => open(client, db).list({}).toArray()));
+    return lists.map((list) =>
+      list.map(({ key, encoding, value }) => `${key.toHex()} ${encoding} ${value.toHex()}`)
+    );
+  };
+  const before = await readAll();
+  assert(before.every((list) => list.length > samples.length));
+  const exported = await tools.cli(["export", "--all", "-"]);
+  for (const db of DATABASES) await open(client, db).deleteRange({ all: true });
+  await tools.cli(["import", "-"], exported);
+  assertEquals(await readAll(), before);
+}
+
+async function runOnNode(address: string): Promise<void> {
+  const run = async (program: string, ...args: string[]) => {
+    const signal = AbortSignal.timeout(240_000);
+    const { success, stdout, stderr } = await new Deno.Command(program, { args, signal }).output();
+    assert(success, new TextDecoder().decode(stderr));
+    return new TextDecoder().decode(stdout);
+  };
+  const bundle = await Deno.makeTempFile({ suffix: ".mjs" });
+  try {
+    const source = fileURLToPath(new URL("on_node.ts", import.meta.url));
+    await run(Deno.execPath(), "bundle", "--quiet", "--output", bundle, source);
+    assertEquals(await run("node", bundle, address, ...documents), "passed\n");
+  } finally {
+    await Deno.remove(bundle);
+  }
+}
