@@ -38,7 +38,9 @@ spec:
   replicas: 3
   # The default would deadlock: it waits for the first pod to be ready, which needs the others.
   podManagementPolicy: Parallel
-  minReadySeconds: 5
+  # A build that computes another state becomes ready, and exits some seconds later. The rollout must not move on
+  # before that. Kubernetes before 1.34 ignores this setting: see "Upgrade under Kubernetes" in the guide.
+  minReadySeconds: 90
   selector:
     matchLabels: { app.kubernetes.io/name: drafty }
   template:

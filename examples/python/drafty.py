@@ -260,7 +260,7 @@ MEMBER = {
 }
 FOLLOWER = {
     "id": INTEGER, "role": MEMBER_ROLE, "mode": ("probe", "replicate", "snapshot"),
-    **integers("matchIndex sinceContactMs roundTripMs ackMs"),
+    **integers("matchIndex sinceContactMs roundTripMs ackMs"), "stateDiffers": BOOL, "matchedClockMs": INTEGER,
 }
 VOTE = {
     "id": INTEGER, "result": ("none", "granted", "rejected"),
@@ -277,6 +277,7 @@ STATUS = {
     **integers("oldestWriteIndex oldestWriteMs waitingWrites readsUnconfirmed readsUnapplied"),
     "followers": [FOLLOWER, 16], "transferTo": INTEGER, "votes": [VOTE, 16],
     **integers("electionTimeoutMs configuredTimeoutMs diskLatencyMs diskWaitMs pauseMs"), "isOutOfSync": BOOL,
+    "clockMs": INTEGER,
     "warnings": [TEXT, 16], **integers("snapshotIndex firstLogIndex"), "isAgeKnown": BOOL, "ageMs": INTEGER,
     "traffic": [integers("id heartbeats entries elections snapshots others sinceContactMs"), 16],
     "rates": [integers("wallMs durationMs reads writes readP50Us readP99Us writeP50Us writeP99Us"), 120],

@@ -132,6 +132,8 @@ export type StatusResponse = {
    * long time.
    */
   readonly isOutOfSync: boolean;
+  /** The clock reading that the node sends to its leader. Each process starts this clock at a random value. */
+  readonly clockMs: number;
   /** Problems that need attention, phrased to follow "node 1: ". */
   readonly warnings?: readonly string[];
   /** The index of the latest snapshot, or 0. */
@@ -346,6 +348,7 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         diskWaitMs: varint,
         pauseMs: varint,
         isOutOfSync: bool,
+        clockMs: varint,
         warnings: list(text({ max: MAX_REASON_BYTES }), { max: MAX_WARNINGS }),
         snapshotIndex: varint,
         firstLogIndex: varint,

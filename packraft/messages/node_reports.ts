@@ -39,6 +39,10 @@ export type FollowerReport = {
   readonly roundTripMs: number;
   /** How long it took to acknowledge recent entries, which includes its fsync; 0 if unknown. */
   readonly ackMs: number;
+  /** Whether its state digest differs from the leader's. Either of the two may be the wrong one. */
+  readonly stateDiffers: boolean;
+  /** Its `clockMs` when it last sent a current digest that equals the leader's; 0 if there is no such match. */
+  readonly matchedClockMs: number;
 };
 /** Schema for {@linkcode FollowerReport}. */
 export const FOLLOWER_REPORT: Schema<FollowerReport> = record({
@@ -49,6 +53,8 @@ export const FOLLOWER_REPORT: Schema<FollowerReport> = record({
   sinceContactMs: varint,
   roundTripMs: varint,
   ackMs: varint,
+  stateDiffers: bool,
+  matchedClockMs: varint,
 });
 
 /** One voter's response to a candidate or pre-candidate. */

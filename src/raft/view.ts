@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { hasLostLeader, isCutOff, isOutOfSync, stalenessMs } from "./time/staleness.ts";
+import { hasLostLeader, isCutOff, isOutOfSync, ownClockMs, stalenessMs } from "./time/staleness.ts";
 import type { RaftLog } from "./log/log.ts";
 import type { Progress } from "./replication/progress.ts";
 import type { Role } from "./role.ts";
@@ -38,6 +38,8 @@ export interface RaftView {
   readonly ageMs: number | undefined;
   /** Whether the state is so stale that this server may be partitioned from the cluster. */
   readonly isOutOfSync: boolean;
+  /** The clock reading that this server sends to its peers. Each process starts at another origin. */
+  readonly clockMs: number;
   /** Whether it has had no leader for longer than an election would explain. */
   readonly isCutOff: boolean;
   /** Whether clients that need a leader should go elsewhere: it is cut off, or has long been out of sync. */
@@ -74,6 +76,7 @@ export function createView(state: ServerState): RaftView {
     roleState: role,
     ageMs: stalenessMs(state),
     isOutOfSync: isOutOfSync(state),
+    clockMs: ownClockMs(state),
     isCutOff: isCutOff(state),
     hasLostLeader: hasLostLeader(state),
     isStateComplete: role.name !== "rejoining" && !state.lacksRequiredEntries &&

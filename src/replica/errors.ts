@@ -57,13 +57,16 @@ export class MembersError extends DraftyError {
   }
 }
 
+const CAUSES =
+  "possible causes: a different build or state machine than on its peers, or faulty memory or disk";
+
 function formatDiverged(index: number): string {
-  return `this node's state diverged from the majority at entry ${index} and must not be read`;
+  return `this node's state diverged from the majority at entry ${index} and must not be read (${CAUSES})`;
 }
 
 function formatDisputed(index: number, nodes: readonly number[]): string {
   const others = `${nodes.length > 1 ? "nodes" : "node"} ${nodes.join(" and ")}`;
-  return `this node's state diverged from ${others} at entry ${index}, with no majority on either side; ` +
+  return `this node's state diverged from ${others} at entry ${index}, with no majority on either side (${CAUSES}); ` +
     "any of the data directories may hold the only correct copy";
 }
 

@@ -12,6 +12,7 @@ import {
   UnauthenticatedError,
 } from "../../client/mod.ts";
 import { type NodeResult, PolledNode, type PollOptions, type StatusOptions } from "./polled_node.ts";
+import { findUncomparedFollowers } from "./state_comparison.ts";
 import { isRejection, type UnreachableReason } from "./unreachable_reason.ts";
 
 /** A node to poll. `node` is undefined if only an address was specified. */
@@ -93,7 +94,8 @@ export class ClusterPoller implements Disposable {
     let cluster = await this.poll();
     const committed = Math.max(...cluster.reports.map(({ commitIndex }) => commitIndex));
     const areLagging = cluster.reports.some((report) =>
-      hasLaggingFollowers(report) || report.lastApplied < committed
+      hasLaggingFollowers(report) || report.lastApplied < committed ||
+      findUncomparedFollowers(report, cluster.reports).length > 0
     );
     if (areLagging) await new Promise((resolve) => setTimeout(resolve, CATCH_UP_MS));
     // An election may have happened while waiting for unreachable nodes.

@@ -9,7 +9,8 @@
  * server stops.
  *
  * A restarted follower rebuilds its state, possibly with different code, so the search first rechecks the
- * last matching index.
+ * last matching index. For the same reason, a rolling upgrade must not rely on a match from before the restart.
+ * The leader records the follower's clock reading with each match, which identifies the process that sent it.
  *
  * If no hash has a majority, any state may be the only correct one. The leader then stops, because clients
  * see its state, and blames no follower. A restart rebuilds the state from the snapshot and log, which
@@ -89,7 +90,7 @@ export function compareStates(
   state: ServerState,
   leader: Leader,
   from: NodeId,
-  { hashIndex, stateHash }: AppendEntriesResponse,
+  { hashIndex, stateHash, clockMs }: AppendEntriesResponse,
 ): void {
   const compared = leader.progress.get(from)?.comparison;
   if (compared === undefined) return;
@@ -98,6 +99,11 @@ export function compareStates(
   const own = state.stateHashes.at(hashIndex);
   if (own === undefined) return;
   compared.missingHashCount = 0;
+  // A match at an older index, as in a search or just after an election, says nothing about the entries since.
+  if (hashIndex >= Math.max(compared.highestIndex, leader.termStartIndex)) {
+    compared.highestIndex = hashIndex;
+    compared.matchedClockMs = own === stateHash ? clockMs : 0;
+  }
   // A single response may be corrupt, so require the mismatch twice before stopping a node.
   const isConfirmed = own !== stateHash && hashIndex === compared.differsAt;
   if (own !== stateHash) recordMismatch(compared, hashIndex, stateHash);

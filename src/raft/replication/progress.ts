@@ -109,6 +109,10 @@ export interface StateComparison {
   divergesAt: number;
   /** `divergesAt` after the follower was notified, until its state matches again. Used in diagnostics. */
   notifiedIndex: number;
+  /** The highest index that has been compared. */
+  highestIndex: number;
+  /** The follower's clock reading in its latest response about `highestIndex`, or 0 if that hash differed. */
+  matchedClockMs: number;
 }
 
 /** A snapshot being sent to a follower. */
@@ -168,6 +172,8 @@ export function newProgress(lastLogIndex: number, nowMs: number, sinceRound = 0)
       missingHashCount: 0,
       divergesAt: 0,
       notifiedIndex: 0,
+      highestIndex: 0,
+      matchedClockMs: 0,
     },
   };
 }

@@ -86,6 +86,7 @@ export function buildStatus(
     ...inputs.timings,
     pauseMs: Math.round(host.pauseMs ?? 0),
     isOutOfSync: view.isOutOfSync,
+    clockMs: view.clockMs,
     ...(warnings.length === 0 ? {} : { warnings: warnings.map(truncateReason) }),
     clusterId,
     clusterUid: committedConfiguration.clusterUid,
@@ -158,7 +159,7 @@ function followerReports({ roleState, configuration, nowMs }: RaftView): Followe
   return configuration.members.flatMap(({ id, role }) => {
     const progress = roleState.progress.get(id);
     if (progress === undefined) return [];
-    const { mode, matchIndex, lastContactMs } = progress;
+    const { mode, matchIndex, lastContactMs, comparison } = progress;
     return [{
       id,
       role,
@@ -167,6 +168,8 @@ function followerReports({ roleState, configuration, nowMs }: RaftView): Followe
       sinceContactMs: Math.max(0, Math.round(nowMs - lastContactMs)),
       roundTripMs: Math.round(progress.roundTripMs),
       ackMs: Math.round(progress.ackMs),
+      stateDiffers: comparison.differsAt > 0 || comparison.notifiedIndex > 0,
+      matchedClockMs: comparison.matchedClockMs,
     }];
   });
 }

@@ -15,7 +15,9 @@ import { appendCommand, APPENDED_KEY } from "../../support/kv/later_command.ts";
 import { assertAllAgree } from "../../support/processes/agreement.ts";
 import { becomeLaterVersion, LATER_VERSION } from "../later_version.ts";
 import { getStale } from "../../support/client/raw_reads.ts";
+import { run } from "../../support/cli/capture.ts";
 
+const DIVERGING_MODULE = fileURLToPath(new URL("../diverging_version.ts", import.meta.url));
 const LATER_MODULE = fileURLToPath(new URL("../later_version.ts", import.meta.url));
 const RAISED = { event: "configuration", min_version: LATER_VERSION };
 const TIMEOUT_MS = 30_000;
@@ -118,5 +120,43 @@ testOnProcesses(
     );
     becomeLaterVersion(); // to read the logs
     await assertAllAgree(cluster, []);
+  },
+);
+
+testOnProcesses(
+  "an idle cluster is never healthy with a diverging version, and is again after the way back",
+  async () => {
+    await withCluster({}, async (cluster) => {
+      const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
+      const status = (...flags: string[]) => run("status", "--server", servers, ...flags);
+      const waitUntilHealthy = async () => {
+        const { exitCode, err } = await status("--wait", "healthy", "--timeout", "1m");
+        assertEquals(exitCode, 0, err);
+      };
+      using client = cluster.client();
+      await client.put("job", "counted it");
+      await waitUntilHealthy();
+
+      const node = cluster.node(3);
+      await node.terminate();
+      node.program = DIVERGING_MODULE;
+      await node.start();
+      await eventually("node 3 to exit", TIMEOUT_MS, async () => {
+        const { out } = await status();
+        assertEquals(out.includes("Healthy"), false, out);
+        return node.countLogged({ event: "stopped", text: /a different build or state machine/ }) > 0 &&
+          cluster.unexpectedExits.length > 0;
+      });
+      assertEquals(cluster.unexpectedExits.splice(0), ["node 3 exited unexpectedly with code 5"]);
+
+      Deno.renameSync(node.dataDirectory, `${node.dataDirectory}.diverged`);
+      node.program = PROGRAM_PATH;
+      await node.start();
+      await waitUntilHealthy();
+
+      await cluster.killAll();
+      await cluster.startAll();
+      await waitUntilHealthy();
+    });
   },
 );

@@ -507,3 +507,14 @@ Deno.test("StateHashes resets at a snapshot gap and stores full 32-bit hashes", 
   assertEquals([1, 499, 500, 501].map((index) => hashes.at(index)), [undefined, undefined, 2 ** 32 - 1, 0]);
   assertEquals(hashes.after, 499);
 });
+
+Deno.test("the matches that a search finds at older indexes do not vouch for a diverged follower", () => {
+  const cluster = clusterWith(3, 64, { 3: divergedFrom(60) });
+  const getComparison = (node: NodeId) => cluster.server(1).view.progress!.get(node)!.comparison;
+  sendHeartbeats(cluster, 3);
+  for (let beats = 0; beats < 12; beats++) {
+    assertEquals(getComparison(3).matchedClockMs, 0);
+    sendHeartbeats(cluster, 1);
+  }
+  assertEquals(getComparison(2).matchedClockMs, cluster.server(2).view.clockMs);
+});

@@ -65,6 +65,7 @@ Deno.test("a freshly started node reports its initial state and no leader", () =
     diskWaitMs: 0,
     pauseMs: 0,
     isOutOfSync: false,
+    clockMs: 1,
     clusterId: "drafty",
     clusterUid: createConfiguration(VOTERS).clusterUid,
     version: NO_HOST.version,
@@ -139,8 +140,28 @@ Deno.test("a leader reports its election, and each follower's progress and last 
   const { role, roleReasonCode, roleMs, leader, followers } = fetchStatus(fixture);
   assertEquals([role, roleReasonCode, roleMs, leader], ["leader", "elected", 30, 1]);
   assertEquals(followers, [
-    { id: 2, role: "voter", mode: "replicate", matchIndex: 1, sinceContactMs: 20, roundTripMs: 0, ackMs: 0 },
-    { id: 3, role: "voter", mode: "probe", matchIndex: 0, sinceContactMs: 30, roundTripMs: 0, ackMs: 0 },
+    {
+      id: 2,
+      role: "voter",
+      mode: "replicate",
+      matchIndex: 1,
+      sinceContactMs: 20,
+      roundTripMs: 0,
+      ackMs: 0,
+      stateDiffers: false,
+      matchedClockMs: 0,
+    },
+    {
+      id: 3,
+      role: "voter",
+      mode: "probe",
+      matchIndex: 0,
+      sinceContactMs: 30,
+      roundTripMs: 0,
+      ackMs: 0,
+      stateDiffers: false,
+      matchedClockMs: 0,
+    },
   ]);
 });
 

@@ -85,6 +85,7 @@ function createView(
     ageMs: undefined,
     isHardStateDurable: true,
     isOutOfSync: false,
+    clockMs: 1,
     isCutOff: false,
     hasLostLeader: false,
     isStateComplete: true,
