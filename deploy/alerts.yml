@@ -28,6 +28,15 @@ groups:
           summary: "{{ $labels.instance }} has no leader. If every node reports this, writes are unavailable."
           action: "Run drafty explain. The usual causes are stopped nodes and network partitions."
 
+      - alert: DraftyClusterSplit
+        # A node with an empty directory has no UID until it has joined.
+        expr: count by (job, cluster) (group by (job, cluster, cluster_uid) (drafty_info{cluster_uid!=""})) > 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "The nodes of cluster {{ $labels.cluster }} have {{ $value }} different UIDs, so clients may see different data."
+          action: "Run drafty explain, and stop the nodes of the unwanted cluster. Keep their data directories (docs/operating/backup.md)."
+
       - alert: DraftyFrequentElections
         expr: changes(drafty_term[10m]) > 3
         labels: { severity: ticket }
@@ -170,8 +179,9 @@ groups:
           action: "Run drafty backup, and check the log of the drafty-backup timer or CronJob."
 
       - alert: DraftyCertificateExpiring
-        expr: drafty_certificate_expiration_timestamp_seconds - time() < 14 * 86400
+        # Due with a quarter of the lifetime left, or 30 days if that is less.
+        expr: time() - drafty_certificate_renewal_due_timestamp_seconds > 0
         labels: { severity: ticket }
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+          summary: "The certificate of {{ $labels.instance }}, or its CA, was due for renewal {{ $value | humanizeDuration }} ago."
           action: "Issue a new certificate with drafty cert; the node reloads it without a restart. If the CA is expiring (drafty cert show), rotate it first."

@@ -18,6 +18,13 @@ spec:
     - name: volume
       image: drafty:0.1.0
       command: [sleep, infinity]
+      # With these, a restore checks that the old nodes have stopped.
+      env:
+        - name: DRAFTY_NODES
+          value: drafty-0.drafty.drafty.svc,drafty-1.drafty.drafty.svc,drafty-2.drafty.drafty.svc
+        - { name: DRAFTY_CLUSTER_ID, value: drafty }
+        - { name: DRAFTY_TLS_CA, value: /etc/drafty/ca.pem }
+        - { name: DRAFTY_TOKEN_FILE, value: /etc/drafty/backup.token }
       # A restore needs as much memory as a node.
       resources:
         requests: { cpu: 100m, memory: 2Gi }
@@ -27,6 +34,9 @@ spec:
         capabilities: { drop: [ALL] }
       volumeMounts:
         - { name: data, mountPath: /data }
+        - { name: secrets, mountPath: /etc/drafty, readOnly: true }
   volumes:
+    - name: secrets
+      secret: { secretName: drafty-backup, defaultMode: 0440 }
     - name: data
       persistentVolumeClaim: { claimName: claim-name }

@@ -21,6 +21,7 @@
 import { compareBytes } from "../bytes/byte_order.ts";
 
 const PEM = /-----BEGIN CERTIFICATE-----[^]+?-----END CERTIFICATE-----/g;
+const PRIVATE_KEY_PEM = /-----BEGIN ([A-Z ]*PRIVATE KEY)-----[^]+?-----END \1-----/;
 const TAG = { sequence: 0x30, version: 0xa0, integer: 0x02, bitString: 0x03 } as const;
 /** The contents of the version field in X.509 v3. */
 const VERSION_3 = Uint8Array.of(TAG.integer, 1, 2);
@@ -40,6 +41,17 @@ export interface ParsedCertificate<Key> {
 /** Splits a PEM bundle into its certificates. */
 export function splitPemCertificates(text: string): string[] {
   return text.match(PEM) ?? [];
+}
+
+/**
+ * Returns only the private key of a PEM file, without blank lines or indentation, or "" if it has none. Templates add
+ * blank lines, and some tools put the certificate in the same file. OpenSSL accepts both, but Deno does not.
+ */
+export function extractPemPrivateKey(text: string): string {
+  const [block] = text.match(PRIVATE_KEY_PEM) ?? [];
+  if (block === undefined) return "";
+  const lines = block.split("\n").map((line) => line.trim());
+  return `${lines.filter((line) => line !== "").join("\n")}\n`;
 }
 
 /**

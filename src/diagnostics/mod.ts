@@ -25,3 +25,4 @@ export { WRITE_BLOCK_MESSAGES } from "./explain/write_blocks.ts";
 export { describeDisk } from "./explain/slowness.ts";
 export { explainNotReady } from "./explain/readiness.ts";
 export type { ClusterAdviser } from "./explain/advice.ts";
+export { formatMissingNode } from "./explain/cluster_view.ts";

@@ -17,6 +17,7 @@ import {
   KEY_VALUE_NAME,
   type KeyValue,
   LOCK_DATABASE,
+  QUEUE_DATABASE,
   STORE_QUERIES,
   type StoredEntry,
 } from "../../packraft/mod.ts";
@@ -61,7 +62,13 @@ export interface SlowReaderLimits {
 /** What status reports show, which must not wait for a long command. */
 type Totals = Pick<
   KeyValueMachine,
-  "sizeBytes" | "usedBytes" | "compactableBytes" | "itemCount" | "leaseCounts" | "etcdRevision"
+  | "sizeBytes"
+  | "usedBytes"
+  | "compactableBytes"
+  | "itemCount"
+  | "internalItemCount"
+  | "leaseCounts"
+  | "etcdRevision"
 >;
 
 export class KeyValueMachine implements StateMachine {
@@ -112,8 +119,24 @@ export class KeyValueMachine implements StateMachine {
 
   #run(work: CommandWork): Uint8Array {
     if (work instanceof Uint8Array) return work;
-    const { sizeBytes, usedBytes, compactableBytes, itemCount, leaseCounts, etcdRevision } = this;
-    this.#totalsAtStart = { sizeBytes, usedBytes, compactableBytes, itemCount, leaseCounts, etcdRevision };
+    const {
+      sizeBytes,
+      usedBytes,
+      compactableBytes,
+      itemCount,
+      internalItemCount,
+      leaseCounts,
+      etcdRevision,
+    } = this;
+    this.#totalsAtStart = {
+      sizeBytes,
+      usedBytes,
+      compactableBytes,
+      itemCount,
+      internalItemCount,
+      leaseCounts,
+      etcdRevision,
+    };
     return this.slicer.run(work);
   }
 
@@ -149,12 +172,21 @@ export class KeyValueMachine implements StateMachine {
   }
 
   get retainedBytes(): number {
-    const recordCount = this.itemCount + this.#uncheckedState.histories.total("size");
+    const recordCount = this.itemCount + this.internalItemCount +
+      this.#uncheckedState.histories.total("size");
     return this.#retainedData.retainedBytes(estimateCopyBytes(recordCount, this.sizeBytes));
   }
 
   get itemCount(): number {
-    return this.#frozen?.itemCount ?? this.#state.databases.size;
+    return this.#frozen?.itemCount ?? this.#state.databases.size - this.internalItemCount;
+  }
+
+  /** The records of queues and locks, which are stored like keys. */
+  get internalItemCount(): number {
+    if (this.#frozen !== undefined) return this.#frozen.internalItemCount;
+    const { databases } = this.#state;
+    return (databases.get(QUEUE_DATABASE)?.entries.size ?? 0) +
+      (databases.get(LOCK_DATABASE)?.entries.size ?? 0);
   }
 
   /** For metrics. Includes expired leases and locks that await removal. */

@@ -23,6 +23,7 @@ import {
   toRateLimitKey,
 } from "../runtime/mod.ts";
 import type { Connection } from "./connection.ts";
+import { formatSize } from "../text/mod.ts";
 
 export interface ConnectionLimits {
   readonly maxConnections: number;
@@ -276,7 +277,7 @@ export class ConnectionTable {
     this.close(
       oldest,
       "capacity",
-      `incomplete frames exceed ${pool.capacity} B (limits.memory_bytes); ${most}`,
+      `incomplete frames exceed ${formatSize(pool.capacity)} (limits.memory_bytes); ${most}`,
     );
     return true;
   }

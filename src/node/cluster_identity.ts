@@ -5,16 +5,16 @@
  *
  * @module
  */
-import type { PeerEnvelope } from "../../packraft/mod.ts";
+import type { PeerEnvelope, PeerMessage } from "../../packraft/mod.ts";
 import {
   type Cluster,
+  FOREIGN_NODE_NOTICE,
   foreignNodeRetentionMs,
   ForeignNodes,
   isSameCluster,
   type Replica,
   senderMachineName,
 } from "../replica/mod.ts";
-import type { Requester } from "./dependencies.ts";
 import {
   directoryUidMismatchError,
   foreignClusterError,
@@ -23,14 +23,16 @@ import {
 } from "./lifecycle/fatal_errors.ts";
 import type { NodeOptions } from "./node_options.ts";
 
+type IdentitySource = Pick<Replica<never>, "clusterUid" | "store" | "view">;
+
 export class ClusterIdentity {
   readonly foreignNodes: ForeignNodes;
   readonly #options: NodeOptions;
-  readonly #replica: Replica<Requester>;
+  readonly #replica: IdentitySource;
   readonly #uidInFiles: string;
   #isUidChecked = false;
 
-  constructor(options: NodeOptions, replica: Replica<Requester>, uidInFiles: string) {
+  constructor(options: NodeOptions, replica: IdentitySource, uidInFiles: string) {
     this.foreignNodes = new ForeignNodes(foreignNodeRetentionMs(options.config.electionTimeoutMs));
     this.#options = options;
     this.#replica = replica;
@@ -73,7 +75,12 @@ export class ClusterIdentity {
   }
 
   /** Records a message from a foreign node. Returns the fatal error if this node is the misplaced one. */
-  recordForeign(sender: PeerEnvelope, nowMs: number): Error | undefined {
+  recordForeign(sender: PeerEnvelope, { type }: Pick<PeerMessage, "type">, nowMs: number): Error | undefined {
+    // After a restore, old nodes may return on other hosts and ask for votes under the IDs of this node's peers. Only a
+    // notice, which answers this node's own message, shows that its sender is at a peer's address.
+    const { advertised } = this;
+    const hasOtherUid = sender.clusterId === advertised.clusterId && !isSameCluster(sender, advertised);
+    if (hasOtherUid && type !== FOREIGN_NODE_NOTICE.type) return undefined;
     const { committedConfiguration, leader, lastLogIndex } = this.#replica.view();
     const voters = committedConfiguration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
     const isMisplaced = this.foreignNodes.recordForeign(

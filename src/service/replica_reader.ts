@@ -78,9 +78,18 @@ export class ReplicaReader {
     work: (isLocal: boolean) => Result,
     keyspace: Keyspace = "etcd",
   ): Promise<Result> {
-    return new Promise((resolve, fail) => {
-      const { backend } = this;
-      const limits = { deadlineMs: this.platform.now() + timeoutMs, signal };
+    return new Promise((resolve, reject) => {
+      const { backend, platform } = this;
+      const startMs = platform.now();
+      const succeed = (result: Result) => {
+        backend.recordLatency("read", platform.now() - startMs);
+        resolve(result);
+      };
+      const fail = (error: unknown) => {
+        backend.recordLatency("read", platform.now() - startMs);
+        reject(error);
+      };
+      const limits = { deadlineMs: startMs + timeoutMs, signal };
       const version = Math.max(this.#acknowledgedVersions.etcd, this.#acknowledgedVersions[keyspace]);
       const usesLocal = () => orLocal === true && backend.view.isCutOff && backend.view.isStateComplete;
       // A rejoining node may have lost data.
@@ -89,7 +98,7 @@ export class ReplicaReader {
         (stale === true && this.version >= version && backend.view.role !== "rejoining");
       const resume = () => {
         if (backend.cannotServe) return fail(cannotServeError());
-        this.#run("request", work.bind(undefined, usesLocal()), resolve, fail);
+        this.#run("request", work.bind(undefined, usesLocal()), succeed, fail);
       };
       if (isReady()) return resume();
       this.#add(stale ? this.#conditions : this.#nextReads, { limits, fail, resume, isReady });

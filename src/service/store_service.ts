@@ -111,7 +111,8 @@ export class StoreService extends StoreCalls {
     options: WriteOptions = {},
   ) {
     const { reader } = this;
-    const deadlineMs = reader.platform.now() + (options.timeoutMs ?? this.#timeoutMs);
+    const startMs = reader.platform.now();
+    const deadlineMs = startMs + (options.timeoutMs ?? this.#timeoutMs);
     reader.backend.countObservers(1);
     try {
       const written = await this.#write(encodeCommand(name, fields), deadlineMs, options);
@@ -121,6 +122,7 @@ export class StoreService extends StoreCalls {
       return written;
     } finally {
       reader.backend.countObservers(-1);
+      reader.backend.recordLatency("write", reader.platform.now() - startMs);
     }
   }
 

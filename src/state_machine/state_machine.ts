@@ -111,6 +111,9 @@ export interface StateMachine {
   /** The number of stored items, for status reports. */
   readonly itemCount?: number;
 
+  /** Further items that users don't see, such as index records. They count only towards the cost of a snapshot. */
+  readonly internalItemCount?: number;
+
   /**
    * A 32-bit hash of the state. Nodes compare digests continuously, and a node that has diverged stops. It is
    * read after every command, so maintain it incrementally.

@@ -6,7 +6,13 @@
  */
 import { appendAll, type DiskGuard } from "./disk_guard.ts";
 import { displacedError, StorageBlockedError } from "./errors.ts";
-import { type AppendFile, type DirectoryLock, type FileSystem, FileSystemError } from "./file_system.ts";
+import {
+  type AppendFile,
+  type DirectoryLock,
+  type FileSystem,
+  FileSystemError,
+  isRefusal,
+} from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { type DiskTask, io } from "./disk_task.ts";
 
@@ -116,7 +122,7 @@ export function* requireOwnLock({ guard, lock, directory }: DirectoryContext): D
 
 /** Neither a removed directory nor a wrong `chown` is a disk failure, and both can hit all nodes simultaneously. */
 function toStorageError({ directory, guard }: DirectoryContext, cause: unknown): Error {
-  if (cause instanceof FileSystemError && cause.code === "denied") return new StorageBlockedError(cause);
+  if (cause instanceof FileSystemError && isRefusal(cause.code)) return new StorageBlockedError(cause);
   return cause instanceof FileSystemError && cause.code === "notFound"
     ? displacedError(directory, "removed, moved or changed")
     : guard.failUnlessShortage(cause);

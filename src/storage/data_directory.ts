@@ -25,7 +25,13 @@ import type {
   SnapshotWriter,
 } from "./durable_storage.ts";
 import { DataDirectoryError, StorageBlockedError, StorageIoError } from "./errors.ts";
-import { type DirectoryLock, type FileSystem, FileSystemError, isShortage } from "./file_system.ts";
+import {
+  type DirectoryLock,
+  type FileSystem,
+  FileSystemError,
+  isShortage,
+  READ_ONLY_REMEDY,
+} from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { SnapshotFiles } from "./snapshot/snapshot_files.ts";
 import { isEmptyBatch, type WriteAheadLog } from "./wal/write_ahead_log.ts";
@@ -329,6 +335,9 @@ export function toDirectoryError(error: unknown, path: string): unknown {
       `cannot create data directory ${path}: a symbolic link in the path does not point to a directory; ` +
         "is its volume mounted?",
     );
+  }
+  if (error.code === "readOnly") {
+    return new DataDirectoryError(path, `data directory ${path}: ${error.message}; ${READ_ONLY_REMEDY}`);
   }
   const problem = error.code === "badPath"
     ? `${error.detail}; check the path and its symbolic links`

@@ -5,7 +5,14 @@
  * @module
  */
 import { DraftyError, type Fault } from "../../packraft/mod.ts";
-import { FileSystemError, type FileSystemErrorCode, isShortage, SHORTAGE_REMEDIES } from "./file_system.ts";
+import {
+  FileSystemError,
+  type FileSystemErrorCode,
+  isRefusal,
+  isShortage,
+  READ_ONLY_REMEDY,
+  SHORTAGE_REMEDIES,
+} from "./file_system.ts";
 
 export type StorageErrorCode =
   | DirectoryErrorCode
@@ -113,12 +120,14 @@ export class StorageBlockedError extends StorageError {
   readonly writeBlock: keyof typeof WRITE_BLOCK_REMEDIES | "displacedFiles";
 
   constructor(cause: FileSystemError) {
-    const otherReason = cause.code === "denied" ? "noPermission" : "displacedFiles";
+    const otherReason = isRefusal(cause.code) ? "noPermission" : "displacedFiles";
     const writeBlock = isShortage(cause.code) ? cause.code : otherReason;
     const advice = writeBlock === "displacedFiles"
       ? "if it was moved, move it back; otherwise export the node's data (unless other nodes have it on disk), " +
         "then restart the node"
-      : `${WRITE_BLOCK_REMEDIES[writeBlock]}, and writes will resume automatically`;
+      : `${
+        cause.code === "readOnly" ? READ_ONLY_REMEDY : WRITE_BLOCK_REMEDIES[writeBlock]
+      }, and writes will resume automatically`;
     super(`${cause.message}; ${advice}`, { cause });
     this.path = cause.path;
     this.writeBlock = writeBlock;

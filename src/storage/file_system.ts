@@ -24,10 +24,19 @@ export function isShortage(code: FileSystemErrorCode): code is Shortage {
   return code in SHORTAGE_REMEDIES;
 }
 
+export const READ_ONLY_REMEDY = "check the kernel log for disk errors, and mount the file system read-write";
+
+/** Whether the operation was refused as a whole, so that it can be retried once an operator allows it. */
+export function isRefusal(code: FileSystemErrorCode): boolean {
+  return code === "denied" || code === "readOnly";
+}
+
 export type FileSystemErrorCode =
   | "notFound"
   | "exists"
   | "denied"
+  /** The file system is mounted read-only. */
+  | "readOnly"
   /** Unusable regardless of permissions: a symbolic link loop, an overlong name or a mount point. */
   | "badPath"
   | Shortage

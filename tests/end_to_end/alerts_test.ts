@@ -224,12 +224,32 @@ testOnProcesses("alerts on a full and on a nearly full disk", async () => {
   await assertAlerts(nearlyFull, "DraftyDiskSpaceLow");
 }, problem);
 
-testOnProcesses("alerts on a certificate that expires in ten days", async () => {
+testOnProcesses("alerts on a certificate only once it is due for renewal", async () => {
   await using cluster = await ScrapedCluster.create(1);
-  const addExpiry = (text: string) =>
-    `${text}drafty_certificate_expiration_timestamp_seconds ${10 * 86_400}\n`;
-  await assertAlerts(editScrape(cluster.scrapes[0], addExpiry), "DraftyCertificateExpiring"); // promtool's clock starts at 0
+  // promtool's clock starts at 0.
+  const dueAt = (seconds: number) =>
+    editScrape(
+      cluster.scrapes[0],
+      (text) => `${text}drafty_certificate_renewal_due_timestamp_seconds ${seconds}\n`,
+    );
+  await assertAlerts(dueAt(3_600));
+  await assertAlerts(dueAt(60), "DraftyCertificateExpiring");
 }, problem);
+
+testOnProcesses(
+  "alerts on two UIDs in one cluster, but not on an empty one or another cluster's",
+  async () => {
+    await using cluster = await ScrapedCluster.create(1);
+    const text = cluster.scrapes[0]!.get(1)!;
+    const withSecondNode = (
+      labels: string,
+    ) => [new Map([[1, text], [2, text.replace(/cluster="local",cluster_uid="\w+"/, labels)]])];
+    await assertAlerts(withSecondNode('cluster="local",cluster_uid=""'));
+    await assertAlerts(withSecondNode('cluster="other",cluster_uid="0f"'));
+    await assertAlerts(withSecondNode('cluster="local",cluster_uid="0f"'), "DraftyClusterSplit");
+  },
+  problem,
+);
 
 testOnProcesses("alerts when the last backup is more than a day old", async () => {
   await using cluster = await ScrapedCluster.create(1);

@@ -79,7 +79,7 @@ slowTest(
       }).output();
       return new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
     };
-    assertMatch(await describe("400000000"), /^has a memory limit of 400000000 B/);
+    assertMatch(await describe("400000000"), /^has a memory limit of 400\.0 MB/);
     assertMatch(await describe("max"), /^has no memory limit/);
     assertMatch(await describe(""), /^could read no memory limit/);
     assertMatch(await describe("2Gi"), /DRAFTY_MEMORY_LIMIT_BYTES: expected .* got "2Gi"/);

@@ -101,7 +101,7 @@ Deno.test("an idle node writes nothing, unless its checkpoint is deleted", () =>
   assert(node.isCheckpointCurrent);
 });
 
-for (const code of ["noSpace", "noDescriptor", "denied"] as const) {
+for (const code of ["noSpace", "noDescriptor", "denied", "readOnly"] as const) {
   Deno.test(`a checkpoint that fails with ${code}, even the first, is reported once and retried`, () => {
     for (const method of ["isReplaced", "openAppend", "renameDurably"]) {
       const node = new RunningNode();

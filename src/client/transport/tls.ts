@@ -7,7 +7,7 @@ import { formatCertificateIdentity, parseCertificateIdentity } from "../../../pa
 import { RequestError, validateOptions } from "../../calls/mod.ts";
 import { type ClientPlatform, type TlsOptions, withConnect } from "./platform.ts";
 import { type CredentialProvider, keepLastValid } from "./credential_provider.ts";
-import { HandshakeError, requireMatchingKey } from "./node_socket.ts";
+import { HandshakeError, parseKeyPair } from "./node_socket.ts";
 import { runtimePlatform } from "./runtimes.ts";
 
 /** Requires all servers to be nodes of one cluster, so that a redirect cannot leak the token to another. */
@@ -64,7 +64,7 @@ async function loadTls(provider: CredentialProvider<TlsOptions>): Promise<TlsOpt
   if (tls === undefined || tls.optional === true) {
     throw new RequestError('a tls function must return { ca } or { ca, cert, key }, without "optional"');
   }
-  if (tls.cert !== undefined && tls.key !== undefined) await requireMatchingKey(tls.cert, tls.key);
+  if (tls.cert !== undefined && tls.key !== undefined) await parseKeyPair(tls.cert, tls.key);
   return tls;
 }
 

@@ -13,7 +13,7 @@ import { explainNoLeader, explainOther } from "./leaderless_explanation.ts";
 import { explainFollower, explainFollowers, explainMembership } from "./member_explanation.ts";
 import { explainReads, explainWrites } from "./pending_explanation.ts";
 import { describeRoleReason } from "./phrases.ts";
-import { capitalize, formatDuration, joinWithAnd, nodeList, pluralize } from "../../text/mod.ts";
+import { capitalize, formatDuration, formatSize, joinWithAnd, nodeList, pluralize } from "../../text/mod.ts";
 import { explainSlowness } from "./slowness.ts";
 import { adviseUnreachable, isRejection } from "./unreachable_reason.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
@@ -121,7 +121,9 @@ function explainQuota({ usedBytes = 0, quotaBytes = Infinity }: NodeReport): str
   const percent = Math.floor(100 * usedBytes / quotaBytes);
   if (percent < QUOTA_WARNING_PERCENT) return [];
   return [
-    `the store uses ${percent}% of its storage quota (${usedBytes} of ${quotaBytes} B), and writes that exceed it are ` +
+    `the store uses ${percent}% of its storage quota (${formatSize(usedBytes)} of ${
+      formatSize(quotaBytes)
+    }), and writes that exceed it are ` +
     "rejected: delete keys or queue messages that you no longer need, or raise storage.quota_bytes on every voter",
   ];
 }

@@ -6,6 +6,7 @@
  */
 import { DataDirectoryError, type RestorableState } from "../../storage/mod.ts";
 import type { NodeDependencies } from "../dependencies.ts";
+import { formatSize } from "../../text/mod.ts";
 
 /** Serving needs more than the remainder, so a node that exceeds this before it listens cannot run. */
 const FATAL_FRACTION = 0.95;
@@ -51,7 +52,7 @@ export class StartupMemory {
     const limitBytes = this.#source.hostMemoryBytes || Infinity;
     const usedBytes = this.#source.residentBytes?.() ?? 0;
     if (usedBytes <= fraction * limitBytes) return undefined;
-    return `loading it has used ${usedBytes} B so far, limit is ${limitBytes} B; ` +
+    return `loading it has used ${formatSize(usedBytes)} so far, limit is ${formatSize(limitBytes)}; ` +
       "raise the memory limit or use a larger host (docs/operating/memory.md)";
   }
 }

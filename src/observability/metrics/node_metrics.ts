@@ -14,7 +14,7 @@ import {
 import type { ReplicaEvent, ReplicaObserver } from "../../replica/mod.ts";
 import { Histogram } from "./histogram.ts";
 import { LabeledCounter } from "./labeled_counter.ts";
-import { RecentMetrics, type Totals } from "./recent.ts";
+import { RecentMetrics } from "./recent.ts";
 
 export type RequestKind = "read" | "write" | "other";
 
@@ -22,8 +22,6 @@ export interface NodeMetricsOptions {
   readonly now: () => number;
   /** Unix time in milliseconds. */
   readonly wallNow: () => number;
-  /** Cumulative client request counts by type. Polled every few seconds. */
-  readonly requestCounts: () => Iterable<[type: string, count: number]>;
 }
 
 /** One timed request, which represents all requests of its kind from the same event loop iteration. */
@@ -35,6 +33,11 @@ export interface RequestTiming {
 
 export interface TimedRequester {
   timed: RequestTiming | undefined;
+  /**
+   * Set for the HTTP APIs. Their writes may be forwarded or attempted twice, and their reads never reach the replica, so
+   * the service of the node that the client called records their latency.
+   */
+  readonly isTimedByService?: boolean;
 }
 
 export class NodeMetrics implements ReplicaObserver<TimedRequester> {
@@ -45,7 +48,10 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   readonly commits = new Histogram();
   readonly fsyncs = new Histogram();
   readonly applies = new Histogram();
-  /** Requests that arrive together are recorded with the latency of the first. */
+  /**
+   * Each request counts once, at the node that answered the client, so these also give the request rates. Requests that
+   * arrive together on the client port are recorded with the latency of the first.
+   */
   readonly latencies: Readonly<Record<RequestKind, Histogram>> = {
     read: new Histogram(),
     write: new Histogram(),
@@ -93,17 +99,26 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
 
   onRequest(requester: TimedRequester, request: ClientRequest): void {
     const kind = classifyRequest(request.type);
+    const count = countRequests(request);
+    if (kind === "write") {
+      this.#queuedMs ??= this.#startMs;
+      this.#queuedCount += count;
+    }
+    if (requester.isTimedByService) return;
     const timed = this.#timed[kind];
-    if (timed === undefined) {
-      this.#timed[kind] = requester.timed = { kind, startMs: this.#startMs, count: countRequests(request) };
-      if (kind === "write") this.#queuedMs ??= this.#startMs;
-    } else timed.count += countRequests(request);
+    if (timed === undefined) this.#timed[kind] = requester.timed = { kind, startMs: this.#startMs, count };
+    else timed.count += count;
   }
 
   onResponse({ timed }: TimedRequester, responses: Iterable<ClientResponse>): void {
-    if (timed !== undefined) this.latencies[timed.kind].add(this.#options.now() - timed.startMs, timed.count);
     const first: ClientResponse | undefined = Array.isArray(responses) ? responses[0] : undefined;
     if (first?.type === "ErrorResponse") this.requestsFailed.add(first.code);
+    if (timed === undefined) return;
+    // A request that is answered immediately, such as a stale read, cannot represent those that follow it.
+    if (this.#timed[timed.kind] === timed) this.#timed[timed.kind] = undefined;
+    // The client repeats a redirected request at the leader, where it counts.
+    if (first?.type === "RedirectResponse") return;
+    this.latencies[timed.kind].add(this.#options.now() - timed.startMs, timed.count);
   }
 
   onApplied(durationMs: number): void {
@@ -118,7 +133,6 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   onFlushed(log: LogProgress): void {
     const startMs = this.#startMs;
     const endMs = this.#options.now();
-    this.#queuedCount += this.#timed.write?.count ?? 0;
     if (this.#queuedMs !== undefined && (log.role !== "leader" || log.lastLogIndex > this.#lastLogIndex)) {
       // A flush proposes either all queued writes or none.
       if (log.role === "leader") this.queue.add(startMs - this.#queuedMs, this.#queuedCount);
@@ -129,13 +143,7 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
     this.iterations.add(endMs - startMs);
     this.#commitTimer.recordIteration(startMs, endMs, log);
     if (log.role === "leader") this.#leaderContactMs = startMs;
-    if (this.recent.isDue(endMs)) this.recent.roll(endMs, this.#totals());
-  }
-
-  #totals(): Totals {
-    const totals = { read: 0, write: 0, other: 0 };
-    for (const [type, count] of this.#options.requestCounts()) totals[classifyRequest(type)] += count;
-    return { reads: totals.read, writes: totals.write };
+    if (this.recent.isDue(endMs)) this.recent.roll(endMs);
   }
 
   onEvent(event: ReplicaEvent): void {

@@ -14,7 +14,7 @@ export interface Interval {
   /** Unix time in milliseconds. */
   readonly endMs: number;
   readonly durationMs: number;
-  /** Client requests received by this node. */
+  /** Client requests answered by this node. */
   readonly reads: number;
   readonly writes: number;
   /** Request latencies on this node. */
@@ -36,13 +36,7 @@ export interface LeaderGap {
   readonly term: number;
 }
 
-/** Request counts since startup. */
-export interface Totals {
-  readonly reads: number;
-  readonly writes: number;
-}
-
-interface Baseline extends Totals {
+interface Baseline {
   readonly nowMs: number;
   readonly buckets: readonly Buckets[];
 }
@@ -77,21 +71,22 @@ export class RecentMetrics {
   }
 
   /** Closes the current interval and starts the next. */
-  roll(nowMs: number, { reads, writes }: Totals): void {
+  roll(nowMs: number): void {
     const { latencies, commits, wallMs } = this.#options;
     const buckets = [latencies.read, latencies.write, commits].map((histogram) => [...histogram.buckets]);
     const before = this.#baseline;
-    this.#baseline = { nowMs, reads, writes, buckets };
+    this.#baseline = { nowMs, buckets };
     if (before === undefined) return;
     const [read, write, commit] = buckets.map((now, at) => {
       const delta = bucketsSince(before.buckets[at] ?? [], now);
-      return { p50: quantileMs(delta, 0.5) ?? null, p99: quantileMs(delta, 0.99) ?? null };
+      const count = delta.reduce((sum, each) => sum + each, 0);
+      return { count, p50: quantileMs(delta, 0.5) ?? null, p99: quantileMs(delta, 0.99) ?? null };
     });
     this.#intervals.push({
       endMs: wallMs(),
       durationMs: nowMs - before.nowMs,
-      reads: reads - before.reads,
-      writes: writes - before.writes,
+      reads: read?.count ?? 0,
+      writes: write?.count ?? 0,
       readP50Ms: read?.p50 ?? null,
       readP99Ms: read?.p99 ?? null,
       writeP50Ms: write?.p50 ?? null,

@@ -179,9 +179,14 @@ export class SnapshotBuilder<Requester = never> {
     return { type: "SnapshotResponse", node: this.#state.options.raft.id, index, totalBytes };
   }
 
+  get #itemCount(): number {
+    const { machine } = this.#state.store;
+    return readEstimate(machine, "itemCount") + readEstimate(machine, "internalItemCount");
+  }
+
   get #stateBytes(): number {
     return this.#state.store.approximateBytes +
-      ITEM_OVERHEAD_BYTES * readEstimate(this.#state.store.machine, "itemCount");
+      ITEM_OVERHEAD_BYTES * this.#itemCount;
   }
 
   /** The cost of replaying the log, as the snapshot size that takes as long to write. */
@@ -189,7 +194,7 @@ export class SnapshotBuilder<Requester = never> {
     const grownBytes = this.#state.storage.logBytes - this.#baselineLogBytes;
     const commandCount = this.#state.store.lastApplied - (this.#state.storage.snapshot?.index ?? 0);
     // A transaction can write many items. Assume that they are of average size.
-    const itemCount = readEstimate(this.#state.store.machine, "itemCount") * grownBytes /
+    const itemCount = this.#itemCount * grownBytes /
       Math.max(1, this.#stateBytes);
     return grownBytes + Math.max(commandCount, itemCount) * WRITE_REPLAY_BYTES;
   }

@@ -12,6 +12,7 @@
  * @module
  */
 import { type ClusterConfig, MIN_MEMORY_BYTES } from "../../config/mod.ts";
+import { formatSize } from "../../text/mod.ts";
 
 const MB = 1_000_000;
 const MIB = 1024 * 1024;
@@ -23,7 +24,10 @@ const LARGE_HOST_BYTES = 2_048 * MIB;
 
 /** Deno, the compiled code and the heap of a warm node without data. */
 const RUNTIME_BYTES = 96 * MIB;
-/** Dead buffers and closed sockets that await the garbage collector, and freed memory that the allocator keeps. */
+/**
+ * Dead buffers and closed sockets that await the garbage collector, and freed memory that the allocator keeps. With many
+ * small objects, this holds only because `V8_FLAGS` limits the heap's growth.
+ */
 const MIN_GARBAGE_BYTES = 160 * MIB;
 /** Both grow with the amount of live memory. */
 const GARBAGE_FRACTION = 1 / 8;
@@ -136,12 +140,15 @@ export function describeMemoryShortage({ limitBytes, parts }: MemoryBudget): str
   const risk = "and may be killed under load";
   const guide = "(docs/operating/memory.md)";
   if (limitBytes < SMALL_HOST_BYTES) {
-    return `has ${limitBytes} B of memory, less than the minimum of ${SMALL_HOST_BYTES} B, ${risk}; ` +
-      `raise its memory limit ${guide}`;
+    return `has ${formatSize(limitBytes)} of memory, less than the minimum of ` +
+      `${formatSize(SMALL_HOST_BYTES)} (${
+        SMALL_HOST_BYTES / MIB
+      } MiB), ${risk}; raise its memory limit ${guide}`;
   }
   const neededBytes = sumParts(parts);
   if (neededBytes <= limitBytes) return undefined;
-  return `has ${limitBytes} B of memory, less than the ${neededBytes} B that its settings allow it to use, ${risk}; ` +
+  return `has ${formatSize(limitBytes)} of memory, less than the ${formatSize(neededBytes)} ` +
+    `that its settings allow it to use, ${risk}; ` +
     `raise its memory limit, or lower storage.quota_bytes, limits.memory_bytes or cluster.watch_buffer_bytes ${guide}`;
 }
 
@@ -152,9 +159,11 @@ export function resolveQuota(
 ): { readonly bytes: number; readonly message: string } | undefined {
   if (settings.quotaBytes === undefined && hostBytes === undefined) return undefined;
   const bytes = divideMemory(hostBytes ?? 0, settings).quotaBytes;
-  const basis = hostBytes === 0 ? "without --allow-sys=systemMemoryInfo" : `for ${hostBytes} B of memory`;
+  const basis = !hostBytes
+    ? "without --allow-sys=systemMemoryInfo"
+    : `for ${formatSize(hostBytes)} of memory`;
   const source = settings.quotaBytes === undefined ? `the default ${basis}` : "storage.quota_bytes";
-  return { bytes, message: `has a storage quota of ${bytes} B (${source})` };
+  return { bytes, message: `has a storage quota of ${formatSize(bytes)} (${source})` };
 }
 
 function sumParts(parts: MemoryBudget["parts"]): number {

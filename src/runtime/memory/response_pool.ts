@@ -9,6 +9,7 @@
  */
 import type { Timers } from "../platform.ts";
 import { type Account, Pool, selectGreediest, type Share } from "./pool.ts";
+import { formatSize } from "../../text/mod.ts";
 
 /** Stalls are counted in sweeps rather than by the clock, so that a pause of this process evicts no reader. */
 const SWEEP_MS = 1_000;
@@ -51,7 +52,9 @@ export class ResponsePool extends Pool {
       const account = selectGreediest(this.viewReaders, ({ share }) => share)[0]!;
       this.viewReaders.delete(account);
       account.owner?.evict(
-        `slow readers pinned ${bytes} B of old data beyond one full copy, limit is ${limitBytes} B ` +
+        `slow readers pinned ${formatSize(bytes)} of old data beyond one full copy, limit is ${
+          formatSize(limitBytes)
+        } ` +
           `(limits.memory_bytes); ${account.share.holder.name} has the most`,
       );
     }

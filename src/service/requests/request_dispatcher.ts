@@ -13,7 +13,7 @@ import { type Principal, readEstimate, type ReplicatedState } from "../../state_
 import { Account, type Scheduler } from "../../runtime/mod.ts";
 import { createRejection, estimateRequestBytes, type RequestAdmission } from "./admission.ts";
 import { type OnOutcome, type WriteLimits, WriteRouter, type WriteRouterHost } from "./write_router.ts";
-import type { RequestTiming } from "../../observability/metrics/mod.ts";
+import type { NodeMetrics, RequestTiming } from "../../observability/metrics/mod.ts";
 import type { ClientAudit } from "./client_audit.ts";
 
 /** A node as `src/service` sees it. Callbacks run inside the replica, so they may only schedule work. */
@@ -43,6 +43,8 @@ export interface ServiceBackend {
     limits: WriteLimits,
     onOutcome: OnOutcome,
   ): void;
+  /** Records a finished request of this node's own callers in the metrics. */
+  recordLatency(kind: "read" | "write", durationMs: number): void;
   /** See `Replica.readIndex`. */
   readIndex(onDone: (failure: string | undefined) => void): void;
   /** Returns undefined if the node has stopped. */
@@ -72,6 +74,7 @@ interface RequestDispatcherOptions extends Pick<WriteRouterHost, "platform" | "s
   readonly scheduler: Scheduler;
   readonly loop: EventLoop;
   readonly logger: MessageLogger;
+  readonly latencies: NodeMetrics["latencies"] | undefined;
 }
 
 const IN_LOG = { luid: "local-request" };
@@ -144,6 +147,10 @@ export class RequestDispatcher implements ServiceBackend {
     });
   }
 
+  recordLatency(kind: "read" | "write", durationMs: number): void {
+    this.#options.latencies?.[kind].add(durationMs);
+  }
+
   readIndex(onDone: (failure: string | undefined) => void): void {
     const { loop, replica } = this.#options;
     loop.handle("a read", () => replica.readIndex(onDone));
@@ -182,7 +189,7 @@ export class RequestDispatcher implements ServiceBackend {
     respond: ServiceRequester["respond"],
   ): void {
     const { loop, replica } = this.#options;
-    const requester = { luid: IN_LOG.luid, principal, timed: undefined, respond };
+    const requester = { luid: IN_LOG.luid, principal, timed: undefined, isTimedByService: true, respond };
     loop.handle(request.type, () => replica.request(requester, request));
   }
 

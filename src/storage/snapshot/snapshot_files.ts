@@ -15,7 +15,7 @@ import type {
   SnapshotWriter,
 } from "../durable_storage.ts";
 import { BadSnapshotError, DataDirectoryError, StorageBlockedError } from "../errors.ts";
-import { FileSystemError, type ReadFile } from "../file_system.ts";
+import { FileSystemError, isRefusal, type ReadFile } from "../file_system.ts";
 import { encodeSnapshotHeader, snapshotName } from "./snapshot_format.ts";
 import { type BodySummary, readPages, SnapshotDamage, SnapshotFileReader } from "./snapshot_reader.ts";
 import { SnapshotFileReceiver } from "./snapshot_receiver.ts";
@@ -52,7 +52,7 @@ export class SnapshotFiles {
         return new SnapshotFileReader(guard, newest, yield* io(fileSystem, "openRead", path));
       }
     } catch (error) {
-      if (error instanceof FileSystemError && error.code === "denied") throw new StorageBlockedError(error);
+      if (error instanceof FileSystemError && isRefusal(error.code)) throw new StorageBlockedError(error);
       if (!(error instanceof FileSystemError && error.code === "notFound")) {
         throw guard.failUnlessShortage(error);
       }

@@ -15,6 +15,7 @@ import { appendCommand, APPENDED_KEY } from "../../support/kv/later_command.ts";
 import { assertAllAgree } from "../../support/processes/agreement.ts";
 import { becomeLaterVersion, LATER_VERSION } from "../later_version.ts";
 import { getStale } from "../../support/client/raw_reads.ts";
+import { atomic, mutation } from "../../support/kv/store_commands.ts";
 import { run } from "../../support/cli/capture.ts";
 
 const DIVERGING_MODULE = fileURLToPath(new URL("../diverging_version.ts", import.meta.url));
@@ -134,7 +135,7 @@ testOnProcesses(
         assertEquals(exitCode, 0, err);
       };
       using client = cluster.client();
-      await client.put("job", "counted it");
+      await client.submit(atomic([mutation("set", "job", "counted it")]));
       await waitUntilHealthy();
 
       const node = cluster.node(3);
@@ -149,7 +150,7 @@ testOnProcesses(
       });
       assertEquals(cluster.unexpectedExits.splice(0), ["node 3 exited unexpectedly with code 5"]);
 
-      Deno.renameSync(node.dataDirectory, `${node.dataDirectory}.diverged`);
+      Deno.renameSync(`${cluster.dataDirectory}/3`, `${cluster.dataDirectory}/3.diverged`);
       node.program = PROGRAM_PATH;
       await node.start();
       await waitUntilHealthy();

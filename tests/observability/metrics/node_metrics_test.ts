@@ -11,11 +11,9 @@ const golden = goldenFile(import.meta, expected);
 /** Node metrics with a manual clock. */
 class Fixture {
   nowMs = 0;
-  readonly counts: [string, number][] = [["PutRequest", 0], ["QueryRequest", 0], ["PingRequest", 7]];
   readonly metrics = new NodeMetrics({
     now: () => this.nowMs,
     wallNow: () => 1_000_000 + this.nowMs,
-    requestCounts: () => this.counts,
   });
 
   /** Records an iteration that takes 1 ms. */
@@ -68,9 +66,7 @@ Deno.test("an election is counted once, with a reason label that has no node id"
 Deno.test("keeps the last ten minutes in five-second intervals", () => {
   const fixture = new Fixture();
   for (let second = 0; second <= 700; second++) {
-    fixture.counts[0] = ["PutRequest", 10 * second];
-    fixture.counts[1] = ["QueryRequest", second];
-    fixture.metrics.latencies.write.add(3);
+    fixture.metrics.latencies.write.add(3, 10);
     fixture.iterate(second * 1_000, "follower", 0, 0);
   }
   const { intervals } = fixture.metrics.recent;
@@ -78,7 +74,7 @@ Deno.test("keeps the last ten minutes in five-second intervals", () => {
   const { writes, reads, writeP50Ms, readP50Ms } = intervals.at(-1) ?? {};
   assertEquals({ writes, reads, writeP50Ms, readP50Ms }, {
     writes: 50,
-    reads: 5,
+    reads: 0,
     writeP50Ms: quantileMs(fixture.metrics.latencies.write.buckets, 0.5),
     readP50Ms: null,
   });

@@ -65,7 +65,7 @@ Deno.test("a freshly started node reports its initial state and no leader", () =
     diskWaitMs: 0,
     pauseMs: 0,
     isOutOfSync: false,
-    clockMs: 1,
+    clockMs: 1_000,
     clusterId: "drafty",
     clusterUid: createConfiguration(VOTERS).clusterUid,
     version: NO_HOST.version,

@@ -44,7 +44,7 @@ Deno.test("the quota and the pools make way for each other's setting", () => {
 Deno.test("warns about a limit below the minimum and about settings that do not fit, but not about an unknown limit", () => {
   const describe = (hostBytes: number, quotaBytes?: number) =>
     describeMemoryShortage(divideMemory(hostBytes, { ...DEFAULTS, quotaBytes })) ?? "";
-  assertMatch(describe(400e6), /400000000 B.*536870912 B/);
+  assertMatch(describe(400e6), /400\.0 MB.*512 MiB/);
   assertMatch(describe(2e9, 2e9), /storage\.quota_bytes/);
   assertEquals(describe(0, 2e9), "");
 });

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertRejects, assertMatch } from "@std/assert";
 import { assertQuota, ClusterChecker, measureIdleMegabytes, MEMORY_LIMIT_BYTES } from "./checks.ts";
 import { type Host, HOST_NAMES, type Lab, readGuide, SED_NEXT_RELEASE } from "./lab.ts";
 
@@ -87,9 +87,11 @@ export async function followSystemdGuide(lab: Lab, workstation: Host): Promise<n
     systemctl is-active drafty-backup.timer
     systemctl start drafty-backup
     install -o user "$(ls -t /var/lib/drafty-backup/???.backup | head -1)" ~user/shop.backup`);
-  await cluster.drafty("put after-the-backup discarded");
   const [moveAside, restore, addMembers] = readGuide("Restore under systemd", 3);
-  for (const host of hosts.values()) await host.run(moveAside);
+  await first.run(moveAside);
+  await cluster.drafty("put after-the-backup discarded"); // waits for a leader among the other two
+  await assertRejects(() => first.run(restore!), Error, "as its leader");
+  for (const host of hosts.values()) if (host !== first) await host.run(moveAside);
   await first.run(restore!);
   for (const host of hosts.values()) await host.run("sudo systemctl start drafty");
   await workstation.run(addMembers!);

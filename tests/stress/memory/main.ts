@@ -14,8 +14,9 @@ import { build } from "../../../tools/build.ts";
 import { fillAndRestart } from "./fill.ts";
 import { LimitedCluster } from "./limited_cluster.ts";
 import { applyCrowd, applyPressure, ETCD, NATIVE } from "./pressure.ts";
+import { applySmallObjects } from "./small_objects.ts";
 
-const LOADS = ["fill", "native", "native-tls", "etcd", "etcd-tls", "crowd-tls"];
+const LOADS = ["fill", "native", "native-tls", "etcd", "etcd-tls", "crowd-tls", "small-tls"];
 
 if (import.meta.main) {
   const args = parseArgs(Deno.args, { string: ["limit-mib", "writes", "program"] });
@@ -31,6 +32,7 @@ if (import.meta.main) {
       console.log(`${name}: limit ${limitBytes / 2 ** 20} MiB, quota ${cluster.budget.quotaBytes / 1e6} MB`);
       if (name === "fill") return fillAndRestart(cluster);
       if (name === "crowd-tls") return applyCrowd(cluster);
+      if (name === "small-tls") return applySmallObjects(cluster);
       return applyPressure(cluster, name.startsWith("etcd") ? ETCD : NATIVE, writeCount);
     });
   }

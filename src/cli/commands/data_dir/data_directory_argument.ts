@@ -4,7 +4,7 @@
  * @module
  */
 import { normalizeDirectoryPath } from "../../../node/deno/recover.ts";
-import { FileSystemError, SHORTAGE_REMEDIES } from "../../../storage/file_system.ts";
+import { FileSystemError, READ_ONLY_REMEDY, SHORTAGE_REMEDIES } from "../../../storage/file_system.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkFileKind, type FileKind } from "../../formats/file_kinds.ts";
 import type { Result } from "../../output.ts";
@@ -82,6 +82,8 @@ function toCommandError(error: FileSystemError, path: string): CommandError {
         "badDirectory",
         `cannot access data directory ${path} (${error.message}); run this command as the node's user`,
       );
+    case "readOnly":
+      return new CommandError("badDirectory", `${error.message}; ${READ_ONLY_REMEDY}`);
     case "badPath":
       return new CommandError(
         "badDirectory",

@@ -59,6 +59,7 @@ testOnLoopback("the Grafana dashboard and the alerts use only existing metrics",
   const { text } = await node.get("/metrics");
   const known = new Set([...text.matchAll(/^# TYPE (\w+)/gm)].map(([, name]) => name));
   known.add("drafty_certificate_expiration_timestamp_seconds"); // exported only with TLS
+  known.add("drafty_certificate_renewal_due_timestamp_seconds"); // exported only with TLS
   for (const file of ["grafana.json", "alerts.yml"]) {
     const source = await Deno.readTextFile(new URL(`../../../../deploy/${file}`, import.meta.url));
     const names = [...source.matchAll(/\b(?:drafty|process)_[a-z_]+(?=[{[\s)"]|$)/gm)].map(([name]) =>
@@ -75,6 +76,7 @@ testOnLoopback("docs/reference/metrics.md lists every metric with its type", asy
   const page = await Deno.readTextFile(new URL("../../../../docs/reference/metrics.md", import.meta.url));
   const exported = [...text.matchAll(/^# TYPE (\w+ \w+)/gm)].map(([, metric]) => metric);
   exported.push("drafty_certificate_expiration_timestamp_seconds gauge"); // exported only with TLS
+  exported.push("drafty_certificate_renewal_due_timestamp_seconds gauge"); // exported only with TLS
   const documented = [...page.matchAll(/^\| `(\w+)` +\| (\w+)/gm)].map(([, name, type]) => `${name} ${type}`);
   assertEquals(documented.sort(), exported.sort());
 });

@@ -1,0 +1,72 @@
+/**
+ * Keeps `drafty restore` from creating a second cluster beside the one that the backup came from.
+ *
+ * Suppose that one of three nodes loses its disk, and the operator restores last night's backup there. That node would
+ * lead a new cluster of one, serve old data, and accept writes that the other two never see.
+ *
+ * A restore is also the last resort after a disaster, when nothing else may work. So only a leader of the backup's own
+ * cluster prevents it, and every failure to find out is a warning.
+ *
+ * @module
+ */
+import { DraftyError } from "../../../../packraft/mod.ts";
+import {
+  type ClusterReports,
+  fetchClusterReports,
+  formatMissingNode,
+  MAX_WAIT_MS,
+} from "../../../diagnostics/mod.ts";
+import { joinWithAnd, nodeList } from "../../../text/mod.ts";
+import { CommandError } from "../../errors.ts";
+import type { ClientArguments } from "../../options.ts";
+import { resolveTargets } from "../client/connection.ts";
+import { loadCredentials } from "../client/credentials.ts";
+
+const WAYS_ON =
+  "to repair only this node, start it with an empty directory, and it resyncs from the others; " +
+  "to take the whole cluster back to the backup, stop all old nodes first";
+
+/**
+ * Asks the configured nodes for their status. Returns a warning, since a node that does not respond may still run.
+ *
+ * @throws {CommandError} if the cluster with this UID has a leader
+ */
+export async function checkClusterStopped(uid: string, args: ClientArguments): Promise<string> {
+  let cluster: ClusterReports;
+  try {
+    const { targets, platform, insecure } = resolveTargets(args, undefined);
+    cluster = await fetchClusterReports(targets, {
+      ...loadCredentials(args),
+      platform,
+      insecure,
+      timeoutMs: MAX_WAIT_MS,
+    });
+  } catch (error) {
+    if (!(error instanceof DraftyError)) throw error;
+    return formatWarning(error.message);
+  }
+  const leader = cluster.reports.find(({ role, clusterUid }) => role === "leader" && clusterUid === uid);
+  if (leader === undefined) return formatWarning(describeFindings(cluster, uid));
+  throw new CommandError(
+    "clusterRunning",
+    `the backup's cluster (uid ${uid}) is running with node ${leader.node} as its leader, and restoring would ` +
+      `create a second cluster beside it; ${WAYS_ON}`,
+  );
+}
+
+function describeFindings({ reports, unreachable }: ClusterReports, uid: string): string {
+  const own = reports.filter(({ clusterUid }) => clusterUid === uid).map(({ node }) => node);
+  const others = reports.filter(({ clusterUid }) => clusterUid !== uid).map(({ node }) => node);
+  const findings: string[] = [];
+  if (own.length > 0) findings.push(`found no leader, but ${nodeList(own)} still running`);
+  if (others.length > 0) findings.push(`found ${nodeList(others)} running with another uid or none`);
+  if (unreachable.length > 0) {
+    findings.push(`no status from ${joinWithAnd(unreachable.map(formatMissingNode))}`);
+  }
+  return findings.join("; ");
+}
+
+function formatWarning(findings: string): string {
+  return `cannot confirm that the backup's cluster has stopped: ${findings}. ` +
+    `If it still runs, the restored node would form a second cluster beside it; ${WAYS_ON}`;
+}

@@ -1,0 +1,70 @@
+/** `drafty restore` beside the cluster that its backup came from. */
+import { assertEquals, assertMatch } from "@std/assert";
+import { existsSync } from "node:fs";
+import { formatNodeTables } from "../../../../src/cli/commands/demo/local_addresses.ts";
+import { writeTokens } from "../../../support/api/token_files.ts";
+import { run } from "../../../support/cli/capture.ts";
+import { InProcessCluster } from "../../../support/in_process_cluster.ts";
+import { testOnLoopback } from "../../../support/loopback.ts";
+import { TlsFiles } from "../../../support/tls_files.ts";
+
+/** The slow heartbeat keeps a busy host from deposing the leader. */
+const SETTINGS = `heartbeat_ms = 1000
+[access]
+tokens = "{directory}/tokens.toml"
+[tls]
+ca = "{directory}/tls/ca.pem"
+cert = "{directory}/tls/node-{node}.pem"
+key = "{directory}/tls/node-{node}.key"
+`;
+const BOTH_WAYS = /start it with an empty directory.*stop all old nodes/;
+
+testOnLoopback("restore refuses only if it finds a leader of the backup's cluster", async () => {
+  await using cluster = new InProcessCluster(2, { settings: SETTINGS });
+  const { directory } = cluster;
+  const files = new TlsFiles(directory);
+  await files.addCa();
+  await files.issueNodeCertificates(2);
+  await writeTokens(`${directory}/tokens.toml`, [{ name: "admin", role: "admin", token: "secret" }]);
+  Deno.writeTextFileSync(`${directory}/token`, "secret");
+  Deno.writeTextFileSync(
+    `${directory}/cluster.toml`,
+    `[cluster]\nid = "local"\n${SETTINGS.replaceAll("{directory}", directory)}${
+      formatNodeTables(cluster.config.nodes)
+    }`,
+  );
+  const config = ["--config", `${directory}/cluster.toml`];
+  const token = ["--token-file", `${directory}/token`];
+  const restore = (target: string, ...flags: string[]) =>
+    run("restore", `${directory}/backup`, `${directory}/${target}`, ...flags);
+  const assertWarns = async (finding: RegExp, target: string, ...flags: string[]) => {
+    const { exitCode, err } = await restore(target, ...flags);
+    assertEquals(exitCode, 0, err);
+    assertMatch(err, finding);
+    assertMatch(err, BOTH_WAYS);
+  };
+  await cluster.startAll();
+  assertEquals(
+    (await run("backup", `${directory}/backup`, ...config, ...token, "--timeout", "1m")).exitCode,
+    0,
+  );
+
+  const refused = await restore("running/1", ...config, ...token);
+  assertEquals([refused.exitCode, existsSync(`${directory}/running`)], [1, false], refused.err);
+  assertMatch(refused.err, BOTH_WAYS);
+  await assertWarns(/authentication failed/, "without-credentials/1", ...config);
+  await assertWarns(/missing\.toml/, "without-configuration/1", "--config", `${directory}/missing.toml`);
+
+  for (const node of [1, 2]) await cluster.stop(node);
+  await assertWarns(/no status from/, "stopped/1", ...config);
+
+  await cluster.start(2);
+  await cluster.start(1, { dataDirectory: `${directory}/stopped/1` });
+  await run("status", "--node", "1", "--wait", "leader", ...config, ...token, "--timeout", "1m");
+  await assertWarns(
+    /no leader, but node 2 still running; found node 1 running with another uid/,
+    "again/1",
+    ...config,
+    ...token,
+  );
+});
