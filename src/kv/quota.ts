@@ -13,6 +13,7 @@
  * @module
  */
 import { ByteReader, ByteWriter, type ClientResponse, text } from "../../packraft/mod.ts";
+import { formatSize } from "../text/mod.ts";
 
 /** A key's record, its slots in the hash index and the key order, and its length prefixes. */
 export const KEY_OVERHEAD_BYTES = 80;
@@ -90,8 +91,9 @@ function formatQueueFull(reader: ByteReader): string {
   const database = NAME.read(reader);
   const name = NAME.read(reader);
   const queue = JSON.stringify(name) + (database && ` in database ${JSON.stringify(database)}`);
-  return `queue ${queue} is full: it uses ${usedBytes} B and the write needs ${growthBytes} B more, but other data ` +
-    `and queues leave it ${limitBytes} B of the storage quota; let workers catch up, retry failed messages, or raise ` +
+  return `queue ${queue} is full: it uses ${formatSize(usedBytes)} and the write needs ` +
+    `${formatSize(growthBytes)} more, but other data and queues leave it ${formatSize(limitBytes)} ` +
+    "of the storage quota; let workers catch up, retry failed messages, or raise " +
     "storage.quota_bytes on every voter (docs/guides/queues.md#a-full-queue)";
 }
 
@@ -101,8 +103,11 @@ function formatStoreFull(reader: ByteReader): string {
   const quotaBytes = reader.varint();
   const compactableBytes = reader.varint();
   const fix = compactableBytes >= growthBytes
-    ? `old revisions use ${compactableBytes} B, so compact history that you no longer need (docs/guides/history.md)`
+    ? `old revisions use ${formatSize(compactableBytes)}, ` +
+      "so compact history that you no longer need (docs/guides/history.md)"
     : "delete keys or queue messages that you no longer need";
-  return `storage quota exceeded: ${usedBytes} B of ${quotaBytes} B are used and the write needs ` +
-    `${growthBytes} B more; ${fix}, or raise storage.quota_bytes on every voter`;
+  return `storage quota exceeded: ${formatSize(usedBytes)} of ${formatSize(quotaBytes)} are used ` +
+    `and the write needs ${
+      formatSize(growthBytes)
+    } more; ${fix}, or raise storage.quota_bytes on every voter`;
 }

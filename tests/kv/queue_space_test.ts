@@ -73,7 +73,10 @@ for (const sizeBytes of [16, 4_000, 262_144]) {
     store.settle("k", ids, "fail");
     assertEquals(store.report("k").failed, ids.length);
     const rejection = store.apply(atomic([mutation("set", "order", ""), createEnqueue("k", sizeBytes)]));
-    assertMatch(rejection ?? "", /^queue "k" is full: it uses \d+ B and the write needs \d+ B more/);
+    assertMatch(
+      rejection ?? "",
+      /^queue "k" is full: it uses [\d.]+ \w+ and the write needs [\d.]+ \w+ more/,
+    );
     assertEquals(store.machine.get(bytes("order")), undefined);
     assertEquals(store.fill("k\0", 4_000, 10).length, 10);
     store.change({ action: "retry", state: "failed" });

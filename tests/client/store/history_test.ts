@@ -144,7 +144,7 @@ historyTest(
     const { message } = await assertRejects(put, QuotaExceededError);
     const { out } = await run("explain", "--server", server, "--timeout", "1m");
     const lines = [message, ...out.split("\n").filter((line) => line.includes("quota"))];
-    golden("quota", lines.map((line) => line.replaceAll(/\d{6,}/g, "N")));
+    golden("quota", lines.map((line) => line.replaceAll(/[\d.]+(?= [kM]B)/g, "N")));
     golden("emptied-database", (await run("history", "status", "--server", server)).out);
     assertMatch((await cluster.get(1, "/metrics")).text, /^drafty_history_bytes\{database="shop"\} 1\d{6}$/m);
     await db.history.compact(6);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { assertEquals, assertRejects, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { assertQuota, ClusterChecker, measureIdleMegabytes, MEMORY_LIMIT_BYTES } from "./checks.ts";
 import { type Host, HOST_NAMES, type Lab, readGuide, SED_NEXT_RELEASE } from "./lab.ts";
 

@@ -63,7 +63,7 @@ testOnLoopback("the Grafana dashboard and the alerts use only existing metrics",
   for (const file of ["grafana.json", "alerts.yml"]) {
     const source = await Deno.readTextFile(new URL(`../../../../deploy/${file}`, import.meta.url));
     const names = [...source.matchAll(/\b(?:drafty|process)_[a-z_]+(?=[{[\s)"]|$)/gm)].map(([name]) =>
-      name.replace(/_seconds_bucket$/, "_seconds")
+      name.replace(/_seconds_(bucket|count)$/, "_seconds")
     );
     assert(names.length > 5, file);
     assertEquals(names.filter((name) => !known.has(name)), [], file);
