@@ -79,3 +79,13 @@ Deno.test("keeps the last ten minutes in five-second intervals", () => {
     readP50Ms: null,
   });
 });
+
+Deno.test("requests that are answered immediately all count, although they arrive together", () => {
+  const { metrics } = new Fixture();
+  for (let sent = 0; sent < 3; sent++) {
+    const requester = { timed: undefined };
+    metrics.onRequest(requester, { type: "QueryRequest", mode: "stale", query: Uint8Array.of(1) });
+    metrics.onResponse(requester, []);
+  }
+  assertEquals(metrics.latencies.read.buckets.reduce((sum, count) => sum + count), 3);
+});

@@ -12,7 +12,9 @@ testOnLoopback(
     const errors: string[] = [];
     let tries = 0;
     const use = () => {
-      if (++tries < 3) throw new Error("Too many open files");
+      const error = new Error("Too many open files");
+      if (++tries === 1) throw error;
+      if (tries === 2) return Promise.reject(error);
     };
     stack.defer(watchFiles([path], use, (reason) => errors.push(reason), 5));
     Deno.writeTextFileSync(path, "other tokens");

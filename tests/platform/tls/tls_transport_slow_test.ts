@@ -98,6 +98,12 @@ testOnLoopback("a 24-hour certificate causes a warning only after a missed renew
   node.install(await issueAged(16));
   await node.start(1);
   assertEquals(node.log.lines({ event: "certificate_expiring" }), []);
+  using client = Deno.createHttpClient({ caCerts: [TRUSTED_CA.cert] });
+  const metrics = await (await fetch(`https://127.0.0.1:${node.address(1).httpPort}/metrics`, { client }))
+    .text();
+  const readHours = (name: string) =>
+    Number(metrics.match(`\ndrafty_certificate_${name}_timestamp_seconds (.*)`)![1]) / 3_600;
+  assertEquals(Math.round(readHours("expiration") - readHours("renewal_due")), 6);
   node.install(await issueAged(20));
   assertMatch(await node.waitForEvent("certificate_expiring"), /certificate expires in 4 h/);
 });

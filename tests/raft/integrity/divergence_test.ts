@@ -518,3 +518,13 @@ Deno.test("the matches that a search finds at older indexes do not vouch for a d
   }
   assertEquals(getComparison(2).matchedClockMs, cluster.server(2).view.clockMs);
 });
+
+Deno.test("only a match that covers the entries of earlier terms vouches for a follower", () => {
+  const leader = createSettledLeader([1, 2, 3], 2, logOf(1, 1), { hashAfter: correctHash });
+  const matchAt = (hashIndex: number) => {
+    const stateHash = correctHash(hashIndex);
+    leader.receiveDurably(2, appendResponse({ term: 2, matchIndex: 3, hashIndex, stateHash, clockMs: 77 }));
+    return leader.view.progress!.get(2)!.comparison.matchedClockMs;
+  };
+  assertEquals([matchAt(1), matchAt(3)], [0, 77]);
+});

@@ -248,3 +248,16 @@ Deno.test("an earlier stall does not skew role and write durations", () => {
   const { roleMs, oldestWriteMs } = fetchStatus(fixture);
   assertEquals([roleMs, oldestWriteMs], [20, 20]);
 });
+
+Deno.test("a leader reports a follower's matching state, and a mismatch before it knows who is wrong", () => {
+  const fixture = new Fixture(VOTERS);
+  fixture.leadSettled();
+  const { digest } = fixture.replica.store;
+  const reportHash = (stateHash: number) => {
+    fixture.receive(2, acknowledgement(1, 1, { hashIndex: 1, stateHash, clockMs: 77 }));
+    const { stateDiffers, matchedClockMs } = fetchStatus(fixture).followers[0]!;
+    return { stateDiffers, matchedClockMs };
+  };
+  assertEquals(reportHash(digest), { stateDiffers: false, matchedClockMs: 77 });
+  assertEquals(reportHash(digest + 1), { stateDiffers: true, matchedClockMs: 0 });
+});

@@ -44,3 +44,14 @@ Deno.test("a long iteration ends a snapshot slice after one page, and no page is
   assertEquals(slice(true), [false, [1]]);
   assertEquals(slice(false), [true, [1, 2, 3]]);
 });
+
+Deno.test("draining a queue of small jobs reclaims the log, although jobs are not counted as keys", () => {
+  const machine = { itemCount: 0, internalItemCount: 1_000_000 };
+  const store = { machine, lastApplied: 7, approximateBytes: 0 } as ReplicatedState;
+  let rotations = 0;
+  const storage = { ...createStubStorage(), rotateLog: () => task(() => ++rotations) };
+  const builder = new SnapshotBuilder(createReplicaState({ store, storage }));
+  machine.internalItemCount = 0;
+  builder.recordSize();
+  assertEquals(rotations, 1);
+});
