@@ -27,26 +27,31 @@ const SYNONYMS: readonly (readonly [pattern: RegExp, options: readonly string[]]
 ];
 const CONDITION = /^(if|prev|version|(cas|nx|xx)$)/;
 
-/** Throws a `RequestError` unless `options` is undefined or matches the schema. `call` prefixes the message. */
-export function validateOptions(call: string, options: unknown, schema: OptionSchema): void {
+/**
+ * Throws a `RequestError` unless `options` is undefined or matches the schema.
+ *
+ * @param label says which object is meant, such as "tls". A client method's own options need none.
+ */
+export function validateOptions(options: unknown, schema: OptionSchema, label?: string): void {
   if (options === undefined) return;
+  const prefix = label === undefined ? "" : `${label}: `;
   if (!isOptionsObject(options)) {
     throw new RequestError(
-      `${call}: expected an object, got ${describeType(options)}; ${formatValidOptions(schema)}`,
+      `${prefix}expected an object, got ${describeType(options)}; ${formatValidOptions(schema)}`,
       "invalidOption",
     );
   }
   for (const name in options) {
     if (!Object.hasOwn(schema, name)) {
       const fix = suggestOption(name, Object.keys(schema)) ?? formatValidOptions(schema);
-      throw new RequestError(`${call}: unknown option ${JSON.stringify(name)}; ${fix}`, "unknownOption");
+      throw new RequestError(`${prefix}unknown option ${JSON.stringify(name)}; ${fix}`, "unknownOption");
     }
     const type = schema[name];
     const value = options[name];
     if (value === undefined || type === "any") continue;
     if (type === (isSignal(value) ? "AbortSignal" : typeof value)) continue;
     throw new RequestError(
-      `${call}: option "${name}" must be of type ${type}, got ${describeType(value)}`,
+      `${prefix}option "${name}" must be of type ${type}, got ${describeType(value)}`,
       "invalidOption",
     );
   }

@@ -7,7 +7,7 @@
 import type { MembersResponse } from "../../packraft/mod.ts";
 import type { RpcClient } from "./rpc_client.ts";
 import { CALL_OPTIONS, type CallOptions, type OptionSchema, validateOptions } from "../calls/mod.ts";
-import { nameErrorsOfMethods } from "./operation_names.ts";
+import { runAs } from "./operation_names.ts";
 
 /** Where a node listens. */
 export interface ClusterAddress {
@@ -82,10 +82,6 @@ const ADDRESS_FIELDS: OptionSchema<ClusterAddress> = {
  * ```
  */
 export class Cluster {
-  static {
-    nameErrorsOfMethods(this.prototype, "cluster.");
-  }
-
   readonly #rpc: RpcClient;
 
   /** @ignore Use `client.cluster`. */
@@ -102,31 +98,33 @@ export class Cluster {
    * console.log(`${commitIndex - appliedIndex} entries left to apply`);
    * ```
    */
-  async status(options?: CallOptions): Promise<ClusterStatus> {
-    const {
-      clusterId,
-      clusterUid,
-      node,
-      version,
-      leader,
-      term,
-      commitIndex,
-      lastApplied,
-      keyCount,
-      dataBytes,
-    } = await this.#rpc.status(options);
-    return {
-      clusterId,
-      clusterUid,
-      node,
-      version,
-      leader: leader || undefined,
-      term,
-      commitIndex,
-      appliedIndex: lastApplied,
-      keyCount,
-      dataBytes,
-    };
+  status(options?: CallOptions): Promise<ClusterStatus> {
+    return runAs("cluster.status", async () => {
+      const {
+        clusterId,
+        clusterUid,
+        node,
+        version,
+        leader,
+        term,
+        commitIndex,
+        lastApplied,
+        keyCount,
+        dataBytes,
+      } = await this.#rpc.status(options);
+      return {
+        clusterId,
+        clusterUid,
+        node,
+        version,
+        leader: leader || undefined,
+        term,
+        commitIndex,
+        appliedIndex: lastApplied,
+        keyCount,
+        dataBytes,
+      };
+    });
   }
 
   /**
@@ -138,28 +136,34 @@ export class Cluster {
    * console.log(members.map(({ id }) => id).join()); // 1,2,3
    * ```
    */
-  async members(options?: CallOptions): Promise<MemberList> {
-    return toMemberList(await this.#rpc.members(options));
+  members(options?: CallOptions): Promise<MemberList> {
+    return runAs("cluster.members", async () => toMemberList(await this.#rpc.members(options)));
   }
 
   /** Adds a node as a learner. It is promoted to voter automatically once it has caught up. */
-  async addMember(id: number, address: ClusterAddress, options?: CallOptions): Promise<MemberList> {
-    validateOptions("addMember() address", address ?? null, ADDRESS_FIELDS);
-    validateOptions("addMember()", options, CALL_OPTIONS);
-    return toMemberList(await this.#rpc.register(id, address, options));
+  addMember(id: number, address: ClusterAddress, options?: CallOptions): Promise<MemberList> {
+    return runAs("cluster.addMember", async () => {
+      validateOptions(address ?? null, ADDRESS_FIELDS, "address");
+      validateOptions(options, CALL_OPTIONS);
+      return toMemberList(await this.#rpc.register(id, address, options));
+    });
   }
 
   /** Changes the address of a member. */
-  async updateMember(id: number, address: ClusterAddress, options?: CallOptions): Promise<MemberList> {
-    validateOptions("updateMember() address", address ?? null, ADDRESS_FIELDS);
-    validateOptions("updateMember()", options, CALL_OPTIONS);
-    return toMemberList(await this.#rpc.move(id, address, options));
+  updateMember(id: number, address: ClusterAddress, options?: CallOptions): Promise<MemberList> {
+    return runAs("cluster.updateMember", async () => {
+      validateOptions(address ?? null, ADDRESS_FIELDS, "address");
+      validateOptions(options, CALL_OPTIONS);
+      return toMemberList(await this.#rpc.move(id, address, options));
+    });
   }
 
   /** Removes a member. The removed node shuts down. */
-  async removeMember(id: number, options?: CallOptions): Promise<MemberList> {
-    validateOptions("removeMember()", options, CALL_OPTIONS);
-    return toMemberList(await this.#rpc.deregister(id, options));
+  removeMember(id: number, options?: CallOptions): Promise<MemberList> {
+    return runAs("cluster.removeMember", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      return toMemberList(await this.#rpc.deregister(id, options));
+    });
   }
 
   /**
@@ -173,9 +177,11 @@ export class Cluster {
    * console.log(leader); // 2
    * ```
    */
-  async transferLeadership(to?: number, options?: CallOptions): Promise<{ readonly leader: number }> {
-    validateOptions("transferLeadership()", options, CALL_OPTIONS);
-    return await this.#rpc.transfer(to, options);
+  transferLeadership(to?: number, options?: CallOptions): Promise<{ readonly leader: number }> {
+    return runAs("cluster.transferLeadership", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      return await this.#rpc.transfer(to, options);
+    });
   }
 
   /**
@@ -190,11 +196,13 @@ export class Cluster {
    * console.log(`node ${node} wrote ${sizeBytes} bytes`);
    * ```
    */
-  async snapshot(
+  snapshot(
     options?: CallOptions,
   ): Promise<{ readonly node: number; readonly index: number; readonly sizeBytes: number }> {
-    const { node, index, totalBytes } = await this.#rpc.snapshot(options);
-    return { node, index, sizeBytes: totalBytes };
+    return runAs("cluster.snapshot", async () => {
+      const { node, index, totalBytes } = await this.#rpc.snapshot(options);
+      return { node, index, sizeBytes: totalBytes };
+    });
   }
 }
 

@@ -1,10 +1,13 @@
 /**
  * Tells an application which of its calls failed. A timeout is detected in a timer, far below the public methods, so
- * neither its message nor its stack would show whether it belongs to a `get()` or an `enqueue()`.
+ * neither its message nor its stack would show whether it belongs to a `get()` or an `enqueue()`. So each public
+ * method runs its body through a function of this module, which turns "timed out" into "get(): timed out". The code
+ * below a public method never puts that method's name into a message.
  *
  * @module
  */
 import { ClaimLostError, ClientError, LeaseLostError } from "../calls/mod.ts";
+import { interruptible } from "./interruptible.ts";
 
 /** Adds the operation to a client error, and returns the error. A `put()` that fails inside `elect()` keeps its name. */
 export function nameError(operation: string, error: unknown): unknown {
@@ -12,40 +15,43 @@ export function nameError(operation: string, error: unknown): unknown {
   // These are abort reasons, which every call with that signal shares.
   if (error instanceof LeaseLostError || error instanceof ClaimLostError) return error;
   error.operation = operation;
-  const method = operation.slice(operation.indexOf(".") + 1);
-  if (!error.message.includes(`${method}()`)) error.message = `${operation}(): ${error.message}`;
+  error.message = `${operation}(): ${error.message}`;
   // From here, the runtime can follow the promises to the application's `await`.
   Error.captureStackTrace?.(error, nameError);
   return error;
 }
 
-/** Returns a rejection handler that names the error and throws it again. */
-export function rethrowAs(operation: string): (error: unknown) => never {
-  return (error) => {
+/** Runs the body of a method that returns a promise. */
+export async function runAs<Result>(operation: string, body: () => Promise<Result>): Promise<Result> {
+  try {
+    return await body();
+  } catch (error) {
     throw nameError(operation, error);
-  };
-}
-
-/** Makes each method of `target` name the errors that it throws, or with which its promise or generator rejects. */
-export function nameErrorsOfMethods(target: object, prefix = ""): void {
-  for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(target))) {
-    if (name === "constructor" || typeof value !== "function") continue;
-    Object.defineProperty(target, name, { value: withErrorHandler(value, rethrowAs(prefix + name)) });
   }
 }
 
-type Method = (this: unknown, ...args: unknown[]) => unknown;
+/** Runs the body of a method that only checks its arguments and returns a handle. */
+export function runSyncAs<Result>(operation: string, body: () => Result): Result {
+  try {
+    return body();
+  } catch (error) {
+    throw nameError(operation, error);
+  }
+}
 
-function withErrorHandler(method: Method, rethrow: (error: unknown) => never): Method {
-  return function (...args) {
+/** Runs the body of a method that returns a generator, and names that generator's errors too. */
+export function iterateAs<Item>(
+  operation: string,
+  body: () => AsyncGenerator<Item, void>,
+): AsyncGenerator<Item, void> {
+  const items = runSyncAs(operation, body);
+  async function* iterate() {
     try {
-      // Not `instanceof Promise`: some frameworks replace the global class.
-      const result = method.apply(this, args) as (Partial<Promise<unknown>> & { next?: Method }) | undefined;
-      if (result?.catch !== undefined) return result.catch(rethrow);
-      if (result?.next !== undefined) result.next = withErrorHandler(result.next, rethrow);
-      return result;
+      yield* items;
     } catch (error) {
-      rethrow(error);
+      throw nameError(operation, error);
     }
-  };
+  }
+  // The application is leaving, so it has no use for an error from the cleanup.
+  return interruptible(iterate(), () => void items.return().catch(() => {}));
 }

@@ -110,8 +110,8 @@ export function checkedOptions(options: ClientOptions) {
       `options must be an object like { servers: [{ host, port }] }, got ${describeKind(options)}`,
     );
   }
-  validateOptions("client options", options, CLIENT_OPTIONS);
-  validateOptions("cluster", options.cluster, { id: "any", uid: "any" });
+  validateOptions(options, CLIENT_OPTIONS, "client options");
+  validateOptions(options.cluster, { id: "any", uid: "any" }, "cluster");
   const { servers, clientId, readFrom = "leader" } = options;
   if (!Array.isArray(servers)) {
     throw new RequestError(`servers must be an array of { host, port }, got ${describeKind(servers)}`);

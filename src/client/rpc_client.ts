@@ -100,7 +100,7 @@ export class RpcClient {
     options?: CallOptions,
   ): Promise<{ index: number }> {
     const call = new Promise<{ index: number }>((resolve, reject) => {
-      validateOptions("put()", options, CALL_OPTIONS);
+      validateOptions(options, CALL_OPTIONS);
       const write = new Write(this.#writer, PUT, this.#caller.limits(options), resolve, reject);
       write.send(checkedKey(key), checkedValue(value));
     });
@@ -110,7 +110,7 @@ export class RpcClient {
   /** Deletes a key. Resolves to whether it existed and the write's log index. */
   delete(key: Uint8Array | string, options?: CallOptions): Promise<{ found: boolean; index: number }> {
     const call = new Promise<{ found: boolean; index: number }>((resolve, reject) => {
-      validateOptions("delete()", options, CALL_OPTIONS);
+      validateOptions(options, CALL_OPTIONS);
       const write = new Write(this.#writer, DELETE, this.#caller.limits(options), resolve, reject);
       write.send(checkedKey(key));
     });
@@ -122,7 +122,7 @@ export class RpcClient {
    * but a small value can share its `buffer` with others.
    */
   async get(key: Uint8Array | string, options?: CallOptions): Promise<Uint8Array | undefined> {
-    validateOptions("get()", options, CALL_OPTIONS);
+    validateOptions(options, CALL_OPTIONS);
     const { found, value } = await this.readKey("", checkedKey(key), options);
     return found ? value : undefined;
   }
@@ -182,7 +182,7 @@ export class RpcClient {
     },
   ): Promise<{ result: Uint8Array; index: number }> {
     const call = new Promise<{ result: Uint8Array; index: number }>((resolve, reject) => {
-      validateOptions("submit()", options, SUBMIT_OPTIONS);
+      validateOptions(options, SUBMIT_OPTIONS);
       const write = new Write(
         options?.requestId === undefined ? this.#writer : this.#writer.withClientId(options.requestId),
         submitTo(checkedMachine(options?.machine), options?.urgent),
@@ -200,7 +200,7 @@ export class RpcClient {
     query: Uint8Array | string,
     options?: QueryOptions,
   ): Promise<QueryResult> {
-    validateOptions("query()", options, QUERY_OPTIONS);
+    validateOptions(options, QUERY_OPTIONS);
     const mode = options?.stale === true ? "stale" : this.readFrom;
     const pages = await this.call(
       createQueryRequest(query, mode, options?.machine),
@@ -219,7 +219,7 @@ export class RpcClient {
     query: Uint8Array | string,
     options?: QueryOptions,
   ): AsyncGenerator<QueryResult, void> {
-    validateOptions("queryStream()", options, QUERY_OPTIONS);
+    validateOptions(options, QUERY_OPTIONS);
     const request = createQueryRequest(
       query,
       options?.stale === true ? "stale" : this.readFrom,
@@ -260,7 +260,7 @@ export class RpcClient {
     options: StateMachineCallOptions & StreamOptions | undefined,
     decode: (events: readonly Uint8Array[], progressIndex: number) => Item,
   ): ResponseStream<Item> {
-    validateOptions("subscribe()", options, SUBSCRIBE_OPTIONS);
+    validateOptions(options, SUBSCRIBE_OPTIONS);
     const bytes = checkedBytes("query", query, MAX_QUERY_BYTES);
     const request = {
       type: "SubscribeRequest",
@@ -283,14 +283,14 @@ export class RpcClient {
 
   /** The members of the cluster. Linearizable. */
   async members(options?: CallOptions): Promise<MembersResponse> {
-    validateOptions("members()", options, CALL_OPTIONS);
+    validateOptions(options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "MembersRequest" }, options);
     return expectResponse(response, "MembersResponse");
   }
 
   /** Adds a learner, which is promoted once it has caught up. Resolves when the addition is committed. */
   async register(id: number, address: MemberAddress, options?: CallOptions): Promise<MembersResponse> {
-    validateOptions("register()", options, CALL_OPTIONS);
+    validateOptions(options, CALL_OPTIONS);
     checkAddress(address);
     return await this.#changeMembers(
       { change: "register", id, ...address },
@@ -301,7 +301,7 @@ export class RpcClient {
 
   /** Removes a member. The removed node is notified and shuts down. */
   async deregister(id: number, options?: CallOptions): Promise<MembersResponse> {
-    validateOptions("deregister()", options, CALL_OPTIONS);
+    validateOptions(options, CALL_OPTIONS);
     const noAddress = { host: "", peerPort: 0, clientPort: 0 };
     return await this.#changeMembers(
       { change: "deregister", id, ...noAddress },
@@ -312,7 +312,7 @@ export class RpcClient {
 
   /** Changes a member's address. */
   async move(id: number, address: MemberAddress, options?: CallOptions): Promise<MembersResponse> {
-    validateOptions("move()", options, CALL_OPTIONS);
+    validateOptions(options, CALL_OPTIONS);
     checkAddress(address);
     return await this.#changeMembers(
       { change: "move", id, ...address },
@@ -323,7 +323,7 @@ export class RpcClient {
 
   /** Transfers leadership to node `to`; 0 lets the leader choose. Resolves to the new leader's id. */
   async transfer(to = 0, options?: CallOptions): Promise<{ leader: number }> {
-    validateOptions("transfer()", options, CALL_OPTIONS);
+    validateOptions(options, CALL_OPTIONS);
     checkInteger("to", to, 0);
     const [response] = await this.#read({ type: "TransferRequest", to }, options);
     return { leader: expectResponse(response, "TransferResponse").leader };
@@ -331,14 +331,14 @@ export class RpcClient {
 
   /** Returns the identity of the first node that responds. */
   async ping(options?: CallOptions): Promise<PingResponse> {
-    validateOptions("ping()", options, CALL_OPTIONS);
+    validateOptions(options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "PingRequest" }, options);
     return expectResponse(response, "PingResponse");
   }
 
   /** The status report of the first node that responds. `includeActivity` adds traffic, request rates and events. */
   async status(options?: CallOptions & { readonly includeActivity?: boolean }): Promise<StatusResponse> {
-    validateOptions("status()", options, STATUS_OPTIONS);
+    validateOptions(options, STATUS_OPTIONS);
     const [response] = await this.#read({
       type: "StatusRequest",
       includeActivity: options?.includeActivity === true,
@@ -348,7 +348,7 @@ export class RpcClient {
 
   /** Makes the first node that responds take a snapshot and compact its log. Resolves when it is durable. */
   async snapshot(options?: CallOptions): Promise<SnapshotResponse> {
-    validateOptions("snapshot()", options, CALL_OPTIONS);
+    validateOptions(options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "SnapshotRequest" }, options);
     return expectResponse(response, "SnapshotResponse");
   }
@@ -358,7 +358,7 @@ export class RpcClient {
    * last as long as the connection, so they do not work with `oneShot`.
    */
   async console(line: string, options?: CallOptions): Promise<ConsoleResponse> {
-    validateOptions("console()", options, CALL_OPTIONS);
+    validateOptions(options, CALL_OPTIONS);
     const [response] = await this.#read({ type: "ConsoleRequest", line: checkedLine(line) }, options);
     return expectResponse(response, "ConsoleResponse");
   }

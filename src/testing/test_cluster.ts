@@ -80,7 +80,7 @@ export interface TestCluster extends AsyncDisposable {
  * @throws {TestClusterError} if the server is not installed or a node cannot start
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  validateOptions("startTestCluster()", options, { nodes: "any", log: "function" });
+  validateOptions(options, { nodes: "any", log: "function" }, "startTestCluster()");
   const { nodes = 1, log } = options;
   checkInteger("nodes", nodes, 1, MAX_NODES);
   const { mkdtemp } = await import("node:fs/promises");

@@ -17,6 +17,12 @@ Deno.test("an error names the method that the application called, and its stack 
     "elect": () => client.elect("boss", () => {}),
     "queue.enqueue": () => client.queue().enqueue(1),
     "queue.listen": () => client.queue().listen(() => {}),
+    "queue.list": () => client.queue().list("ready").next(),
+    "history.enable": () => client.history.enable(),
+    "stateMachine.submit": () => client.stateMachine.submit("c"),
+    "stateMachine.query": () => client.stateMachine.query("q"),
+    "stateMachine.queryStream": () => client.stateMachine.queryStream("q").next(),
+    "stateMachine.subscribe": () => client.stateMachine.subscribe("q").next(),
     "cluster.members": () => client.cluster.members(),
   };
   for (const [name, call] of Object.entries(calls)) {

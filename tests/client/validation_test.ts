@@ -96,6 +96,14 @@ const METHODS: [object, Record<string, unknown[] | null>][] = [
     transferLeadership: [1],
     snapshot: [],
   }],
+  [store.admin, {
+    backup: [() => {}],
+    recordBackup: [],
+    leases: [],
+    revokeLease: [1],
+    locks: [],
+    queues: [],
+  }],
   [store.atomic(), {
     check: null,
     set: ["k", "v"],
@@ -204,4 +212,31 @@ Deno.test("Kv rejects mistaken options but ignores those of a wrapping library",
 
 Deno.test("a token with a trailing newline is reported as such, not as having the wrong length", async () => {
   await assertInvalid(() => new RpcClient({ servers, token: "secret\n" }), "untrimmedToken");
+});
+
+Deno.test("every public method names itself in its errors, once", async () => {
+  const prefixes = {
+    Client: "",
+    Admin: "admin.",
+    Cluster: "cluster.",
+    DatabaseHistory: "history.",
+    Queue: "queue.",
+  };
+  for (const [className, prefix] of Object.entries(prefixes)) {
+    const [target, methods] = METHODS.find(([target]) => target.constructor.name === className)!;
+    for (const [name, args] of Object.entries(methods)) {
+      if (args === null) continue;
+      const method = Reflect.get(target, name);
+      const { operation, message } = await assertRejects(async () => {
+        const result = method.call(target, ...args, { colour: 1 });
+        await (result.next?.() ?? result);
+      }, RequestError);
+      assertEquals([method.name, operation], [name, prefix + name]);
+      assertEquals(message.split(";")[0], `${operation}(): unknown option "colour"`);
+    }
+  }
+});
+
+Deno.test("missing addresses are blamed on the environment variable that they usually come from", async () => {
+  await assertRejects(() => connect(undefined as never), RequestError, "environment variable");
 });

@@ -66,7 +66,7 @@ export function parsePoint(option: "at" | "after", point: PointInTime): ParsedPo
       "invalidOption",
     );
   }
-  validateOptions(option, point, { revision: "any" });
+  validateOptions(point, { revision: "any" }, option);
   // etcd's users expect a read at revision 0 to be current.
   checkInteger("revision", point.revision, option === "at" ? 1 : 0);
   return { revision: Math.max(1, point.revision) };

@@ -23,7 +23,7 @@ import type {
 } from "./types.ts";
 import { watchEntries } from "./watch_stream.ts";
 import { QueueConsumer } from "../store/queue_consumer.ts";
-import { rethrowAs } from "../operation_names.ts";
+import { runAs } from "../operation_names.ts";
 import { type ConnectionStatus } from "../store/retry_reporter.ts";
 
 /**
@@ -143,7 +143,7 @@ export class Kv implements Disposable {
   #atomic(operation: string): AtomicOperation {
     return new AtomicOperation((atomic) => {
       this.#checkOpen();
-      return this.#calls.write({ database: this.#database, ...atomic }).catch(rethrowAs(operation));
+      return runAs(operation, () => this.#calls.write({ database: this.#database, ...atomic }));
     });
   }
 
@@ -208,12 +208,13 @@ export class Kv implements Disposable {
     if (this.#calls.closed.aborted) throw new Error("Queue already closed");
     // Otherwise every delivery would fail.
     if (typeof handler !== "function") throw new TypeError("listenQueue(): handler must be a function");
-    await new QueueConsumer(
+    const consumer = new QueueConsumer(
       createQueueCalls(this.#calls, this.#database, DEFAULT_QUEUE),
       ({ value, encoding }) => decodeValue(value, encoding),
       (value) => handler(value),
       { concurrency: MAX_CLAIMS },
-    ).run().catch(rethrowAs("kv.listenQueue"));
+    );
+    await runAs("kv.listenQueue", () => consumer.run());
   }
 
   /** Closes all connections. Throws if already closed, as Deno does. */
@@ -248,9 +249,8 @@ export class Kv implements Disposable {
       checkReadKey(before);
     }
     checkRanges(ranges.length, ranges.reduce((sum, { limit }) => sum + limit, 0));
-    return await this.#calls.read({ database: this.#database, ranges }, {
-      stale: consistency === "eventual",
-    }).catch(rethrowAs(operation));
+    const stale = consistency === "eventual";
+    return await runAs(operation, () => this.#calls.read({ database: this.#database, ranges }, { stale }));
   }
 
   #checkOpen(): void {

@@ -11,7 +11,7 @@ import { AtomicOperation } from "./atomic_operation.ts";
 import { Kv } from "./kv.ts";
 import { KvListIterator } from "./list_iterator.ts";
 import { inheritFromDeno } from "./runtime.ts";
-import { rethrowAs } from "../operation_names.ts";
+import { runAs } from "../operation_names.ts";
 
 /**
  * Opens a database with the `Deno.Kv` API and automatic failover. Accepts the same addresses and options as
@@ -26,15 +26,17 @@ import { rethrowAs } from "../operation_names.ts";
  * console.log((await kv.get(["greeting"])).value); // hello
  * ```
  */
-export async function openKv(
+export function openKv(
   to: string | readonly string[] | (ClientOptions & { readonly database?: string }),
   more: Omit<ClientOptions, "servers"> & { readonly database?: string } = {},
 ): Promise<Kv> {
-  const schema = { ...CLIENT_OPTIONS, database: "string" } as const;
-  const { database = DEFAULT_DATABASE, ...options } = mergeOptions("openKv()", to, more, schema);
-  const name = checkedDatabase(database);
-  inheritFromDeno("Kv", Kv);
-  inheritFromDeno("AtomicOperation", AtomicOperation);
-  inheritFromDeno("KvListIterator", KvListIterator);
-  return new Kv(await connectStore(options).catch(rethrowAs("openKv")), name);
+  return runAs("openKv", async () => {
+    const schema = { ...CLIENT_OPTIONS, database: "string" } as const;
+    const { database = DEFAULT_DATABASE, ...options } = mergeOptions(to, more, schema);
+    const name = checkedDatabase(database);
+    inheritFromDeno("Kv", Kv);
+    inheritFromDeno("AtomicOperation", AtomicOperation);
+    inheritFromDeno("KvListIterator", KvListIterator);
+    return new Kv(await connectStore(options), name);
+  });
 }

@@ -22,7 +22,7 @@ import {
   validateOptions,
 } from "../../calls/mod.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
-import { nameErrorsOfMethods } from "../operation_names.ts";
+import { runAs } from "../operation_names.ts";
 
 /**
  * Backups, and the leases, locks and queues of all databases: `client.admin`. A call rejects with
@@ -36,10 +36,6 @@ import { nameErrorsOfMethods } from "../operation_names.ts";
  * ```
  */
 export class Admin {
-  static {
-    nameErrorsOfMethods(this.prototype, "admin.");
-  }
-
   readonly #calls: RpcCalls;
 
   /** @ignore Use `client.admin`. */
@@ -62,34 +58,40 @@ export class Admin {
    * console.log(`${chunks.length} chunks, as of version ${version}`);
    * ```
    */
-  async backup(
+  backup(
     write: (chunk: Uint8Array) => unknown,
     options?: CallOptions & { readonly stale?: boolean | undefined },
   ): Promise<{ readonly version: string; readonly ageMs: number | undefined }> {
-    validateOptions("backup()", options, { stale: "boolean", ...CALL_OPTIONS });
-    const { client, platform } = this.#calls;
-    platform.expectMany?.(); // loads the native CRC-32
-    const request = { type: "BackupRequest", mode: options?.stale ? "stale" : "any" } as const;
-    let version = "";
-    let ageMs: number | undefined;
-    for await (const page of client.stream(request, "QueryResponse", pickCallOptions(options))) {
-      version ||= formatVersionstamp(page.appliedIndex);
-      ageMs = readAge(page).ageMs;
-      for (const chunk of page.results) await write(chunk);
-    }
-    return { version, ageMs };
+    return runAs("admin.backup", async () => {
+      validateOptions(options, { stale: "boolean", ...CALL_OPTIONS });
+      const { client, platform } = this.#calls;
+      platform.expectMany?.(); // loads the native CRC-32
+      const request = { type: "BackupRequest", mode: options?.stale ? "stale" : "any" } as const;
+      let version = "";
+      let ageMs: number | undefined;
+      for await (const page of client.stream(request, "QueryResponse", pickCallOptions(options))) {
+        version ||= formatVersionstamp(page.appliedIndex);
+        ageMs = readAge(page).ageMs;
+        for (const chunk of page.results) await write(chunk);
+      }
+      return { version, ageMs };
+    });
   }
 
   /** Sets the time of the last backup, which alerts and the dashboard use. Call it once the backup is durable. */
-  async recordBackup(options?: CallOptions): Promise<void> {
-    validateOptions("recordBackup()", options, CALL_OPTIONS);
-    await this.#calls.command("recordBackup", {}, options);
+  recordBackup(options?: CallOptions): Promise<void> {
+    return runAs("admin.recordBackup", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      await this.#calls.command("recordBackup", {}, options);
+    });
   }
 
   /** Lists all leases. */
-  async leases(options?: CallOptions): Promise<LeaseInfo[]> {
-    validateOptions("leases()", options, CALL_OPTIONS);
-    return (await this.#calls.leases(options)).map(toLeaseInfo);
+  leases(options?: CallOptions): Promise<LeaseInfo[]> {
+    return runAs("admin.leases", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      return (await this.#calls.leases(options)).map(toLeaseInfo);
+    });
   }
 
   /**
@@ -99,15 +101,17 @@ export class Admin {
    * Revoke a lock's waiters before its holder. Otherwise each is handed the lock in turn, and believes that it holds it
    * until its next renewal.
    */
-  async revokeLease(id: number | bigint, options?: CallOptions): Promise<boolean> {
-    validateOptions("revokeLease()", options, CALL_OPTIONS);
-    if (typeof id !== "bigint") checkInteger("id", id, 0);
-    const revocation = { database: ETCD_DATABASE, action: "revoke", ttlMs: 0 } as const;
-    const { result } = typeof id === "bigint"
-      ? await this.#calls.command("aliasedLease", { ...revocation, alias: id }, options)
-      : await this.#calls.command("revokeLease", { lease: id }, options);
-    if (result.status !== "done" && result.rejection !== "noSuchLease") throw toRejectedError(result);
-    return result.status === "done";
+  revokeLease(id: number | bigint, options?: CallOptions): Promise<boolean> {
+    return runAs("admin.revokeLease", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      if (typeof id !== "bigint") checkInteger("id", id, 0);
+      const revocation = { database: ETCD_DATABASE, action: "revoke", ttlMs: 0 } as const;
+      const { result } = typeof id === "bigint"
+        ? await this.#calls.command("aliasedLease", { ...revocation, alias: id }, options)
+        : await this.#calls.command("revokeLease", { lease: id }, options);
+      if (result.status !== "done" && result.rejection !== "noSuchLease") throw toRejectedError(result);
+      return result.status === "done";
+    });
   }
 
   /**
@@ -119,23 +123,25 @@ export class Admin {
    * console.log((await client.admin.locks()).map(({ name }) => name).join()); // deploy
    * ```
    */
-  async locks(options?: CallOptions & { readonly database?: string | undefined }): Promise<LockInfo[]> {
-    validateOptions("locks()", options, { database: "string", ...CALL_OPTIONS });
-    const only = options?.database && checkedDatabase(options.database);
-    const isListed = (database: string) => only === undefined || database === only;
-    const call = pickCallOptions(options);
-    const range = {
-      ...selectorBounds(LOCK_DATABASE, {}),
-      limit: 0,
-      reverse: false,
-      select: "entries",
-    } as const;
-    const { ranges: [all] } = await this.#calls.read({ database: LOCK_DATABASE, ranges: [range] }, call);
-    const leases = await this.#calls.leases(call);
-    return [
-      ...groupLocks(all?.entries ?? [], leases).filter(({ database }) => isListed(database)),
-      ...isListed(ETCD_DATABASE) ? await readEtcdLocks(this.#calls, leases, call) : [],
-    ];
+  locks(options?: CallOptions & { readonly database?: string | undefined }): Promise<LockInfo[]> {
+    return runAs("admin.locks", async () => {
+      validateOptions(options, { database: "string", ...CALL_OPTIONS });
+      const only = options?.database && checkedDatabase(options.database);
+      const isListed = (database: string) => only === undefined || database === only;
+      const call = pickCallOptions(options);
+      const range = {
+        ...selectorBounds(LOCK_DATABASE, {}),
+        limit: 0,
+        reverse: false,
+        select: "entries",
+      } as const;
+      const { ranges: [all] } = await this.#calls.read({ database: LOCK_DATABASE, ranges: [range] }, call);
+      const leases = await this.#calls.leases(call);
+      return [
+        ...groupLocks(all?.entries ?? [], leases).filter(({ database }) => isListed(database)),
+        ...isListed(ETCD_DATABASE) ? await readEtcdLocks(this.#calls, leases, call) : [],
+      ];
+    });
   }
 
   /**
@@ -149,12 +155,14 @@ export class Admin {
    * await client.queue("mail").purge();
    * ```
    */
-  async queues(options?: CallOptions): Promise<{ readonly database: string; readonly name: string }[]> {
-    validateOptions("queues()", options, CALL_OPTIONS);
-    const queues = [];
-    for await (const { keys } of findQueues(this.#calls, undefined, undefined, options)) {
-      queues.push({ database: keys.database, name: keys.name });
-    }
-    return queues;
+  queues(options?: CallOptions): Promise<{ readonly database: string; readonly name: string }[]> {
+    return runAs("admin.queues", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      const queues = [];
+      for await (const { keys } of findQueues(this.#calls, undefined, undefined, options)) {
+        queues.push({ database: keys.database, name: keys.name });
+      }
+      return queues;
+    });
   }
 }

@@ -67,7 +67,7 @@ import { Queue } from "./queue.ts";
 import { applyChange } from "./update.ts";
 import { WatchedContents } from "./watched_contents.ts";
 import { backOff, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
-import { nameErrorsOfMethods, rethrowAs } from "../operation_names.ts";
+import { iterateAs, runAs, runSyncAs } from "../operation_names.ts";
 import { type StatusOptions } from "./retry_reporter.ts";
 
 const READ_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", onAge: "function", ...CALL_OPTIONS };
@@ -167,10 +167,6 @@ export interface WatchSelector extends Selector {
  * ```
  */
 export class Client implements AsyncDisposable {
-  static {
-    nameErrorsOfMethods(this.prototype);
-  }
-
   /** The database that this handle operates on; "" for plain keys. */
   readonly databaseName: string;
   /** Cluster administration: membership, leadership and status. */
@@ -190,12 +186,12 @@ export class Client implements AsyncDisposable {
     this.cluster = new Cluster(rpc);
     this.admin = new Admin(calls);
     this.stateMachine = {
-      submit: (command, options) => rpc.submit(command, options),
-      query: (query, options) => rpc.query(query, options),
-      queryStream: (query, options) => rpc.queryStream(query, options),
-      subscribe: (query, options) => rpc.subscribe(query, options),
+      submit: (command, options) => runAs("stateMachine.submit", () => rpc.submit(command, options)),
+      query: (query, options) => runAs("stateMachine.query", () => rpc.query(query, options)),
+      queryStream: (query, options) =>
+        iterateAs("stateMachine.queryStream", () => rpc.queryStream(query, options)),
+      subscribe: (query, options) => iterateAs("stateMachine.subscribe", () => rpc.subscribe(query, options)),
     };
-    nameErrorsOfMethods(this.stateMachine, "stateMachine.");
   }
 
   /** Enables, inspects and compacts the history of this handle's keys. */
@@ -215,8 +211,10 @@ export class Client implements AsyncDisposable {
    * ```
    */
   database(name: string = DEFAULT_DATABASE, options?: never): Client {
-    validateOptions("database()", options, {});
-    return new Client(this.#calls, checkedDatabase(name));
+    return runSyncAs("database", () => {
+      validateOptions(options, {});
+      return new Client(this.#calls, checkedDatabase(name));
+    });
   }
 
   /**
@@ -228,11 +226,13 @@ export class Client implements AsyncDisposable {
    * for (const { name, keyCount } of await client.databases()) console.log(name, keyCount); // shop 1
    * ```
    */
-  async databases(options?: CallOptions): Promise<DatabaseInfo[]> {
-    validateOptions("databases()", options, CALL_OPTIONS);
-    const databases = await this.#calls.databases(options);
-    return databases.filter(({ database }) => !["", LOCK_DATABASE, QUEUE_DATABASE].includes(database))
-      .map(({ database, keyCount, sizeBytes }) => ({ name: database, keyCount, sizeBytes }));
+  databases(options?: CallOptions): Promise<DatabaseInfo[]> {
+    return runAs("databases", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      const databases = await this.#calls.databases(options);
+      return databases.filter(({ database }) => !["", LOCK_DATABASE, QUEUE_DATABASE].includes(database))
+        .map(({ database, keyCount, sizeBytes }) => ({ name: database, keyCount, sizeBytes }));
+    });
   }
 
   /**
@@ -247,25 +247,27 @@ export class Client implements AsyncDisposable {
    * console.log(await client.database("scratch").count()); // 0
    * ```
    */
-  async dropDatabase(name: string, options?: CallOptions): Promise<void> {
-    validateOptions("dropDatabase()", options, CALL_OPTIONS);
-    // Holders monitor only their leases, which would survive, so a lock could end up with two holders.
-    if (name === LOCK_DATABASE) {
-      throw new RequestError(
-        `cannot drop database ${name}: it stores all locks, and their holders would not be notified; ` +
-          "to free a lock, stop its holder",
+  dropDatabase(name: string, options?: CallOptions): Promise<void> {
+    return runAs("dropDatabase", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      // Holders monitor only their leases, which would survive, so a lock could end up with two holders.
+      if (name === LOCK_DATABASE) {
+        throw new RequestError(
+          `cannot drop database ${name}: it stores all locks, and their holders would not be notified; ` +
+            "to free a lock, stop its holder",
+        );
+      }
+      const { result } = await this.#calls.command(
+        "dropDatabase",
+        { database: checkedDatabase(name) },
+        options,
       );
-    }
-    const { result } = await this.#calls.command(
-      "dropDatabase",
-      { database: checkedDatabase(name) },
-      options,
-    );
-    if (result.status !== "done") throw toRejectedError(result);
-    await commitDeleteRange(this.#calls, {
-      database: QUEUE_DATABASE,
-      ...tuplePrefixRange(queueKeyPrefix(name)),
-    }, options);
+      if (result.status !== "done") throw toRejectedError(result);
+      await commitDeleteRange(this.#calls, {
+        database: QUEUE_DATABASE,
+        ...tuplePrefixRange(queueKeyPrefix(name)),
+      }, options);
+    });
   }
 
   /**
@@ -279,12 +281,12 @@ export class Client implements AsyncDisposable {
    * ```
    */
   get<T = unknown>(key: Key, options?: GetOptions): Promise<Entry<T> | undefined> {
-    return this.#get(key, options);
+    return runAs("get", () => this.#get(key, options));
   }
 
   /** Separate from `get()`, so that its errors can take the name of `update()`. */
   async #get<T>(key: Key, options?: GetOptions): Promise<Entry<T> | undefined> {
-    validateOptions("get()", options, GET_OPTIONS);
+    validateOptions(options, GET_OPTIONS);
     const checked = keyBytes(this.databaseName, key);
     const bytes = checked === key ? new Uint8Array(checked) : checked; // the caller may reuse its buffer
     if (options?.at !== undefined) {
@@ -309,14 +311,16 @@ export class Client implements AsyncDisposable {
    * console.log(a?.json(), b); // 1 undefined
    * ```
    */
-  async getMany<T = unknown>(keys: readonly Key[], options?: ReadOptions): Promise<(Entry<T> | undefined)[]> {
-    validateOptions("getMany()", options, READ_OPTIONS);
-    if (!Array.isArray(keys)) {
-      throw new RequestError(`getMany(): keys must be an array, got ${describeKind(keys)}`);
-    }
-    const bounds = keys.map((key) => keyBounds(keyBytes(this.databaseName, key)));
-    const { ranges } = await this.#calls.readMany(this.databaseName, bounds, options);
-    return ranges.map(({ entries: [entry] }) => entry && new Entry<T>(entry, this.databaseName));
+  getMany<T = unknown>(keys: readonly Key[], options?: ReadOptions): Promise<(Entry<T> | undefined)[]> {
+    return runAs("getMany", async () => {
+      validateOptions(options, READ_OPTIONS);
+      if (!Array.isArray(keys)) {
+        throw new RequestError(`keys must be an array, got ${describeKind(keys)}`);
+      }
+      const bounds = keys.map((key) => keyBounds(keyBytes(this.databaseName, key)));
+      const { ranges } = await this.#calls.readMany(this.databaseName, bounds, options);
+      return ranges.map(({ entries: [entry] }) => entry && new Entry<T>(entry, this.databaseName));
+    });
   }
 
   /**
@@ -348,32 +352,34 @@ export class Client implements AsyncDisposable {
    * ```
    */
   put<T extends Value>(key: Key, value: T, options: PutOptions & WriteCondition): Promise<CommitResult>;
-  async put(
+  put(
     key: Key,
     value: Value,
     options?: PutOptions & WriteCondition,
   ): Promise<CommitResult | { version: string }> {
-    validateOptions("put()", options, PUT_OPTIONS);
-    const expected = parseCondition(options);
-    const isPlain = options?.ttlMs === undefined && options?.expiresAt === undefined &&
-      options?.lease === undefined && expected === undefined;
-    const { value: bytes, encoding } = options?.json
-      ? encodeData(defaultEncoding(this.databaseName), value)
-      : encodedValue(this.databaseName, value);
-    if (isPlain && this.databaseName === "" && encoding === "bytes") {
-      // Fast path: plain puts are batched and skip the encoding of an atomic operation.
-      const { index } = await this.#calls.client.put(
-        keyBytes("", key),
-        bytes,
-        options && pickCallOptions(options),
+    return runAs("put", async () => {
+      validateOptions(options, PUT_OPTIONS);
+      const expected = parseCondition(options);
+      const isPlain = options?.ttlMs === undefined && options?.expiresAt === undefined &&
+        options?.lease === undefined && expected === undefined;
+      const { value: bytes, encoding } = options?.json
+        ? encodeData(defaultEncoding(this.databaseName), value)
+        : encodedValue(this.databaseName, value);
+      if (isPlain && this.databaseName === "" && encoding === "bytes") {
+        // Fast path: plain puts are batched and skip the encoding of an atomic operation.
+        const { index } = await this.#calls.client.put(
+          keyBytes("", key),
+          bytes,
+          options && pickCallOptions(options),
+        );
+        return { ok: true, version: formatVersionstamp(index), sums: [] };
+      }
+      const { ttlMs, expiresAt, lease } = options ?? {};
+      const expiry = { ttlMs, expiresAt, lease };
+      return await this.#atomicIf(key, expected).set(key, { value: bytes, encoding }, expiry).commit(
+        pickCallOptions(options),
       );
-      return { ok: true, version: formatVersionstamp(index), sums: [] };
-    }
-    const { ttlMs, expiresAt, lease } = options ?? {};
-    const expiry = { ttlMs, expiresAt, lease };
-    return await this.#atomicIf(key, expected).set(key, { value: bytes, encoding }, expiry).commit(
-      pickCallOptions(options),
-    );
+    });
   }
 
   /**
@@ -403,17 +409,19 @@ export class Client implements AsyncDisposable {
     key: Key,
     options: CallOptions & WriteCondition,
   ): Promise<CommitResult & { readonly found: boolean }>;
-  async delete(
+  delete(
     key: Key,
     options?: CallOptions & WriteCondition,
   ): Promise<(CommitResult | { version: string }) & { found: boolean }> {
-    validateOptions("delete()", options, DELETE_OPTIONS);
-    const expected = parseCondition(options);
-    if (expected === undefined && this.databaseName === "") {
-      const { found, index } = await this.#calls.client.delete(keyBytes("", key), pickCallOptions(options));
-      return { ok: true, version: formatVersionstamp(index), sums: [], found };
-    }
-    return await commitDelete(this.#calls, this.databaseName, key, expected, pickCallOptions(options));
+    return runAs("delete", async () => {
+      validateOptions(options, DELETE_OPTIONS);
+      const expected = parseCondition(options);
+      if (expected === undefined && this.databaseName === "") {
+        const { found, index } = await this.#calls.client.delete(keyBytes("", key), pickCallOptions(options));
+        return { ok: true, version: formatVersionstamp(index), sums: [], found };
+      }
+      return await commitDelete(this.#calls, this.databaseName, key, expected, pickCallOptions(options));
+    });
   }
 
   /**
@@ -438,41 +446,43 @@ export class Client implements AsyncDisposable {
    * console.log(release.text); // 1.10-rc
    * ```
    */
-  async update<T>(
+  update<T>(
     key: Key,
     change: (value: T | undefined) => T | Promise<T>,
     options: UpdateOptions = {},
   ): Promise<Pick<Entry<T>, "value" | "text" | "json" | "version">> {
-    validateOptions("update()", options, UPDATE_OPTIONS);
-    if (options.text && options.json) {
-      throw new RequestError("update(): text and json are mutually exclusive", "invalidOption");
-    }
-    if (typeof change !== "function") {
-      throw new RequestError(`update(): expected a function, got ${describeKind(change)}`);
-    }
-    const { platform } = this.#calls;
-    const startMs = platform.now();
-    for (let conflicts = 0;; conflicts++) {
-      const entry = await this.#get<T>(key, pickCallOptions(options));
-      const value = await applyChange(this.databaseName, entry, change, options);
-      const { ttlMs, expiresAt, lease } = options;
-      const result = await this.#atomicIf(key, entry?.version ?? null).set(key, value, {
-        ttlMs,
-        expiresAt,
-        lease,
-      }).commit(pickCallOptions(options));
-      if (result.ok) {
-        const fields = { ...NO_REVISIONS, ...value, key: keyBytes(this.databaseName, key) };
-        return new Entry<T>(fields, this.databaseName, parseVersionstamp(result.version));
+    return runAs("update", async () => {
+      validateOptions(options, UPDATE_OPTIONS);
+      if (options.text && options.json) {
+        throw new RequestError("text and json are mutually exclusive", "invalidOption");
       }
-      if (platform.now() - startMs >= (options.timeoutMs ?? Infinity)) {
-        throw new TimeoutError(
-          `update() conflicted with other writes for ${options.timeoutMs} ms; raise timeoutMs, or use increment() for a counter`,
-          "conflict",
-        );
+      if (typeof change !== "function") {
+        throw new RequestError(`expected a function, got ${describeKind(change)}`);
       }
-      await backOff(platform, conflicts, options.signal);
-    }
+      const { platform } = this.#calls;
+      const startMs = platform.now();
+      for (let conflicts = 0;; conflicts++) {
+        const entry = await this.#get<T>(key, pickCallOptions(options));
+        const value = await applyChange(this.databaseName, entry, change, options);
+        const { ttlMs, expiresAt, lease } = options;
+        const result = await this.#atomicIf(key, entry?.version ?? null).set(key, value, {
+          ttlMs,
+          expiresAt,
+          lease,
+        }).commit(pickCallOptions(options));
+        if (result.ok) {
+          const fields = { ...NO_REVISIONS, ...value, key: keyBytes(this.databaseName, key) };
+          return new Entry<T>(fields, this.databaseName, parseVersionstamp(result.version));
+        }
+        if (platform.now() - startMs >= (options.timeoutMs ?? Infinity)) {
+          throw new TimeoutError(
+            `conflicted with other writes for ${options.timeoutMs} ms; raise timeoutMs, or use increment() for a counter`,
+            "conflict",
+          );
+        }
+        await backOff(platform, conflicts, options.signal);
+      }
+    });
   }
 
   /**
@@ -491,13 +501,15 @@ export class Client implements AsyncDisposable {
   increment(key: Key, by?: number, options?: ExpiryOptions & CallOptions): Promise<number>;
   /** With a bigint, the counter has the range of a signed 64-bit integer. */
   increment(key: Key, by: bigint, options?: ExpiryOptions & CallOptions): Promise<bigint>;
-  async increment(
+  increment(
     key: Key,
     by: number | bigint = 1,
     options: ExpiryOptions & CallOptions = {},
   ): Promise<number | bigint> {
-    validateOptions("increment()", options, WRITE_OPTIONS);
-    return (await commitIncrement(this.#calls, this.databaseName, key, by, options)).value;
+    return runAs("increment", async () => {
+      validateOptions(options, WRITE_OPTIONS);
+      return (await commitIncrement(this.#calls, this.databaseName, key, by, options)).value;
+    });
   }
 
   /**
@@ -512,12 +524,14 @@ export class Client implements AsyncDisposable {
    * console.log((await client.touch("sessions/abc", { ttlMs: 3_600_000 })).ok); // true
    * ```
    */
-  async touch(
+  touch(
     key: Key,
     options: ExpiryOptions & CallOptions & { readonly ifVersion?: string },
   ): Promise<CommitResult> {
-    validateOptions("touch()", options, { ...WRITE_OPTIONS, ifVersion: "any" });
-    return await commitTouch(this.#calls, this.databaseName, key, parseCondition(options), options);
+    return runAs("touch", async () => {
+      validateOptions(options, { ...WRITE_OPTIONS, ifVersion: "any" });
+      return await commitTouch(this.#calls, this.databaseName, key, parseCondition(options), options);
+    });
   }
 
   /**
@@ -530,10 +544,12 @@ export class Client implements AsyncDisposable {
    * console.log(await client.deleteRange({ prefix: "cache/" })); // 2
    * ```
    */
-  async deleteRange(selector: DeleteSelector, options?: CallOptions): Promise<number> {
-    validateOptions("deleteRange()", options, CALL_OPTIONS);
-    const range = { database: this.databaseName, ...boundsToDelete(this.databaseName, selector) };
-    return await commitDeleteRange(this.#calls, range, options);
+  deleteRange(selector: DeleteSelector, options?: CallOptions): Promise<number> {
+    return runAs("deleteRange", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      const range = { database: this.databaseName, ...boundsToDelete(this.databaseName, selector) };
+      return await commitDeleteRange(this.#calls, range, options);
+    });
   }
 
   /**
@@ -550,8 +566,10 @@ export class Client implements AsyncDisposable {
    * ```
    */
   atomic(options?: never): AtomicOperation {
-    validateOptions("atomic()", options, {});
-    return new Transaction(this.#calls, this.databaseName);
+    return runSyncAs("atomic", () => {
+      validateOptions(options, {});
+      return new Transaction(this.#calls, this.databaseName);
+    });
   }
 
   /**
@@ -566,8 +584,10 @@ export class Client implements AsyncDisposable {
    * ```
    */
   list<T = unknown>(selector: Selector = {}, options: ListOptions = {}): EntryList<T> {
-    validateOptions("list()", options, LIST_OPTIONS);
-    return new EntryList(this.#calls, this.databaseName, selector, options);
+    return runSyncAs("list", () => {
+      validateOptions(options, LIST_OPTIONS);
+      return new EntryList(this.#calls, this.databaseName, selector, options);
+    });
   }
 
   /**
@@ -579,20 +599,22 @@ export class Client implements AsyncDisposable {
    * console.log(await client.count({ start: "a", end: "c" })); // 2
    * ```
    */
-  async count(selector: Selector = {}, options?: GetOptions): Promise<number> {
-    validateOptions("count()", options, GET_OPTIONS);
-    const range = {
-      ...selectorBounds(this.databaseName, selector),
-      limit: 0,
-      reverse: false,
-      select: "count",
-    } as const;
-    if (options?.at !== undefined) return (await this.#readPast(range, options.at, options)).count;
-    const { ranges } = await this.#calls.read(
-      { database: this.databaseName, ranges: [range] },
-      options && pickReadOptions(options),
-    );
-    return ranges[0]?.count ?? 0;
+  count(selector: Selector = {}, options?: GetOptions): Promise<number> {
+    return runAs("count", async () => {
+      validateOptions(options, GET_OPTIONS);
+      const range = {
+        ...selectorBounds(this.databaseName, selector),
+        limit: 0,
+        reverse: false,
+        select: "count",
+      } as const;
+      if (options?.at !== undefined) return (await this.#readPast(range, options.at, options)).count;
+      const { ranges } = await this.#calls.read(
+        { database: this.databaseName, ranges: [range] },
+        options && pickReadOptions(options),
+      );
+      return ranges[0]?.count ?? 0;
+    });
   }
 
   /**
@@ -605,21 +627,23 @@ export class Client implements AsyncDisposable {
    * console.log(users?.length, groups?.length); // 1 0
    * ```
    */
-  async getRanges(selectors: readonly Selector[], options?: ReadOptions): Promise<RangesResult> {
-    validateOptions("getRanges()", options, READ_OPTIONS);
-    const ranges = selectors.map((selector) => {
+  getRanges(selectors: readonly Selector[], options?: ReadOptions): Promise<RangesResult> {
+    return runAs("getRanges", async () => {
+      validateOptions(options, READ_OPTIONS);
+      const ranges = selectors.map((selector) => {
+        return {
+          ...selectorBounds(this.databaseName, selector),
+          limit: 0,
+          reverse: false,
+          select: "entries",
+        } as const;
+      });
+      const read = await this.#calls.read({ database: this.databaseName, ranges }, options);
       return {
-        ...selectorBounds(this.databaseName, selector),
-        limit: 0,
-        reverse: false,
-        select: "entries",
-      } as const;
+        version: formatVersionstamp(read.version),
+        ranges: read.ranges.map(({ entries }) => entries.map((entry) => new Entry(entry, this.databaseName))),
+      };
     });
-    const read = await this.#calls.read({ database: this.databaseName, ranges }, options);
-    return {
-      version: formatVersionstamp(read.version),
-      ranges: read.ranges.map(({ entries }) => entries.map((entry) => new Entry(entry, this.databaseName))),
-    };
   }
 
   /**
@@ -640,43 +664,45 @@ export class Client implements AsyncDisposable {
    * ```
    */
   watch<T = unknown>(watched: WatchSelector = {}, options: WatchOptions = {}): Watcher<T> {
-    if (!isRecord(watched)) {
-      const kind = describeKind(watched);
-      throw new RequestError(`watch(): selector must be { keys }, { prefix } or { start, end }, got ${kind}`);
-    }
-    validateOptions("watch()", watched, WATCHED_OPTIONS);
-    validateOptions("watch()", options, WATCH_OPTIONS);
-    const { after, signal, resync, initial = resync } = options;
-    if (initial ? after !== undefined : resync) {
-      throw new RequestError(
-        "watch(): initial and resync start from the current contents; omit after and initial: false",
-        "invalidOption",
+    return runSyncAs("watch", () => {
+      if (!isRecord(watched)) {
+        const kind = describeKind(watched);
+        throw new RequestError(`selector must be { keys }, { prefix } or { start, end }, got ${kind}`);
+      }
+      validateOptions(watched, WATCHED_OPTIONS);
+      validateOptions(options, WATCH_OPTIONS);
+      const { after, signal, resync, initial = resync } = options;
+      if (initial ? after !== undefined : resync) {
+        throw new RequestError(
+          "initial and resync start from the current contents; omit after and initial: false",
+          "invalidOption",
+        );
+      }
+      const { keys = [], ...selector } = watched;
+      if (!Array.isArray(keys)) {
+        throw new RequestError(`keys must be an array, got ${describeKind(keys)}`, "invalidOption");
+      }
+      const isRange = Object.values(selector).some((bound) => bound !== undefined);
+      // A list that happens to be empty must not turn into all keys.
+      if (watched.keys?.length === 0 && !isRange) {
+        throw new RequestError("keys must not be empty; omit it to watch all keys");
+      }
+      const { version = 0, revision } = after === undefined ? {} : parsePoint("after", after);
+      const watch = {
+        database: this.databaseName,
+        keys: keys.map((key) => keyBytes(this.databaseName, key)),
+        ranges: isRange ? [selectorBounds(this.databaseName, selector)] : [],
+        afterVersion: version,
+        minRevision: revision && revision + 1,
+        previous: options.previous,
+      };
+      const contents = initial ? new WatchedContents(this.#calls, resync ?? true) : undefined;
+      const reporter = this.#calls.createReporter("watch", undefined, options);
+      return new Watcher(
+        new ResumableWatch(this.#calls, watch, signal, reporter, contents),
+        this.#calls.closed,
       );
-    }
-    const { keys = [], ...selector } = watched;
-    if (!Array.isArray(keys)) {
-      throw new RequestError(`watch(): keys must be an array, got ${describeKind(keys)}`, "invalidOption");
-    }
-    const isRange = Object.values(selector).some((bound) => bound !== undefined);
-    // A list that happens to be empty must not turn into all keys.
-    if (watched.keys?.length === 0 && !isRange) {
-      throw new RequestError("watch(): keys must not be empty; omit it to watch all keys");
-    }
-    const { version = 0, revision } = after === undefined ? {} : parsePoint("after", after);
-    const watch = {
-      database: this.databaseName,
-      keys: keys.map((key) => keyBytes(this.databaseName, key)),
-      ranges: isRange ? [selectorBounds(this.databaseName, selector)] : [],
-      afterVersion: version,
-      minRevision: revision && revision + 1,
-      previous: options.previous,
-    };
-    const contents = initial ? new WatchedContents(this.#calls, resync ?? true) : undefined;
-    const reporter = this.#calls.createReporter("watch", undefined, options);
-    return new Watcher(
-      new ResumableWatch(this.#calls, watch, signal, reporter, contents),
-      this.#calls.closed,
-    );
+    });
   }
 
   /**
@@ -688,8 +714,10 @@ export class Client implements AsyncDisposable {
    * ```
    */
   queue<T = unknown>(name: string = DEFAULT_QUEUE, options?: never): Queue<T> {
-    validateOptions("queue()", options, {});
-    return new Queue(this.#calls, this.databaseName, name);
+    return runSyncAs("queue", () => {
+      validateOptions(options, {});
+      return new Queue(this.#calls, this.databaseName, name);
+    });
   }
 
   /**
@@ -704,9 +732,11 @@ export class Client implements AsyncDisposable {
    * await client.put("services/web-1", "10.0.0.7:8080", { lease });
    * ```
    */
-  async lease(options?: LeaseOptions): Promise<Lease> {
-    validateOptions("lease()", options, LEASE_OPTIONS);
-    return await RenewingLease.grant(this.#calls, options);
+  lease(options?: LeaseOptions): Promise<Lease> {
+    return runAs("lease", async () => {
+      validateOptions(options, LEASE_OPTIONS);
+      return await RenewingLease.grant(this.#calls, options);
+    });
   }
 
   /**
@@ -721,9 +751,11 @@ export class Client implements AsyncDisposable {
    * await client.put("schema", "2", { signal: lock.signal });
    * ```
    */
-  async lock(name: string, options?: LockOptions): Promise<Lock> {
-    validateOptions("lock()", options, LOCK_OPTIONS);
-    return await this.#reportingLocks("lock", name, options).acquire(name, options);
+  lock(name: string, options?: LockOptions): Promise<Lock> {
+    return runAs("lock", async () => {
+      validateOptions(options, LOCK_OPTIONS);
+      return await this.#reportingLocks("lock", name, options).acquire(name, options);
+    });
   }
 
   /**
@@ -736,9 +768,11 @@ export class Client implements AsyncDisposable {
    * console.log(lock?.isHeld, await client.tryLock("nightly")); // true undefined
    * ```
    */
-  async tryLock(name: string, options?: Omit<LockOptions, "onStatus">): Promise<Lock | undefined> {
-    validateOptions("tryLock()", options, TRY_LOCK_OPTIONS);
-    return await this.#locks.tryAcquire(name, options);
+  tryLock(name: string, options?: Omit<LockOptions, "onStatus">): Promise<Lock | undefined> {
+    return runAs("tryLock", async () => {
+      validateOptions(options, TRY_LOCK_OPTIONS);
+      return await this.#locks.tryAcquire(name, options);
+    });
   }
 
   /**
@@ -758,13 +792,15 @@ export class Client implements AsyncDisposable {
    * console.log(result); // done
    * ```
    */
-  async elect<Result>(
+  elect<Result>(
     name: string,
     lead: (lock: Lock) => Result | Promise<Result>,
     options?: LockOptions,
   ): Promise<Result | undefined> {
-    validateOptions("elect()", options, LOCK_OPTIONS);
-    return await this.#reportingLocks("elect", name, options).elect(name, lead, options);
+    return runAs("elect", async () => {
+      validateOptions(options, LOCK_OPTIONS);
+      return await this.#reportingLocks("elect", name, options).elect(name, lead, options);
+    });
   }
 
   /**
@@ -776,9 +812,11 @@ export class Client implements AsyncDisposable {
    * console.log((await client.lockHolder(lock.name))?.text); // web-1
    * ```
    */
-  async lockHolder(name: string, options?: CallOptions): Promise<LockHolder | undefined> {
-    validateOptions("lockHolder()", options, CALL_OPTIONS);
-    return await this.#locks.holder(name, options);
+  lockHolder(name: string, options?: CallOptions): Promise<LockHolder | undefined> {
+    return runAs("lockHolder", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      return await this.#locks.holder(name, options);
+    });
   }
 
   /**
@@ -798,8 +836,10 @@ export class Client implements AsyncDisposable {
     name: string,
     options?: Pick<CallOptions, "signal"> & StatusOptions,
   ): AsyncGenerator<LockHolder | undefined, void> {
-    validateOptions("observe()", options, { signal: "AbortSignal", onStatus: "function" });
-    return this.#reportingLocks("observe", name, options).observe(name, options?.signal);
+    return iterateAs("observe", () => {
+      validateOptions(options, { signal: "AbortSignal", onStatus: "function" });
+      return this.#reportingLocks("observe", name, options).observe(name, options?.signal);
+    });
   }
 
   /**
@@ -839,7 +879,7 @@ export class Client implements AsyncDisposable {
 /** An application's own transaction. Those inside `put()` or `lock()` fail under the names of those methods. */
 class Transaction extends AtomicOperation {
   override commit(options?: CallOptions): Promise<CommitResult> {
-    return super.commit(options).catch(rethrowAs("commit"));
+    return runAs("commit", () => super.commit(options));
   }
 }
 

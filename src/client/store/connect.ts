@@ -11,7 +11,7 @@ import type { ServerAddress } from "../transport/platform.ts";
 import { runtimePlatform } from "../transport/runtimes.ts";
 import { RpcCalls } from "./rpc_calls.ts";
 import { Client } from "./client.ts";
-import { rethrowAs } from "../operation_names.ts";
+import { runAs, runSyncAs } from "../operation_names.ts";
 
 /**
  * Connects to a cluster, and resolves once a node responds. Use it in a program that should fail early without
@@ -30,29 +30,30 @@ import { rethrowAs } from "../operation_names.ts";
  * await client.put("greeting", "hello");
  * ```
  */
-export async function connect(
+export function connect(
   to: string | readonly string[] | ClientOptions,
   more: Omit<ClientOptions, "servers"> = {},
 ): Promise<Client> {
-  const options = mergeOptions("connect()", to, more, CLIENT_OPTIONS);
-  return new Client(await connectStore(options).catch(rethrowAs("connect")));
+  return runAs("connect", async () => {
+    const options = mergeOptions(to, more, CLIENT_OPTIONS);
+    return new Client(await connectStore(options));
+  });
 }
 
 /** Validates and merges the two arguments of `connect()` or `openKv()`. */
 export function mergeOptions<More extends Omit<ClientOptions, "servers">>(
-  call: string,
   to: string | readonly string[] | ClientOptions,
   more: More,
   schema: OptionSchema,
 ): More & ClientOptions {
-  validateOptions(call, more, schema);
+  validateOptions(more, schema);
   if (typeof to === "string" || isList(to)) return { ...more, servers: parseAddresses(to) };
   if (to === undefined) {
     throw new RequestError(
       'addresses must be "HOST:PORT,...", got undefined; if they come from an environment variable, set it',
     );
   }
-  validateOptions(call, to, schema);
+  validateOptions(to, schema);
   return { ...more, ...to };
 }
 
@@ -86,7 +87,10 @@ export function createClient(
   to: string | readonly string[] | ClientOptions,
   more: Omit<ClientOptions, "servers"> = {},
 ): Client {
-  return new Client(createStoreCalls(mergeOptions("createClient()", to, more, CLIENT_OPTIONS)));
+  return runSyncAs("createClient", () => {
+    const options = mergeOptions(to, more, CLIENT_OPTIONS);
+    return new Client(createStoreCalls(options));
+  });
 }
 
 function createStoreCalls(options: ClientOptions): RpcCalls {

@@ -21,7 +21,7 @@ import {
 } from "../../calls/mod.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
 import { toWatchEvent, type WatchEvent } from "./watch.ts";
-import { nameErrorsOfMethods } from "../operation_names.ts";
+import { nameError, runAs } from "../operation_names.ts";
 
 /** Even a page of the largest values stays within the size limit of a response. */
 const PAGE_SIZE = 256;
@@ -72,10 +72,6 @@ export interface HistoryStatus {
  * ```
  */
 export class DatabaseHistory {
-  static {
-    nameErrorsOfMethods(this.prototype, "history.");
-  }
-
   readonly #client: HistoryClient;
   readonly #database: string;
 
@@ -94,19 +90,21 @@ export class DatabaseHistory {
    * console.log(retention.maxRevisions, retention.maxQuotaPercent); // 1000 25
    * ```
    */
-  async enable(options: Partial<HistoryRetention> & CallOptions = {}): Promise<HistoryStatus> {
-    validateOptions("history.enable()", options, ENABLE_OPTIONS);
-    if ([LOCK_DATABASE, QUEUE_DATABASE].includes(this.#database)) {
-      throw new RequestError(`the internal database ${this.#database} cannot keep history`);
-    }
-    const call = pickCallOptions(options);
-    const retention = { ...(await this.status(call))?.retention ?? DEFAULT_RETENTION };
-    for (const name of ["maxAgeMs", "maxRevisions", "maxQuotaPercent"] as const) {
-      retention[name] = options[name] ?? retention[name];
-      checkInteger(name, retention[name], 0, name === "maxQuotaPercent" ? 100 : undefined);
-    }
-    await this.#client.configure(retention, call);
-    return await this.#requireStatus(call);
+  enable(options: Partial<HistoryRetention> & CallOptions = {}): Promise<HistoryStatus> {
+    return runAs("history.enable", async () => {
+      validateOptions(options, ENABLE_OPTIONS);
+      if ([LOCK_DATABASE, QUEUE_DATABASE].includes(this.#database)) {
+        throw new RequestError(`the internal database ${this.#database} cannot keep history`);
+      }
+      const call = pickCallOptions(options);
+      const retention = { ...(await this.#client.status(call))?.retention ?? DEFAULT_RETENTION };
+      for (const name of ["maxAgeMs", "maxRevisions", "maxQuotaPercent"] as const) {
+        retention[name] = options[name] ?? retention[name];
+        checkInteger(name, retention[name], 0, name === "maxQuotaPercent" ? 100 : undefined);
+      }
+      await this.#client.configure(retention, call);
+      return await this.#requireStatus(call);
+    });
   }
 
   /**
@@ -118,12 +116,16 @@ export class DatabaseHistory {
    * console.log(await client.history.status()); // undefined
    * ```
    */
-  async disable(options?: CallOptions): Promise<void> {
-    validateOptions("history.disable()", options, CALL_OPTIONS);
-    if (this.#database === ETCD_DATABASE) {
-      throw new RequestError(`database ${ETCD_DATABASE} always keeps history; only its retention can change`);
-    }
-    await this.#client.configure(false, options);
+  disable(options?: CallOptions): Promise<void> {
+    return runAs("history.disable", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      if (this.#database === ETCD_DATABASE) {
+        throw new RequestError(
+          `database ${ETCD_DATABASE} always keeps history; only its retention can change`,
+        );
+      }
+      await this.#client.configure(false, options);
+    });
   }
 
   /**
@@ -136,9 +138,11 @@ export class DatabaseHistory {
    * console.log((await client.history.status())?.revision === revision + 1); // true
    * ```
    */
-  async status(options?: CallOptions): Promise<HistoryStatus | undefined> {
-    validateOptions("history.status()", options, CALL_OPTIONS);
-    return await this.#client.status(options);
+  status(options?: CallOptions): Promise<HistoryStatus | undefined> {
+    return runAs("history.status", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      return await this.#client.status(options);
+    });
   }
 
   /**
@@ -150,14 +154,16 @@ export class DatabaseHistory {
    * await client.history.compact(revision);
    * ```
    */
-  async compact(revision: number, options?: CallOptions): Promise<void> {
-    validateOptions("history.compact()", options, CALL_OPTIONS);
-    checkInteger("revision", revision, 1);
-    await this.#client.compact(revision, options).catch(async (error) => {
-      if (isRejection(error, "futureRevision")) {
-        throw futureError("revision", revision, (await this.#requireStatus(options)).revision);
-      }
-      if (!isRejection(error, "compacted")) throw error;
+  compact(revision: number, options?: CallOptions): Promise<void> {
+    return runAs("history.compact", async () => {
+      validateOptions(options, CALL_OPTIONS);
+      checkInteger("revision", revision, 1);
+      await this.#client.compact(revision, options).catch(async (error) => {
+        if (isRejection(error, "futureRevision")) {
+          throw futureError("revision", revision, (await this.#requireStatus(options)).revision);
+        }
+        if (!isRejection(error, "compacted")) throw error;
+      });
     });
   }
 
@@ -179,28 +185,32 @@ export class DatabaseHistory {
     key: Key,
     options: CallOptions & { readonly limit?: number | undefined } = {},
   ): AsyncGenerator<WatchEvent<T> & { readonly time: Date | undefined; readonly leased: boolean }, void> {
-    validateOptions("history.changes()", options, { limit: "any", ...CALL_OPTIONS });
-    const call = pickCallOptions(options);
-    let revision: number | undefined;
-    for (const limit of splitIntoPages(options.limit)) {
-      const page = await this.#client.keyHistory(
-        { key: keyBytes(this.#database, key), revision, limit },
-        call,
-      );
-      for (const [i, entry] of page.kvs.entries()) {
-        revision = entry.modRevision - 1;
-        const change = toWatchEvent<T>(
-          { ...entry, kind: entry.writeCount > 0 ? "set" : "deleted" },
-          this.#database,
+    try {
+      validateOptions(options, { limit: "any", ...CALL_OPTIONS });
+      const call = pickCallOptions(options);
+      let revision: number | undefined;
+      for (const limit of splitIntoPages(options.limit)) {
+        const page = await this.#client.keyHistory(
+          { key: keyBytes(this.#database, key), revision, limit },
+          call,
         );
-        yield Object.assign(change, { time: page.times[i], leased: entry.leased });
+        for (const [i, entry] of page.kvs.entries()) {
+          revision = entry.modRevision - 1;
+          const change = toWatchEvent<T>(
+            { ...entry, kind: entry.writeCount > 0 ? "set" : "deleted" },
+            this.#database,
+          );
+          yield Object.assign(change, { time: page.times[i], leased: entry.leased });
+        }
+        if (!page.more) return;
       }
-      if (!page.more) return;
+    } catch (error) {
+      throw nameError("history.changes", error);
     }
   }
 
   async #requireStatus(options?: CallOptions): Promise<HistoryStatus> {
-    const status = await this.status(options);
+    const status = await this.#client.status(options);
     if (status === undefined) throw historyError("noHistory");
     return status;
   }

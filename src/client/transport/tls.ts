@@ -70,7 +70,7 @@ async function loadTls(provider: CredentialProvider<TlsOptions>): Promise<TlsOpt
 
 export function checkedTls(tls: TlsOptions | undefined): TlsOptions | undefined {
   if (tls === undefined) return undefined;
-  validateOptions("tls", tls, { ca: "any", cert: "any", key: "any", optional: "boolean" });
+  validateOptions(tls, { ca: "any", cert: "any", key: "any", optional: "boolean" }, "tls");
   for (const [name, text] of Object.entries({ ca: tls.ca, cert: tls.cert, key: tls.key })) {
     if (text === undefined && name !== "ca") continue;
     if (typeof text === "string" && text.includes("-----BEGIN ")) continue;
