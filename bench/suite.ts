@@ -32,10 +32,10 @@ const HELP = `Usage: deno task bench [NAME...] [OPTIONS]
 Measures the named parts, and keeps the results of the others. The nodes keep their data in $TMPDIR.
 
   --etcd PATH        the etcd binary, with etcdctl next to it (default: etcd on the PATH)
-  --baseline PATH    another drafty executable, to compare with in "etcd-api", "everyday" and "kubernetes"
+  --baseline PATH    another drafty executable, to compare with in "etcd-api", "everyday", "kubernetes" and "queues"
   --rounds N         interleaved rounds (default: ${DEFAULTS.rounds})
   --seconds N        duration of each load, excluding its warm-up (default: ${DEFAULTS.seconds})
-  --keys N           number of keys (default: ${DEFAULTS.keys})
+  --keys N           number of keys; also scales the jobs of "queues" (default: ${DEFAULTS.keys})
   --megabytes N      data size of the "large" part (default: ${DEFAULTS.megabytes})
   --pods N           number of pods in the "kubernetes" part (default: ${DEFAULTS.pods})
   --out DIR          write the results and documents here instead of into the checkout

@@ -31,6 +31,7 @@ import {
   TIMEOUT_MS,
   VALUE,
 } from "./measurement.ts";
+import { measureQueues } from "./queues.ts";
 
 interface Part {
   readonly title: string;
@@ -68,7 +69,8 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "recovery": { title: "Failover and restart", measure: measureRecovery, needsEtcd: true },
   "partition": { title: "A lock on a partitioned leader", measure: measurePartition },
   "deno-kv": { title: "Deno KV", measure: measureDenoKv },
-  "queues": { title: "Queues", measure: measureQueues },
+  "deno-kv-queues": { title: "Deno KV queues", measure: measureDenoKvQueues },
+  "queues": { title: "Queues compared with BullMQ", measure: measureQueues, isLong: true },
   "large": { title: "Large data sets", measure: measureLarge, optIn: true, isLong: true },
 };
 
@@ -316,7 +318,7 @@ async function measureDenoKv(settings: Settings): Promise<void> {
   }
 }
 
-async function measureQueues(settings: Settings): Promise<void> {
+async function measureDenoKvQueues(settings: Settings): Promise<void> {
   await using cluster = await start(new DraftyCluster(settings));
   using drafty = await openKv({ servers: [(await cluster.findLeader()).server] });
   using file = await Deno.openKv(`${cluster.directory}/kv.sqlite`);

@@ -137,7 +137,7 @@ function tabulate(part: PartResult, view: "full" | "guide" | "terminal"): [head:
   const others = [...new Set(rows.flatMap(({ runs }) => Object.keys(runs)))].filter((side) =>
     side !== "drafty" && (side !== "baseline" || view !== "guide")
   );
-  const hasBaseline = others.includes("baseline");
+  const hasBaselineAndEtcd = others.includes("baseline") && others.includes("etcd");
   const hasTargets = view !== "guide" && rows.some(({ target }) => target !== undefined);
   const formatSide = (row: Row, side: string) => {
     const runs = (row.runs[side] ?? []).map((value) => formatValue(value, row.unit));
@@ -149,14 +149,14 @@ function tabulate(part: PartResult, view: "full" | "guide" | "terminal"): [head:
       "Measurement",
       "drafty",
       ...others.flatMap((side) => [side === "etcd" ? `etcd ${part.etcdVersion}` : side, "Ratio"]),
-      ...(hasBaseline ? ["baseline / etcd"] : []),
+      ...(hasBaselineAndEtcd ? ["baseline / etcd"] : []),
       ...(hasTargets ? ["Target"] : []),
     ],
     rows.map((row) => [
       row.name,
       formatSide(row, "drafty"),
       ...others.flatMap((side) => [formatSide(row, side), formatRatios(row, side)]),
-      ...(hasBaseline ? [formatValue(median(row, "baseline") / median(row, "etcd"), "×")] : []),
+      ...(hasBaselineAndEtcd ? [formatValue(median(row, "baseline") / median(row, "etcd"), "×")] : []),
       ...(hasTargets ? [formatTarget(row)] : []),
     ]),
   ];

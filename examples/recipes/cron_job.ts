@@ -1,25 +1,58 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Client, connect } from "@drafty/drafty/client";
+import { Cron } from "croner";
+import { type Client, ClientClosedError, connect } from "@drafty/drafty/client";
 
-/** Runs `job` at most once per period, however many processes call this. */
-export function runCron(
-  client: Client,
-  periodMs: number,
-  job: (period: number) => unknown,
-  signal?: AbortSignal,
-) {
-  return client.elect("cron", async (lock) => {
-    for (;;) {
-      await sleep(periodMs - Date.now() % periodMs, undefined, { signal: lock.signal });
-      const period = Math.round(Date.now() / periodMs);
-      // Compare-and-swap keeps a new leader whose clock is behind from repeating a period.
-      const options = { signal: lock.signal, timeoutMs: 60_000 };
-      const last = await client.get<number>("cron/last", options);
-      if (last !== undefined && last.json() >= period) continue;
-      const { ok } = await client.put("cron/last", period, { ...options, ifVersion: last?.version ?? null });
-      if (ok) await job(period);
-    }
-  }, { signal });
+export interface Schedule {
+  /** Identifies the schedule, and names the queue that gets a `{ dueAt }` job for each run. */
+  name: string;
+  /** Such as "30 3 * * *". With six fields, the first is the second. */
+  pattern: string;
+  /** Such as "Europe/Berlin" or "UTC". */
+  timeZone: string;
+  /** How late a run may be enqueued, as after an outage. Default: a minute. */
+  graceMs?: number;
+  signal?: AbortSignal;
+  onError?: (error: Error) => void;
 }
 
-if (import.meta.main) await runCron(await connect(Deno.args), 1_000, (period) => console.log("run", period));
+/** Enqueues each run at most once, however many processes call this, until `signal` is aborted. */
+export async function runCron(client: Client, schedule: Schedule) {
+  const { name, pattern, timeZone, signal, onError = console.error } = schedule;
+  if (!name || !timeZone) throw new Error('a schedule needs a name and a timeZone, such as "UTC"');
+  const cron = new Cron(pattern, { timezone: timeZone });
+  if (cron.nextRun() === null) throw new Error(`cron ${name}: "${pattern}" matches no future time`);
+  for (let due = cron.nextRun(); due !== null; due = cron.nextRun(due)) {
+    // In steps, because a timer cannot wait for a month, and does not notice when the clock is set.
+    for (let leftMs; (leftMs = due.getTime() - Date.now()) > 0 && !signal?.aborted;) {
+      await sleep(Math.min(leftMs, 10_000), undefined, { signal }).catch(() => {}); // rejects when aborted
+    }
+    if (signal?.aborted) return;
+    try {
+      await enqueueRun(client, schedule, due);
+    } catch (cause) {
+      onError(new Error(`cron ${name}: could not enqueue the run of ${due.toISOString()}`, { cause }));
+      if (cause instanceof ClientClosedError) return;
+    }
+  }
+}
+
+async function enqueueRun(client: Client, { name, graceMs = 60_000, signal }: Schedule, due: Date) {
+  // A process that was frozen for a day must not repeat the runs whose markers have expired since.
+  const timeoutMs = due.getTime() + graceMs - Date.now();
+  if (timeoutMs <= 0) throw new Error(`it is more than ${graceMs} ms late`);
+  const dueAt = due.toISOString();
+  const marker = `cron/${name}/${dueAt}`;
+  await client.atomic()
+    .check(marker, null) // fails if another process was first
+    .set(marker, "", { ttlMs: graceMs + 3_600_000 })
+    .enqueue(name, { dueAt })
+    .commit({ timeoutMs, signal });
+}
+
+if (import.meta.main) {
+  const client = await connect(Deno.args);
+  await Promise.all([
+    runCron(client, { name: "tick", pattern: "*/2 * * * * *", timeZone: "UTC" }),
+    client.queue<{ dueAt: string }>("tick").listen(({ dueAt }) => console.log("run of", dueAt)),
+  ]);
+}

@@ -1,29 +1,37 @@
 import { type Client, connect } from "@drafty/drafty/client";
 
-const IDLE_MS = 30 * 60_000;
+/** `site` keeps logins apart, so that a session of "shop" is not valid for "admin". */
+export function createSessions(client: Client, site: string, ttlMs = 30 * 60_000) {
+  const prefix = `sessions/${site}/`;
+  const isId = (cookie: string) => /^[0-9a-f-]{36}$/.test(cookie);
+  return {
+    /** Returns the session id, for a cookie with `HttpOnly`, `Secure` and `SameSite`. */
+    async logIn(user: string) {
+      const id = crypto.randomUUID();
+      await client.put(prefix + id, user, { ttlMs });
+      return id;
+    },
 
-/** Returns the session id, for a cookie with `HttpOnly`, `Secure` and `SameSite`. */
-export async function logIn(client: Client, user: string, ttlMs = IDLE_MS) {
-  const id = crypto.randomUUID();
-  await client.put(`sessions/${id}`, user, { ttlMs });
-  return id;
-}
+    /** Returns the session's user and extends it, or undefined if it has ended. */
+    async authenticate(id: string) {
+      const session = isId(id) ? await client.get(prefix + id) : undefined;
+      // Most requests cost no write: only those after a tenth of the TTL, or after `ttlMs` was changed.
+      if (session && Math.abs(ttlMs - (session.ttlMs ?? 0)) > ttlMs / 10) {
+        await client.touch(session.key, { ttlMs });
+      }
+      return session?.text;
+    },
 
-/** Returns the session's user and extends it, or undefined if it has ended. */
-export async function authenticate(client: Client, id: string, ttlMs = IDLE_MS) {
-  const session = await client.get(`sessions/${id}`);
-  // Extend it only after a tenth of the TTL, so that most requests cost no write.
-  if (session && (session.ttlMs ?? 0) < 0.9 * ttlMs) await client.touch(session.key, { ttlMs });
-  return session?.text;
-}
-
-export function logOut(client: Client, id: string) {
-  return client.delete(`sessions/${id}`);
+    async logOut(id: string) {
+      if (isId(id)) await client.delete(prefix + id);
+    },
+  };
 }
 
 if (import.meta.main) {
   await using client = await connect(Deno.args);
-  const id = await logIn(client, "ada");
-  console.log(await authenticate(client, id));
-  await logOut(client, id);
+  const sessions = createSessions(client, "shop");
+  const id = await sessions.logIn("ada");
+  console.log(await sessions.authenticate(id));
+  await sessions.logOut(id);
 }

@@ -31,6 +31,7 @@ export {
   JSON_CHARACTERS_PER_BYTE,
   type JsonNotation,
   previewV8,
+  previewV8InSlices,
 } from "./v8_preview.ts";
 export { decodeV8 } from "./v8_reader.ts";
 export { encodeJsonAsV8, encodeV8, MAX_V8_DEPTH } from "./v8_writer.ts";

@@ -42,9 +42,14 @@ export type JsonNotation = "exactJson" | "lenientJson";
 
 /** The value in JavaScript-like notation, truncated with "…" after `maxLength` characters. Accepts any bytes. */
 export function previewV8(bytes: Uint8Array, maxLength: number): string {
+  return runToEnd(previewV8InSlices(bytes, maxLength));
+}
+
+/** The interruptible form of {@linkcode previewV8}. */
+export function* previewV8InSlices(bytes: Uint8Array, maxLength: number): Sliced<string> {
   const output = new Output();
   try {
-    runToEnd(new Formatter(bytes, output, maxLength, "preview").run());
+    yield* new Formatter(bytes, output, maxLength, "preview").run();
     return output.slice();
   } catch (error) {
     if (error instanceof LimitError) return `${output.slice().toWellFormed()}…`;

@@ -22,21 +22,29 @@ const CHECKS = {
     nowMs += 61_000;
     assert.equal(await cache.get("user:1"), undefined);
     assert.deepEqual(await store.client.getAll().keys(), ["cache:b"]);
+    const other = new Keyv({ store: new KeyvEtcd(store.opts.url), namespace: "other" });
+    await other.set("b", 3);
     await cache.clear();
+    assert.equal(await other.get("b"), 3);
     assert.equal(await cache.has("b"), false);`,
   "unstorage": `
     await storage.setItem("brief", 1, { ttl: 0.1 });
     while (await storage.hasItem("brief"));
-    assert.deepEqual(await storage.getKeys(), ["user:1"]);`,
+    const kv = await storage.getMount().driver.getInstance();
+    await kv.set(["other", "user"], 1);
+    assert.deepEqual(await storage.getKeys(), ["user:1"]);
+    await storage.clear();
+    assert.deepEqual([await storage.getKeys(), (await kv.get(["other", "user"])).value], [[], 1]);`,
   "rate-limiter-flexible": `
     const admitted = await Promise.all(Array(30).fill("bob").map(admit));
     assert.equal(admitted.filter(Boolean).length, 2);
-    const pastKey = minute() + ":ada";
+    const pastKey = windowEnd() + ":ada";
     nowMs += 120_000;
     await assert.rejects(limiter.consume(pastKey), RateLimiterRes, "the adapter now resets its counters");
     assert(await admit("ada"));
+    await etcd.put("rate:api:1:ada").value("another limiter's");
     await prune();
-    assert.deepEqual(await etcd.getAll().prefix("rate:").keys(), ["rate:" + minute() + ":ada"]);`,
+    assert.deepEqual(await etcd.getAll().prefix("rate:").keys(), ["rate:api:1:ada", "rate:login:" + windowEnd() + ":ada"]);`,
 };
 
 const readBlock = (heading: string, language: string) =>

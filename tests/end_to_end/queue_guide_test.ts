@@ -1,7 +1,7 @@
-/** Runs the commands and the Python worker of docs/guides/queues.md. */
+/** Runs the commands, the handlers and the Python worker of docs/guides/queues.md. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
-import { connect } from "../../src/client/mod.ts";
+import { connect, RetryLaterError } from "../../src/client/mod.ts";
 import { programProblem, testOnProcesses } from "../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { failureText, runWith, successText } from "../support/cli/capture.ts";
@@ -96,3 +96,45 @@ testOnProcesses("drafty queue list --json prints every message unless it is limi
   assertEquals([await count(), await count("--limit", "3")], [101, 3]);
   assertMatch((await list()).err, /showing the first 100/);
 });
+
+testOnProcesses(
+  "the queue guide's handler honours Retry-After, and its status page follows a job",
+  async () => {
+    await using cluster = new HttpCluster(1);
+    await cluster.start(1);
+    await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+    const blocks = ["Put a job off", "Look up a job"].map((heading) =>
+      /```ts ignore\n([^]*?)```/.exec(GUIDE.split(`## ${heading}`)[1]!)![1]
+    );
+    const body = blocks.join("").replace(/^import .*/, "").replaceAll(/^await /gm, "void ");
+    const source = `export default (client, RetryLaterError) => { ${body}; return getStatus; }`;
+    const { default: start } = await import(`data:application/typescript,${encodeURIComponent(source)}`);
+    const getStatus = start(client, RetryLaterError);
+
+    await using endpoint = Deno.serve(
+      { hostname: "127.0.0.1", port: 0, onListen() {} },
+      async (request) =>
+        new Response(null, { status: 429, headers: { "retry-after": await request.text() } }),
+    );
+    const webhooks = client.queue("webhooks");
+    for (const body of ["7200", new Date(Date.now() + 7_200_000).toUTCString()]) {
+      const { id } = await webhooks.enqueue({ url: `http://127.0.0.1:${endpoint.addr.port}`, body });
+      await eventually(
+        "the job to be put off",
+        WAIT_TIMEOUT_MS,
+        async () => (await webhooks.get(id))?.state === "delayed",
+      );
+      const job = await webhooks.get(id);
+      assertEquals([job?.attempts, Math.round((Number(job?.time) - Date.now()) / 3_600_000)], [0, 2]);
+    }
+
+    const { id } = await client.queue("reports").enqueue({ month: "may" }, { delayMs: 600_000 });
+    assertEquals((await getStatus(id)).state, "delayed");
+    await client.queue("reports").retry(id);
+    await eventually(
+      "the result",
+      WAIT_TIMEOUT_MS,
+      async () => (await getStatus(id)).result === "/reports/may.pdf",
+    );
+  },
+);

@@ -88,13 +88,16 @@ for (const sizeBytes of [16, 4_000, 262_144]) {
 }
 
 for (const perQueue of [3, Infinity]) {
-  Deno.test(`queues of up to ${perQueue} tiny messages leave the reserve, even if all fail with long errors`, () => {
+  Deno.test(`queues of up to ${perQueue} tiny messages leave the reserve, even if all fail and workers wait`, () => {
     const store = new SmallStore();
     store.apply(atomic([mutation("set", "data", new Uint8Array(QUOTA_BYTES / 2))]));
     const reserveBytes = (QUOTA_BYTES - store.machine.usedBytes - DATABASE_OVERHEAD_BYTES) / 8;
     const queues = Array.from({ length: 400 }, (_, n) => store.fill(`q${n}`, 0, perQueue));
     assertEquals(queues.at(-1), []);
     for (const [n, ids] of queues.entries()) store.settle(`q${n}`, ids, "fail");
+    for (let n = 0; n < 500; n++) {
+      store.apply(encodeStoreCommand("consume", consumeFields({ idleMs: 1_000 })));
+    }
     assertGreater(QUOTA_BYTES - store.machine.usedBytes, reserveBytes);
   });
 }
@@ -141,4 +144,21 @@ Deno.test("the last job is counted although it leaves the queue database empty",
   const store = new SmallStore();
   store.settle("k", store.fill("k", 60_000, 1), "acknowledge");
   assertEquals(store.report("k").completed, 1);
+});
+
+Deno.test("the messages of a transaction count together, in one queue or in several", () => {
+  const store = new SmallStore();
+  const enqueue = (...names: string[]) =>
+    store.apply(atomic(names.map((name) => createEnqueue(name, 230_000))));
+  assertMatch(enqueue("a", "b", "c", "d") ?? "", /^queue "a" is full/);
+  assertMatch(enqueue("b", "a", "b") ?? "", /^queue "b" is full/);
+  assertEquals(enqueue("a", "b", "c"), undefined);
+});
+
+Deno.test("the counts of dropped messages take a small part of the quota", () => {
+  const store = new SmallStore();
+  for (let n = 0; n < 300; n++) store.settle(`q${n}`, store.fill(`q${n}`, 0, 1), "fail");
+  store.machine.advanceTime({ index: ++store.index, timeMs: 0, elapsedMs: 15 * 86_400_000 });
+  assertEquals(store.report("q0").dropped, 1);
+  assertLess(store.machine.usedBytes - DATABASE_OVERHEAD_BYTES, QUOTA_BYTES / 30);
 });

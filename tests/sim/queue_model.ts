@@ -1,6 +1,6 @@
 /**
  * Runs the real queue consumer against simulated nodes, and checks its deliveries against a model: no message is lost or
- * early, every redelivery has a cause, and the first success ends a job.
+ * early, every redelivery has a cause, the first success ends a job, and lookups and counts miss none.
  */
 import { assert, assertEquals } from "@std/assert";
 import { MAX_LAPSES, SUSPECT_LAPSES } from "../../packraft/mod.ts";
@@ -11,6 +11,7 @@ import {
   NonRetryableError,
   pause,
   type Queue,
+  RetryLaterError,
   RpcCalls,
   RpcClient,
 } from "../../src/client/mod.ts";
@@ -26,6 +27,7 @@ export type Faults = "none" | "workers" | "all";
 
 const TTL_MS = 1_500;
 const BACKOFF_MS = [200, 900];
+const POSTPONE_MS = 1_200;
 const FAULTS_MS = 15_000;
 const DRAIN_LIMIT_MS = 180_000;
 const BURSTS = 6;
@@ -51,6 +53,10 @@ interface Message {
   /** Whether they throw a `NonRetryableError`. */
   readonly isHopeless: boolean;
   readonly killsWorker: boolean;
+  /** Which of its deliveries puts it off, from 1; 0 for none. */
+  readonly postponedDelivery: number;
+  /** The calls of `retry()` that have made it ready. */
+  readonly retries: { readonly fromMs: number; readonly upToMs: number }[];
   readonly blockMs: number;
   readonly waitMs: number;
   readonly deliveries: Delivery[];
@@ -61,7 +67,7 @@ interface Delivery {
   readonly job: Job<number>;
   readonly startMs: number;
   endMs?: number;
-  outcome?: "returned" | "threw";
+  outcome?: "returned" | "threw" | "postponed" | "handedBack";
   isReportedLost?: boolean;
   /** Whether the handler returned before its signal was aborted. */
   hasSucceeded?: boolean;
@@ -149,9 +155,14 @@ class QueueRun {
       concurrency,
       claimTtlMs: TTL_MS,
       signal: worker.stop.signal,
+      shutdownTimeoutMs: this.#random.pick([7_000, 100]),
       onError: (error, job) => {
         const { id, deliveries } = this.messages[job.message] as Message;
         const delivery = deliveries.find((each) => each.job === job);
+        if (delivery !== undefined && error instanceof DOMException) {
+          delivery.outcome = "handedBack";
+          delivery.endMs = worker.nowMs;
+        }
         if (delivery === undefined || !(error instanceof ClaimLostError)) return;
         delivery.isReportedLost = true;
         if (delivery.hasSucceeded && !deliveries.some(mayHaveEndedJob)) {
@@ -190,17 +201,74 @@ class QueueRun {
       process.wait(message.blockMs);
       process.pause(process.trueMs - this.world.queue.nowMs);
     } else await pause(platform, message.waitMs);
+    if (delivery.outcome === "handedBack") return;
     if (message.killsWorker) {
       worker.freeze(Infinity);
       this.#replace(worker);
       await new Promise(() => {});
     }
     delivery.endMs = worker.nowMs;
+    if (count === message.postponedDelivery) {
+      delivery.outcome = "postponed";
+      throw new RetryLaterError({ delayMs: POSTPONE_MS });
+    }
     delivery.outcome = count <= message.failures ? "threw" : "returned";
     delivery.hasSucceeded = delivery.outcome === "returned" && !job.signal.aborted;
     const Failure = message.isHopeless ? NonRetryableError : Error;
     // A real stack is stored with the message, so a seed's run would depend on the checkout's path.
     if (delivery.outcome === "threw") throw Object.assign(new Failure("expected"), { stack: "" });
+  }
+
+  /** Looks up and counts messages while they move, and ends the wait of some. */
+  async inspect({ queue, platform, platform: { process } }: Application): Promise<void> {
+    for (; process.trueMs < FAULTS_MS; await pause(platform, 100)) {
+      const accepted = this.messages.filter(({ id }) => id !== undefined);
+      if (accepted.length === 0) continue;
+      const { ready, delayed, claimed, failed, completed } = await queue.stats();
+      const total = ready + delayed + claimed + failed + completed;
+      assert(
+        total >= accepted.length && total <= this.messages.length,
+        `counted ${total} of ${accepted.length} jobs`,
+      );
+      const message = this.#random.pick(accepted.slice(-20));
+      const { id = "", deliveries, failures, killsWorker } = message;
+      const found = await queue.get(id);
+      if (found === undefined) {
+        assert(deliveries.some(({ hasSucceeded }) => hasSucceeded), `${id} was not found`);
+      } else assertEquals(found.message, this.messages.indexOf(message));
+      // One that fails for good just before the retry would get its attempts back.
+      if (found?.state !== "delayed" || failures === Infinity || killsWorker) continue;
+      const fromMs = process.trueMs;
+      if (await queue.retry(id)) message.retries.push({ fromMs, upToMs: process.trueMs });
+    }
+  }
+
+  /** Stops one worker after another in mid-job. They have a queue of their own, so that it always has a backlog. */
+  async redeploy({ client, platform }: Application): Promise<void> {
+    const queue = client.queue<number>("backlog");
+    for (let number = 0; number < 4; number++) await queue.enqueue(number);
+    for (; platform.process.trueMs < FAULTS_MS; await pause(platform, 1_000)) {
+      const stop = new AbortController();
+      let job: Job<number> | undefined;
+      await queue.listen((_, started) => {
+        job = started;
+        stop.abort();
+        return new Promise(() => {});
+      }, {
+        concurrency: 1,
+        claimTtlMs: DRAIN_LIMIT_MS,
+        signal: stop.signal,
+        shutdownTimeoutMs: 100,
+        onError() {},
+      });
+      // In a long outage, the worker gives up before it has handed its job back.
+      if ((await queue.get(job!.id))?.state === "claimed" && this.faults === "all") return;
+      const ready = await Array.fromAsync(
+        queue.list("ready"),
+        ({ message, attempts }) => [message, attempts],
+      );
+      assertEquals(ready, [[0, 0], [1, 0], [2, 0], [3, 0]], "the backlog after a deploy");
+    }
   }
 
   async produce(producer: Application): Promise<void> {
@@ -217,6 +285,8 @@ class QueueRun {
           killsWorker: this.faults !== "none" && burst === 2 && position === 0,
           blockMs: blocks ? TTL_MS / 4 : 0,
           waitMs: random.pick([0, 1, 5, 20, 300, 2 * TTL_MS]),
+          postponedDelivery: random.pick([0, 0, 0, 1, 2]),
+          retries: [],
           deliveries: [],
         };
         const number = this.messages.push(message) - 1;
@@ -243,18 +313,27 @@ function mayHaveLapsed({ worker, startMs, endMs = Infinity }: Delivery): boolean
   );
 }
 
-function checkDeliveries({ id, dueMs, isHopeless, deliveries }: Message, faults: Faults): void {
+function checkDeliveries({ id, dueMs, isHopeless, deliveries, retries }: Message, faults: Faults): void {
   const accepted = deliveries.filter((each) => mayHaveEndedJob(each) && canReport(each));
   assert(accepted.length <= 1, `${id} succeeded again without a report of a lost claim`);
+  const wasRetried = (afterMs: number, beforeMs: number) =>
+    retries.some(({ fromMs, upToMs }) => upToMs >= afterMs && fromMs <= beforeMs);
   let failureCount = 0;
   for (const [at, delivery] of deliveries.entries()) {
     const { job, startMs, endMs = Infinity, outcome, isReportedLost } = delivery;
     const label = `delivery ${at + 1} of ${id}`;
     const next = deliveries[at + 1];
     assertEquals(job.id, id);
-    assert(startMs >= dueMs - CLOCK_ERROR_MS, `${label} was ${dueMs - startMs} ms early`);
+    assert(
+      startMs >= dueMs - CLOCK_ERROR_MS || wasRetried(0, startMs),
+      `${label} was ${dueMs - startMs} ms early`,
+    );
     if (faults === "none") {
-      assertEquals([job.attempt, job.isLastAttempt], [at + 1, at === BACKOFF_MS.length], label);
+      assertEquals(
+        [job.attempt, job.isLastAttempt],
+        [failureCount + 1, failureCount === BACKOFF_MS.length],
+        label,
+      );
     }
     if (mayHaveLapsed(delivery)) {
       const isRepeated = outcome === "returned" && next !== undefined && next.job.attempt > job.attempt;
@@ -267,10 +346,18 @@ function checkDeliveries({ id, dueMs, isHopeless, deliveries }: Message, faults:
     assert(!isReportedLost || isOvertaken, `${label} lost its claim without a fault`);
     // A frozen worker can start a delivery after its successor.
     if (next === undefined || (next.job.attempt < job.attempt && mayHaveLapsed(next))) continue;
-    assertEquals(outcome, "threw", `${label} was repeated without a cause`);
-    const backoffMs = isHopeless ? undefined : BACKOFF_MS[failureCount++];
+    if (outcome === "handedBack") continue;
+    assert(outcome === "threw" || outcome === "postponed", `${label} was repeated without a cause`);
+    const backoffMs = outcome === "postponed"
+      ? POSTPONE_MS
+      : isHopeless
+      ? undefined
+      : BACKOFF_MS[failureCount++];
     assert(backoffMs !== undefined, `${label} was retried beyond its schedule`);
-    assert(next.startMs >= endMs + backoffMs - CLOCK_ERROR_MS, `${label} was retried early`);
+    assert(
+      next.startMs >= endMs + backoffMs - CLOCK_ERROR_MS || wasRetried(endMs, next.startMs),
+      `${label} was retried early`,
+    );
   }
 }
 
@@ -281,6 +368,12 @@ async function checkOutcomes({ messages, faults }: QueueRun, { client, queue, pl
   }
   const failed = new Set(await Array.fromAsync(queue.list("failed"), ({ id }) => id));
   assertEquals((await queue.stats()).completed, messages.length - failed.size, "the count of completed jobs");
+  if (faults === "none") {
+    const thrown = messages.flatMap(({ deliveries }) => deliveries).filter(({ outcome }) =>
+      outcome === "threw"
+    );
+    assertEquals((await queue.stats()).failedAttempts, thrown.length, "the count of failed attempts");
+  }
   const dead = new Set(await Array.fromAsync(client.list({ prefix: "dead/" }), ({ data }) => data));
   for (const [number, message] of messages.entries()) {
     const { id = "", killsWorker, failures, deliveries } = message;
@@ -296,8 +389,8 @@ async function checkOutcomes({ messages, faults }: QueueRun, { client, queue, pl
   }
 }
 
-/** Throws if the model is violated. Resolves to the number of lost claims that were reported. */
-export async function runQueueModel(seed: number, faults: Faults): Promise<number> {
+/** Throws if the model is violated. Resolves to how often the rarer transitions happened. */
+export async function runQueueModel(seed: number, faults: Faults) {
   const { world } = prepareRun({
     seed,
     // Delays follow the cluster's wall clock, which jumps at a failover if the hosts' clocks differ.
@@ -318,7 +411,9 @@ export async function runQueueModel(seed: number, faults: Faults): Promise<numbe
   world.queue.at(FAULTS_MS, () => world.healCore(world.nodes));
   const producer = run.createApplication();
   let isDone = false;
-  run.produce(producer).then(() => checkOutcomes(run, producer))
+  Promise.all([run.produce(producer), run.inspect(producer), run.redeploy(producer)]).then(() =>
+    checkOutcomes(run, producer)
+  )
     .catch((error) => run.problems.push(`${error}`)).finally(() => isDone = true);
   // Listing yields through more promises than one round of settling covers.
   while (!isDone && world.queue.nowMs < DRAIN_LIMIT_MS) {
@@ -328,5 +423,24 @@ export async function runQueueModel(seed: number, faults: Faults): Promise<numbe
   const problems = [...run.problems, ...isDone ? [] : ["the queue did not drain"]];
   for (const { client } of run.applications) void client.close();
   assertEquals(problems, [], `seed ${seed}, faults: ${faults}`);
-  return run.messages.flatMap(({ deliveries }) => deliveries).filter((each) => each.isReportedLost).length;
+  const deliveries = run.messages.flatMap(({ deliveries }) => deliveries);
+  return {
+    lost: deliveries.filter(({ isReportedLost }) => isReportedLost).length,
+    postponed: deliveries.filter(({ outcome }) => outcome === "postponed").length,
+    handedBack: deliveries.filter(({ outcome }) => outcome === "handedBack").length,
+    retried: run.messages.flatMap(({ retries }) => retries).length,
+  };
+}
+
+if (import.meta.main) {
+  const [firstSeed = 1, seedCount = 100] = Deno.args.map(Number);
+  for (let seed = firstSeed; seed < firstSeed + seedCount; seed++) {
+    for (const faults of ["none", "workers", "all"] as const) {
+      await runQueueModel(seed, faults).catch((error) => {
+        console.error(`seed ${seed}: ${error}`);
+        Deno.exitCode = 1;
+      });
+    }
+  }
+  console.log(Deno.exitCode === 0 ? `${seedCount} seeds passed` : "failed");
 }

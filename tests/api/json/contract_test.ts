@@ -191,7 +191,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
       "GET /v1/queues/a/b/messages?db=d&state=failed&limit=1&cursor=&preview=9&reverse",
     );
     assertEquals(messages.length, Number(action === "fail"));
-    await call(action === "acknowledge" ? 404 : 200, `GET /v1/queues/a/b/messages/${id}?db=d&preview=9`);
+    await call(action === "acknowledge" ? 404 : 200, `GET /v1/queues/a/b/messages/${id}?db=d&full_preview`);
     await post(action === "fail" || action === "postpone" ? 200 : 404, "retry", { id });
   }
   await post(404, "cancel", { id });

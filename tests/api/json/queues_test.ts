@@ -69,6 +69,15 @@ testOnLoopback("a scoped token lists only its own queues and messages", async ()
   const first = await list("00");
   const second = await list(first.cursor);
   assertEquals([first.messages[0].json, second.messages[0].json, second.cursor], [1, 2, null]);
+  const newest = await list("&reverse");
+  const older = await list(`${newest.cursor}&reverse`);
+  assertEquals([newest.messages[0].json, older.messages[0].json, older.cursor], [2, 1, null]);
+  for (let json = 0; json < 20; json++) {
+    await cluster.json("POST /v1/queues/long/messages", { json: { json } });
+  }
+  const listAll = async (reverse: boolean) =>
+    (await cluster.json(`GET /v1/queues/long/messages?state=ready&reverse=${reverse}`)).messages;
+  assertEquals(await listAll(true), (await listAll(false)).toReversed());
   const lookUp = (name: string) =>
     cluster.json(`GET /v1/queues/${name}/messages/${first.messages[0].id}`, { as });
   assertEquals(await lookUp("shop/a"), first.messages[0]);
@@ -107,4 +116,8 @@ testOnLoopback("a JSON worker puts a job of the largest size off, and its status
   const { time, ...status } = await cluster.json(`GET /v1/queues/hooks/messages/${id}`);
   assertEquals(status, { id, state: "delayed", attempts: 0, error: null, json });
   assertEquals(Math.round((Date.parse(time) - Date.now()) / 3_600_000), 2);
+  const metrics = await (await cluster.send("GET /metrics")).text();
+  const read = (name: string) => Number(new RegExp(`^drafty_${name}\\S* (.*)`, "m").exec(metrics)?.[1]);
+  assertEquals(Math.floor(read("queue_used_bytes") / 1_000), 262);
+  assertEquals((read("queue_limit_bytes") / read("quota_bytes")).toFixed(2), "0.58");
 });

@@ -126,6 +126,8 @@ Deno.test("an enqueue that exceeds a limit is rejected", async () => {
   ) {
     assertEquals((await server.send("/kv/atomic_write", hex)).status, 400, hex);
   }
+  const large = await server.send("/kv/atomic_write", `1a858004 0a818004 ${"00".repeat(65_537)}`);
+  assertMatch(large.text, /payload too large/);
   golden("enqueue", (await server.send("/kv/atomic_write", manyKeys)).text);
   assertEquals(server.store.written, []);
 });

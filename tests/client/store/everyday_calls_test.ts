@@ -13,7 +13,7 @@ import {
 } from "../../../src/client/mod.ts";
 import { VirtualHost, VirtualStore } from "../../support/client/virtual_store.ts";
 import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
-import { authenticate, logIn } from "../../../examples/recipes/login_sessions.ts";
+import { createSessions } from "../../../examples/recipes/login_sessions.ts";
 
 function virtualTest(
   name: string,
@@ -347,10 +347,11 @@ virtualTest("a tuple's keyText names the same key", async (client) => {
 virtualTest(
   "the login recipe extends a session in use, and lets an idle one expire",
   async (client, host) => {
-    const id = await logIn(client, "ada", 1_000);
+    const sessions = createSessions(client, "shop", 1_000);
+    const id = await sessions.logIn("ada");
     for (const idleMs of [600, 600, 600, 1_200]) {
       await new Promise<void>((resolve) => host.after(idleMs, resolve));
-      assertEquals(await authenticate(client, id, 1_000), idleMs < 1_000 ? "ada" : undefined);
+      assertEquals(await sessions.authenticate(id), idleMs < 1_000 ? "ada" : undefined);
     }
   },
 );

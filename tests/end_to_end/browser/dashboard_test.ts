@@ -289,6 +289,7 @@ browserTest(
     await waitForText(page, "Locks", (await waiter).fencingToken);
     await follow(page, "Queues");
     await page.getByRole("row", { name: "mail 1 0 0" }).waitFor();
+    await waitForText(page, "Queues", "No worker is taking the ready messages");
     await checkScreens(page, "queues");
 
     await press(page, "Sign out");
@@ -401,11 +402,15 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
 browserTest("a failed job is found with its error, retried and purged in the dashboard", async (browser) => {
   await using cluster = await ApiCluster.start();
   await using client = await connect({ servers: cluster.servers, token: "admin-token", timeoutMs: 20_000 });
-  await client.queue("bank").enqueue("hidden");
-  const mail = client.queue<{ to: string }>("shop/mail");
+  const bank = client.database("bank").queue();
+  await bank.enqueue("hidden", { backoffScheduleMs: [] });
+  void bank.listen(() => Promise.reject("expected"), { onError() {} });
+  const mail = client.queue<{ to: string; text?: string; at?: Date }>("shop/mail");
   for (const to of ["ada", "bob", "eve"]) {
     await mail.enqueue({ to: `${to}@example.com` }, { backoffScheduleMs: [1] });
   }
+  const long = { to: "soon@example.com", text: `${"Dear customer, ".repeat(500)}the end`, at: new Date(0) };
+  const { id } = await mail.enqueue(long, { delayMs: 3_600_000 });
   await mail.enqueue({ to: "later@example.com" }, { delayMs: 3_600_000 });
   let send = (to: string): unknown =>
     Promise.reject(new Error(`550 <${to}>: the mail server rejected the sender`));
@@ -413,25 +418,30 @@ browserTest("a failed job is found with its error, retried and purged in the das
 
   const page = await openDashboard(browser, cluster);
   await signIn(page, "admin-token");
-  await page.getByText("3 queue messages have failed").getByRole("link", { name: "shop/mail (3)" }).waitFor();
+  await page.getByText("4 queue messages have failed").getByRole("link", { name: "shop/mail (3)" }).waitFor();
+  await page.getByRole("link", { name: "default in database bank (1)" }).waitFor();
   await checkScreens(page, "failed-messages-notice");
   await press(page, "Sign out");
   await signIn(page, "shop-token");
   await follow(page, "Queues");
-  await page.getByRole("row", { name: "shop/mail 0 1 0 3" }).waitFor();
+  await page.getByRole("row", { name: "shop/mail 0 2 0 3" }).waitFor();
   assertEquals(await page.getByText("bank").count(), 0);
   await follow(page, "shop/mail");
   await waitForText(page, "Queue shop/mail", "Error: 550 <ada@example.com>");
   await waitForText(page, "Queue shop/mail", "0 completed, 6 failed attempts");
   await page.locator("figure canvas").waitFor();
   assertEquals(await page.locator("pre:visible").count(), 0);
-  await page.locator("summary").first().press("Enter");
+  await page.locator("td summary").first().press("Enter");
   assertMatch(await page.locator("pre:visible").innerText(), /\n +at /);
+  const oldestFirst = await Array.fromAsync(mail.list("failed"), ({ id }) => id);
+  assertEquals(await page.locator("tbody small").allInnerTexts(), oldestFirst.toReversed());
+  await page.locator("tr", { hasText: "ada@" }).locator("th summary").click();
+  await page.getByText('"to": "ada@example.com"').waitFor();
   await checkScreens(page, "failed-messages");
-  await press(page.getByRole("row", { name: "eve@" }), "Delete");
+  await press(page.locator("tr", { hasText: "eve@" }), "Delete");
   await confirm(page, "Delete");
   for (
-    const [within, label, to] of [[page.getByRole("row", { name: "bob@" }), "Retry", "bob"], [
+    const [within, label, to] of [[page.locator("tr", { hasText: "bob@" }), "Retry", "bob"], [
       page,
       "Retry all",
       "ada",
@@ -443,6 +453,16 @@ browserTest("a failed job is found with its error, retried and purged in the das
     assertEquals(await sent, `${to}@example.com`);
   }
   await waitForText(page, "Queue shop/mail", "No failed messages");
+  await page.getByLabel("Message id").fill(id);
+  await press(page, "Find");
+  await waitForText(page, "Queue shop/mail", "This message is delayed");
+  await page.locator("summary").click();
+  await page.getByText('the end", at: 1970-01-01').waitFor();
+  await checkScreens(page, "message-lookup");
+  await press(page, "Run now");
+  await confirm(page, "Run now");
+  await waitForText(page, "Queue shop/mail", "completed, cancelled, dropped or unknown");
+  await follow(page, "Back to the queue");
   await follow(page, "Delayed");
   await press(page, "Purge");
   await confirm(page, "Purge");

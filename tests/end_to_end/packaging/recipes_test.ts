@@ -1,12 +1,15 @@
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import GUIDE from "../../../docs/guides/recipes.md" with { type: "text" };
 import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
-import { runCron } from "../../../examples/recipes/cron_job.ts";
-import { authenticate, logIn, logOut } from "../../../examples/recipes/login_sessions.ts";
+import { runCron, type Schedule } from "../../../examples/recipes/cron_job.ts";
+import { createSessions } from "../../../examples/recipes/login_sessions.ts";
 import { admit } from "../../../examples/recipes/rate_limiter.ts";
 import { submit, work } from "../../../examples/recipes/work_queue.ts";
-import { connect } from "../../../mod.ts";
+import { QuotaExceededError } from "../../../src/client/mod.ts";
+import CLIENT_GUIDE from "../../../docs/guides/client.md" with { type: "text" };
+import { type Client, connect } from "../../../mod.ts";
 import { startTestCluster } from "../../../testing.ts";
+import { HttpCluster } from "../../support/api/http_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { ROOT, tidyTest } from "../../support/source_files.ts";
@@ -44,24 +47,86 @@ testOnProcesses("the config watcher misses no change when the leader is killed",
   assertEquals((await configs.next()).value, { "config/b": 2 });
 });
 
-testOnProcesses("the cron job outlives the Raft leader and its own, and repeats no period", async () => {
-  await using cluster = await startTestCluster({ nodes: 3 });
-  const runs: { stop: AbortController; period: number }[] = [];
-  const stops = [new AbortController(), new AbortController()];
-  const finished = Promise.all(
-    stops.map(async (stop) =>
-      runCron(await cluster.connect(PATIENT), 20, (period) => runs.push({ stop, period }), stop.signal)
-    ),
-  );
-  const waitForRun = (index: number) => eventually("a run", WAIT_TIMEOUT_MS, () => runs[index]);
-  await waitForRun(0);
-  await cluster.kill(await cluster.leader());
-  const { stop } = await waitForRun(runs.length + 2);
-  stop.abort();
-  (await waitForRun(runs.length + 2)).stop.abort();
-  assertEquals(await finished, [undefined, undefined]);
-  assertEquals(new Set(runs.map(({ period }) => period)).size, runs.length);
-});
+const EACH_SECOND = { pattern: "* * * * * *", timeZone: "UTC" };
+
+function waitFor(what: string, condition: () => boolean | Promise<boolean>) {
+  return eventually(what, WAIT_TIMEOUT_MS, condition);
+}
+
+testOnProcesses(
+  "two cron schedules outlive the leader, a redeploy and jobs that throw, and repeat no run",
+  async () => {
+    await using cluster = await startTestCluster({ nodes: 3 });
+    const client = await cluster.connect(PATIENT);
+    const clients = [client, await cluster.connect(PATIENT)];
+    /** The due time of each job, by schedule and id. */
+    const runs = { a: new Map<string, string>(), b: new Map<string, string>() };
+    for (const [name, jobs] of Object.entries(runs)) {
+      void client.queue<{ dueAt: string }>(name).listen(({ dueAt }, { id }) => {
+        jobs.set(id, dueAt);
+        throw new Error("expected");
+      }, { onError() {} });
+    }
+    // Kathmandu is 5:45 ahead of UTC, so there these minutes start now, and in the host's time zone they would not.
+    const minutes = [45, 46, 47, 48, 49].map((offset) => (new Date().getUTCMinutes() + offset) % 60);
+    for (const schedule of [EACH_SECOND, { pattern: `*/2 ${minutes} * * * *`, timeZone: "Asia/Kathmandu" }]) {
+      const stop = new AbortController();
+      const running = clients.flatMap((each) =>
+        ["a", "b"].map((name) => runCron(each, { name, ...schedule, signal: stop.signal, onError() {} }))
+      );
+      if (schedule === EACH_SECOND) await cluster.kill(await cluster.leader());
+      const since = new Date().toISOString();
+      await waitFor(
+        "a run of both",
+        () => [...runs.a.values()].some((dueAt) => dueAt > since && [...runs.b.values()].includes(dueAt)),
+      );
+      stop.abort();
+      await Promise.all(running);
+    }
+    for (const jobs of Object.values(runs)) {
+      assertEquals(new Set(jobs.values()).size, jobs.size);
+    }
+    const markers = await client.list({ prefix: "cron/" }).toArray();
+    assert(markers.length >= 4 && markers.every(({ ttlMs }) => ttlMs !== undefined));
+  },
+);
+
+testOnProcesses(
+  "a cron schedule reports the runs that a full queue or an outage costs, and carries on",
+  async () => {
+    await using cluster = new HttpCluster(1, "[storage]\nquota_bytes = 300000");
+    await cluster.start(1);
+    await using client = await connect({ servers: cluster.servers, ...PATIENT });
+    const queue = client.queue("report");
+    for (const length of [50_000, 2_000, 0]) {
+      await assertRejects(async () => {
+        for (;;) await queue.enqueue("x".repeat(length));
+      }, QuotaExceededError);
+    }
+    const causes: unknown[] = [];
+    const schedule: Schedule = {
+      name: "report",
+      ...EACH_SECOND,
+      graceMs: 900,
+      onError: ({ cause }) => causes.push(cause),
+    };
+    await assertRejects(
+      () => runCron(client, { ...schedule, pattern: "0 0 30 2 *" }),
+      Error,
+      "no future time",
+    );
+    await assertRejects(() => runCron(client, { ...schedule, timeZone: "Mars" }), Error, "Mars");
+    const running = runCron(client, schedule);
+    await waitFor("a report of the full queue", () => causes.at(-1) instanceof QuotaExceededError);
+    await cluster.stop(1);
+    await waitFor("a report of the outage", () => !(causes.at(-1) instanceof QuotaExceededError));
+    await cluster.start(1, { newCluster: false });
+    await queue.purge();
+    await waitFor("a run", async () => (await queue.stats()).ready > 0);
+    await client.close();
+    await running;
+  },
+);
 
 testOnProcesses(
   "the rate limiter admits exactly 50 of 100 concurrent requests, even if the leader is killed",
@@ -73,12 +138,12 @@ testOnProcesses(
       // Without a quorum the requests cannot commit, so all of them are in flight when the leader dies.
       if (user === "failover") await cluster.partition([1], [2], [3]);
       const requests = clients.flatMap((client) =>
-        Array.from({ length: 10 }, () => admit(client, user, 50, 3_600_000))
+        Array.from({ length: 10 }, () => admit(client, { name: "api", limit: 50, windowMs: 3_600_000 }, user))
       );
       if (user === "failover") await cluster.kill(leader);
       await cluster.heal();
       assertEquals((await Promise.all(requests)).filter(Boolean).length, 50);
-      assertEquals((await clients[0]?.get(`rate/${user}`))?.json(), 100);
+      assertEquals((await clients[0]?.get(`rate/api/3600000/${user}`))?.json(), 100);
     }
   },
 );
@@ -86,12 +151,14 @@ testOnProcesses(
 testOnProcesses("the work queue handles every message when the leader is killed", async () => {
   await using cluster = await startTestCluster({ nodes: 3 });
   const client = await cluster.connect(PATIENT);
-  await Promise.all(Array.from({ length: 30 }, (_, id) => submit(client, { id: `${id}`, to: "ada" })));
+  await Promise.all(
+    Array.from({ length: 30 }, (_, id) => submit(client, "mail", { id: `${id}`, to: "ada" })),
+  );
   const leader = await cluster.leader();
   const sent = new Set<string>();
   const stop = new AbortController();
   const workers = [client, await cluster.connect(PATIENT)].map((worker) =>
-    work(worker, async ({ id }) => {
+    work(worker, "mail", async ({ id }) => {
       if (sent.add(id).size >= 10) await cluster.kill(leader);
     }, stop.signal)
   );
@@ -103,9 +170,78 @@ testOnProcesses("the work queue handles every message when the leader is killed"
 testOnProcesses("a login session outlives the leader, but not a logout", async () => {
   await using cluster = await startTestCluster({ nodes: 3 });
   const client = await cluster.connect(PATIENT);
-  const id = await logIn(client, "ada", 600_000);
+  const id = await createSessions(client, "shop", 600_000).logIn("ada");
+  const sessions = createSessions(client, "shop");
   await cluster.kill(await cluster.leader());
-  assertEquals(await authenticate(client, id), "ada");
-  await Promise.all([authenticate(client, id, 3_600_000), logOut(client, id)]);
-  assertEquals(await authenticate(client, id), undefined);
+  assertEquals(await sessions.authenticate(id), "ada");
+  await Promise.all([createSessions(client, "shop", 3_600_000).authenticate(id), sessions.logOut(id)]);
+  assertEquals(await sessions.authenticate(id), undefined);
 });
+
+testOnProcesses(
+  "the other recipes survive a second use, changed arguments and a callback that throws",
+  async () => {
+    await using cluster = await startTestCluster({ nodes: 1 });
+    const client = await cluster.connect(PATIENT);
+    for (
+      const check of [checkRateLimits, checkSessions, checkWorkQueues, checkConfigs, checkUniqueJobs]
+    ) await check(client);
+  },
+);
+
+async function checkRateLimits(client: Client): Promise<void> {
+  const login = { name: "login", limit: 1, windowMs: 86_400_000 };
+  const limits = [login, login, { ...login, name: "api" }, { ...login, windowMs: 60_000 }, {
+    ...login,
+    limit: 3,
+  }];
+  assertEquals(await Array.fromAsync(limits, (limit) => admit(client, limit, "ada")), [
+    true,
+    false,
+    true,
+    true,
+    true,
+  ]);
+}
+
+async function checkSessions(client: Client): Promise<void> {
+  const id = await createSessions(client, "shop/eu").logIn("ada");
+  for (const cookie of [id, `eu/${id}`, "x".repeat(4_000)]) {
+    assertEquals(await createSessions(client, "shop").authenticate(cookie), undefined);
+  }
+  assertEquals(await createSessions(client, "shop/eu", 300_000).authenticate(id), "ada");
+  assert((await client.get(`sessions/shop/eu/${id}`))!.ttlMs! <= 300_000, "the shorter TTL applies");
+}
+
+/** The first deploy's handler throws, and the second's gets the same mail. */
+async function checkWorkQueues(client: Client): Promise<void> {
+  for (const queue of ["news", "receipts"]) await submit(client, queue, { id: "1", to: queue });
+  const seen: string[] = [];
+  for (const queue of ["receipts", "receipts", "news"]) {
+    const stop = new AbortController();
+    await work(client, queue, ({ to }) => {
+      stop.abort();
+      if (seen.push(to) === 1) throw "expected";
+    }, stop.signal);
+  }
+  assertEquals(seen, ["receipts", "receipts", "news"]);
+}
+
+/** An `onError` that throws makes the caller's loop throw, and leaves other watchers alone. */
+async function checkConfigs(client: Client): Promise<void> {
+  await using lenient = watchConfig(client, "web/");
+  await using strict = watchConfig(client, "mail/", () => {
+    throw new Error("expected");
+  });
+  await Promise.all([lenient.next(), strict.next()]);
+  await client.atomic().set("web/size", 1).set("mail/size", new TextEncoder().encode("[1,]")).commit();
+  await assertRejects(() => strict.next(), Error, "expected");
+  assertEquals((await lenient.next()).value, { "web/size": 1 });
+}
+
+async function checkUniqueJobs(client: Client): Promise<void> {
+  const source = /^async function enqueueOnce[^]*?^}/m.exec(CLIENT_GUIDE)?.[0];
+  const enqueueOnce = new Function("client", `return ${source}`)(client);
+  const calls = [["digests", "ada", 600_000], ["invoices", "ada", 600_000], ["digests", "ada", 300_000]];
+  assertEquals(await Array.fromAsync(calls, (args) => enqueueOnce(...args)), [true, true, false]);
+}

@@ -12,11 +12,12 @@ import { parseArgs } from "@std/cli/parse-args";
 import { SMALL_HOST_BYTES } from "../../../src/runtime/memory/memory_budget.ts";
 import { build } from "../../../tools/build.ts";
 import { fillAndRestart } from "./fill.ts";
+import { applyLargeJobs } from "./large_jobs.ts";
 import { LimitedCluster } from "./limited_cluster.ts";
 import { applyCrowd, applyPressure, ETCD, NATIVE } from "./pressure.ts";
 import { applySmallObjects } from "./small_objects.ts";
 
-const LOADS = ["fill", "native", "native-tls", "etcd", "etcd-tls", "crowd-tls", "small-tls"];
+const LOADS = ["fill", "jobs", "native", "native-tls", "etcd", "etcd-tls", "crowd-tls", "small-tls"];
 
 if (import.meta.main) {
   const args = parseArgs(Deno.args, { string: ["limit-mib", "writes", "program"] });
@@ -30,6 +31,7 @@ if (import.meta.main) {
     assert(LOADS.includes(name), `unknown load ${name}; choose from ${LOADS.join(", ")}`);
     await LimitedCluster.run({ executable, limitBytes, hasTls: name.endsWith("-tls") }, (cluster) => {
       console.log(`${name}: limit ${limitBytes / 2 ** 20} MiB, quota ${cluster.budget.quotaBytes / 1e6} MB`);
+      if (name === "jobs") return applyLargeJobs(cluster, writeCount);
       if (name === "fill") return fillAndRestart(cluster);
       if (name === "crowd-tls") return applyCrowd(cluster);
       if (name === "small-tls") return applySmallObjects(cluster);

@@ -129,7 +129,7 @@ export default [
   {
     name: "a full queue causes no backpressure",
     file: STORE,
-    test: "tests/kv/queues_test.ts",
+    test: "tests/kv/queue_space_test.ts",
     find: "if (space.canGrow(keys, bytes, takenBytes))",
     replace: "if (true)",
   },

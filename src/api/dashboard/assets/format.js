@@ -42,7 +42,8 @@ export function size(bytes) {
 export function timeOfDay(wallMs) {
   const date = new Date(wallMs);
   const isToday = date.toDateString() === new Date().toDateString();
-  return date.toLocaleTimeString("en-GB", isToday ? undefined : { day: "numeric", month: "short" });
+  const year = date.getFullYear() === new Date().getFullYear() ? undefined : "numeric";
+  return date.toLocaleTimeString("en-GB", isToday ? undefined : { day: "numeric", month: "short", year });
 }
 
 /** @param {import("../api_types.ts").NodeOverview} node */

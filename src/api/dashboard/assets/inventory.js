@@ -120,7 +120,7 @@ function leaseSearch(id) {
   const label = "Lease id";
   return h(
     "form",
-    { key: id, class: "lease-search", role: "search", onSubmit },
+    { key: id, class: "id-search", role: "search", onSubmit },
     h("input", { type: "search", name: "lease", defaultValue: id, placeholder: label, "aria-label": label }),
     h("button", { class: "quiet" }, "Find"),
   );

@@ -1,13 +1,23 @@
 /**
- * The list of queues, and the messages of one.
+ * The list of queues, the messages of one, and the lookup of a message.
  *
  * @module
  */
 import { h } from "preact";
-import { request, useLiveData, withQuery } from "./api.js";
+import { useEffect, useState } from "preact/hooks";
+import { ApiError, request, useLiveData, withQuery } from "./api.js";
 import { count, duration, pluralize, timeOfDay } from "./format.js";
 import { POLL_MS, useInventory } from "./inventory.js";
-import { actionButton, card, detailed, loadingState, placeholder, table } from "./widgets.js";
+import {
+  actionButton,
+  card,
+  detailed,
+  errorMessage,
+  loadingState,
+  placeholder,
+  readForm,
+  table,
+} from "./widgets.js";
 import { Chart } from "./charts.js";
 /** @import { Queue, QueuedMessage, QueueMinute } from "../api_types.ts" */
 /** @import { App } from "./widgets.js" */
@@ -19,6 +29,8 @@ const STATES = /** @type {State[]} */ (Object.keys(LABELS));
 const TIME_LABELS = { ready: "Ready since", delayed: "Due", claimed: "", failed: "Failed at" };
 const PAGE_MESSAGES = 20;
 const PREVIEW_LENGTH = 300;
+/** A free worker takes a ready message within a second. This is also more than two polls. */
+const UNATTENDED_MS = 5_000;
 /** The overview stays open for long, and the node reads every queue that it lists. */
 const NOTICE_POLL_MS = 5_000;
 const NOTICE_PAGES = 10;
@@ -32,12 +44,23 @@ const ACTIVITY_CHART = {
 
 /** @param {App} app */
 export function Queues(app) {
-  return h(app.query.has("name") ? Messages : QueueList, app);
+  if (!app.query.has("name")) return h(QueueList, app);
+  return h(app.query.has("id") ? Lookup : Messages, app);
 }
 
 /** @param {QueueName} queue @param {State} [state] @param {string} [cursor] */
 function linkTo({ db, name }, state, cursor) {
   return withQuery("#/queues", { db, name, state, cursor });
+}
+
+/** Every Deno KV queue is named "default", so the name alone is not enough. @param {QueueName} queue */
+function formatName({ db, name }) {
+  return db ? `${name} in database ${db}` : name;
+}
+
+/** @param {QueueName} queue @param {string | undefined} id */
+function linkToMessage({ db, name }, id) {
+  return withQuery("#/queues", { db, name, id });
 }
 
 /** @param {QueueName} queue @param {string} operation */
@@ -58,7 +81,7 @@ export function FailedMessages({ paused }) {
     { class: "notice", role: "status" },
     `${pluralize(total, "queue message has", "queue messages have")} failed: `,
     queues.slice(0, NOTICE_LINKS).map((queue) =>
-      h("a", { href: linkTo(queue, "failed") }, `${queue.name} (${count(queue.failed)})`)
+      h("a", { href: linkTo(queue, "failed") }, `${formatName(queue)} (${count(queue.failed)})`)
     ),
     queues.length > NOTICE_LINKS && h("a", { href: "#/queues" }, "All queues"),
   );
@@ -99,8 +122,81 @@ function QueueList(app) {
         Failed: (queue) =>
           detailed(countLink("failed")(queue), queue.dropped > 0 && `${count(queue.dropped)} dropped`),
         Completed: ({ completed }) => count(completed),
-        "Oldest ready message": ({ age_ms }) => age_ms === null ? "–" : duration(age_ms),
+        "Oldest ready message": (queue) =>
+          queue.age_ms === null ? "–" : [duration(queue.age_ms), unattendedNotice(app, queue)],
       }),
+  );
+}
+
+/**
+ * Says so if nobody is taking the ready messages. One reading cannot tell, because a worker that is between two jobs
+ * holds no claim. The notice therefore waits, and starts again whenever a count shows progress.
+ *
+ * @param {App} app @param {Queue} queue
+ */
+function unattendedNotice({ paused }, { age_ms, claimed, completed, failed_attempts }) {
+  if (paused || age_ms === null) return null;
+  const text = claimed === 0
+    ? "No worker is taking the ready messages."
+    : "No worker is free for the ready messages.";
+  return h(DelayedNotice, {
+    key: [claimed, completed, failed_attempts].join(),
+    text: age_ms >= UNATTENDED_MS && text,
+  });
+}
+
+/** @param {{ text: string | false }} props */
+function DelayedNotice({ text }) {
+  const [isDue, setDue] = useState(false);
+  useEffect(() => {
+    const timer = setTimeout(() => setDue(true), UNATTENDED_MS);
+    return () => clearTimeout(timer);
+  }, []);
+  return isDue && text && h("p", { class: "notice unattended", role: "status" }, text);
+}
+
+/** @param {QueueName} queue */
+function messageSearch(queue, id = "") {
+  /** @param {SubmitEvent} event */
+  const onSubmit = (event) => location.hash = linkToMessage(queue, readForm(event).message?.trim());
+  const label = "Message id";
+  return h(
+    "form",
+    { key: id, class: "id-search", role: "search", onSubmit },
+    h("input", {
+      type: "search",
+      name: "message",
+      defaultValue: id,
+      placeholder: label,
+      "aria-label": label,
+    }),
+    h("button", { class: "quiet" }, "Find"),
+  );
+}
+
+/** Follows one message through its states. @param {App} app */
+function Lookup(app) {
+  const { query, paused } = app;
+  const queue = { db: query.get("db"), name: query.get("name") ?? "" };
+  const id = query.get("id") ?? "";
+  const path = apiPath(queue, `messages/${encodeURIComponent(id)}`, { full_preview: true });
+  /** @param {AbortSignal} signal @returns {Promise<QueuedMessage | null>} */
+  const load = (signal) =>
+    request(path, { signal }).catch((error) => {
+      if (error instanceof ApiError && error.status === 404) return null;
+      throw error;
+    });
+  const result = useLiveData(path, { load, pollMs: POLL_MS, paused });
+  const message = result.data;
+  return card(
+    "messages",
+    `Queue ${formatName(queue)}`,
+    messageSearch(queue, id),
+    loadingState(app, result),
+    message === null && placeholder("Not found: the job is completed, cancelled, dropped or unknown."),
+    message && h("p", { role: "status" }, "This message is ", h("strong", null, message.state), "."),
+    message && messageTable(app, queue, message.state, [message]),
+    h("div", { class: "toolbar" }, h("a", { href: linkTo(queue, message?.state) }, "Back to the queue")),
   );
 }
 
@@ -113,6 +209,7 @@ function Messages(app) {
     state,
     cursor: query.get("cursor"),
     limit: PAGE_MESSAGES,
+    reverse: state === "failed",
     preview: PREVIEW_LENGTH,
   });
   const result = useLiveData(path, {
@@ -136,8 +233,10 @@ function Messages(app) {
   );
   return card(
     "messages",
-    `Queue ${queue.name}${queue.db ? ` in database ${queue.db}` : ""}`,
+    `Queue ${formatName(queue)}`,
+    stats && unattendedNotice(app, stats),
     activity && activityChart(stats, activity.minutes),
+    messageSearch(queue),
     h(
       "div",
       { class: "toolbar" },
@@ -182,6 +281,30 @@ function activityChart(queue, minutes) {
   );
 }
 
+/** One line, which unfolds into the whole payload. @param {{ queue: QueueName, message: QueuedMessage }} props */
+function FoldedPayload({ queue, message: { id, preview } }) {
+  const [isOpen, setOpen] = useState(false);
+  const { data, error } = useLiveData(id, {
+    load: (signal) => loadPayload(queue, id, signal),
+    paused: !isOpen,
+  });
+  /** @param {Event} event */
+  const onToggle = ({ target }) => setOpen(/** @type {HTMLDetailsElement} */ (target).open);
+  return h(
+    "details",
+    { class: "payload", onToggle },
+    h("summary", null, h("code", null, preview.slice(0, PREVIEW_LENGTH))),
+    isOpen && (errorMessage(error?.message) ?? h("pre", { tabindex: 0 }, data ?? "Loading…")),
+  );
+}
+
+/** @param {QueueName} queue @param {string} id @param {AbortSignal} signal @returns {Promise<string>} */
+async function loadPayload(queue, id, signal) {
+  const { json } = await request(apiPath(queue, `messages/${id}`), { signal });
+  if (json !== undefined) return JSON.stringify(json, null, 2);
+  return (await request(apiPath(queue, `messages/${id}`, { full_preview: true }), { signal })).preview;
+}
+
 /** One line with the message and its root cause, which unfolds into the whole text. @param {string} error */
 function foldedError(error) {
   // Stack frames are indented, in JavaScript as in Python and Java.
@@ -198,7 +321,12 @@ function foldedError(error) {
 /** @param {App} app @param {QueueName} queue @param {State} state @param {QueuedMessage[]} messages */
 function messageTable(app, queue, state, messages) {
   return table(messages, ({ id }) => id, {
-    Message: ({ id, preview }) => detailed(h("code", null, preview), id),
+    Message: (
+      message,
+    ) => [
+      h(FoldedPayload, { queue, message }),
+      h("small", null, h("a", { href: linkToMessage(queue, message.id) }, message.id)),
+    ],
     Attempts: ({ attempts }) => count(attempts),
     [TIME_LABELS[state]]: state !== "claimed" && (({ time }) => timeOfDay(Date.parse(time ?? ""))),
     "Last error": ({ error }) => error === null ? "–" : foldedError(error),
@@ -208,6 +336,11 @@ function messageTable(app, queue, state, messages) {
         title: `Retry message ${id}?`,
         run: () => post(queue, "retry", { id }).then(() => "The message is ready again."),
       }, "It becomes ready, with all its attempts."),
+      state === "delayed" && actionButton(app, {
+        label: "Run now",
+        title: `Run message ${id} now?`,
+        run: () => post(queue, "retry", { id }).then(() => "The message is ready."),
+      }, "It stops waiting, and keeps its attempts and last error."),
       actionButton(app, {
         label: "Delete",
         title: `Delete message ${id}?`,

@@ -1,0 +1,248 @@
+/**
+ * The load of `deno task bench queues`, through the public APIs of drafty and BullMQ. The systems take turns, after one
+ * round to warm up. It prints samples as lines of JSON, and fails unless every job ran exactly once with its content.
+ *
+ * `bench/suite/queues.ts` starts the servers, and describes them in the only argument.
+ */
+import assert from "node:assert";
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import process from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
+import { pathToFileURL } from "node:url";
+
+const plan = JSON.parse(process.argv[2]);
+const BULK_JOBS = 500;
+const LATENCY_INTERVAL_MS = 50;
+const US_PER_CLOCK_TICK = 10_000;
+
+const scaled = (count) => Math.ceil(count * plan.scale);
+const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
+
+/** About 200 bytes. */
+function createJob(n) {
+  return {
+    n,
+    tenant: `tenant-${n % 100}`,
+    url: "https://example.com/hooks/orders",
+    body: String(n).padEnd(120, "x"),
+  };
+}
+
+async function connectDrafty({ side, pids, servers, httpAddress }) {
+  const { connect } = await import(pathToFileURL(`${plan.folder}/${side}/src/client/public.js`));
+  const producer = await connect({ servers, timeoutMs: 60_000 });
+  const consumer = await connect({ servers, timeoutMs: 60_000 }); // BullMQ's worker has its own connection too
+  const queue = producer.queue("jobs");
+  return {
+    side,
+    pids,
+    rowGroups: [pids.length === 1 ? "1 node" : "3 nodes"],
+    add: (job) => queue.enqueue(job),
+    addBulk: (jobs) => jobs.reduce((atomic, job) => atomic.enqueue(queue, job), producer.atomic()).commit(),
+    createWorker(concurrency, handler) {
+      const stop = new AbortController();
+      return {
+        run: () => consumer.queue("jobs").listen(handler, { concurrency, signal: stop.signal }),
+        close: () => stop.abort(),
+      };
+    },
+    async count() {
+      const { ready, delayed, claimed, failed } = await queue.stats();
+      return ready + delayed + claimed + failed;
+    },
+    async readAccountedBytes() {
+      const metrics = await (await fetch(`http://${httpAddress}/metrics`)).text();
+      return Number(/^drafty_quota_used_bytes\S* (\S+)/m.exec(metrics)[1]);
+    },
+  };
+}
+
+async function connectBullMq({ side, pids, redisPort }) {
+  const require = createRequire(`${plan.folder}/`);
+  const { Queue, Worker } = require("bullmq");
+  const { Redis } = require("ioredis");
+  const connection = { host: "127.0.0.1", port: redisPort };
+  const redis = new Redis(connection).on("error", () => {}); // it retries while the server starts
+  await redis.ping();
+  // drafty does not keep completed jobs either.
+  const queue = new Queue("jobs", { connection, defaultJobOptions: { removeOnComplete: true } });
+  return {
+    side,
+    pids,
+    rowGroups: ["1 node", "3 nodes"], // both of drafty's clusters are compared with the one Redis
+    add: (job) => queue.add("job", job),
+    addBulk: (jobs) => queue.addBulk(jobs.map((data) => ({ name: "job", data }))),
+    async createWorker(concurrency, handler) {
+      const worker = new Worker("jobs", ({ data }) => Promise.resolve(handler(data)), {
+        connection,
+        concurrency,
+        autorun: false,
+      });
+      await worker.waitUntilReady();
+      return worker;
+    },
+    count: () => queue.getJobCountByTypes("waiting", "delayed", "active", "failed"),
+    readAccountedBytes: async () => Number(/used_memory:(\d+)/.exec(await redis.info("memory"))[1]),
+  };
+}
+
+function readServerCpuUs({ pids }) {
+  const readTicks = (pid) =>
+    readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ").slice(11, 13);
+  return US_PER_CLOCK_TICK * sum(pids.flatMap(readTicks).map(Number));
+}
+
+function readClientCpuUs() {
+  return sum(Object.values(process.cpuUsage()));
+}
+
+/** Per node. */
+function readResidentBytes({ pids }) {
+  const readKib = (pid) => Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
+  return 1_024 * sum(pids.map(readKib)) / pids.length;
+}
+
+/** Resolves to the samples of `work`, which handles `count` jobs. */
+async function measure(system, name, count, work) {
+  const serverUs = readServerCpuUs(system);
+  const clientUs = readClientCpuUs();
+  const startMs = performance.now();
+  await work();
+  return [
+    { name, unit: "/s", value: 1_000 * count / (performance.now() - startMs) },
+    {
+      name: `${name}, server CPU`,
+      unit: "µs",
+      detail: true,
+      value: (readServerCpuUs(system) - serverUs) / count,
+    },
+    { name: `${name}, client CPU`, unit: "µs", detail: true, value: (readClientCpuUs() - clientUs) / count },
+  ];
+}
+
+function enqueue(system, count, concurrency) {
+  let next = 0;
+  const produce = async () => {
+    while (next < count) await system.add(createJob(next++));
+  };
+  return measure(
+    system,
+    `enqueue, ${concurrency} in flight`,
+    count,
+    () => Promise.all(Array.from({ length: concurrency }, produce)),
+  );
+}
+
+function enqueueBulk(system, count) {
+  return measure(system, `enqueue, batches of ${BULK_JOBS}`, count, async () => {
+    for (let first = 0; first < count; first += BULK_JOBS) {
+      const length = Math.min(BULK_JOBS, count - first);
+      await system.addBulk(Array.from({ length }, (_, at) => createJob(first + at)));
+    }
+  });
+}
+
+/** Runs jobs 0 to `count` - 1. The time ends when the server has the last acknowledgement. */
+async function drain(system, count, concurrency, onStart = () => {}) {
+  const runs = new Uint8Array(count);
+  let left = count;
+  let damaged = 0;
+  let onLast;
+  const last = new Promise((resolve) => onLast = resolve);
+  const worker = await system.createWorker(concurrency, ({ n, body }) => {
+    onStart(n);
+    if (!(n < count) || body !== createJob(n).body) damaged++;
+    if (runs[n]++ === 0 && --left === 0) onLast();
+  });
+  let running;
+  const samples = await measure(system, `process, concurrency ${concurrency}`, count, async () => {
+    running = worker.run();
+    await last;
+    while (await system.count() > 0) await sleep(1);
+  });
+  await worker.close();
+  await running;
+  assert(damaged === 0 && runs.every((times) => times === 1), `${system.side} repeated or damaged a job`);
+  return samples;
+}
+
+/** From the call that enqueues a job to the start of its handler, in an idle worker. */
+async function measureLatency(system, count) {
+  const sentMs = [];
+  const latenciesMs = [];
+  const pending = [drain(system, count, 10, (n) => latenciesMs.push(performance.now() - sentMs[n]))];
+  const firstMs = performance.now() + 200;
+  for (let n = 0; n < count; n++) {
+    await sleep(Math.max(0, firstMs + LATENCY_INTERVAL_MS * n - performance.now()));
+    sentMs[n] = performance.now();
+    pending.push(system.add(createJob(n)));
+  }
+  await Promise.all(pending);
+  latenciesMs.sort((a, b) => a - b);
+  return [50, 95].map((percent) => ({
+    name: `enqueue to handler, p${percent}`,
+    unit: "ms",
+    value: latenciesMs[Math.floor(count * percent / 100)],
+  }));
+}
+
+async function runRound(system) {
+  const [few, some, many] = [300, 2_000, 6_000].map(scaled);
+  return [
+    ...await enqueue(system, few, 1),
+    ...await drain(system, few, 1),
+    ...await enqueue(system, some, 64),
+    ...await drain(system, some, 10),
+    ...await enqueueBulk(system, many),
+    ...await drain(system, many, 100),
+    ...await measureLatency(system, Math.max(5, scaled(30))),
+  ];
+}
+
+/** RSS includes garbage and the cached log. "Accounted" is drafty's quota usage, and Redis's `used_memory`. */
+async function measureMemory(system, count) {
+  const residentBytes = readResidentBytes(system);
+  const accountedBytes = await system.readAccountedBytes();
+  await enqueueBulk(system, count);
+  await sleep(3_000);
+  assert.equal(await system.count(), count);
+  const samples = [
+    { name: "RSS per node, empty queue", unit: "MB", value: residentBytes / 1e6 },
+    {
+      name: "RSS bytes per waiting job",
+      unit: "",
+      value: (readResidentBytes(system) - residentBytes) / count,
+    },
+    {
+      name: "accounted bytes per waiting job",
+      unit: "",
+      value: (await system.readAccountedBytes() - accountedBytes) / count,
+    },
+  ];
+  await drain(system, count, 100);
+  return samples;
+}
+
+function report({ side, rowGroups }, samples) {
+  for (const group of rowGroups) {
+    for (const { name, value, ...metric } of samples) {
+      console.log(JSON.stringify({ metric: { name: `${group}: ${name}`, ...metric }, side, value }));
+    }
+  }
+}
+
+const systems = await Promise.all(
+  plan.systems.map((system) => system.redisPort ? connectBullMq(system) : connectDrafty(system)),
+);
+for (const system of systems) await runRound(system);
+for (let round = 0; round < plan.rounds; round++) {
+  // Odd rounds reverse the order, to cancel out drift in the host's speed.
+  for (const system of round % 2 === 0 ? systems : systems.toReversed()) {
+    report(system, await runRound(system));
+  }
+}
+// Nothing is timed from here on, so the systems need not take turns.
+const memory = await Promise.all(systems.map((system) => measureMemory(system, scaled(80_000))));
+for (const [at, system] of systems.entries()) report(system, memory[at]);
+process.exit();

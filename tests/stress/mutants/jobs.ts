@@ -1,0 +1,103 @@
+/** Bugs in the space and limits of queues, and in finding, postponing and returning jobs. */
+import type { SourceMutant } from "./main.ts";
+
+export default [
+  {
+    name: "an overdue job is never aborted",
+    file: "src/client/store/queue_consumer.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: " && !claim.isOverdue",
+    replace: "",
+  },
+  {
+    name: "a job that the shutdown signal interrupts goes behind the backlog",
+    file: "src/client/store/queue_consumer.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: 'return void this.#settle(claim, "releaseToFront")',
+    replace: 'return void this.#settle(claim, "release")',
+  },
+  {
+    name: "the job of a long poll that has gone goes behind the backlog",
+    file: "src/service/queue_claims.ts",
+    test: "tests/service/queue_claims_test.ts",
+    find: '"releaseToFront"',
+    replace: '"release"',
+  },
+  {
+    name: "each queue of a transaction gets the same free space",
+    file: "src/kv/queues.ts",
+    test: "tests/kv/queue_space_test.ts",
+    find: "totalBytes - bytes;",
+    replace: "0;",
+  },
+  {
+    name: "counts of dropped messages have no limit",
+    file: "src/kv/queues.ts",
+    test: "tests/kv/queue_space_test.ts",
+    find: 'measureSpace(this.#state).canAddStatistics("totals")',
+    replace: "true",
+  },
+  {
+    name: "idle workers take the reserve",
+    file: "src/kv/queues.ts",
+    test: "tests/kv/queue_space_test.ts",
+    find: "if (this.#hasSpaceForKey())",
+    replace: "if (true)",
+  },
+  {
+    name: "no space is set aside for a message's growth",
+    file: "src/kv/queue_space.ts",
+    test: "tests/kv/queue_space_test.ts",
+    find: "if (isMessage)",
+    replace: "if (false)",
+  },
+  {
+    name: "a reverse listing ignores its cursor",
+    file: "src/calls/queue_calls.ts",
+    test: "tests/api/json/queues_test.ts",
+    find: "start?.length && reverse &&",
+    replace: "false &&",
+  },
+  {
+    name: "KV Connect accepts larger messages than Deno",
+    file: "src/api/kv_connect/limits.ts",
+    test: "tests/api/kv_connect/rejections_test.ts",
+    find: "payload.length > payloadBytes",
+    replace: "false",
+  },
+  {
+    name: "the metric of a queue's size is its limit",
+    file: "src/observability/metrics/families.ts",
+    test: "tests/api/json/queues_test.ts",
+    find: "value: queue.usedBytes",
+    replace: "value: queue.limitBytes",
+  },
+  {
+    name: "reads omit the jobs that are falling due",
+    file: "src/kv/reads.ts",
+    test: "tests/kv/queues_test.ts",
+    find: "state.now : BEFORE_ANY_EXPIRY",
+    replace: "state.now : state.now",
+  },
+  {
+    name: "a job that is put off does not wait",
+    file: "src/client/store/queue_consumer.ts",
+    test: "tests/sim/queues_test.ts",
+    find: "{ delayMs: error.delayMs }",
+    replace: "{}",
+  },
+  {
+    name: "a stopping worker's job goes behind the backlog",
+    file: "src/kv/queues.ts",
+    test: "tests/sim/queues_test.ts",
+    find: "this.#releaseToFront(location,",
+    replace: "this.schedule(location,",
+  },
+  {
+    name: "an early retry resets the attempts",
+    file: "src/kv/queues.ts",
+    test: "tests/sim/queues_test.ts",
+    find: 'location.section === "failed" ? amend',
+    replace: "true ? amend",
+  },
+] satisfies SourceMutant[];
