@@ -9,6 +9,8 @@ import { Entry } from "./entry.ts";
 import { formatCause, RequestError } from "./errors.ts";
 import { checkedValue, isBytes } from "./inputs.ts";
 
+const ENCODINGS: ReadonlySet<unknown> = new Set<Encoding>(["bytes", "v8", "u64"]);
+
 /** A value with an explicit encoding. */
 export interface EncodedValue {
   /** The bytes of the value. */
@@ -54,11 +56,11 @@ export function encodedValue(database: string, value: Value): EncodedValue {
   return encodeData(defaultEncoding(database), value);
 }
 
-/** JSON cannot contain bytes, so no JSON value is mistaken for one. */
+/** JSON cannot contain bytes, so no JSON value is mistaken for one. Nor is `{ value: bytes, encoding: "gzip" }`. */
 function isEncodedValue(value: Value): value is EncodedValue {
   return typeof value === "object" && value !== null && !ArrayBuffer.isView(value) && "encoding" in value &&
     "value" in value &&
-    ArrayBuffer.isView(value.value);
+    ArrayBuffer.isView(value.value) && ENCODINGS.has(value.encoding);
 }
 
 /** The inverse of `Entry.text`. */

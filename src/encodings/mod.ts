@@ -30,6 +30,7 @@ export {
   formatV8AsText,
   JSON_CHARACTERS_PER_BYTE,
   type JsonNotation,
+  maxJsonLength,
   previewV8,
   previewV8InSlices,
 } from "./v8_preview.ts";

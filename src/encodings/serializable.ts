@@ -70,6 +70,10 @@ class Copier {
         `a Buffer, which would arrive as another type; pass buffer.toString("base64")${alternative}`,
       );
     }
+    if (isRawJson(object)) {
+      if (this.#isJson) return object;
+      this.#reject("raw JSON, which only a plain or etcd key can hold; pass a string or a bigint");
+    }
     const builtIn = this.#isJson ? undefined : this.#copyBuiltIn(object);
     if (builtIn !== undefined) return builtIn;
     if (hasToJson(object)) {
@@ -178,6 +182,11 @@ function hasToJson(object: object): object is { toJSON(field?: string): unknown 
 /** Works without the global `Buffer`, which not every runtime has. */
 function isBuffer(object: object): boolean {
   return ArrayBuffer.isView(object) && "isBuffer" in object.constructor;
+}
+
+/** `JSON.rawJSON("1")` looks like a plain object, but a copy would be written as `{"rawJSON":"1"}`. Node 20 lacks it. */
+function isRawJson(object: object): boolean {
+  return (JSON as { isRawJSON?(value: unknown): boolean }).isRawJSON?.(object) ?? false;
 }
 
 function isPlain(object: object): boolean {

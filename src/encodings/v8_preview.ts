@@ -24,7 +24,7 @@ import { MAX_V8_DEPTH } from "./v8_writer.ts";
 const MAX_PREVIEW_DEPTH = 100;
 /** More than any value needs, unless it refers to the same object several times. */
 export const JSON_CHARACTERS_PER_BYTE = 8;
-/** What such references may add outside a node. Without a limit, 300 bytes could expand to terabytes. */
+/** What such references may add. Without a limit, 300 bytes could expand to terabytes. */
 const MAX_REPEATED_CHARACTERS = 200_000;
 /** Conversion to decimal takes superlinear time, so larger BigInts are shown by their size. */
 const MAX_BIGINT_BYTES = 256;
@@ -87,7 +87,8 @@ export function formatV8AsText(bytes: Uint8Array): string | undefined {
     decodeV8Number(bytes)?.toString();
 }
 
-function maxJsonLength(bytes: Uint8Array): number {
+/** The limit, in characters, for a value that is formatted on its own. */
+export function maxJsonLength(bytes: Uint8Array): number {
   return JSON_CHARACTERS_PER_BYTE * bytes.length + MAX_REPEATED_CHARACTERS;
 }
 

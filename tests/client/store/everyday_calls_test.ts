@@ -79,6 +79,14 @@ virtualTest("update() works on text only if it is told to", async (client) => {
   assertEquals((await client.update("json", () => "dark", { json: true })).text, '"dark"');
 });
 
+virtualTest("JSON.rawJSON() writes a 64-bit id as JSON, and is rejected in a database", async (client) => {
+  const { rawJSON } = JSON as unknown as { rawJSON(text: string): object };
+  const user = { id: rawJSON("1234567890123456789") };
+  await client.put("k", user);
+  assertEquals((await client.get("k"))?.text, '{"id":1234567890123456789}');
+  await assertRejects(() => client.database().put("k", user), RequestError, "value.id is raw JSON");
+});
+
 virtualTest("update() leaves a 64-bit counter alone", async (client) => {
   for (const store of [client, client.database()]) {
     await store.atomic().sum("hits", 7n).commit();

@@ -143,7 +143,7 @@ export function libraryWriters(client: Client): Writer[] {
     },
     {
       name: "update()",
-      accepts: isTextOrObject,
+      accepts: ({ kind }) => kind === "text" || kind === "object",
       write: ({ db, key }, { kind, input }) =>
         open(client, db).update(key, () => input, { text: kind === "text" }),
     },
@@ -175,11 +175,11 @@ export function libraryProducers(client: Client): Writer[] {
   const options = (key: string) => ({ backoffScheduleMs: [], keysIfUndelivered: [key] });
   return [{
     name: "enqueue()",
-    accepts: isTextOrObject,
+    accepts: canEnqueue,
     write: ({ key }, { input }) => client.queue(key).enqueue(input, options(key)),
   }, {
     name: "atomic().enqueue()",
-    accepts: isTextOrObject,
+    accepts: canEnqueue,
     write: ({ key }, { input }) => client.atomic().enqueue(key, input, options(key)).commit(),
   }];
 }
@@ -199,8 +199,9 @@ export function libraryWorker(client: Client): Readers {
   };
 }
 
-function isTextOrObject({ kind }: Sample): boolean {
-  return kind === "text" || kind === "object";
+/** `crossJobs` checks that a Buffer is rejected. */
+function canEnqueue({ kind, input }: Sample): boolean {
+  return kind !== "json" && !Buffer.isBuffer(input);
 }
 
 export function assertData(actual: unknown, expected: Stored): void {

@@ -95,6 +95,14 @@ testOnProcesses(
       // The CLI cannot name a key for undelivered jobs.
       await crossJobs(client, samples, [cliProducer(tools)], workers);
     });
+    await test.step("an object that a value repeats many times still arrives as JSON", async () => {
+      const template = { body: "x".repeat(1_000) };
+      const mails = Array.from({ length: 50 }, (_, to) => ({ to, template }));
+      await client.queue("mails").enqueue(mails);
+      assertEquals(parse(await tools.http("POST", "/v1/queues/mails/claim")).message.json, mails);
+      await client.database("shop").put("mails", mails);
+      assertEquals(parse(await tools.http("GET", "/v1/kv/mails?db=shop")), mails);
+    });
     await test.step("export and import of all that", () => checkExport(client, tools));
     await test.step({
       name: "the library on Node",

@@ -109,6 +109,7 @@ export const SAMPLES: readonly Sample[] = [
   builtIn({ map: new Map([[1, new Set([2])]]) }, { rejected: ".map is an instance of Map" }),
   builtIn({ id: 1234567890123456789n }, { rejected: ".id is a bigint" }),
   builtIn({ file: Uint8Array.of(1) }, { rejected: ".file is an instance of Uint8Array" }),
+  builtIn({ name: "a.gz", value: Uint8Array.of(1), encoding: "gzip" }, { rejected: ".value is an instance" }),
   builtIn(Float32Array.of(1), { rejected: "Float32Array" }),
   builtIn([NaN], { rejected: "[0] is NaN" }),
   builtIn(Object.assign([1], { total: 7 }), { rejected: '"total"' }),
