@@ -1,6 +1,6 @@
 /**
  * Test support: {@linkcode startTestCluster} for applications, and {@linkcode checkStateMachine} for custom
- * state machines. The latter is **unstable**; see `docs/reference/stability.md`.
+ * state machines. Both are **unstable**; see `docs/reference/stability.md`.
  *
  * The client's types are in `@drafty/drafty/client`.
  *

@@ -878,6 +878,42 @@ export class Client implements AsyncDisposable {
 
 /** An application's own transaction. Those inside `put()` or `lock()` fail under the names of those methods. */
 class Transaction extends AtomicOperation {
+  override check(...args: Parameters<AtomicOperation["check"]>): this {
+    return runSyncAs("check", () => super.check(...args));
+  }
+
+  override set(...args: Parameters<AtomicOperation["set"]>): this {
+    return runSyncAs("set", () => super.set(...args));
+  }
+
+  override setVersionstamped(...args: Parameters<AtomicOperation["setVersionstamped"]>): this {
+    return runSyncAs("setVersionstamped", () => super.setVersionstamped(...args));
+  }
+
+  override enqueue(...args: Parameters<AtomicOperation["enqueue"]>): this {
+    return runSyncAs("enqueue", () => super.enqueue(...args));
+  }
+
+  override delete(...args: Parameters<AtomicOperation["delete"]>): this {
+    return runSyncAs("delete", () => super.delete(...args));
+  }
+
+  override deleteRange(...args: Parameters<AtomicOperation["deleteRange"]>): this {
+    return runSyncAs("deleteRange", () => super.deleteRange(...args));
+  }
+
+  override sum(...args: Parameters<AtomicOperation["sum"]>): this {
+    return runSyncAs("sum", () => super.sum(...args));
+  }
+
+  override min(...args: Parameters<AtomicOperation["min"]>): this {
+    return runSyncAs("min", () => super.min(...args));
+  }
+
+  override max(...args: Parameters<AtomicOperation["max"]>): this {
+    return runSyncAs("max", () => super.max(...args));
+  }
+
   override commit(options?: CallOptions): Promise<CommitResult> {
     return runAs("commit", () => super.commit(options));
   }

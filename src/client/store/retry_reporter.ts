@@ -239,6 +239,8 @@ export class FailureLog {
       if (other.label === call.label) return;
     }
     this.#printedLabels.delete(call.label);
+    // The last line must not say that all is well while another call fails, or this one does again.
+    this.#causes.record(ending, this.#platform.now());
     this.#platform.warn?.(`drafty: ${call.label} ${ending}`);
   }
 }

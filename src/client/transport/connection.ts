@@ -30,7 +30,7 @@ import { RequestWriter } from "./request_writer.ts";
 import { ResponseReader } from "./response_reader.ts";
 import { type Expiry, fixedLimits, type TimedRequest, Timeouts, type WaitLimits } from "./timeouts.ts";
 
-/** A connection with this many requests counts as busy. */
+/** After this many requests in all, optimizations that are slow to load are likely to pay off. */
 const MANY_REQUESTS = 1_000;
 /** Many other servers react like this to a binary request. */
 const CLOSED_WITHOUT_RESPONSE = "connection closed without a response; is this the client port?";
@@ -148,6 +148,7 @@ export class Connection implements StreamEvents {
       settle({ kind: "unreachable", reason: "the connection is closed" });
       return "";
     }
+    // Only the first of the waiting requests extends the wait, or a steady stream of them would never leave.
     if (this.isConnecting && this.isIdle && this.#timeouts.extendOverdueConnect(this.#platform.now())) {
       this.#dialer.redial(this.#timeouts.attemptTimeoutMs);
     }
@@ -223,6 +224,7 @@ export class Connection implements StreamEvents {
 
   #onHelloResponse(response: ClientResponse): void {
     if (!this.#handshake.needsNewToken(response)) return this.#handshake.handleResponse(response);
+    // The node would reject every request in the same way. The next connection asks for the token again.
     this.#closeWith(() => ({ kind: "responded", responses: [response] }));
   }
 

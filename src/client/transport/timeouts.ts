@@ -13,7 +13,7 @@
  * - **Deadline.** At 5 s the request expires, however alive the node is.
  * - **Paused process.** The client is frozen from 0.1 s to 3 s. The check that was due at 1 s runs before the socket
  *   is read, so the node seems silent. The check sees that it is late, and waits until 3.5 s: a quarter of the time
- *   that is left, and at most one attempt timeout.
+ *   that is left, and at most one attempt timeout. Only such a pause can take a request past its deadline.
  *
  * Had the connection still been opening at 1 s, the request would have left for another node without being sent.
  * Once a response's first page has arrived, other limits apply; see {@linkcode RequestKind}.
@@ -166,7 +166,7 @@ export class Timeouts {
 
   /** A large response is arriving slowly, and all others are queued behind it. */
   onPartialResponse(): void {
-    this.onResponse(0);
+    this.onResponse(0); // numbers start at 1, so every request counts as later
   }
 
   /** Starts the wait for the request's next page. */
@@ -227,6 +227,7 @@ export class Timeouts {
       // If the connection is about to fail too, wait for that. Expiring the request alone would keep the connection,
       // and the next request would stall on it as well.
       if (expiresMs > nowMs || connectionFailsMs <= expiresMs + MIN_CHECK_INTERVAL_MS) continue;
+      // If silence would have expired the request only later, it ran into `maxWaitMs` or its deadline instead.
       const isNodeAlive = this.#hasReceived && this.#lastContactMs + maxSilenceMs > expiresMs;
       expiries.push({ request, waitedMs: Math.round(expiresMs - sinceMs), isNodeAlive });
     }
@@ -267,7 +268,8 @@ export class Timeouts {
       if (deadlineMs > nowMs) {
         postpone(request, this.#graceUntilMs);
       } else if (deadlineMs + MIN_CHECK_INTERVAL_MS >= this.#nextCheckMs) {
-        // The deadline passed during the pause. Exceed it, since the response may be waiting in the socket.
+        // The deadline was not before this check was due, so it passed during the pause. Exceed it, since the response
+        // may be waiting in the socket.
         request.expiresMs = this.#graceUntilMs;
       }
     }

@@ -89,3 +89,13 @@ Deno.test("an old error is not the current cause, and watches recover with the l
   }
   assertEquals(host.lines.at(-1), "drafty: watch() works again");
 });
+
+Deno.test("a call that keeps failing is printed after the one that stood for it recovers", async () => {
+  const host = new CutOffHost();
+  const reporters = createReporters(host, 'listen("a")', 'listen("b")');
+  for (const reporter of reporters) reporter.waiting();
+  await host.wait(6);
+  reporters[0]!.succeeded();
+  await host.wait(12);
+  assertMatch(host.lines.at(-1) ?? "", /listen\("b"\) has been retrying/);
+});
