@@ -50,6 +50,20 @@ const SUMMARY_ROWS: readonly SummaryRow[] = [
   ],
 ];
 
+/** The README's table: what a user would choose by, with the losses. */
+const HIGHLIGHTS: readonly (readonly [label: string, rival: string, cell: Cell])[] = [
+  ["Time for a put, at 20 per second, with etcd's client", "etcd", ["everyday", "Put, warm nodes, p50"]],
+  ["Puts per second, with 256 of etcd's clients", "etcd", ["etcd-api", "Put, 256 clients"]],
+  ["Puts per second, with 256 of drafty's clients", "etcd", ["native", "Put, 256 clients"]],
+  ["Failover, with the same election timeout", "etcd", ["recovery", "Failover", "tuned etcd"]],
+  ["Memory of an idle node", "etcd", ["native", "Idle RSS"]],
+  ["Jobs processed per second, 10 at a time", "BullMQ", [
+    "queues",
+    "3 nodes: process, concurrency 10",
+    "BullMQ, always",
+  ]],
+];
+
 function summaryRow(label: string, nativePart: string, name = label): SummaryRow {
   return [label, ["etcd-api", name], [nativePart, name]];
 }
@@ -75,14 +89,27 @@ export function renderFiles(results: Results, readFile: (path: string) => string
   };
 }
 
-/** `name` is "summary", "chart" or a part. */
+/** `name` is "highlights", "summary", "chart" or a part. */
 function formatBlock(results: Results, name: string, path: string): string {
+  if (name === "highlights") return formatHighlights(results);
   const part = results[name === "summary" || name === "chart" ? "native" : name];
   if (part === undefined) return "Not measured yet.";
   if (name === "chart") {
     return `![drafty compared with etcd](${relative(`/${dirname(path)}`, `/${CHART_PATH}`)})`;
   }
   return name === "summary" ? formatSummary(results) : formatPart(part, false);
+}
+
+function formatHighlights(results: Results): string {
+  const rows = HIGHLIGHTS.map(([label, rival, [part, name, peer = "etcd"]]) => {
+    const row = findRow(results, part, name);
+    if (row === undefined) return [label, "–", "–", "not measured"];
+    const [own, theirs] = ["drafty", peer].map((side) => formatValue(median(row, side), row.unit));
+    return [label, `${own}`, `${rival}: ${theirs}`, describeRatios(findRatios(row, peer), row.unit)];
+  });
+  const hasFailures = HIGHLIGHTS.some(([, , [part]]) => results[part]?.errors.length);
+  return formatTable(["Measurement", "drafty", "Compared with", "drafty is"], rows) +
+    (hasFailures ? "\n\n**Some measurements failed.**" : "");
 }
 
 /** Shows both APIs side by side, so that nobody takes one's results for the other's. */

@@ -79,18 +79,15 @@ export function formatComparison(row: Row | undefined, peer = "etcd"): string {
   return isMixed ? "no clear winner" : describeRatios(ratios, row.unit);
 }
 
-/** "level", "1.4× faster", "1.2–1.5× faster" or "1.1× slower to 1.3× faster". */
+/** "1.4× faster", "1.2–1.5× faster", or "level" if the range spans 1. */
 export function describeRatios(ratios: readonly number[], unit: Metric["unit"]): string {
   if (!ratios.every(Number.isFinite)) return "–";
-  const ends = ratios.map((ratio) => {
-    const factor = Math.max(ratio, 1 / ratio).toFixed(1);
-    return { factor, word: factor === "1.0" ? undefined : describeDirection(ratio, unit) };
-  });
-  const words = new Set(ends.flatMap(({ word }) => word ?? []));
-  if (words.size > 1) return ends.map(({ factor, word }) => `${factor}× ${word}`).join(" to ");
-  const [word] = words;
-  if (word === undefined) return "level";
-  const factors = ends.map(({ factor }) => factor).sort((one, other) => Number(one) - Number(other));
+  const lowest = Math.min(...ratios);
+  if (lowest <= 1 && Math.max(...ratios) >= 1) return "level";
+  const factors = ratios.map((ratio) => Math.max(ratio, 1 / ratio)).sort((one, other) => one - other)
+    .map((factor) => factor.toFixed(1));
+  if (factors.at(-1) === "1.0") return "level";
+  const word = describeDirection(lowest, unit);
   return `${[...new Set(factors)].join("–")}× ${word}`;
 }
 

@@ -38,7 +38,7 @@ Deno.test("the report shows medians, ratios, targets and failed measurements", (
   add({ name: "Get, 256 clients", unit: "/s", target: { ratio: 2 } }, { drafty: [30], floor: [10] });
   add({ name: "Idle RSS", unit: "MB", target: { value: 80 } }, { drafty: [80], etcd: [20] });
   addSample(native, { error: "etcd timed out" });
-  const template = ["summary", "chart", "native", "etcd-api", "large"].map((name) =>
+  const template = ["highlights", "summary", "chart", "native", "etcd-api", "large"].map((name) =>
     `<!-- bench:${name} -->old<!-- /bench -->`
   );
   const etcdApi: PartResult = {
@@ -75,7 +75,7 @@ Deno.test("a ratio that varies between rounds is given as a range", () => {
   assertEquals(compare(140, 284, 138), "1.4× faster");
   assertEquals(compare(50, 160, 60), "1.3–2.0× slower");
   assertEquals(compare(102, 340, 120), "1.0–1.7× faster");
-  assertEquals(compare(90, 280, 100), "1.1× slower to 1.4× faster");
+  assertEquals(compare(90, 280, 100), "level");
 });
 
 Deno.test({
