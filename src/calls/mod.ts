@@ -81,7 +81,15 @@ export {
   toWatchedRange,
   type WatchRequest,
 } from "./history/requests.ts";
-export { checkedBytes, checkedKey, checkedLine, checkedMachine, checkedValue, toBytes } from "./inputs.ts";
+export {
+  checkedBytes,
+  checkedKey,
+  checkedLine,
+  checkedMachine,
+  checkedValue,
+  isBytes,
+  toBytes,
+} from "./inputs.ts";
 export {
   boundsToDelete,
   checkedDatabase,

@@ -29,7 +29,6 @@ export {
   formatV8AsJsonInSlices,
   formatV8AsText,
   JSON_CHARACTERS_PER_BYTE,
-  type JsonNotation,
   maxJsonLength,
   previewV8,
   previewV8InSlices,

@@ -65,7 +65,7 @@ class Copier {
     checkDepth(this.#path.length);
     // Buffers and built-in types come first, because a Buffer and a Date have a `toJSON()` too.
     if (isBuffer(object)) {
-      const alternative = this.#isJson ? "" : " or new Uint8Array(buffer)";
+      const alternative = this.#isJson ? "" : " or new Uint8Array(buffer) if only JavaScript reads it";
       this.#reject(
         `a Buffer, which would arrive as another type; pass buffer.toString("base64")${alternative}`,
       );

@@ -31,14 +31,9 @@ const MAX_BIGINT_BYTES = 256;
 const MAX_BUFFER_BYTES = 64;
 const MAX_BYTES_PER_CHARACTER = 4;
 const CHARACTERS_PER_SLICE = 8 * 1024;
+const OMITTED_FIELDS_PER_SLICE = 1024;
 const PAGE_LENGTH = 512;
 const JSON_LITERALS = new Map<number, string>([[TAG.null, "null"], [TAG.true, "true"], [TAG.false, "false"]]);
-
-/**
- * "exactJson" can be parsed back into the same value. "lenientJson" also accepts `undefined` as `JSON.stringify` does:
- * it omits such a field, and writes null for such an array item.
- */
-export type JsonNotation = "exactJson" | "lenientJson";
 
 /** The value in JavaScript-like notation, truncated with "…" after `maxLength` characters. Accepts any bytes. */
 export function previewV8(bytes: Uint8Array, maxLength: number): string {
@@ -57,7 +52,10 @@ export function* previewV8InSlices(bytes: Uint8Array, maxLength: number): Sliced
   }
 }
 
-/** The value as JSON text; undefined if it is malformed, or JSON cannot represent it in `maxLength` characters. */
+/**
+ * The value as JSON text; undefined if it is malformed, or JSON cannot represent it in `maxLength` characters.
+ * Like `JSON.stringify`, it omits a field that is `undefined`, and writes null for such an array item.
+ */
 export function formatV8AsJson(bytes: Uint8Array, maxLength = maxJsonLength(bytes)): string | undefined {
   return runToEnd(formatV8AsJsonInSlices(bytes, maxLength));
 }
@@ -66,11 +64,10 @@ export function formatV8AsJson(bytes: Uint8Array, maxLength = maxJsonLength(byte
 export function* formatV8AsJsonInSlices(
   bytes: Uint8Array,
   maxLength: number,
-  notation: JsonNotation = "exactJson",
 ): Sliced<string | undefined> {
   const output = new Output();
   try {
-    yield* new Formatter(bytes, output, maxLength, notation).run();
+    yield* new Formatter(bytes, output, maxLength, "json").run();
     return output.slice();
   } catch {
     return undefined;
@@ -83,7 +80,7 @@ export function* formatV8AsJsonInSlices(
  */
 export function formatV8AsText(bytes: Uint8Array): string | undefined {
   return decodeV8String(bytes) ??
-    runToEnd(formatV8AsJsonInSlices(bytes, maxJsonLength(bytes), "lenientJson")) ??
+    formatV8AsJson(bytes) ??
     decodeV8Number(bytes)?.toString();
 }
 
@@ -137,7 +134,6 @@ class Formatter {
   readonly #input: V8Input;
   readonly #output: Output;
   readonly #json: boolean;
-  readonly #isLenient: boolean;
   /** The space inside brackets and after separators. */
   readonly #space: string;
   /** Indexed by V8's object id. */
@@ -145,13 +141,13 @@ class Formatter {
   #remaining: number;
   #depth = 0;
   #sliceStart = 0;
+  #omittedFields = 0;
 
-  constructor(bytes: Uint8Array, output: Output, maxLength: number, notation: JsonNotation | "preview") {
+  constructor(bytes: Uint8Array, output: Output, maxLength: number, notation: "json" | "preview") {
     this.#input = new V8Input(bytes);
     this.#output = output;
     this.#remaining = maxLength;
     this.#json = notation !== "preview";
-    this.#isLenient = notation === "lenientJson";
     this.#space = this.#json ? "" : " ";
   }
 
@@ -175,7 +171,7 @@ class Formatter {
     const input = this.#input;
     switch (tag) {
       case TAG.undefined:
-        return this.#isLenient && this.#depth > 0 ? this.#write("null") : this.#writeNonJson("undefined");
+        return this.#json && this.#depth > 0 ? this.#write("null") : this.#writeNonJson("undefined");
       case TAG.hole:
         return this.#writeNonJson("<empty>");
       case TAG.bigint:
@@ -225,7 +221,7 @@ class Formatter {
       case TAG.object:
         return yield* this.#items("{", "}", TAG.objectEnd, (tag) => {
           const name = this.#readName(tag);
-          return this.#isLenient && input.skipTag(TAG.undefined) ? undefined : this.#property(name);
+          return this.#json && input.skipTag(TAG.undefined) ? undefined : this.#property(name);
         });
       case TAG.denseArray:
       case TAG.sparseArray:
@@ -277,7 +273,11 @@ class Formatter {
     this.#write(open);
     for (let tag = this.#input.tag(); tag !== endTag; tag = this.#input.tag()) {
       const item = formatItem(tag);
-      if (item === undefined) continue;
+      if (item === undefined) {
+        // An omitted field takes time, but adds no output that would end the slice.
+        if (++this.#omittedFields % OMITTED_FIELDS_PER_SLICE === 0) yield;
+        continue;
+      }
       this.#write(separator + this.#space);
       yield* item;
       separator = ",";

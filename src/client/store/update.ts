@@ -14,6 +14,7 @@ import {
   type EncodedValue,
   encodeText,
   type Entry,
+  isBytes,
   RequestError,
 } from "../../calls/mod.ts";
 import { decodeV8String, describeChangedNumber, formatV8AsJson } from "../../encodings/mod.ts";
@@ -45,7 +46,12 @@ export async function applyChange<T>(
     );
   }
 
-  if (encoding === "v8") return encodeData(encoding, await change(entry?.json()));
+  if (encoding === "v8") {
+    const changed = await change(entry?.json());
+    // In V8's format, curl could not read them. Stored as bytes, they would make the next update() fail.
+    if (isBytes(changed)) throw new RequestError(`the function returned bytes; ${USE_PUT}`, "notJson");
+    return encodeData(encoding, changed);
+  }
 
   if (entry !== undefined && !hasPlainKeys(database) && !options.json) {
     refuse(entry, `is stored as bytes; pass { text: true } or { json: true }, or ${USE_PUT}`);

@@ -1,6 +1,7 @@
 /** JSON values, conditions, counters, initial watches, tryLock and backpressure, on virtual time. */
 import { inspect } from "node:util";
 import { serialize } from "node:v8";
+import { encodeV8 } from "../../../src/encodings/mod.ts";
 import { runInNewContext } from "node:vm";
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import {
@@ -113,7 +114,8 @@ virtualTest("a database's numbers, bytes and optional fields can be read as text
       b: undefined,
     }, '{"a":1}']]
   ) {
-    assertEquals((await shop.update("k", () => value)).text, text);
+    await shop.put("k", { value: encodeV8(value), encoding: "v8" });
+    assertEquals((await shop.get("k"))?.text, text);
   }
 });
 

@@ -1,4 +1,5 @@
 /** What any API writes, every API reads, unless the write is rejected: the rules of `docs/reference/values.md`. */
+import { Buffer } from "node:buffer";
 import { fileURLToPath } from "node:url";
 import { assert, assertEquals } from "@std/assert";
 import { type Client, connect, openKv } from "../../../src/client/public.ts";
@@ -102,6 +103,39 @@ testOnProcesses(
       assertEquals(parse(await tools.http("POST", "/v1/queues/mails/claim")).message.json, mails);
       await client.database("shop").put("mails", mails);
       assertEquals(parse(await tools.http("GET", "/v1/kv/mails?db=shop")), mails);
+    });
+    await test.step("an undefined field does not keep an object from arriving as JSON", async () => {
+      await client.database("shop").put("mail", { to: "ada", cc: undefined });
+      assertEquals(parse(await tools.http("GET", "/v1/kv/mail?db=shop")), { to: "ada" });
+      assertEquals(parse(await tools.http("GET", "/v1/kv/mail?db=shop&format=entry")).json, { to: "ada" });
+      assertEquals(parse(await tools.cli(["get", "mail", "--db", "shop"])), { to: "ada" });
+    });
+    await test.step("a media type that ends in +json is JSON", async () => {
+      const headers = { "content-type": "application/cloudevents+json; charset=utf-8" };
+      const response = await cluster.fetch(1, "/v1/kv/event?db=shop", {
+        method: "PUT",
+        headers,
+        body: '{"a":1}',
+      });
+      await response.bytes();
+      assertEquals((await client.database("shop").get("event"))?.data, { a: 1 });
+    });
+    await test.step("writes that other languages could not read say what to do instead", async (test) => {
+      const bytes = Uint8Array.of(0, 255);
+      await test.step("bytes from update()", () =>
+        assertRejected(() => client.database("shop").update("icon", () => bytes), "put() with ifVersion"));
+      await test.step("a dead letter on an etcd key", async () => {
+        const queue = client.database("etcd").queue("mail");
+        const options = { keysIfUndelivered: ["failed"] };
+        await assertRejected(() => queue.enqueue({ to: "ada" }, options), "send the message as bytes");
+        await queue.enqueue(bytes, options);
+        await queue.enqueue({ to: "ada" });
+      });
+      await test.step("a nested Buffer", () =>
+        assertRejected(
+          () => client.queue("mail").enqueue({ file: Buffer.from(bytes) }),
+          "if only JavaScript reads it",
+        ));
     });
     await test.step("export and import of all that", () => checkExport(client, tools));
     await test.step({
