@@ -9,7 +9,7 @@ export interface Schedule {
   pattern: string;
   /** Such as "Europe/Berlin" or "UTC". */
   timeZone: string;
-  /** How late a run may be enqueued, as after an outage. Default: a minute. */
+  /** How late a run may be enqueued, as after an outage: up to a week. Default: a minute. */
   graceMs?: number;
   signal?: AbortSignal;
   onError?: (error: Error) => void;
@@ -17,8 +17,11 @@ export interface Schedule {
 
 /** Enqueues each run at most once, however many processes call this, until `signal` is aborted. */
 export async function runCron(client: Client, schedule: Schedule) {
-  const { name, pattern, timeZone, signal, onError = console.error } = schedule;
+  const { name, pattern, timeZone, graceMs, signal, onError = console.error } = schedule;
   if (!name || !timeZone) throw new Error('a schedule needs a name and a timeZone, such as "UTC"');
+  if (graceMs !== undefined && !(Number.isInteger(graceMs) && graceMs > 0 && graceMs <= 604_800_000)) {
+    throw new Error(`cron ${name}: graceMs must be an integer from 1 to 604800000 (a week), got ${graceMs}`);
+  }
   const cron = new Cron(pattern, { timezone: timeZone });
   if (cron.nextRun() === null) throw new Error(`cron ${name}: "${pattern}" matches no future time`);
   for (let due = cron.nextRun(); due !== null; due = cron.nextRun(due)) {

@@ -58,7 +58,7 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
   const enqueue = `enqueue mail hello --as text --delay 7d --guid ${"ab".repeat(16)}`;
   const id = successText(await queue(enqueue)).trim();
   assertEquals(successText(await queue(enqueue)).trim(), id);
-  await queue("enqueue mail [1]");
+  successText(await queue("enqueue mail [1] --delay -5s"));
   for (const line of [`cancel mail ${id}`, "purge mail"]) {
     assertMatch(failureText(await queue(line, "no"), 1), /nothing was changed/);
   }
@@ -66,6 +66,7 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
     const line of [
       "enqueue mail hello",
       "enqueue mail 1 --delay 367d",
+      "enqueue mail 1 --delay -5",
       "retry mail",
       "cancel mail 7",
       "purge mail --state dead",

@@ -116,6 +116,10 @@ testOnProcesses(
       "no future time",
     );
     await assertRejects(() => runCron(client, { ...schedule, timeZone: "Mars" }), Error, "Mars");
+    for (const graceMs of [0, 30 * 86_400_000, Infinity, NaN]) {
+      const signal = AbortSignal.abort();
+      await assertRejects(() => runCron(client, { ...schedule, graceMs, signal }), Error, "graceMs");
+    }
     const running = runCron(client, schedule);
     await waitFor("a report of the full queue", () => causes.at(-1) instanceof QuotaExceededError);
     await cluster.stop(1);
