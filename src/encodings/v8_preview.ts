@@ -28,7 +28,9 @@ export const JSON_CHARACTERS_PER_BYTE = 8;
 const MAX_REPEATED_CHARACTERS = 200_000;
 /** Conversion to decimal takes superlinear time, so larger BigInts are shown by their size. */
 const MAX_BIGINT_BYTES = 256;
-const MAX_BUFFER_BYTES = 64;
+/** In a short preview, one byte array must leave room for the fields after it. */
+const SHORT_BUFFER_BYTES = 64;
+const BUFFER_BYTES_PER_SLICE = 2 * 1024;
 const MAX_BYTES_PER_CHARACTER = 4;
 const CHARACTERS_PER_SLICE = 8 * 1024;
 const OMITTED_FIELDS_PER_SLICE = 1024;
@@ -40,11 +42,15 @@ export function previewV8(bytes: Uint8Array, maxLength: number): string {
   return runToEnd(previewV8InSlices(bytes, maxLength));
 }
 
-/** The interruptible form of {@linkcode previewV8}. */
-export function* previewV8InSlices(bytes: Uint8Array, maxLength: number): Sliced<string> {
+/** The interruptible form of {@linkcode previewV8}. It shows up to `maxBufferBytes` of each byte array. */
+export function* previewV8InSlices(
+  bytes: Uint8Array,
+  maxLength: number,
+  maxBufferBytes = SHORT_BUFFER_BYTES,
+): Sliced<string> {
   const output = new Output();
   try {
-    yield* new Formatter(bytes, output, maxLength, "preview").run();
+    yield* new Formatter(bytes, output, maxLength, "preview", maxBufferBytes).run();
     return output.slice();
   } catch (error) {
     if (error instanceof LimitError) return `${output.slice().toWellFormed()}…`;
@@ -134,6 +140,7 @@ class Formatter {
   readonly #input: V8Input;
   readonly #output: Output;
   readonly #json: boolean;
+  readonly #maxBufferBytes: number;
   /** The space inside brackets and after separators. */
   readonly #space: string;
   /** Indexed by V8's object id. */
@@ -143,10 +150,17 @@ class Formatter {
   #sliceStart = 0;
   #omittedFields = 0;
 
-  constructor(bytes: Uint8Array, output: Output, maxLength: number, notation: "json" | "preview") {
+  constructor(
+    bytes: Uint8Array,
+    output: Output,
+    maxLength: number,
+    notation: "json" | "preview",
+    maxBufferBytes = 0,
+  ) {
     this.#input = new V8Input(bytes);
     this.#output = output;
     this.#remaining = maxLength;
+    this.#maxBufferBytes = maxBufferBytes;
     this.#json = notation !== "preview";
     this.#space = this.#json ? "" : " ";
   }
@@ -177,14 +191,14 @@ class Formatter {
       case TAG.bigint:
         return this.#writeNonJson(this.#readBigInt());
       case TAG.reference:
-        return this.#reference();
+        return yield* this.#reference();
       case TAG.buffer:
       case TAG.resizableBuffer: {
         const byteLength = input.varint();
         if (tag === TAG.resizableBuffer) input.varint();
         const contents = input.view(byteLength);
         this.#referents.push(contents);
-        return this.#buffer(contents);
+        return yield* this.#buffer(contents);
       }
     }
     const literal = JSON_LITERALS.get(tag);
@@ -207,10 +221,10 @@ class Formatter {
     return referent;
   }
 
-  #reference(): void {
+  *#reference(): Task {
     const referent = this.#referents[this.#input.varint()];
     if (referent === undefined) throw this.#input.malformed("dangling reference");
-    if (referent instanceof Uint8Array) this.#buffer(referent);
+    if (referent instanceof Uint8Array) yield* this.#buffer(referent);
     else if (referent.end === undefined) this.#writeNonJson("[Circular]");
     else this.#write(this.#output.slice(referent.start, referent.end));
   }
@@ -308,26 +322,31 @@ class Formatter {
   }
 
   /** A typed array is serialized as its buffer followed by a view. */
-  #buffer(contents: Uint8Array): void {
+  *#buffer(contents: Uint8Array): Task {
     const input = this.#input;
-    const write = (name: string, bytes: Uint8Array) => {
-      const hex = Array.from(
-        bytes.subarray(0, MAX_BUFFER_BYTES),
-        (byte) => byte.toString(16).padStart(2, "0"),
-      );
-      this.#writeNonJson(
-        `${name} <${hex.join(" ")}${bytes.length > hex.length ? ` … ${bytes.length} B` : ""}>`,
-      );
-    };
-    if (!input.skipTag(TAG.view)) return write("ArrayBuffer", contents);
+    if (!input.skipTag(TAG.view)) return yield* this.#bytes("ArrayBuffer", contents);
     const tag = input.byte();
     const offset = input.varint();
     const length = input.varint();
     const flags = input.version >= VIEW_FLAGS_VERSION ? input.varint() : 0;
     const end = flags & VIEW_TRACKS_LENGTH ? undefined : offset + length;
     const referent = this.#addReferent();
-    write(findName(VIEW_TAGS, tag) ?? "TypedArray", contents.subarray(offset, end));
+    yield* this.#bytes(findName(VIEW_TAGS, tag) ?? "TypedArray", contents.subarray(offset, end));
     referent.end = this.#output.length;
+  }
+
+  *#bytes(typeName: string, bytes: Uint8Array): Task {
+    this.#writeNonJson(`${typeName} <`);
+    const shown = bytes.subarray(0, this.#maxBufferBytes);
+    for (let start = 0; start < shown.length; start += BUFFER_BYTES_PER_SLICE) {
+      if (start > 0) {
+        this.#write(" ");
+        yield;
+      }
+      const part = shown.subarray(start, start + BUFFER_BYTES_PER_SLICE);
+      this.#write(Array.from(part, (byte) => byte.toString(16).padStart(2, "0")).join(" "));
+    }
+    this.#write(shown.length < bytes.length ? ` … ${bytes.length} B>` : ">");
   }
 
   *#error(): Task {
