@@ -38,9 +38,9 @@ export interface ParsedCertificate<Key> {
   verify(key: Key): boolean;
 }
 
-/** Splits a PEM bundle into its certificates. */
+/** Splits a PEM bundle into its certificates, without blank lines or indentation. */
 export function splitPemCertificates(text: string): string[] {
-  return text.match(PEM) ?? [];
+  return (text.match(PEM) ?? []).map(trimLines);
 }
 
 /**
@@ -49,9 +49,12 @@ export function splitPemCertificates(text: string): string[] {
  */
 export function extractPemPrivateKey(text: string): string {
   const [block] = text.match(PRIVATE_KEY_PEM) ?? [];
-  if (block === undefined) return "";
+  return block === undefined ? "" : `${trimLines(block)}\n`;
+}
+
+function trimLines(block: string): string {
   const lines = block.split("\n").map((line) => line.trim());
-  return `${lines.filter((line) => line !== "").join("\n")}\n`;
+  return lines.filter((line) => line !== "").join("\n");
 }
 
 /**

@@ -68,3 +68,8 @@ Deno.test("isIssuedBy() rejects changes outside the signed part, even if the sig
     }
   }
 });
+
+Deno.test("splitPemCertificates() removes blank lines, which Node rejects, and indentation", () => {
+  const templated = TRUSTED_CA.cert.replaceAll("\n", "\r\n\r\n  ");
+  assertEquals(splitPemCertificates(templated), [TRUSTED_CA.cert.trim()]);
+});

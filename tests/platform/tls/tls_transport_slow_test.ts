@@ -27,8 +27,8 @@ class TlsNode extends HttpCluster {
     }
   }
 
-  async ping(keyPair?: KeyPair): Promise<void> {
-    const tls = { ca: TRUSTED_CA.cert, ...keyPair };
+  async ping(files?: Partial<KeyPair> & { ca?: string }): Promise<void> {
+    const tls = { ca: TRUSTED_CA.cert, ...files };
     using client = new RpcClient({ servers: this.servers, tls, timeoutMs: WAIT_TIMEOUT_MS });
     await client.ping();
   }
@@ -71,6 +71,14 @@ for (const [name, reshape] of Object.entries(SHAPES)) {
     await node.ping(reshape(await issueCertificate({ cluster: "local", client: "web" })));
   });
 }
+
+testOnLoopback("nodes and clients accept the same indented CA file", async () => {
+  const ca = TRUSTED_CA.cert.replaceAll(/^/gm, "  ");
+  await using node = new TlsNode();
+  node.install({ ca });
+  await node.start(1);
+  await node.ping({ ca });
+});
 
 testOnLoopback("a node does not start with files that fail a handshake with themselves", async () => {
   await using node = new TlsNode();
