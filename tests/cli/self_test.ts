@@ -1,4 +1,5 @@
 import { assertEquals } from "@std/assert";
+import EMBEDDING_GUIDE from "../../docs/guides/embedding.md" with { type: "text" };
 import { buildSelfCommand, V8_FLAGS } from "../../src/cli/self.ts";
 
 const PERMISSIONS = [
@@ -43,4 +44,8 @@ Deno.test("buildSelfCommand() runs an extensionless script as JavaScript and ign
     "--ext=js",
     runtime.mainModule,
   ]);
+});
+
+Deno.test("the embedding guide gives the V8 flags that the executable has", () => {
+  assertEquals(EMBEDDING_GUIDE.match(/--v8-flags=[^`]+/)?.[0], V8_FLAGS);
 });
