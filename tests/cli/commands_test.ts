@@ -1,5 +1,5 @@
 /** Rules that hold for every command. */
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { listOptions, toFlag } from "../../src/cli/arguments.ts";
 import { loadCommands, runCommand } from "../../src/cli/command.ts";
 import { parseCommandLine } from "../../src/cli/command_line.ts";
@@ -199,4 +199,10 @@ testOnLoopback("lease revoke --owner hands no lock to the owner's waiters", asyn
   assertEquals(err, "");
   const { events } = (await watcher.batches().next()).value!;
   assertEquals(events.map(({ key }) => key), [waiter!.key]);
+});
+
+testOnLoopback("queue retry says whether it got too little or too much", async () => {
+  const retry = (...words: string[]) => runWith({}, "queue", "retry", "mail", ...words);
+  assertMatch((await retry()).err, /requires a message ID, or --all/);
+  assertMatch((await retry("000000000000002a0000", "--all")).err, /not both/);
 });

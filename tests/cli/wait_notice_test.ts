@@ -3,6 +3,8 @@ import { formatServerAddress } from "../../src/client/mod.ts";
 import { main } from "../../src/cli/main.ts";
 import { refusingAddress } from "../support/client/fake_server.ts";
 import { IdleAdvancingTime } from "../support/client/fake_time.ts";
+import { StoreCluster } from "../support/client/store_cluster.ts";
+import { until } from "../support/loopback.ts";
 import { permitted, SILENT_IO } from "../support/cli/capture.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "env");
@@ -25,4 +27,25 @@ Deno.test(named("a waiting command gives the reason without a terminal, and poin
     assertEquals(rest, []);
   }
   assertEquals(JSON.parse((await runUnreachable("get", "a", "--json")).join("")).code, "unreachable");
+});
+
+Deno.test(named("watch reports an outage in its own words only"), { ignore: !isAllowed }, async () => {
+  await using cluster = new StoreCluster(2);
+  const [first, second] = cluster.nodes;
+  const platform = new IdleAdvancingTime();
+  const connect = platform.connect.bind(platform);
+  const lines: string[] = [];
+  const err = (text: string) => {
+    lines.push(text);
+    if (text.startsWith("watch reconnected")) throw new Error("this ends the watch");
+  };
+  const watching = main(["watch", "k", "--server", cluster.addresses[0]!], { ...SILENT_IO, platform, err });
+  await until(() => lines.length > 0, "the watch");
+  const recoveryMs = platform.now() + 20_000;
+  platform.connect = (address, signal) =>
+    connect(platform.now() < recoveryMs ? address : second!.address, signal);
+  await first!.stop();
+  await platform.during(watching);
+  assertEquals(lines.filter((line) => line.startsWith("waiting for the cluster")), []);
+  assertMatch(lines.join(""), /watch disconnected \(.*127\.0\.0\.1[^]*watch reconnected/);
 });

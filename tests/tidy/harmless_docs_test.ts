@@ -21,11 +21,19 @@ tidyTest("Git ignores every key and token that a documented command creates", ()
   );
 });
 
-testOnProcesses("the package task rejects a folder, and leaves it alone", async () => {
+testOnProcesses("a task that is given the reader's project rejects it, and leaves it alone", async () => {
   using cleanup = new DisposableStack();
   const project = cleanup.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
-  Deno.writeTextFileSync(`${project}/app.js`, "mine");
-  const task = new Deno.Command(Deno.execPath(), { args: ["task", "package", project], cwd: ROOT });
-  const { code } = await task.output();
-  assertEquals([code, Deno.readTextFileSync(`${project}/app.js`)], [2, "mine"]);
+  const file = `${project}/main.js`;
+  Deno.writeTextFileSync(file, "mine");
+  const tasks = [
+    { words: ["package", project], exitCode: 2 },
+    { words: ["build", file], exitCode: 70 },
+    { words: ["start", "playground", "--dir", project], exitCode: 2 },
+  ];
+  for (const { words, exitCode } of tasks) {
+    const { code } = await new Deno.Command(Deno.execPath(), { args: ["task", ...words], cwd: ROOT })
+      .output();
+    assertEquals([code, Deno.readTextFileSync(file) === "mine"], [exitCode, true], words.join(" "));
+  }
 });

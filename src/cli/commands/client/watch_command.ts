@@ -69,12 +69,14 @@ ${TUPLES}`,
     let wasDisconnected = false;
     const onStatus = ({ connected, error }: ConnectionStatus) => {
       if (!connected && wasDisconnected) print({ note: `watch still disconnected: ${error?.detail}` });
-      else if (!connected) print({ note: `watch disconnected (${error?.code}); reconnecting` });
+      else if (!connected) print({ note: `watch disconnected (${error?.detail}); reconnecting` });
       else if (wasDisconnected) print({ note: "watch reconnected" });
       wasDisconnected = !connected;
     };
     using watcher = openDatabase(context, database).watch(selector, { initial, after, previous, onStatus });
     await watcher.ready;
+    // The notices would repeat what `onStatus` has said, every few seconds for as long as an outage lasts.
+    using _muted = context.muteWaitNotices();
     if (after !== undefined) announce(after);
     for await (const batch of watcher.batches()) {
       limit -= await context.printEach(batch.events, {

@@ -52,6 +52,7 @@ async function runPlayground({ args, io }: Context<typeof OPTIONS>): Promise<num
   const site = createSite(await loadPlayground());
   const folder = args.dir;
   if (folder !== undefined) {
+    await requireNoOtherSite(folder, site);
     await Deno.mkdir(folder, { recursive: true }).catch(() => {}); // saving reports the problem
     for (const [name, text] of site) io.save(`${folder}/${name}`, new TextEncoder().encode(text));
     io.out(`Wrote ${site.size} files to ${folder}. Serve them over HTTP and open index.html${fragment}\n`);
@@ -63,6 +64,16 @@ async function runPlayground({ args, io }: Context<typeof OPTIONS>): Promise<num
   io.out(`Open the playground at ${url}\nPress Ctrl-C to stop.\n`);
   await server.finished;
   return 0;
+}
+
+/** Any web project may have an `index.html` or a `main.js`. Only those of an earlier playground may be replaced. */
+async function requireNoOtherSite(folder: string, site: Site): Promise<void> {
+  const read = (name: string) => Deno.readTextFile(`${folder}/${name}`).catch(() => undefined);
+  if ((await read("index.html"))?.includes("<title>drafty playground</title>")) return;
+  for (const name of site.keys()) {
+    if (await read(name) === undefined) continue;
+    throw new UsageError(`--dir would overwrite ${folder}/${name}; specify a new or empty directory`);
+  }
 }
 
 function listen(site: Site, hostname: string, port: number | undefined): Deno.HttpServer<Deno.NetAddr> {
