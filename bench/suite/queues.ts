@@ -48,7 +48,10 @@ export async function measureQueues(settings: Settings): Promise<void> {
         new DraftyCluster({ ...settings, programs: { ...programs, drafty: executable } }, { nodeCount }),
       );
       await cluster.startAll();
-      const { httpAddress } = await cluster.findLeader();
+      // With its own CLI, because this build may not understand the status of a baseline.
+      const { host, clientPort, httpPort } = cluster.node(1).address;
+      await run(executable, ["status", `--server=${host}:${clientPort}`, "--wait=healthy", "--timeout=1m"]);
+      const httpAddress = `${host}:${httpPort}`;
       systems.push({ side, pids: cluster.pids, servers: cluster.servers, httpAddress });
     }
   }

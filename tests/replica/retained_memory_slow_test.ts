@@ -5,8 +5,10 @@ import { testOnProcesses } from "../support/registration.ts";
 testOnProcesses(
   "slow readers, cached results and emptied databases retain no more memory than is accounted for",
   async () => {
+    // A function that waits for the background compiler keeps its variables alive, for long on a busy host.
+    const flags = "--v8-flags=--expose-gc,--no-concurrent-recompilation";
     const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-      args: ["run", "--quiet", "--v8-flags=--expose-gc", import.meta.resolve("./retained_memory.ts")],
+      args: ["run", "--quiet", flags, import.meta.resolve("./retained_memory.ts")],
     }).output();
     assert(success, new TextDecoder().decode(stderr));
     const { readers, waitingReader, result, restoredReader, emptiedDatabase } = JSON.parse(

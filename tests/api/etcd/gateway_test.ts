@@ -73,7 +73,10 @@ slowTest(
     assertMatch((await watch.call({ create_request: ALL_KEYS })).cancel_reason, /PermissionDenied/);
     assertEquals((await watch.call({ create_request: { key } })).canceled, undefined);
     await writeTokens(path, [admin]);
-    assertFails(await watch.next(), "clientClosed");
+    assertEquals(await watch.next(), {
+      code: 14,
+      message: "drafty: the token expired, or was revoked or changed",
+    });
     assertFails(await client.grpc("kv/range", { key }, { token }), "unauthenticated");
     for (const action of ["etcd Auth/Authenticate", "etcd KV/Txn", "etcd Watch/Watch"]) {
       assert(cluster.log.count({ action }) > 0, `${action} is audited`);
