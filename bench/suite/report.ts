@@ -51,7 +51,7 @@ const SUMMARY_ROWS: readonly SummaryRow[] = [
 ];
 
 /** The README's table: what a user would choose by, with the losses. */
-const HIGHLIGHTS: readonly (readonly [label: string, rival: string, cell: Cell])[] = [
+const HIGHLIGHTS: readonly (readonly [label: string, system: string, cell: Cell])[] = [
   ["Time for a put, at 20 per second, with etcd's client", "etcd", ["everyday", "Put, warm nodes, p50"]],
   ["Puts per second, with 256 of etcd's clients", "etcd", ["etcd-api", "Put, 256 clients"]],
   ["Puts per second, with 256 of drafty's clients", "etcd", ["native", "Put, 256 clients"]],
@@ -101,11 +101,11 @@ function formatBlock(results: Results, name: string, path: string): string {
 }
 
 function formatHighlights(results: Results): string {
-  const rows = HIGHLIGHTS.map(([label, rival, [part, name, peer = "etcd"]]) => {
+  const rows = HIGHLIGHTS.map(([label, system, [part, name, peer = "etcd"]]) => {
     const row = findRow(results, part, name);
     if (row === undefined) return [label, "–", "–", "not measured"];
     const [own, theirs] = ["drafty", peer].map((side) => formatValue(median(row, side), row.unit));
-    return [label, `${own}`, `${rival}: ${theirs}`, describeRatios(findRatios(row, peer), row.unit)];
+    return [label, `${own}`, `${system}: ${theirs}`, describeRatios(findRatios(row, peer), row.unit)];
   });
   const hasFailures = HIGHLIGHTS.some(([, , [part]]) => results[part]?.errors.length);
   return formatTable(["Measurement", "drafty", "Compared with", "drafty is"], rows) +

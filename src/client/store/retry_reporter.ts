@@ -139,7 +139,7 @@ export class RetryReporter {
     const { log, platform } = this.#context;
     const cause = this.#findCause(wait);
     if (this.#onStatus === undefined) log.add(this, wait.sinceMs, cause);
-    if (!this.isFailing || this.#causes.isNews(cause.key, platform.now())) this.#reportFailure(cause);
+    if (!this.isFailing || this.#causes.shouldReport(cause.key, platform.now())) this.#reportFailure(cause);
   }
 
   /** Prefers the client's latest attempts, since one request may be retried for minutes before the call gets an error. */
@@ -191,7 +191,7 @@ class CauseFilter {
     return this.#reports.at(-1)?.atMs ?? -Infinity;
   }
 
-  isNews(key: string, nowMs: number): boolean {
+  shouldReport(key: string, nowMs: number): boolean {
     if (key === this.#reports.at(-1)?.key) return false;
     // The calls that share a log are checked at about the same time, and each may have a cause of its own.
     if (nowMs - this.lastReportMs < LASTING_MS - CHECK_INTERVAL_MS) return false;
@@ -222,7 +222,7 @@ export class FailureLog {
     this.#failing.add(call);
     const nowMs = this.#platform.now();
     const isReminderDue = nowMs - this.#causes.lastReportMs >= REMINDER_INTERVAL_MS;
-    if (!isReminderDue && !this.#causes.isNews(key, nowMs)) return;
+    if (!isReminderDue && !this.#causes.shouldReport(key, nowMs)) return;
     this.#causes.record(key, nowMs);
     this.#printedLabels.add(call.label);
     const seconds = Math.round((nowMs - sinceMs) / 1_000);

@@ -138,7 +138,7 @@ export default [
   {
     name: "onStatus gets only the first cause",
     file: "src/client/store/retry_reporter.ts",
-    find: " || this.#causes.isNews(cause.key, platform.now())",
+    find: " || this.#causes.shouldReport(cause.key, platform.now())",
     replace: "",
     test: "tests/client/store/retry_reporter_test.ts",
   },
