@@ -179,6 +179,12 @@ function updateOffset(state: ServerState, transfer: SnapshotTransfer, offset: nu
     transfer.sentMs = state.nowMs;
     return;
   }
+  if (offset > 0 && offset < transfer.offset && transfer.sentMs !== undefined) {
+    // Probably a delayed response, since a follower that starts over asks for offset 0. If each one caused a chunk,
+    // duplicates would multiply with every round trip. If it is current after all, the retransmission starts there.
+    transfer.offset = offset;
+    return;
+  }
   if (offset > transfer.offset) {
     // Expect the next chunk to take as long as this one, or a slow link would carry each of them twice.
     const { min, max } = state.options.electionTimeoutMs;

@@ -329,6 +329,21 @@ Deno.test("a duplicate response triggers no resend, and an unreachable follower 
   assertEquals(resent, [20], "the follower has not responded since");
 });
 
+Deno.test("a response with an earlier offset waits for the retransmission, unless the follower starts over", () => {
+  const leader = leaderWithSnapshot();
+  rejectProbe(leader);
+  const respond = (nextOffset: number) =>
+    leader.receive(3, installResponse({ nextOffset })).chunksToSend.map(({ offset }) => offset);
+  assertEquals([10, 20, 10, 30, 0, 10, 20, 10].map(respond), [[10], [20], [], [30], [0], [10], [20], []]);
+  const resent: number[] = [];
+  for (let i = 0; i < 20; i++) {
+    leader.receive(2, appendResponse({ term: 2, matchIndex: 4 }));
+    leader.wait(ELECTION_MIN_MS);
+    resent.push(...leader.take().chunksToSend.map(({ offset }) => offset));
+  }
+  assertEquals(resent, [10]);
+});
+
 Deno.test("a stalled transfer does not block compaction, and switches to the newer snapshot", () => {
   const leader = leaderWithSnapshot();
   rejectProbe(leader);
