@@ -395,6 +395,8 @@ class Clocks {
   runningMs = 0;
   /** When the log's latest timestamp was created or received (an upper bound). */
   stampedMs = 0;
+  /** When this node last created a timestamp. Unlike `stampedMs`, it stays put while a commit is overdue. */
+  wallStampedMs = 0;
   /** The latest time at which the cluster is known to have had a working leader. */
   ledUpToMs = 0;
   /** Each node's last reported wall clock, as an offset from `runningMs`. */

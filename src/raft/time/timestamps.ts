@@ -60,7 +60,11 @@ export function recordWorkingLeader({ clocks, commitIndex, log, electionTimeout 
 /** Returns timestamp headers for the next entry, or none if less than 1 ms has passed since the last. */
 export function takeTimestamp(state: ServerState): { readonly headers?: Uint8Array } {
   const { clocks, options: { encodeTimestamp } } = state;
-  if (encodeTimestamp === undefined || clocks.runningMs - clocks.stampedMs < 1) return NO_HEADERS;
+  // While a commit is overdue, elapsed time stands still but wall time does not. Without a timestamp, a job's delay
+  // would count from an earlier entry's time and end early.
+  const sinceMs = clocks.runningMs - Math.min(clocks.stampedMs, clocks.wallStampedMs);
+  if (encodeTimestamp === undefined || sinceMs < 1) return NO_HEADERS;
+  clocks.wallStampedMs = clocks.runningMs;
   const stamp = currentTimestamp(state);
   clocks.stampedMs = state.rules.countsTimeFrom(clocks.stampedMs + stamp.passedMs, clocks.stampedMs);
   return { headers: encodeTimestamp(stamp) };
@@ -71,6 +75,7 @@ export function takeFirstTimestamp(state: ServerState): { readonly headers?: Uin
   const { clocks, options: { encodeTimestamp } } = state;
   const passedMs = Math.floor(Math.max(0, clocks.ledUpToMs - clocks.stampedMs));
   clocks.stampedMs = state.rules.countsTimeFrom(clocks.runningMs, clocks.stampedMs);
+  clocks.wallStampedMs = clocks.runningMs;
   return encodeTimestamp === undefined
     ? {}
     : { headers: encodeTimestamp({ timeMs: majorityTimeMs(state), passedMs }) };
@@ -79,7 +84,7 @@ export function takeFirstTimestamp(state: ServerState): { readonly headers?: Uin
 /** Returns the current timestamp without consuming the elapsed time. */
 export function currentTimestamp(state: ServerState): Timestamp {
   const { runningMs, stampedMs } = state.clocks;
-  return { timeMs: majorityTimeMs(state), passedMs: Math.floor(runningMs - stampedMs) };
+  return { timeMs: majorityTimeMs(state), passedMs: Math.floor(Math.max(0, runningMs - stampedMs)) };
 }
 
 /** Returns 0 if too few readings are available. */

@@ -153,3 +153,11 @@ Deno.test("logTime appends a timestamped no-op, on the leader only", () => {
   leader.step({ kind: "logTime" });
   assertEquals(leader.view.lastLogIndex, lastLogIndex);
 });
+
+Deno.test("entries carry the wall-clock time while elapsed time stands still", () => {
+  const leader = createLeader([1], 1, [], OPTIONS);
+  leader.nowMs += 100;
+  leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: NOON_MS, applyWaitMs: 10 * ELECTION_MAX_MS });
+  propose(leader);
+  assertEquals(loggedTimestamps(leader).at(-1), { timeMs: NOON_MS, passedMs: 0 });
+});
