@@ -71,7 +71,7 @@ import { nextDeadlineMs } from "./role.ts";
 import { createRoleReason } from "./role_reasons.ts";
 import { ServerState } from "./state.ts";
 import { maybeFreshen, readOwnClock } from "./time/staleness.ts";
-import { advanceElapsedTime, currentTimestamp } from "./time/timestamps.ts";
+import { advanceElapsedTime, currentTimestamp, recordWallClock } from "./time/timestamps.ts";
 import {
   flushTransfer,
   handleLeadershipRequest,
@@ -165,7 +165,7 @@ export class RaftServer {
           input.stalledMs ?? 0,
           input.applyWaitMs ?? 0,
         );
-        if (input.wallMs !== undefined) state.clocks.recordWallClock(state.id, input.wallMs);
+        if (input.wallMs !== undefined) recordWallClock(state, state.id, input.wallMs);
         break;
       case "persisted":
         state.diskLatencyMs = input.latencyMs ?? 0;
@@ -348,12 +348,14 @@ export class RaftServer {
     const state = this.#state;
     // Accumulate deltas, so that a backward clock jump does not suspend heartbeats until the clock catches
     // up.
-    const runningMs = Math.max(0, clockMs - this.#clockMs - stalledMs);
+    const clockDeltaMs = Math.max(0, clockMs - this.#clockMs);
+    const runningMs = Math.max(0, clockDeltaMs - stalledMs);
     const passedMs = Math.max(0, monotonicMs - this.#monotonicMs);
     this.#clockMs = clockMs;
     this.#monotonicMs = monotonicMs;
     state.nowMs += runningMs;
     state.monotonicMs += passedMs;
+    state.clocks.uptimeMs += Math.min(clockDeltaMs, passedMs);
     // The cluster rides out a stall below the election timeout, so a busy host must not slow down replicated time.
     const toleratedMs = stalledMs < state.electionTimeout.minMs ? stalledMs : 0;
     advanceElapsedTime(state, Math.min(runningMs + toleratedMs, passedMs), applyWaitMs);
@@ -419,7 +421,7 @@ export class RaftServer {
     if (malformed !== undefined) return state.outbox.emitIgnored(from, type, "malformed", malformed);
     const outOfRange = checkRanges(own, message);
     if (outOfRange !== undefined) return state.outbox.emitIgnored(from, type, "outOfRange", outOfRange);
-    if (wallMs !== undefined) state.clocks.recordWallClock(from, wallMs);
+    if (wallMs !== undefined) recordWallClock(state, from, wallMs);
     if (level !== undefined) state.levels.set(from, level);
     this.#maybeEmitTermOutOfRange(from, message.term);
     maybeAbortForcedBootstrap(state, message, sender); // rejoin messages can reveal prior state too

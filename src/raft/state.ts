@@ -26,6 +26,7 @@ import type {
   Suspicion,
 } from "./types.ts";
 import { ElectionTimeout } from "./time/election_timeout.ts";
+import { WallClocks } from "./time/wall_clocks.ts";
 
 /** How long an idle server waits before persisting the commit index on its own. */
 const RECORD_COMMIT_AFTER_MS = 1_000;
@@ -388,29 +389,18 @@ export function newFollower(): Role & { name: "follower" } {
 
 /**
  * The local and peer clock state from which log timestamps are derived (`timestamps.ts`). Local times are measured
- * from startup and exclude process stalls of an election timeout or more.
+ * from startup.
  */
 class Clocks {
   /** Advances by the smaller of the two local clocks' deltas. */
+  uptimeMs = 0;
+  /** Like `uptimeMs`, but excludes stalls of an election timeout or more. `stampedMs` and `ledUpToMs` use this clock. */
   runningMs = 0;
   /** When the log's latest timestamp was created or received (an upper bound). */
   stampedMs = 0;
-  /** When this node last created a timestamp. Unlike `stampedMs`, it stays put while a commit is overdue. */
+  /** The `uptimeMs` at which this node last created a timestamp. */
   wallStampedMs = 0;
   /** The latest time at which the cluster is known to have had a working leader. */
   ledUpToMs = 0;
-  /** Each node's last reported wall clock, as an offset from `runningMs`. */
-  readonly #readings = new Map<NodeId, { aheadMs: number; reportedMs: number }>();
-
-  recordWallClock(node: NodeId, wallMs: number): void {
-    this.#readings.set(node, { aheadMs: wallMs - this.runningMs, reportedMs: this.runningMs });
-  }
-
-  /** Extrapolates a node's wall clock. Returns -Infinity without a reading in the last `maxAgeMs`. */
-  estimateWallMs(node: NodeId, maxAgeMs: number): number {
-    const reading = this.#readings.get(node);
-    return reading === undefined || this.runningMs - reading.reportedMs > maxAgeMs
-      ? -Infinity
-      : this.runningMs + reading.aheadMs;
-  }
+  readonly wall = new WallClocks(this);
 }

@@ -14,7 +14,7 @@
  */
 import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
-import type { Timestamp } from "../types.ts";
+import type { NodeId, Timestamp } from "../types.ts";
 
 /**
  * How long a clock reading is valid, in election timeouts. Without expiry, an old wrong reading could form a
@@ -60,11 +60,11 @@ export function recordWorkingLeader({ clocks, commitIndex, log, electionTimeout 
 /** Returns timestamp headers for the next entry, or none if less than 1 ms has passed since the last. */
 export function takeTimestamp(state: ServerState): { readonly headers?: Uint8Array } {
   const { clocks, options: { encodeTimestamp } } = state;
-  // While a commit is overdue, elapsed time stands still but wall time does not. Without a timestamp, a job's delay
-  // would count from an earlier entry's time and end early.
-  const sinceMs = clocks.runningMs - Math.min(clocks.stampedMs, clocks.wallStampedMs);
+  // In a stall, or while a commit is overdue, only wall time advances. Without a timestamp, a job's delay would count
+  // from an earlier entry's time and end early.
+  const sinceMs = Math.max(clocks.runningMs - clocks.stampedMs, clocks.uptimeMs - clocks.wallStampedMs);
   if (encodeTimestamp === undefined || sinceMs < 1) return NO_HEADERS;
-  clocks.wallStampedMs = clocks.runningMs;
+  clocks.wallStampedMs = clocks.uptimeMs;
   const stamp = currentTimestamp(state);
   clocks.stampedMs = state.rules.countsTimeFrom(clocks.stampedMs + stamp.passedMs, clocks.stampedMs);
   return { headers: encodeTimestamp(stamp) };
@@ -75,7 +75,7 @@ export function takeFirstTimestamp(state: ServerState): { readonly headers?: Uin
   const { clocks, options: { encodeTimestamp } } = state;
   const passedMs = Math.floor(Math.max(0, clocks.ledUpToMs - clocks.stampedMs));
   clocks.stampedMs = state.rules.countsTimeFrom(clocks.runningMs, clocks.stampedMs);
-  clocks.wallStampedMs = clocks.runningMs;
+  clocks.wallStampedMs = clocks.uptimeMs;
   return encodeTimestamp === undefined
     ? {}
     : { headers: encodeTimestamp({ timeMs: majorityTimeMs(state), passedMs }) };
@@ -87,10 +87,18 @@ export function currentTimestamp(state: ServerState): Timestamp {
   return { timeMs: majorityTimeMs(state), passedMs: Math.floor(Math.max(0, runningMs - stampedMs)) };
 }
 
+/** Records a reading of a peer's wall clock, or of this node's own. */
+export function recordWallClock(state: ServerState, node: NodeId, wallMs: number): void {
+  state.clocks.wall.record(node, wallMs, maxReadingAgeMs(state));
+}
+
+function maxReadingAgeMs(state: ServerState): number {
+  return READING_TIMEOUTS * state.electionTimeout.maxMs;
+}
+
 /** Returns 0 if too few readings are available. */
 function majorityTimeMs(state: ServerState): number {
-  const maxAgeMs = READING_TIMEOUTS * state.electionTimeout.maxMs;
-  const times = state.voters.map((voter) => state.clocks.estimateWallMs(voter, maxAgeMs));
+  const times = state.voters.map((voter) => state.clocks.wall.estimateMs(voter, maxReadingAgeMs(state)));
   return Math.max(0, Math.floor(state.rules.reachedTime(times, state.quorum)));
 }
 

@@ -154,10 +154,67 @@ Deno.test("logTime appends a timestamped no-op, on the leader only", () => {
   assertEquals(leader.view.lastLogIndex, lastLogIndex);
 });
 
-Deno.test("entries carry the wall-clock time while elapsed time stands still", () => {
+Deno.test("entries carry the wall-clock time while elapsed time is paused", () => {
   const leader = createLeader([1], 1, [], OPTIONS);
   leader.nowMs += 100;
   leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: NOON_MS, applyWaitMs: 10 * ELECTION_MAX_MS });
   propose(leader);
   assertEquals(loggedTimestamps(leader).at(-1), { timeMs: NOON_MS, passedMs: 0 });
+});
+
+/** A leader of three whose clocks all show noon. */
+function createLeaderAtNoon() {
+  const leader = createLeader([1, 2, 3], 1, [], OPTIONS);
+  const startMs = leader.nowMs;
+  const advance = (ms: number, stalledMs = 0) => {
+    leader.nowMs += ms;
+    leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: NOON_MS + leader.nowMs - startMs, stalledMs });
+  };
+  const receiveReadings = (wallMs: number) => {
+    for (const from of [2, 3]) {
+      leader.step({ kind: "message", from, wallMs, message: appendResponse({ term: 1 }) });
+    }
+  };
+  const logTimeMs = () => {
+    propose(leader);
+    return loggedTimestamps(leader).at(-1)?.timeMs;
+  };
+  advance(0);
+  receiveReadings(NOON_MS);
+  return { leader, advance, receiveReadings, logTimeMs };
+}
+
+Deno.test("after a stall, a leader logs the current time, even if older readings were waiting for it", () => {
+  const { advance, receiveReadings, logTimeMs } = createLeaderAtNoon();
+  advance(5_000, 5_000);
+  assertEquals(logTimeMs(), NOON_MS + 5_000);
+  advance(1);
+  receiveReadings(NOON_MS + 10);
+  assertEquals(logTimeMs(), NOON_MS + 5_001);
+});
+
+Deno.test("a jump of one of the leader's clocks does not move its estimate of the others", () => {
+  const { leader, logTimeMs } = createLeaderAtNoon();
+  const fromMs = leader.nowMs;
+  leader.step({ kind: "time", nowMs: fromMs + 10, monotonicMs: fromMs + YEARS_MS });
+  leader.step({ kind: "time", nowMs: fromMs + 100, monotonicMs: fromMs + YEARS_MS + 10 });
+  assertEquals(logTimeMs(), NOON_MS + 20);
+});
+
+Deno.test("the logged time follows clocks that are set back", () => {
+  const { advance, receiveReadings, logTimeMs } = createLeaderAtNoon();
+  advance(10);
+  receiveReadings(NOON_MS - 60_000);
+  assertEquals(logTimeMs(), NOON_MS - 60_000);
+});
+
+Deno.test("a step back that looks like a delay is followed once the earlier readings expire", () => {
+  const { advance, receiveReadings, logTimeMs } = createLeaderAtNoon();
+  let passedMs = 0;
+  while (passedMs <= 2 * ELECTION_MAX_MS) {
+    advance(50);
+    passedMs += 50;
+    receiveReadings(NOON_MS + passedMs - 30);
+  }
+  assertEquals(logTimeMs(), NOON_MS + passedMs - 30);
 });
