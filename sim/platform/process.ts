@@ -75,6 +75,8 @@ export class Process implements Platform {
   #lastNowMs = -Infinity;
   /** Time that the current iteration has spent on disk I/O or slow work. */
   #waitedMs = 0;
+  /** The true time at which the work that was passed to `block` ends. */
+  #busyUntilMs = 0;
 
   constructor(options: ProcessOptions) {
     this.hostId = options.hostId;
@@ -95,7 +97,7 @@ export class Process implements Platform {
 
   /** True time, including the time spent in the current iteration. */
   get trueMs(): number {
-    return this.#options.queue.nowMs + this.#waitedMs;
+    return Math.max(this.#options.queue.nowMs, this.#busyUntilMs) + this.#waitedMs;
   }
 
   // Platform implementation
@@ -181,6 +183,13 @@ export class Process implements Platform {
   /** Charges time for disk I/O or slow work to the current iteration, if any. */
   wait(durationMs: number): void {
     if (this.#isInIteration) this.#waitedMs += durationMs;
+  }
+
+  /** Like `wait`, for slow work in a promise continuation, which runs between iterations. */
+  block(durationMs: number): void {
+    if (this.#isInIteration) throw new Error("block() was called in an iteration; use wait()");
+    this.#busyUntilMs = this.trueMs + durationMs;
+    this.#blockedUntilMs = Math.max(this.#blockedUntilMs, this.#busyUntilMs);
   }
 
   /** Pauses the process, as SIGSTOP or a GC pause would. An infinite pause lasts until `wake`. */

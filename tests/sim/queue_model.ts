@@ -31,8 +31,16 @@ const POSTPONE_MS = 1_200;
 const FAULTS_MS = 15_000;
 const DRAIN_LIMIT_MS = 180_000;
 const BURSTS = 6;
+const MIN_BURST_MESSAGES = 5;
+const MAX_BURST_MESSAGES = 24;
 /** A claim survives any combination of requests that are faster than this. */
 const SLOW_REQUEST_MS = TTL_MS / 6;
+/**
+ * One seed in 16 has a cluster that commits 20 commands a second, so that a burst of enqueues can hold up a renewal
+ * until the claim has lapsed. There, a run with worker faults counts a request of this length as one too: it uses all
+ * the time between a renewal falling due and the lapse.
+ */
+const OVERLOADED_REQUEST_MS = 2 * TTL_MS / 3;
 /** The cluster's wall clock is an estimate from its nodes' readings. */
 const CLOCK_ERROR_MS = 50;
 const CLUSTER_FAULTS = {
@@ -82,10 +90,11 @@ class Application {
   readonly stop = new AbortController();
   /** Whether the run has killed or paused it. */
   isDisturbed = false;
-  /** When it was dead, paused or waiting for a response. */
-  readonly delays: { fromMs: number; upToMs: number }[] = [];
+  /** When it was dead, paused or waiting for a slow response. */
+  readonly delays = new Set<{ fromMs: number; upToMs: number }>();
 
-  constructor(world: World, id: number, timesRequests: boolean) {
+  /** @param slowRequestMs how long a request must take to count as a fault; Infinity if none does */
+  constructor(world: World, id: number, readonly slowRequestMs: number) {
     const platform = this.platform = new VirtualClientPlatform(world.process(`application ${id}`));
     const servers = world.hosts.map(({ port }) => ({ host: "sim", port: addressAt(port).clientPort }));
     const clientId = new Uint8Array(16).fill(id);
@@ -96,7 +105,7 @@ class Application {
       attemptTimeoutMs: 400,
       timeoutMs: DRAIN_LIMIT_MS,
     });
-    if (timesRequests) {
+    if (slowRequestMs < Infinity) {
       const submit = rpc.submit.bind(rpc);
       const query = rpc.query.bind(rpc);
       rpc.submit = (...args) => this.#time(submit(...args));
@@ -112,15 +121,18 @@ class Application {
 
   /** Infinity kills the process. */
   freeze(durationMs: number): void {
-    this.delays.push({ fromMs: this.nowMs, upToMs: this.nowMs + durationMs });
+    this.delays.add({ fromMs: this.nowMs, upToMs: this.nowMs + durationMs });
     if (durationMs === Infinity) this.platform.process.kill();
     else this.platform.process.pause(durationMs);
   }
 
   #time<T>(request: Promise<T>): Promise<T> {
     const delay = { fromMs: this.nowMs, upToMs: Infinity };
-    this.delays.push(delay);
-    return request.finally(() => delay.upToMs = this.nowMs);
+    this.delays.add(delay);
+    return request.finally(() => {
+      delay.upToMs = this.nowMs;
+      if (delay.upToMs - delay.fromMs <= this.slowRequestMs) this.delays.delete(delay);
+    });
   }
 }
 
@@ -135,8 +147,16 @@ class QueueRun {
     this.#random = new Random(seed, "queue workload");
   }
 
+  get #slowRequestMs(): number {
+    if (this.faults === "none") return Infinity;
+    if (this.faults === "all") return SLOW_REQUEST_MS;
+    const { syncMs, maxBatchCommands } = this.world.settings;
+    const burstMs = syncMs * MAX_BURST_MESSAGES / maxBatchCommands;
+    return burstMs > OVERLOADED_REQUEST_MS ? OVERLOADED_REQUEST_MS : Infinity;
+  }
+
   createApplication(): Application {
-    const application = new Application(this.world, this.applications.length + 1, this.faults === "all");
+    const application = new Application(this.world, this.applications.length + 1, this.#slowRequestMs);
     this.applications.push(application);
     return application;
   }
@@ -197,10 +217,8 @@ class QueueRun {
     const message = this.messages[job.message] as Message;
     const delivery: Delivery = { worker, job, startMs: worker.nowMs };
     const count = message.deliveries.push(delivery);
-    if (message.blockMs > 0) {
-      process.wait(message.blockMs);
-      process.pause(process.trueMs - this.world.queue.nowMs);
-    } else await pause(platform, message.waitMs);
+    if (message.blockMs > 0) process.block(message.blockMs);
+    else await pause(platform, message.waitMs);
     if (delivery.outcome === "handedBack") return;
     if (message.killsWorker) {
       worker.freeze(Infinity);
@@ -275,7 +293,8 @@ class QueueRun {
     const random = this.#random;
     for (let burst = 0; burst < BURSTS; burst++) {
       const blocks = burst % 3 === 1;
-      await Promise.all(Array.from({ length: 5 + random.below(20) }, async (_, position) => {
+      const length = MIN_BURST_MESSAGES + random.below(MAX_BURST_MESSAGES - MIN_BURST_MESSAGES + 1);
+      await Promise.all(Array.from({ length }, async (_, position) => {
         const delayMs = random.pick([0, 0, 0, 2_000]);
         const failures = random.pick([0, 0, 0, 0, 1, 2, Infinity]);
         const message: Message = {
@@ -308,8 +327,8 @@ function canReport({ worker }: Delivery): boolean {
 
 /** Whether a fault may have made the claim lapse before the delivery's outcome was recorded. */
 function mayHaveLapsed({ worker, startMs, endMs = Infinity }: Delivery): boolean {
-  return worker.delays.some(({ fromMs, upToMs }) =>
-    upToMs - fromMs > SLOW_REQUEST_MS && upToMs > startMs - TTL_MS && fromMs < endMs + TTL_MS
+  return worker.delays.values().some(({ fromMs, upToMs }) =>
+    upToMs > startMs - TTL_MS && fromMs < endMs + TTL_MS
   );
 }
 
@@ -425,6 +444,8 @@ export async function runQueueModel(seed: number, faults: Faults) {
   assertEquals(problems, [], `seed ${seed}, faults: ${faults}`);
   const deliveries = run.messages.flatMap(({ deliveries }) => deliveries);
   return {
+    blocked: run.messages.filter(({ blockMs }) => blockMs > 0).flatMap(({ deliveries }) => deliveries)
+      .filter(({ startMs, endMs = startMs }) => endMs > startMs).length,
     lost: deliveries.filter(({ isReportedLost }) => isReportedLost).length,
     postponed: deliveries.filter(({ outcome }) => outcome === "postponed").length,
     handedBack: deliveries.filter(({ outcome }) => outcome === "handedBack").length,
@@ -441,6 +462,8 @@ if (import.meta.main) {
         Deno.exitCode = 1;
       });
     }
+    const doneCount = seed - firstSeed + 1;
+    if (doneCount % 25 === 0) console.log(`${doneCount} of ${seedCount} seeds`);
   }
   console.log(Deno.exitCode === 0 ? `${seedCount} seeds passed` : "failed");
 }

@@ -9,7 +9,7 @@ slowTest(
   "without faults, a message is delivered again only after its handler throws or is stopped",
   async () => {
     const runs = await Array.fromAsync(SEEDS, (seed) => runQueueModel(seed, "none"));
-    for (const kind of ["postponed", "handedBack", "retried"] as const) {
+    for (const kind of ["blocked", "postponed", "handedBack", "retried"] as const) {
       assert(runs.some((counts) => counts[kind] > 0), `no message was ${kind}`);
     }
   },
