@@ -71,7 +71,7 @@ export const QUEUE_MESSAGE: Schema<QueueMessage> = record({
 export function encodeQueueMessage(message: QueueMessage): Uint8Array {
   const writer = new ByteWriter(message.value.length + 32);
   QUEUE_MESSAGE.write(writer, message);
-  return writer.finish();
+  return writer.take();
 }
 
 /** Decodes a message into views of `encoded`. Returns undefined if it is malformed. */

@@ -108,9 +108,17 @@ export class QueueUsage {
 
 /** The part of a message's headroom that it has not used yet. */
 function measureHeadroom(value: Uint8Array, hasExpiry: boolean): number {
+  return Math.max(0, DELIVERIES_BYTES - measureDeliveries(value)) + (hasExpiry ? 0 : EXPIRY_OVERHEAD_BYTES);
+}
+
+function measureDeliveries(value: Uint8Array): number {
+  // Most messages never fail, so every field is a zero byte and need not be decoded.
+  let zeroCount = 0;
+  while (zeroCount < DELIVERIES.minBytes && value[zeroCount] === 0) zeroCount++;
+  if (zeroCount === DELIVERIES.minBytes) return zeroCount;
   const reader = new ByteReader(value);
   DELIVERIES.read(reader);
-  return Math.max(0, DELIVERIES_BYTES - reader.offset) + (hasExpiry ? 0 : EXPIRY_OVERHEAD_BYTES);
+  return reader.offset;
 }
 
 /** Applies the rule to the store as it is now. */
