@@ -14,6 +14,8 @@ import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts"
 import { TestCluster } from "../../support/processes/cluster.ts";
 import { type LockContentionResult, runLockContention } from "./lock_contention.ts";
 
+const DEFAULT_MINUTES = 10;
+
 async function main({ minutes, seed, nodeCount }: ChaosSettings): Promise<number> {
   console.log(`lock contention: ${nodeCount} nodes, ${minutes} min, seed ${seed}`);
   const startMs = performance.now();
@@ -58,9 +60,9 @@ function seconds(ms: number): string {
 
 if (import.meta.main) {
   exitOnSignals();
-  const settings = parseSettings(Deno.args);
+  const settings = parseSettings(Deno.args, DEFAULT_MINUTES);
   if (settings === undefined) {
-    console.error("usage: deno task stress locks --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7]");
+    console.error("usage: deno task stress locks [--minutes MINUTES] [--seed SEED] [--nodes 1|3|5|7]");
   }
   Deno.exit(settings === undefined ? 2 : await main(settings));
 }

@@ -18,10 +18,11 @@ import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts"
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
 import { straceProblem } from "../../support/processes/strace.ts";
 
+const DEFAULT_MINUTES = 30;
 const ROUND_MS = 25_000;
 /** A few minutes: long enough for the logs to grow, short enough to compare them quickly. */
 const ROUNDS_PER_CLUSTER = 8;
-const USAGE = "usage: deno task stress chaos --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7]";
+const USAGE = "usage: deno task stress chaos [--minutes MINUTES] [--seed SEED] [--nodes 1|3|5|7]";
 
 class Totals {
   rounds = 0;
@@ -58,7 +59,7 @@ class Totals {
 }
 
 async function main(): Promise<number> {
-  const settings = parseSettings(Deno.args);
+  const settings = parseSettings(Deno.args, DEFAULT_MINUTES);
   if (settings === undefined) {
     console.error(USAGE);
     return 2;

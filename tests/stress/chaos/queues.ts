@@ -20,6 +20,7 @@ import type { Job } from "./queue_worker.ts";
 import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts";
 import { eventually, sleep } from "../../support/waiting.ts";
 
+const DEFAULT_MINUTES = 1;
 const WORKER = fileURLToPath(new URL("queue_worker.ts", import.meta.url));
 const MESSAGES = 50_000;
 const BATCH_SIZE = 100;
@@ -136,10 +137,10 @@ async function produce(client: Client, durationMs: number): Promise<void> {
 if (import.meta.main) {
   exitOnSignals();
   const args = Deno.args.filter((arg) => arg !== "--no-faults");
-  const settings = parseSettings(args.length === 0 ? ["--minutes", "1"] : args);
+  const settings = parseSettings(args, DEFAULT_MINUTES);
   if (settings === undefined) {
     console.error(
-      "usage: deno task stress queues --minutes MINUTES [--seed SEED] [--nodes 1|3|5|7] [--no-faults]",
+      "usage: deno task stress queues [--minutes MINUTES] [--seed SEED] [--nodes 1|3|5|7] [--no-faults]",
     );
   }
   Deno.exit(settings === undefined ? 2 : await main(settings, !Deno.args.includes("--no-faults")));

@@ -12,7 +12,7 @@ export interface ChaosSettings {
 }
 
 /** Returns undefined if the arguments are invalid. */
-export function parseSettings(args: string[]): ChaosSettings | undefined {
+export function parseSettings(args: string[], defaultMinutes: number): ChaosSettings | undefined {
   let hasUnknownArgument = false;
   const flags = parseArgs(args, {
     string: ["minutes", "seed", "nodes"],
@@ -22,7 +22,7 @@ export function parseSettings(args: string[]): ChaosSettings | undefined {
       return false;
     },
   });
-  const minutes = Number(flags.minutes);
+  const minutes = Number(flags.minutes ?? defaultMinutes);
   const seed = Number(flags.seed);
   const nodeCount = Number(flags.nodes);
   const isValid = !hasUnknownArgument && minutes > 0 && Number.isSafeInteger(seed) &&
