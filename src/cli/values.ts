@@ -25,10 +25,11 @@ export function integer(min: number, max = Number.MAX_SAFE_INTEGER): Parser<numb
   };
 }
 
-/** Parses a duration such as `500ms`, `1.5s` or `30d` to whole milliseconds. */
+/** Parses a duration such as `500ms`, `1.5s` or `30d` and rounds it up to whole milliseconds. */
 export function duration(minMs = 1, maxMs = MAX_TTL_MS): Parser<number> {
   return (text, source) => {
-    const ms = text === "0" ? 0 : Math.round(durationToMs(text));
+    // Without the precision, 1.1h would be rounded up from 3960000.0000000005.
+    const ms = text === "0" ? 0 : Math.ceil(Number(durationToMs(text).toPrecision(15)));
     if (ms >= minMs && ms <= maxMs) return ms;
     rejectValue(text, source, `a duration from ${minMs}ms to ${toDurationText(maxMs)}, such as 500ms or 5s`);
   };

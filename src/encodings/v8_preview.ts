@@ -28,7 +28,7 @@ export const JSON_CHARACTERS_PER_BYTE = 8;
 const MAX_REPEATED_CHARACTERS = 200_000;
 /** Conversion to decimal takes superlinear time, so larger BigInts are shown by their size. */
 const MAX_BIGINT_BYTES = 256;
-/** In a short preview, one byte array must leave room for the fields after it. */
+/** In a short preview, one byte array must leave space for the fields after it. */
 const SHORT_BUFFER_BYTES = 64;
 const BUFFER_BYTES_PER_SLICE = 2 * 1024;
 const MAX_BYTES_PER_CHARACTER = 4;

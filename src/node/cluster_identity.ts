@@ -77,7 +77,7 @@ export class ClusterIdentity {
   /** Records a message from a foreign node. Returns the fatal error if this node is the misplaced one. */
   recordForeign(sender: PeerEnvelope, { type }: Pick<PeerMessage, "type">, nowMs: number): Error | undefined {
     // After a restore, old nodes may return on other hosts and ask for votes under the IDs of this node's peers. Only a
-    // notice, which answers this node's own message, shows that its sender is at a peer's address.
+    // notice, a response to this node's own message, shows that its sender is at a peer's address.
     const { advertised } = this;
     const hasOtherUid = sender.clusterId === advertised.clusterId && !isSameCluster(sender, advertised);
     if (hasOtherUid && type !== FOREIGN_NODE_NOTICE.type) return undefined;

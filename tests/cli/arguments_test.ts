@@ -2,6 +2,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { flag, option, parseArguments } from "../../src/cli/arguments.ts";
 import { UsageError } from "../../src/cli/errors.ts";
+import { duration } from "../../src/cli/values.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/arguments.golden" with { type: "text" };
 
@@ -53,4 +54,9 @@ Deno.test("-h requests help unless it is an option value", async () => {
 Deno.test("an option with a single dash gets its own spelling as the hint", async () => {
   const findHint = () => Promise.resolve("it belongs to another command");
   await assertRejects(() => parseArguments(["-json"], OPTIONS, findHint), UsageError, "did you mean --json?");
+});
+
+Deno.test("a fraction of a millisecond is rounded up, but a floating-point error is not", () => {
+  const parsed = ["0.2ms", "1.0001s", "1.1h"].map((text) => duration(0)(text, "--delay"));
+  assertEquals(parsed, [1, 1_001, 3_960_000]);
 });

@@ -49,7 +49,7 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   readonly fsyncs = new Histogram();
   readonly applies = new Histogram();
   /**
-   * Each request counts once, at the node that answered the client, so these also give the request rates. Requests that
+   * Each request counts once, at the node that served the client, so these also give the request rates. Requests that
    * arrive together on the client port are recorded with the latency of the first.
    */
   readonly latencies: Readonly<Record<RequestKind, Histogram>> = {
@@ -114,7 +114,7 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
     const first: ClientResponse | undefined = Array.isArray(responses) ? responses[0] : undefined;
     if (first?.type === "ErrorResponse") this.requestsFailed.add(first.code);
     if (timed === undefined) return;
-    // A request that is answered immediately, such as a stale read, cannot represent those that follow it.
+    // A request that is served immediately, such as a stale read, cannot represent those that follow it.
     if (this.#timed[timed.kind] === timed) this.#timed[timed.kind] = undefined;
     // The client repeats a redirected request at the leader, where it counts.
     if (first?.type === "RedirectResponse") return;

@@ -14,7 +14,7 @@ export interface Interval {
   /** Unix time in milliseconds. */
   readonly endMs: number;
   readonly durationMs: number;
-  /** Client requests answered by this node. */
+  /** Client requests served by this node. */
   readonly reads: number;
   readonly writes: number;
   /** Request latencies on this node. */

@@ -21,7 +21,7 @@ import { TlsIdentity } from "./tls.ts";
 /** A dynamic import, so that CLI commands that don't use TLS never load it. */
 const { duplexPair } = await import("node:stream");
 
-/** Deno accepts a handshake message of 64 KiB. This leaves room for the framing and the messages around it. */
+/** Deno accepts a handshake message of 64 KiB. This leaves space for the framing and the messages around it. */
 const MAX_CHAIN_BYTES = 60_000;
 /** The handshake takes milliseconds, but Deno does not report every failure. */
 const TIMEOUT_MS = 30_000;

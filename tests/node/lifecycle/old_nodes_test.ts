@@ -23,6 +23,6 @@ Deno.test("old nodes that campaign from elsewhere do not stop a node that is bet
   assertEquals(receiveFromOldNodes("RequestVoteRequest"), undefined);
 });
 
-Deno.test("a node stops if another cluster answers at the addresses of most of its voters", () => {
+Deno.test("a node stops if another cluster responds at the addresses of most of its voters", () => {
   assertExists(receiveFromOldNodes(FOREIGN_NODE_NOTICE.type));
 });

@@ -80,7 +80,7 @@ Deno.test("keeps the last ten minutes in five-second intervals", () => {
   });
 });
 
-Deno.test("requests that are answered immediately all count, although they arrive together", () => {
+Deno.test("requests that are served immediately all count, although they arrive together", () => {
   const { metrics } = new Fixture();
   for (let sent = 0; sent < 3; sent++) {
     const requester = { timed: undefined };
