@@ -260,7 +260,8 @@ MEMBER = {
 }
 FOLLOWER = {
     "id": INTEGER, "role": MEMBER_ROLE, "mode": ("probe", "replicate", "snapshot"),
-    **integers("matchIndex sinceContactMs roundTripMs ackMs"), "stateDiffers": BOOL, "matchedClockMs": INTEGER,
+    **integers("matchIndex sinceContactMs roundTripMs ackMs"), "stateDiffers": BOOL, "stateDiffered": BOOL,
+    "matchedClockMs": INTEGER, "isWallClockKnown": BOOL, **integers("wallAheadMs wallBehindMs"),
 }
 VOTE = {
     "id": INTEGER, "result": ("none", "granted", "rejected"),
@@ -280,7 +281,9 @@ STATUS = {
     "clockMs": INTEGER,
     "warnings": [TEXT, 16], **integers("snapshotIndex firstLogIndex"), "isAgeKnown": BOOL, "ageMs": INTEGER,
     "traffic": [integers("id heartbeats entries elections snapshots others sinceContactMs"), 16],
-    "rates": [integers("wallMs durationMs reads writes readP50Us readP99Us writeP50Us writeP99Us"), 120],
+    "rates": [
+        integers("wallMs durationMs reads writes readP50Us readP99Us writeP50Us writeP99Us failures slowFailures"), 120,
+    ],
     "events": [{"wallMs": INTEGER, "kind": WORD, "text": TEXT, "leaderlessMs": INTEGER, "peer": INTEGER}, 64],
 }
 MESSAGES = {

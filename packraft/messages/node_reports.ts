@@ -41,8 +41,15 @@ export type FollowerReport = {
   readonly ackMs: number;
   /** Whether its state digest differs from the leader's. Either of the two may be the wrong one. */
   readonly stateDiffers: boolean;
-  /** Its `clockMs` when it last sent a current digest that equals the leader's; 0 if there is no such match. */
+  /** Whether the digests differed at an earlier entry and then matched again. Either may have been the wrong one. */
+  readonly stateDiffered: boolean;
+  /** Its `clockMs` when its current and earlier digests last equaled the leader's; 0 if there is no such match. */
   readonly matchedClockMs: number;
+  /** Whether the leader has compared their wall clocks. If not, the next two fields are 0. */
+  readonly isWallClockKnown: boolean;
+  /** The least by which its wall clock is ahead of the leader's, or behind it. At most one of the two is not 0. */
+  readonly wallAheadMs: number;
+  readonly wallBehindMs: number;
 };
 /** Schema for {@linkcode FollowerReport}. */
 export const FOLLOWER_REPORT: Schema<FollowerReport> = record({
@@ -54,7 +61,11 @@ export const FOLLOWER_REPORT: Schema<FollowerReport> = record({
   roundTripMs: varint,
   ackMs: varint,
   stateDiffers: bool,
+  stateDiffered: bool,
   matchedClockMs: varint,
+  isWallClockKnown: bool,
+  wallAheadMs: varint,
+  wallBehindMs: varint,
 });
 
 /** One voter's response to a candidate or pre-candidate. */
@@ -123,13 +134,17 @@ export type RateReport = {
   /** The end of the interval on the node's wall clock, as Unix time in ms. */
   readonly wallMs: number;
   readonly durationMs: number;
+  /** The requests that succeeded. */
   readonly reads: number;
   readonly writes: number;
-  /** Latency percentiles in microseconds; 0 if there were no such requests. */
+  /** Their latency percentiles in microseconds; 0 if there were no such requests. */
   readonly readP50Us: number;
   readonly readP99Us: number;
   readonly writeP50Us: number;
   readonly writeP99Us: number;
+  /** The requests that failed, and those of them that took more than 500 ms. */
+  readonly failures: number;
+  readonly slowFailures: number;
 };
 /** Schema for {@linkcode RateReport}. */
 export const RATE_REPORT: Schema<RateReport> = record({
@@ -141,6 +156,8 @@ export const RATE_REPORT: Schema<RateReport> = record({
   readP99Us: varint,
   writeP50Us: varint,
   writeP99Us: varint,
+  failures: varint,
+  slowFailures: varint,
 });
 
 /** Why a node cannot write to disk. While blocked, it serves reads but acknowledges nothing new. */

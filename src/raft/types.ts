@@ -386,6 +386,8 @@ export type RaftEvent =
   | { readonly kind: "transferFailed"; readonly to: NodeId; readonly reason: string }
   /** The state of `node` differs from the majority's, starting at `index`. */
   | { readonly kind: "diverged"; readonly node: NodeId; readonly index: number }
+  /** The state of `node` differed from the leader's somewhere in (`after`, `upTo`], but is equal again. */
+  | { readonly kind: "stateDiffered"; readonly node: NodeId; readonly after: number; readonly upTo: number }
   /** The leader's log persistently conflicts with the locally committed entry at `index`. */
   | { readonly kind: "contradicted"; readonly leader: NodeId; readonly index: number }
   /** A peer reports that this node has a later incarnation or has lost acknowledged entries. */

@@ -78,16 +78,12 @@ export class ReplicaReader {
     work: (isLocal: boolean) => Result,
     keyspace: Keyspace = "etcd",
   ): Promise<Result> {
-    return new Promise((resolve, reject) => {
+    return new Promise((resolve, fail) => {
       const { backend, platform } = this;
       const startMs = platform.now();
       const succeed = (result: Result) => {
         backend.recordLatency("read", platform.now() - startMs);
         resolve(result);
-      };
-      const fail = (error: unknown) => {
-        backend.recordLatency("read", platform.now() - startMs);
-        reject(error);
       };
       const limits = { deadlineMs: startMs + timeoutMs, signal };
       const version = Math.max(this.#acknowledgedVersions.etcd, this.#acknowledgedVersions[keyspace]);

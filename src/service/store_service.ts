@@ -119,10 +119,10 @@ export class StoreService extends StoreCalls {
       if (reader.version < written.index) {
         await reader.whenApplied(written.index, deadlineMs, findKeyspace(fields));
       }
+      reader.backend.recordLatency("write", reader.platform.now() - startMs);
       return written;
     } finally {
       reader.backend.countObservers(-1);
-      reader.backend.recordLatency("write", reader.platform.now() - startMs);
     }
   }
 

@@ -17,6 +17,7 @@ import type { ConnectionHandle, HttpRequest } from "../../net/http/mod.ts";
 /** Requests with these headers count as remote, even if the proxy runs locally. */
 const PROXY_HEADERS = ["forwarded", "x-forwarded-for"];
 
+export const ETCD_GRPC_PATH = /^\/(etcdserverpb|v3lockpb|v3electionpb|grpc)\./;
 export const ETCD_JSON_PATH = /^\/v3(beta)?\//;
 /** A port alone means localhost to Go (`etcdctl --endpoints :9101`), and no browser can send it. */
 const LOOPBACK_HOSTS = /^(localhost|127\.[0-9.]+|\[::1\])(:\d+)?$|^:\d+$/i;
@@ -29,14 +30,23 @@ export interface AuthRequest extends Pick<HttpRequest, "headers" | "authority"> 
 
 /** As on the client port, a token overrides a certificate. */
 export function getCredentials({ headers, path, connection: { certificate } }: AuthRequest): Credentials {
-  const authorization = headers.get("authorization");
-  // etcd's clients send a token without a scheme: in Authorization to the JSON gateway, and in `token` over gRPC.
-  // Over TLS, python-etcd3 sends that field twice. Like etcd, use the first.
-  const bare = ETCD_JSON_PATH.test(path ?? "") ? authorization : headers.get("token")?.split(", ", 1)[0];
-  const token = parseBearerToken(authorization) ?? parseBearerToken(`Bearer ${bare ?? ""}`);
+  const token = parseBearerToken(headers.get("authorization")) ??
+    parseBearerToken(`Bearer ${findBareToken(headers, path ?? "") ?? ""}`);
   return token === undefined
     ? { certificateName: certificate?.name, isCommonName: certificate?.isCommonName }
     : { token };
+}
+
+/**
+ * etcd's clients send a token without a scheme. Over gRPC, most put it in the `token` field, and those for Erlang, Rust
+ * and .NET in `authorization`. The JSON gateway has only the latter.
+ */
+function findBareToken(headers: AuthRequest["headers"], path: string): string | undefined {
+  const authorization = headers.get("authorization");
+  if (ETCD_JSON_PATH.test(path)) return authorization;
+  const field = headers.get("token") ?? (ETCD_GRPC_PATH.test(path) ? authorization : undefined);
+  // Over TLS, python-etcd3 sends the field twice. Like etcd, use the first.
+  return field?.split(", ", 1)[0];
 }
 
 export class HttpAuthenticator {

@@ -92,6 +92,7 @@ export class JsonApi implements Gateway {
     const header = (name: string) => request.headers.get(name);
     let action = "";
     let response: HttpResponse;
+    let thrown: unknown;
     try {
       const { operation, pathParameters } = findOperation(this.#operations, method, path);
       action = `${method} ${operation.path}`;
@@ -119,8 +120,9 @@ export class JsonApi implements Gateway {
       if (error instanceof HttpError && error.code === "overloaded") onOverload(error.message);
       response = toResponse(errorReply(error));
       audit.onResponse(request, action, response.status);
+      thrown = error;
     }
-    metrics.record(clock.now() - startMs, response.status);
+    metrics.record(clock.now() - startMs, response.status, thrown);
     return response;
   }
 

@@ -72,6 +72,7 @@ export class KvConnectGateway implements Gateway {
   async handle(request: HttpRequest): Promise<HttpResponse> {
     const startMs = this.#options.clock.now();
     let response: HttpResponse;
+    let thrown: unknown;
     try {
       response = await this.#handle(request);
     } catch (error) {
@@ -79,8 +80,9 @@ export class KvConnectGateway implements Gateway {
       if (code === "overloaded") this.#options.onOverload?.(message);
       this.#options.audit?.onResponse(request, "KV Connect", status);
       response = { ...textResponse(status, message, headers), body: message };
+      thrown = error;
     }
-    this.#options.metrics?.record(this.#options.clock.now() - startMs, response.status);
+    this.#options.metrics?.record(this.#options.clock.now() - startMs, response.status, thrown);
     return response;
   }
 

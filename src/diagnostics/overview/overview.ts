@@ -122,9 +122,13 @@ export interface BrokenLink {
 export interface LoadSample {
   /** The end of the interval, as Unix time. */
   readonly wallMs: number;
+  /** Successful requests. */
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
-  /** Latency percentiles; null if there were no requests. */
+  /** Failed requests, and those of them that took more than half a second. */
+  readonly failuresPerSecond: number;
+  readonly slowFailuresPerSecond: number;
+  /** Latency percentiles of the successful requests; null if there were none. */
   readonly writeP50Ms: number | null;
   readonly writeP99Ms: number | null;
   readonly readP50Ms: number | null;

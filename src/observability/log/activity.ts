@@ -173,6 +173,7 @@ const TRACKED_EVENTS: ReadonlySet<ReplicaEvent["kind"]> = new Set([
   "stepDown",
   "transferStarted",
   "diverged",
+  "stateDiffered",
   "superseded",
   "followerLostEntries",
   "duplicateNodeId",

@@ -355,6 +355,9 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       return `detected that its committed entry ${event.index} conflicts with the log of node ${event.leader}`;
     case "diverged":
       return `detected that the state of node ${event.node} diverged from the majority at entry ${event.index}`;
+    case "stateDiffered":
+      return `detected that its state differed from that of node ${event.node} between entries ${event.after} and ` +
+        `${event.upTo}; they are equal again, and either may have been wrong`;
     case "disputed":
       return `detected that its state diverged from ${nodeList(event.by)} at entry ${event.index}, ` +
         "with no majority on either side";

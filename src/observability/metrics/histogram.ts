@@ -96,6 +96,10 @@ export class Histogram {
   }
 }
 
+export function countSamples(buckets: Buckets): number {
+  return buckets.reduce((sum, count) => sum + count, 0);
+}
+
 export function bucketsSince(before: Buckets, now: Buckets): Buckets {
   return now.map((count, at) => count - (before[at] ?? 0));
 }
@@ -105,7 +109,7 @@ export function bucketsSince(before: Buckets, now: Buckets): Buckets {
  * Undefined if there are no samples.
  */
 export function quantileMs(buckets: Buckets, quantile: number): number | undefined {
-  const total = buckets.reduce((sum, count) => sum + count, 0);
+  const total = countSamples(buckets);
   if (total === 0) return undefined;
   const rank = quantile * total;
   let below = 0;

@@ -24,18 +24,19 @@ export interface NodeMetricsOptions {
   readonly wallNow: () => number;
 }
 
-/** One timed request, which represents all requests of its kind from the same event loop iteration. */
+/** Shared by all requests of one kind that arrived in the same event loop iteration. */
 export interface RequestTiming {
   readonly kind: RequestKind;
   readonly startMs: number;
-  count: number;
+  /** How many of them have succeeded in the current iteration. */
+  servedCount: number;
 }
 
 export interface TimedRequester {
   timed: RequestTiming | undefined;
   /**
    * Set for the HTTP APIs. Their writes may be forwarded or attempted twice, and their reads never reach the replica, so
-   * the service of the node that the client called records their latency.
+   * the node that the client called records their outcome, not the replica.
    */
   readonly isTimedByService?: boolean;
 }
@@ -49,14 +50,15 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   readonly fsyncs = new Histogram();
   readonly applies = new Histogram();
   /**
-   * Each request counts once, at the node that served the client, so these also give the request rates. Requests that
-   * arrive together on the client port are recorded with the latency of the first.
+   * Each successful request counts once, at the node that served the client, so these also give the throughput.
    */
   readonly latencies: Readonly<Record<RequestKind, Histogram>> = {
     read: new Histogram(),
     write: new Histogram(),
     other: new Histogram(),
   };
+  /** Kept apart: without a quorum, clients retry and are rejected quickly, which would look like a fast cluster. */
+  readonly failures = new Histogram();
   readonly elections = new LabeledCounter();
   readonly votesRejected = new LabeledCounter();
   readonly entriesRejected = new LabeledCounter();
@@ -73,6 +75,8 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   /** The start of the current iteration. */
   #startMs = 0;
   #timed: Partial<Record<RequestKind, RequestTiming>> = {};
+  /** Recorded when the iteration ends, which saves reading the clock for each response. */
+  readonly #served: RequestTiming[] = [];
   /** The arrival time of the oldest write that has not been proposed yet. */
   #queuedMs: number | undefined;
   #queuedCount = 0;
@@ -81,7 +85,8 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   constructor(options: NodeMetricsOptions) {
     this.#options = options;
     const latencies = { read: this.latencies.read, write: this.latencies.write };
-    this.recent = new RecentMetrics({ latencies, commits: this.commits, wallMs: options.wallNow });
+    const { commits, failures } = this;
+    this.recent = new RecentMetrics({ latencies, commits, failures, wallMs: options.wallNow });
   }
 
   wallNow(): number {
@@ -99,26 +104,31 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
 
   onRequest(requester: TimedRequester, request: ClientRequest): void {
     const kind = classifyRequest(request.type);
-    const count = countRequests(request);
     if (kind === "write") {
       this.#queuedMs ??= this.#startMs;
-      this.#queuedCount += count;
+      this.#queuedCount += countRequests(request);
     }
     if (requester.isTimedByService) return;
-    const timed = this.#timed[kind];
-    if (timed === undefined) this.#timed[kind] = requester.timed = { kind, startMs: this.#startMs, count };
-    else timed.count += count;
+    this.#timed[kind] ??= { kind, startMs: this.#startMs, servedCount: 0 };
+    requester.timed = this.#timed[kind];
   }
 
   onResponse({ timed }: TimedRequester, responses: Iterable<ClientResponse>): void {
-    const first: ClientResponse | undefined = Array.isArray(responses) ? responses[0] : undefined;
-    if (first?.type === "ErrorResponse") this.requestsFailed.add(first.code);
     if (timed === undefined) return;
-    // A request that is served immediately, such as a stale read, cannot represent those that follow it.
-    if (this.#timed[timed.kind] === timed) this.#timed[timed.kind] = undefined;
-    // The client repeats a redirected request at the leader, where it counts.
-    if (first?.type === "RedirectResponse") return;
-    this.latencies[timed.kind].add(this.#options.now() - timed.startMs, timed.count);
+    const first: ClientResponse | undefined = Array.isArray(responses) ? responses[0] : undefined;
+    if (first?.type === "ErrorResponse") {
+      return this.recordFailure(first.code, this.#options.now() - timed.startMs);
+    }
+    const count = countServed(first);
+    if (count === 0) return;
+    if (timed.servedCount === 0) this.#served.push(timed);
+    timed.servedCount += count;
+  }
+
+  /** Records a request of any API whose client gets an error. `code` must not come from input. */
+  recordFailure(code: string, durationMs: number): void {
+    this.requestsFailed.add(code);
+    this.failures.add(durationMs);
   }
 
   onApplied(durationMs: number): void {
@@ -133,6 +143,10 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   onFlushed(log: LogProgress): void {
     const startMs = this.#startMs;
     const endMs = this.#options.now();
+    for (let timed = this.#served.pop(); timed !== undefined; timed = this.#served.pop()) {
+      this.latencies[timed.kind].add(endMs - timed.startMs, timed.servedCount);
+      timed.servedCount = 0;
+    }
     if (this.#queuedMs !== undefined && (log.role !== "leader" || log.lastLogIndex > this.#lastLogIndex)) {
       // A flush proposes either all queued writes or none.
       if (log.role === "leader") this.queue.add(startMs - this.#queuedMs, this.#queuedCount);
@@ -191,6 +205,13 @@ const SNAPSHOT_EVENTS = {
   snapshotRejected: "rejected",
   sendingSnapshot: "sent",
 } as const;
+
+/** The client repeats a redirected request, and each put of a batch that had no effect. They count then. */
+function countServed(response: ClientResponse | undefined): number {
+  if (response?.type === "RedirectResponse") return 0;
+  if (response?.type !== "PutManyResponse") return 1;
+  return response.indexes.reduce((count, index) => index > 0 ? count + 1 : count, 0);
+}
 
 export function classifyRequest(type: string): RequestKind {
   switch (type) {

@@ -16,6 +16,8 @@ export function toRateReports({ intervals }: Pick<RecentMetrics, "intervals">): 
     readP99Us: microseconds(interval.readP99Ms),
     writeP50Us: microseconds(interval.writeP50Ms),
     writeP99Us: microseconds(interval.writeP99Ms),
+    failures: interval.failures,
+    slowFailures: interval.slowFailures,
   }));
 }
 

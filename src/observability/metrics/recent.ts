@@ -3,25 +3,37 @@
  *
  * @module
  */
-import { type Buckets, bucketsSince, type Histogram, quantileMs } from "./histogram.ts";
+import {
+  BOUNDS_MS,
+  type Buckets,
+  bucketsSince,
+  countSamples,
+  type Histogram,
+  quantileMs,
+} from "./histogram.ts";
 
 const INTERVAL_MS = 5_000;
 const MAX_INTERVALS = 120;
 const MAX_GAPS = 50;
+/** Matches DraftySlowFailures in `deploy/alerts.yml`. It must be the bound of a bucket. */
+const SLOW_FAILURE_MS = 500;
 
 /** Metrics for one interval. Latencies are null if there were no samples. */
 export interface Interval {
   /** Unix time in milliseconds. */
   readonly endMs: number;
   readonly durationMs: number;
-  /** Client requests served by this node. */
+  /** Client requests that this node served successfully. */
   readonly reads: number;
   readonly writes: number;
-  /** Request latencies on this node. */
+  /** Their latencies. */
   readonly readP50Ms: number | null;
   readonly readP99Ms: number | null;
   readonly writeP50Ms: number | null;
   readonly writeP99Ms: number | null;
+  /** Client requests that failed, and those of them that took more than half a second. */
+  readonly failures: number;
+  readonly slowFailures: number;
   /** Commit latencies; leader only. */
   readonly commitP50Ms: number | null;
   readonly commitP99Ms: number | null;
@@ -44,6 +56,7 @@ interface Baseline {
 export interface RecentMetricsOptions {
   readonly latencies: { readonly read: Histogram; readonly write: Histogram };
   readonly commits: Histogram;
+  readonly failures: Histogram;
   readonly wallMs: () => number;
 }
 
@@ -72,15 +85,19 @@ export class RecentMetrics {
 
   /** Closes the current interval and starts the next. */
   roll(nowMs: number): void {
-    const { latencies, commits, wallMs } = this.#options;
-    const buckets = [latencies.read, latencies.write, commits].map((histogram) => [...histogram.buckets]);
+    const { latencies, commits, failures, wallMs } = this.#options;
+    const buckets = [latencies.read, latencies.write, commits, failures].map(({ buckets }) => [...buckets]);
     const before = this.#baseline;
     this.#baseline = { nowMs, buckets };
     if (before === undefined) return;
-    const [read, write, commit] = buckets.map((now, at) => {
+    const [read, write, commit, failure] = buckets.map((now, at) => {
       const delta = bucketsSince(before.buckets[at] ?? [], now);
-      const count = delta.reduce((sum, each) => sum + each, 0);
-      return { count, p50: quantileMs(delta, 0.5) ?? null, p99: quantileMs(delta, 0.99) ?? null };
+      return {
+        count: countSamples(delta),
+        slowCount: countSamples(delta.slice(BOUNDS_MS.indexOf(SLOW_FAILURE_MS) + 1)),
+        p50: quantileMs(delta, 0.5) ?? null,
+        p99: quantileMs(delta, 0.99) ?? null,
+      };
     });
     this.#intervals.push({
       endMs: wallMs(),
@@ -91,6 +108,8 @@ export class RecentMetrics {
       readP99Ms: read?.p99 ?? null,
       writeP50Ms: write?.p50 ?? null,
       writeP99Ms: write?.p99 ?? null,
+      failures: failure?.count ?? 0,
+      slowFailures: failure?.slowCount ?? 0,
       commitP50Ms: commit?.p50 ?? null,
       commitP99Ms: commit?.p99 ?? null,
     });

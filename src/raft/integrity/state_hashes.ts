@@ -7,8 +7,8 @@
 /** A few seconds at peak load: enough to find the first divergent entry while writes continue. */
 const CAPACITY = 65_536;
 
-/** A search skips this many of the oldest hashes, which would be evicted before it finishes. */
-const EVICTION_MARGIN = CAPACITY / 4;
+/** A comparison uses only this many of the newest hashes. The others could be evicted before it finishes. */
+export const STABLE_HASH_COUNT = CAPACITY * 3 / 4;
 
 export class StateHashes {
   #hashes = new Uint32Array(256);
@@ -23,7 +23,7 @@ export class StateHashes {
 
   /** Hashes after this index are not about to be evicted. */
   get stableAfter(): number {
-    return Math.max(this.#after, this.#upTo - CAPACITY + EVICTION_MARGIN);
+    return Math.max(this.#after, this.#upTo - STABLE_HASH_COUNT);
   }
 
   /** Records the hash at `index`. A non-consecutive index discards all earlier hashes. */

@@ -51,6 +51,11 @@ export class WallClocks {
     return best === undefined ? -Infinity : this.#local.uptimeMs + best.offsetMs;
   }
 
+  /** The last reading as it was received, or 0 if there is none. */
+  latestMs(node: NodeId): number {
+    return this.#readings.get(node)?.at(-1)?.wallMs ?? 0;
+  }
+
   #isValid({ receivedMs }: Reading, maxAgeMs: number): boolean {
     return this.#local.runningMs - receivedMs <= maxAgeMs;
   }

@@ -43,7 +43,7 @@ export interface ServiceBackend {
     limits: WriteLimits,
     onOutcome: OnOutcome,
   ): void;
-  /** Records a finished request of this node's own callers in the metrics. */
+  /** Records a successful request of this node's own callers in the metrics. Each API records its failures. */
   recordLatency(kind: "read" | "write", durationMs: number): void;
   /** See `Replica.readIndex`. */
   readIndex(onDone: (failure: string | undefined) => void): void;
@@ -118,11 +118,10 @@ export class RequestDispatcher implements ServiceBackend {
   }
 
   authorize(identity: Identity, request: ClientRequest): ErrorResponse | undefined {
-    const { access, audit, admission, logger } = this.#options;
+    const { access, audit, logger } = this.#options;
     const denied = access.authorize(identity, request, this.store.nativeRequests !== undefined);
     if (denied === undefined) return void logger.logRequest(IN_LOG, request);
     const rejection = createRejection(denied.code, denied.message);
-    admission.rejections.add(rejection.code);
     audit?.onRejected({ identity, principal: undefined }, request, rejection);
     return rejection;
   }

@@ -1,5 +1,7 @@
 /** Metrics derived from event loop iterations and replica events. */
 import { assertEquals } from "@std/assert";
+import type { ClientRequest, ClientResponse } from "../../../packraft/mod.ts";
+import { createRejection } from "../../../src/service/requests/mod.ts";
 import { createRoleReason, type RoleReason } from "../../../src/raft/role_reasons.ts";
 import { quantileMs } from "../../../src/observability/metrics/histogram.ts";
 import { NodeMetrics } from "../../../src/observability/metrics/mod.ts";
@@ -7,6 +9,11 @@ import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/node_metrics.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
+
+const IDLE = { role: "follower", lastLogIndex: 0, commitIndex: 0 };
+const WRITE = { type: "SubmitRequest" } as ClientRequest;
+const SUCCESS = { type: "SubmitResponse" } as ClientResponse;
+const NO_LEADER = createRejection("noLeader", "no leader");
 
 /** Node metrics with a manual clock. */
 class Fixture {
@@ -21,6 +28,16 @@ class Fixture {
     this.nowMs = startMs + 1;
     this.metrics.onAdvance(startMs);
     this.metrics.onFlushed({ role, lastLogIndex, commitIndex });
+  }
+
+  /** Records writes that arrive together, and get these responses after `durationMs`. */
+  write(durationMs: number, responses: readonly ClientResponse[]): void {
+    this.metrics.onAdvance(this.nowMs);
+    const requesters = responses.map(() => ({ timed: undefined }));
+    for (const requester of requesters) this.metrics.onRequest(requester, WRITE);
+    this.nowMs += durationMs;
+    for (const [at, requester] of requesters.entries()) this.metrics.onResponse(requester, [responses[at]!]);
+    this.metrics.onFlushed(IDLE);
   }
 }
 
@@ -87,5 +104,37 @@ Deno.test("requests that are served immediately all count, although they arrive 
     metrics.onRequest(requester, { type: "QueryRequest", mode: "stale", query: Uint8Array.of(1) });
     metrics.onResponse(requester, []);
   }
+  metrics.onFlushed(IDLE);
   assertEquals(metrics.latencies.read.buckets.reduce((sum, count) => sum + count), 3);
+});
+
+Deno.test("each of the requests that arrive together counts by its own outcome", () => {
+  const fixture = new Fixture();
+  const redirect = { type: "RedirectResponse" } as ClientResponse;
+  fixture.write(10, [SUCCESS, NO_LEADER, NO_LEADER, redirect]);
+  fixture.write(20, [NO_LEADER, SUCCESS, SUCCESS]);
+  const { latencies: { write }, failures, requestsFailed } = fixture.metrics;
+  assertEquals([write.count, write.sumMs], [3, 50]);
+  assertEquals([failures.count, failures.sumMs], [3, 40]);
+  assertEquals([...requestsFailed], [["noLeader", 3]]);
+});
+
+Deno.test("only the puts of a batch that took effect count as writes", () => {
+  const fixture = new Fixture();
+  fixture.write(10, [{ type: "PutManyResponse", indexes: [7, 0, 9, 0, 0] }]);
+  assertEquals(fixture.metrics.latencies.write.count, 2);
+});
+
+Deno.test("an outage shows no writes, and many quick failures do not hide a slow one", () => {
+  const fixture = new Fixture();
+  fixture.iterate(0, "follower", 0, 0);
+  fixture.write(500, Array(1_000).fill(NO_LEADER));
+  fixture.write(4_500, [NO_LEADER]);
+  const { writes, writeP50Ms, failures, slowFailures } = fixture.metrics.recent.intervals.at(-1) ?? {};
+  assertEquals({ writes, writeP50Ms, failures, slowFailures }, {
+    writes: 0,
+    writeP50Ms: null,
+    failures: 1_001,
+    slowFailures: 1,
+  });
 });

@@ -149,7 +149,11 @@ Deno.test("a leader reports its election, and each follower's progress and last 
       roundTripMs: 0,
       ackMs: 0,
       stateDiffers: false,
+      stateDiffered: false,
       matchedClockMs: 0,
+      isWallClockKnown: false,
+      wallAheadMs: 0,
+      wallBehindMs: 0,
     },
     {
       id: 3,
@@ -160,7 +164,11 @@ Deno.test("a leader reports its election, and each follower's progress and last 
       roundTripMs: 0,
       ackMs: 0,
       stateDiffers: false,
+      stateDiffered: false,
       matchedClockMs: 0,
+      isWallClockKnown: false,
+      wallAheadMs: 0,
+      wallBehindMs: 0,
     },
   ]);
 });

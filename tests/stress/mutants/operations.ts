@@ -38,9 +38,9 @@ export default [{
   replace: "isTimedByService: false",
   test: "tests/end_to_end/monitoring_test.ts",
 }, {
-  name: "requests-after-a-stale-read-uncounted",
+  name: "failed-requests-count-as-throughput",
   file: "src/observability/metrics/node_metrics.ts",
-  find: "this.#timed[timed.kind] === timed",
+  find: 'first?.type === "ErrorResponse"',
   replace: "false",
   test: "tests/observability/metrics/node_metrics_test.ts",
 }, {

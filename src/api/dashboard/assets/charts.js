@@ -28,6 +28,12 @@ const KINDS = [
   { title: "Reads", unit: "/s", series: { rate: "reads_per_second" } },
   { title: "Write latency", unit: " ms", series: { p50: "write_p50_ms", p99: "write_p99_ms" } },
   { title: "Read latency", unit: " ms", series: { p50: "read_p50_ms", p99: "read_p99_ms" } },
+  {
+    title: "Failed requests",
+    unit: "/s",
+    series: { all: "failures_per_second", "over 0.5 s": "slow_failures_per_second" },
+    colours: ["--red", "--violet"],
+  },
 ];
 
 /** @param {Overview} overview */
@@ -38,7 +44,7 @@ export function charts({ load, timeline, wall_ms, leader }) {
   const marksMs = outages.map((event) => event.wall_ms);
   const figures = KINDS.map((kind) => {
     const hasData = load.some((sample) => Object.values(kind.series).some((name) => sample[name] !== null));
-    const empty = placeholder(load.length === 0 ? "Collecting data…" : "No requests");
+    const empty = placeholder(load.length === 0 ? "Collecting data…" : "No successful requests");
     return h(
       "figure",
       null,
