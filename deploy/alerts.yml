@@ -60,6 +60,23 @@ groups:
           summary: "The leader has lost contact with node {{ $labels.follower }}."
           action: "Run drafty explain {{ $labels.follower }} to see its address and the connection error."
 
+      - alert: DraftyStateMismatch
+        # Without the instance, so that a change of leader does not restart the timer.
+        expr: max by (job, follower) (drafty_follower_state_mismatch) == 1
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "Node {{ $labels.follower }} and the leader computed different states from the same log. Either may be wrong."
+          action: "Stop any upgrade, keep all data directories, and see State divergence in docs/operating/recovery.md."
+
+      - alert: DraftyClockWrong
+        expr: max by (job, member) (abs(drafty_clock_offset_seconds)) > 5
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The clock of node {{ $labels.member }} differs from another node's by {{ $value | humanizeDuration }}."
+          action: "Run drafty explain, and check the time service (NTP). Until then, delayed jobs can run early or late."
+
       - alert: DraftyDiskFull
         expr: drafty_disk_full == 1
         labels: { severity: page }
@@ -108,6 +125,17 @@ groups:
         annotations:
           summary: "p90 write latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}."
           action: "See the write latency breakdown on the Grafana dashboard."
+
+      - alert: DraftySlowFailures
+        # DraftySlowWrites sees only the writes that succeed. This counts, so quick rejections cannot hide timeouts.
+        expr: >-
+          rate(drafty_failed_request_duration_seconds_count[1m])
+          - ignoring (le) rate(drafty_failed_request_duration_seconds_bucket{le="0.5"}[1m]) > 0
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Requests to {{ $labels.instance }} keep failing after more than half a second."
+          action: "Run drafty explain, and see the error rate on the Grafana dashboard."
 
       - alert: DraftyEventLoopStalled
         expr: histogram_quantile(0.9, rate(drafty_event_loop_iteration_duration_seconds_bucket[5m])) > 0.1

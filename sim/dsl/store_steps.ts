@@ -208,9 +208,10 @@ export class StoreSteps {
     return this.#world.host(node).replica?.store.time.elapsedMs ?? 0;
   }
 
-  /** Corrupts a node's in-memory state from the next entry until the state is rebuilt. */
-  corruptState(node: NodeId): void {
-    this.#world.checker.corruptedStates.corrupt(node, this.#world.host(node).view()?.lastApplied ?? 0);
+  /** Corrupts a node's in-memory state from the next entry until the state is rebuilt, or for `entryCount` entries. */
+  corruptState(node: NodeId, entryCount?: number): void {
+    const lastApplied = this.#world.host(node).view()?.lastApplied ?? 0;
+    this.#world.checker.corruptedStates.corrupt(node, lastApplied, entryCount);
     this.#steps.log(`the state of node ${node} is corrupted`);
   }
 

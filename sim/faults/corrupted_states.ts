@@ -1,53 +1,56 @@
 /**
- * Simulates in-memory state corruption by altering a node's state hashes from some index on. Its data stays
+ * Simulates in-memory state corruption by altering a node's state hashes at some indexes. Its data stays
  * correct, so the other checkers still apply. So do its files, so a restart repairs it.
  *
  * @module
  */
-import type { PeerMessage } from "../../packraft/mod.ts";
 import type { NodeId } from "../../src/raft/mod.ts";
 import type { DivergedError } from "../../src/replica/mod.ts";
 import { Violation } from "../checkers/violation.ts";
 
+/** The state is wrong at the indexes in (`after`, `upTo`]. */
+interface Corruption {
+  readonly after: number;
+  readonly upTo: number;
+}
+
 export class CorruptedStates {
-  /** For each corrupted node, the last index at which its state was correct. */
-  readonly #correctUpTo = new Map<NodeId, number>();
-  #wasAnyCorrupted = false;
+  /** The corruption of each node's current process. */
+  readonly #current = new Map<NodeId, Corruption>();
+  /** Includes repaired ones, because a message about them may still be in flight. */
+  readonly #all: ({ readonly node: NodeId } & Corruption)[] = [];
 
   has(node: NodeId): boolean {
-    return this.#correctUpTo.has(node);
+    return this.#current.has(node);
   }
 
-  /** Corrupts a node's state from the next entry on. */
-  corrupt(node: NodeId, lastApplied: number): void {
-    if (!this.has(node)) this.#correctUpTo.set(node, lastApplied);
-    this.#wasAnyCorrupted = true;
+  /**
+   * Corrupts a node's state from the next entry on.
+   *
+   * @param entryCount ends the corruption after this many entries, as when a wrong value is overwritten
+   */
+  corrupt(node: NodeId, lastApplied: number, entryCount = Infinity): void {
+    if (this.has(node)) return;
+    const corruption = { node, after: lastApplied, upTo: lastApplied + entryCount };
+    this.#current.set(node, corruption);
+    this.#all.push(corruption);
   }
 
   /** The node rebuilt its state from disk or from the leader's snapshot. */
   repair(node: NodeId): void {
-    this.#correctUpTo.delete(node);
+    this.#current.delete(node);
   }
 
-  /**
-   * Alters the hashes in a message that `node` sends or receives. Altering an incoming hash is equivalent to
-   * altering the local hash it is compared with. Each node is corrupted differently.
-   */
-  asSeenBy(node: NodeId, message: PeerMessage): PeerMessage {
-    if (message.type === "AppendEntriesResponse" && this.#isCorruptedAt(node, message.hashIndex)) {
-      return { ...message, stateHash: (message.stateHash ^ node) >>> 0 };
-    }
-    if (message.type === "AppendEntriesRequest" && this.#isCorruptedAt(node, message.divergesAt)) {
-      return { ...message, wrongHash: (message.wrongHash ^ node) >>> 0 };
-    }
-    return message;
+  /** The hash that `node` computes at `index`. Each node is corrupted differently. */
+  alterHash(node: NodeId, index: number, hash: number): number {
+    return this.#isCorruptedAt(node, index) ? (hash ^ node) >>> 0 : hash;
   }
 
   /**
    * A node may stop as diverged only if it is corrupted. A leader may stop over a dispute if any node was.
    */
   checkStop(node: NodeId, { code, index }: DivergedError): void {
-    if (code === "disputed" && !this.#wasAnyCorrupted) {
+    if (code === "disputed" && this.#all.length === 0) {
       throw new Violation(
         "no-false-divergence",
         `node ${node} stopped over a hash dispute, but all states are equal`,
@@ -61,7 +64,20 @@ export class CorruptedStates {
     }
   }
 
+  /** A leader may report a past difference only if one of the two nodes was corrupted in that range. */
+  checkPastDifference(leader: NodeId, follower: NodeId, { after, upTo }: Corruption): void {
+    const isJustified = this.#all.some((corruption) =>
+      [leader, follower].includes(corruption.node) && corruption.after < upTo && corruption.upTo > after
+    );
+    if (isJustified) return;
+    throw new Violation(
+      "no-false-divergence",
+      `node ${leader} reported that node ${follower} differed after entry ${after}, but their states were equal`,
+    );
+  }
+
   #isCorruptedAt(node: NodeId, index: number): boolean {
-    return index > (this.#correctUpTo.get(node) ?? Infinity);
+    const corruption = this.#current.get(node);
+    return corruption !== undefined && index > corruption.after && index <= corruption.upTo;
   }
 }

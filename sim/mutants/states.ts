@@ -16,6 +16,16 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     scenario: "diverged-follower",
   },
   {
+    name: "only-latest-states-compared",
+    summary: "a leader compares only the latest states, so it misses a difference that has ended",
+    origin: "a build that scheduled retries 1 ms late passed the check of a rolling upgrade",
+    hooks: () => ({
+      send: (message) =>
+        message.type === "AppendEntriesRequest" ? { ...message, chainAfter: message.hashIndex } : message,
+    }),
+    scenario: "divergence-that-ends",
+  },
+  {
     name: "leader-is-always-right",
     summary: "a leader declares a follower diverged without a majority confirming its own hash",
     origin: "one corrupted leader stops all healthy nodes",

@@ -10,7 +10,8 @@ import { DivergedError } from "../../src/replica/mod.ts";
 import type { TraceLine } from "../report/trace.ts";
 
 function showsDivergence({ event, error }: TraceLine): boolean {
-  return event?.kind === "diverged" || event?.kind === "disputed" || error instanceof DivergedError;
+  return event?.kind === "diverged" || event?.kind === "disputed" || event?.kind === "stateDiffered" ||
+    error instanceof DivergedError;
 }
 
 /** Elects node 1 and brings all nodes to the same state. */
@@ -35,6 +36,18 @@ function untilMismatchSeen(c: ScenarioContext, node: NodeId): void {
   );
 }
 
+/** Corrupts a node's state for one entry, in the middle of writes that commit within one heartbeat. */
+function divergeBriefly(c: ScenarioContext, node: NodeId): void {
+  c.store.corruptState(node, 1);
+  for (const value of ["2", "3", "4"]) c.startPut("x", value, { at: c.leader });
+}
+
+/** The followers whose state the leader has found to differ from its own at an earlier entry. */
+function findDiffered(c: ScenarioContext): NodeId[] {
+  const followers = [...c.view(c.leader)?.progress ?? []];
+  return followers.filter(([, { comparison }]) => comparison.chain.isMismatchConfirmed).map(([node]) => node);
+}
+
 /** Writes and compacts the log so that a disconnected node needs a snapshot. */
 function leaveBehind(c: ScenarioContext): void {
   for (let i = 0; i < 30; i++) c.put("x", `${i}`, { at: 1 });
@@ -56,6 +69,40 @@ export const STATE_SCENARIOS = [
     c.restart(3);
     c.advance(2_000);
     c.expect("node 3 has rebuilt its state and caught up", c.hasCaughtUp(3));
+  }),
+
+  scenario("divergence-that-ends", {
+    nodes: 3,
+    description: "a difference that has ended is reported by every leader until a restart, and stops no node",
+    source: "docs/internals/design/storage.md",
+    highlights: showsDivergence,
+  }, (c) => {
+    startInSync(c);
+    divergeBriefly(c, 3);
+    c.until("node 1 reports node 3", () => findDiffered(c).join() === "3", 2_000);
+    c.elect(3);
+    c.until("node 3 reports both others", () => findDiffered(c).toSorted().join() === "1,2", 2_000);
+    c.advance(5_000);
+    c.expect("all nodes are still running", c.nodes.every((node) => c.isUp(node)));
+    c.elect(2);
+    c.until("node 2 reports node 3", () => findDiffered(c).join() === "3", 2_000);
+    c.restart(3);
+    c.until("the report has ended", () => findDiffered(c).length === 0, 2_000);
+  }),
+
+  scenario("ended-divergence-under-faults", {
+    nodes: 5,
+    description: "a difference that ends amid partitions and leader changes never gets a correct node blamed",
+    source: "docs/internals/design/storage.md",
+    settings: { keys: 2 },
+    highlights: showsDivergence,
+  }, (c) => {
+    c.elect();
+    c.put("x", "1");
+    c.store.corruptState(c.random.shuffled([c.leader, ...c.nodes])[0]!, 8);
+    c.injectRandomFaults({ partition: 120, oneWay: 120, pause: 60, transfer: 120 }, 3_000);
+    c.restart(...c.nodes.filter((node) => !c.isUp(node)));
+    c.put("x", "2");
   }),
 
   scenario("late-divergence-notice", {

@@ -47,6 +47,8 @@ interface ClientSettings {
   readonly timeoutMs?: number;
   /** Whether the command keeps its connection open for multiple requests. */
   readonly longRunning?: boolean;
+  /** Whether the command is about the node that it reaches, so that no other can stand in for a selected one. */
+  readonly isAboutNode?: boolean;
   /** Why the command is unavailable in the REPL. */
   readonly unavailableInRepl?: string;
   /** The shared options that would have no effect. */

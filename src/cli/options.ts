@@ -23,7 +23,7 @@ export const CREDENTIAL_OPTIONS = {
 /** The options of every client command. */
 export const CLIENT_OPTIONS = {
   config: CONFIG,
-  node: option("N", "contact this node first (default: any reachable node)", parseNodeId),
+  node: option("N", "contact this node first; with --stale, only this node (default: any)", parseNodeId),
   server: {
     ...option(
       "HOST[:PORT],...",

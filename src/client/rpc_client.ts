@@ -82,13 +82,14 @@ export class RpcClient {
     options: ClientOptions,
     onWaiting?: CallerOptions["onWaiting"],
     onRetry?: CallerOptions["onRetry"],
+    prefersFirstServer = false,
   ) {
     const checked = checkedOptions(options);
     // `checked.cluster` is updated when the client learns the cluster's uid.
     this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
     this.serverCount = checked.servers.length;
     const platform = toEventPlatform(checked.platform);
-    this.#caller = new Caller({ ...checked, platform, onWaiting, onRetry });
+    this.#caller = new Caller({ ...checked, platform, onWaiting, onRetry, prefersFirstServer });
     this.readFrom = checked.readFrom;
     this.#writer = new Writer(this.#caller, options.clientId, platform);
   }

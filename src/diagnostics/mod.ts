@@ -23,6 +23,7 @@ export {
 } from "./explain/unreachable_reason.ts";
 export { WRITE_BLOCK_MESSAGES } from "./explain/write_blocks.ts";
 export { describeDisk } from "./explain/slowness.ts";
+export { compareClocks } from "./explain/wall_clocks.ts";
 export { explainNotReady } from "./explain/readiness.ts";
 export type { ClusterAdviser } from "./explain/advice.ts";
 export { formatMissingNode } from "./explain/cluster_view.ts";

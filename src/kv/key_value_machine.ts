@@ -77,6 +77,8 @@ export class KeyValueMachine implements StateMachine {
   quota: { readonly effectiveBytes: number } = { effectiveBytes: Infinity };
   /** See `ReplicatedState.estimateElapsedMs`. */
   estimateElapsedMs: () => number = () => 0;
+  /** The parts of the last restored state that differ from their snapshot. */
+  snapshotMismatches: readonly string[] = [];
   readonly slicer: Slicer = new Slicer();
   readonly #watches: Watches;
   readonly #historyWatches: HistoryWatches;
@@ -399,7 +401,7 @@ export class KeyValueMachine implements StateMachine {
     for (const store of this.#state.histories.inUse.flatMap(({ stores }) => stores)) store.discard();
     this.#historyWatches.markEnd();
     this.#uncheckedState = this.#createState(this.#state.hashSeed);
-    loadPages(pages, this.#state);
+    this.snapshotMismatches = loadPages(pages, this.#state);
     this.#historyWatches.markEnd();
     this.#watches.restart(this.versionAt(lastApplied));
   }

@@ -64,6 +64,10 @@ export class Store extends ReplicatedState<KeyValueMachine> {
     this.machine.skipLostRevisions(configuration.index);
   }
 
+  protected override verifyMachine(): readonly string[] {
+    return this.machine.snapshotMismatches;
+  }
+
   get keyCount(): number {
     return this.machine.itemCount;
   }

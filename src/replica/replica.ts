@@ -523,7 +523,12 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#state.output.applied?.(entry, index, result);
     this.#requests.writes.applied(entry, index, result);
     if (result?.kind === "done" && result.index === this.store.versionAt(index)) applying.executedCount++;
-    stateHashes.push(this.#store.digest);
+    stateHashes.push(this.hashState(index));
+  }
+
+  /** The state hash after the entry that was just applied. The simulator overrides it to corrupt a node. */
+  protected hashState(_index: number): number {
+    return this.#store.digest;
   }
 
   // --------------------------------------------------------------------------------------- snapshots

@@ -6,7 +6,7 @@
  */
 import { crc32 } from "../../packraft/mod.ts";
 
-/** Never returns 0, which is reserved for "not computed yet". */
+/** Never returns 0. Snapshots store digests that build on it, so it must not change. */
 export function hashBytes(bytes: Uint8Array): number {
   return finalizeHash(crc32(bytes)) || 1;
 }

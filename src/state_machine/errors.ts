@@ -5,9 +5,14 @@
  */
 import { DraftyError } from "../../packraft/mod.ts";
 
-export type StateMachineErrorCode = "brokenMachine" | "levelMismatch" | "upgradeRequired";
+export type StateMachineErrorCode =
+  | "brokenMachine"
+  | "levelMismatch"
+  | "snapshotMismatch"
+  | "upgradeRequired";
 
 const DEFAULT_ADVICE = "No data was lost; fix the state machine and restart the node";
+const MAX_LISTED_PARTS = 3;
 
 /**
  * A state machine violated its contract, so the node stops without responding. The entry stays in the log and
@@ -25,6 +30,28 @@ export class StateMachineError extends DraftyError {
     const thrown = cause === undefined ? "" : `: ${formatThrown(cause)}`;
     super(`state machine "${machine}" ${problem}${thrown}. ${advice}`, { cause });
     this.machine = machine;
+  }
+}
+
+/**
+ * A snapshot's checksums are intact, but the state that was loaded from it is not the one that it describes. Either this
+ * build misreads it, or the memory of the node that wrote it was corrupted.
+ */
+export class SnapshotMismatchError extends DraftyError {
+  override readonly name = "SnapshotMismatchError";
+  override readonly code = "snapshotMismatch";
+  override readonly fault = "machine";
+  /** What differs, such as `database "shop"`. */
+  readonly parts: readonly string[];
+
+  constructor(index: number, parts: readonly string[]) {
+    const others = parts.length - MAX_LISTED_PARTS;
+    const listed = parts.slice(0, MAX_LISTED_PARTS).join(", ") + (others > 0 ? ` and ${others} more` : "");
+    super(
+      `the snapshot of entry ${index} does not match what was loaded from it (${listed}): ` +
+        "either this build misreads it, or the node that wrote it had corrupted memory",
+    );
+    this.parts = parts;
   }
 }
 

@@ -16,7 +16,9 @@ export class OpaqueState extends ReplicatedState {
   protected override requireLevels(): void {}
 
   /** The pages are discarded, so there is nothing to verify. */
-  protected override requireRestored(): void {}
+  protected override verifyMachine(): string[] {
+    return [];
+  }
 }
 
 class OpaqueMachine implements StateMachine {

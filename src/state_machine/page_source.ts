@@ -14,6 +14,14 @@ export function checksumPages(pages: Iterable<Uint8Array>): number {
   return checksum;
 }
 
+/**
+ * Strips the item count from the start of a page. A checksum of what remains does not depend on where a build ends its
+ * pages.
+ */
+export function stripItemCount(page: Uint8Array): Uint8Array {
+  return page.subarray(4);
+}
+
 export class PageSource implements Iterable<Uint8Array> {
   /** Running CRC-32 of the pages read since this was last set to 0. */
   checksum = 0;

@@ -55,7 +55,8 @@ Exit codes: 0 success, 1 console disabled, 2 usage error, 3 configuration error,
 })];
 
 async function runConsole({ args, io, words }: Context<typeof OPTIONS>): Promise<number> {
-  const { targets: [target, other], platform, insecure } = resolveTargets(args, args.node);
+  const { targets, selected, platform, insecure } = resolveTargets(args, args.node);
+  const [target, other] = selected === undefined ? targets : [selected];
   if (target === undefined || other !== undefined) {
     throw new UsageError("console requires a node: drafty console --node 1");
   }

@@ -29,6 +29,8 @@ export interface CallerOptions extends ServersOptions {
   readonly onRetry?: RoutingState["onRetry"];
   /** Called with the reason when calls are pending and none has succeeded for 2 s, and then every 10 s. */
   readonly onWaiting?: ((reason: string) => void) | undefined;
+  /** Whether reads that any node can serve start at the first server, instead of a random one. */
+  readonly prefersFirstServer?: boolean;
   /** Lets the simulator inject a mutant. */
   readonly Policy?: typeof RetryPolicy;
 }
@@ -54,7 +56,7 @@ export class Caller {
       servers,
       search,
       forwarding: new Forwarding(options.servers, servers, search),
-      order: new ServerOrder(options.servers, servers, platform),
+      order: new ServerOrder(options.servers, servers, platform, options.prefersFirstServer),
       pendingReads: new PendingReads(platform),
       attemptErrors: new AttemptErrors(),
       onRedirect,

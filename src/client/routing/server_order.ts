@@ -31,6 +31,7 @@ export class ServerOrder {
   readonly #configured: readonly ServerAddress[];
   readonly #servers: Servers;
   readonly #platform: Pick<EventPlatform, "now" | "random">;
+  readonly #prefersFirst: boolean;
   /** Keyed by address, with the most recent failure last. */
   readonly #unresponsive = new Map<string, UnresponsiveServer>();
   #responsive: readonly ServerAddress[];
@@ -38,7 +39,13 @@ export class ServerOrder {
   /** The target and source of the latest redirect, unless they have failed since. */
   #leaderHints: readonly ServerAddress[] = [];
 
-  constructor(listed: readonly ServerAddress[], servers: Servers, platform: EventPlatform) {
+  constructor(
+    listed: readonly ServerAddress[],
+    servers: Servers,
+    platform: EventPlatform,
+    prefersFirst = false,
+  ) {
+    this.#prefersFirst = prefersFirst;
     this.#configured = this.#responsive = listed;
     this.#servers = servers;
     this.#platform = platform;
@@ -107,8 +114,9 @@ export class ServerOrder {
   #startIndex(request: ClientRequest, first: ServerAddress | undefined): number {
     if (first !== undefined) return this.#findIndex([first]);
     if (needsLeader(request)) return this.#findIndex(this.#leaderHints);
+    if (this.#prefersFirst || getReadMode(request) !== "any") return 0;
     // Reads that any node can serve are spread over the nodes.
-    return getReadMode(request) === "any" ? Math.floor(this.#platform.random() * this.#responsive.length) : 0;
+    return Math.floor(this.#platform.random() * this.#responsive.length);
   }
 
   /** The index of the first responsive one among `servers`, or 0. */

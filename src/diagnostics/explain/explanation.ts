@@ -16,6 +16,7 @@ import { describeRoleReason } from "./phrases.ts";
 import { capitalize, formatDuration, formatSize, joinWithAnd, nodeList, pluralize } from "../../text/mod.ts";
 import { explainSlowness } from "./slowness.ts";
 import { adviseUnreachable, isRejection } from "./unreachable_reason.ts";
+import { explainWrongClocks } from "./wall_clocks.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
 
 /** Matches the alert in `deploy/alerts.yml`. */
@@ -88,6 +89,7 @@ function explainLeader(view: ClusterView, leader: NodeReport): string[] {
     ...explainQuota(leader),
     ...explainDisks(view.reports),
     ...explainSlowness(view),
+    ...explainWrongClocks(leader),
     ...explainPending(view, leader),
     ...explainFollowers(view, leader),
   ];
@@ -193,6 +195,7 @@ function explainLeaderView(view: ClusterView, leader: NodeReport, report: NodeRe
   return [
     describeLeadership(leader),
     ...follower === undefined ? [] : [explainFollower(view, leader, follower)],
+    ...follower === undefined ? [] : explainWrongClocks(leader, follower.id),
   ];
 }
 

@@ -7,7 +7,7 @@
  * word 0  slab page
  *      1  offset in the page
  *      2  length in bytes
- *      3  digest of the bytes and metadata; 0 if not computed yet
+ *      3  digest of the bytes and metadata
  *      4  epoch of the last write
  *      5  low 32 bits of the version
  *      6  high 21 bits of the version, then 2 bits of encoding
@@ -42,7 +42,10 @@ export interface EntryMetadata {
   readonly expiry: KeyExpiry | undefined;
 }
 
-/** Combines the hash of an entry's bytes with its version, encoding and expiry. Never 0. */
+/**
+ * Combines the hash of an entry's bytes with its version, encoding and expiry. Never 0. Snapshots store sums of it,
+ * so changing it takes a new format version (`state_pages.ts`).
+ */
 export function entryDigest(
   bytesDigest: number,
   version: number,
@@ -170,16 +173,18 @@ export class EntryRecords {
     words[at + PACKED] = versionHigh | (encoding << VERSION_BITS);
   }
 
-  /** The digest of the entry's bytes and metadata, computed lazily. */
+  /** The digest of the entry's bytes and metadata. */
   digestOf(record: number): number {
-    const words = this.#chunkOf(record);
-    const at = wordOffset(record);
-    return words[at + DIGEST] || (words[at + DIGEST] = this.#computeDigest(record));
+    return this.#chunkOf(record)[wordOffset(record) + DIGEST] ?? 0;
   }
 
-  #computeDigest(record: number): number {
+  /** Sets and returns the digest of a record that was added without one. */
+  computeDigest(record: number): number {
     const bytesDigest = hashBytes(this.bytesOf(record));
-    return entryDigest(bytesDigest, this.versionOf(record), this.encodingOf(record), this.expiryOf(record));
+    const version = this.versionOf(record);
+    const digest = entryDigest(bytesDigest, version, this.encodingOf(record), this.expiryOf(record));
+    this.#chunkOf(record)[wordOffset(record) + DIGEST] = digest;
+    return digest;
   }
 
   /** Loads the records and then the start of their data into the CPU cache. Negative numbers are skipped. */

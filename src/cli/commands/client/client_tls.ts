@@ -65,22 +65,30 @@ export function nodePlatform(tls: TlsConfig | undefined, cluster: string, node: 
 
 function createPlatform({ ca, cert, key }: Paths, cluster: string, optional = false): ClientPlatform {
   if (ca === undefined) return runtimePlatform();
-  const keyPair = cert === undefined || key === undefined ? [] : [cert, key];
-  const [readCert, readKey] = keyPair.map((path) => createFileProvider(path, readPem));
-  const readCa = createFileProvider(ca, readPem);
+  const readCertificate = (path: string) => readPem(path, "CERTIFICATE");
+  const readCa = createFileProvider(ca, readCertificate);
+  const readCert = cert === undefined ? undefined : createFileProvider(cert, readCertificate);
+  const readKey = key === undefined
+    ? undefined
+    : createFileProvider(key, (path) => readPem(path, "PRIVATE KEY"));
   const load = () => ({ ca: readCa(), cert: readCert?.(), key: readKey?.() });
   return tlsPlatform(load, cluster, runtimePlatform(), optional);
 }
 
-function readPem(path: string): string {
+/** Rejects a file of another kind now. Otherwise every connection would fail, and the nodes would seem to be down. */
+function readPem(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): string {
+  let text: string;
   try {
-    return Deno.readTextFileSync(path);
+    text = Deno.readTextFileSync(path);
   } catch (error) {
     const reason = error instanceof Deno.errors.NotFound ? "no such file" : String(error);
-    throw new CommandError(
-      "badCertificate",
-      `cannot read ${path}: ${reason}; check --ca, [tls] in the configuration, and ` +
-        `${Object.values(VARIABLES).join(", ")}`,
-    );
+    throw badFile(`cannot read ${path}: ${reason}`);
   }
+  if (new RegExp(`-----BEGIN [A-Z ]*${kind}-----`).test(text)) return text;
+  throw badFile(`${path} is not a PEM file with a BEGIN ${kind} block`);
+}
+
+function badFile(problem: string): CommandError {
+  const sources = `--ca, [tls] in the configuration, and ${Object.values(VARIABLES).join(", ")}`;
+  return new CommandError("badCertificate", `${problem}; check ${sources}`);
 }

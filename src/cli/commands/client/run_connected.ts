@@ -5,14 +5,21 @@
  */
 import { notTheLeader } from "../../../observability/log/courteous_replies.ts";
 import { isFromVariable } from "../../arguments.ts";
-import { type Invocation, runCommand } from "../../command.ts";
+import type { Invocation } from "../../command.ts";
 import { UsageError } from "../../errors.ts";
 import type { ClientArguments } from "../../options.ts";
 import { loadConfig } from "../../settings.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { showWaiting } from "../../terminal/progress.ts";
 import { createWaitNotice } from "../../wait_notice.ts";
-import { clientAddress, type Connection, MEMBERS_TIMEOUT_MS, setUpClient } from "./connection.ts";
+import {
+  clientAddress,
+  type Connection,
+  MEMBERS_TIMEOUT_MS,
+  runOnConnection,
+  setUpClient,
+  staysOnNode,
+} from "./connection.ts";
 
 export async function runConnected(invocation: Invocation, io: CliIo): Promise<number> {
   const { command } = invocation;
@@ -27,6 +34,7 @@ export async function runConnected(invocation: Invocation, io: CliIo): Promise<n
   let reportedLeader: number | undefined;
   using connection: Connection = setUpClient(args, node, {
     nodeAddress,
+    staysOnNode: staysOnNode(invocation),
     onWaiting: createWaitNotice(commandIo, args),
     platform: io.platform,
     timeoutMs: command.timeoutMs,
@@ -39,7 +47,7 @@ export async function runConnected(invocation: Invocation, io: CliIo): Promise<n
       reportedLeader = leader;
     },
   });
-  return await runCommand(invocation, commandIo, connection);
+  return await runOnConnection(invocation, commandIo, connection);
 }
 
 /** Looks up a member that the configuration does not list, or any member if DRAFTY_SERVER is set. */

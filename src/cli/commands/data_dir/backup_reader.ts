@@ -4,7 +4,7 @@
  * @module
  */
 import { PackraftError, registerNativeCrc32 } from "../../../../packraft/mod.ts";
-import { decodeHeaderPage } from "../../../state_machine/mod.ts";
+import { decodeHeaderPage, SnapshotMismatchError } from "../../../state_machine/mod.ts";
 import { readBackupHeader, readPages, type RestorableState, SnapshotDamage } from "../../../storage/mod.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkFileKind } from "../../formats/file_kinds.ts";
@@ -46,6 +46,13 @@ export function readBackup(path: string, io: CliIo, state?: RestorableState): Ba
         writtenMs,
       };
     } catch (error) {
+      if (error instanceof SnapshotMismatchError) {
+        throw new CommandError(
+          "badBackup",
+          `${path}: ${error.message}; use the build that wrote it or another backup, or restore this one as ` +
+            "it is with drafty restore --accept-mismatch",
+        );
+      }
       if (error instanceof PackraftError) {
         throw new CommandError(
           "badBackup",

@@ -4,6 +4,8 @@
  * Suppose that one of three nodes loses its disk, and the operator restores last night's backup there. That node would
  * lead a new cluster of one, serve old data, and accept writes that the other two never see.
  *
+ * Suppose instead that the operator restores on every node, as is usual with etcd. That would make three clusters.
+ *
  * A restore is also the last resort after a disaster, when nothing else may work. So only a leader of the backup's own
  * cluster prevents it, and every failure to find out is a warning.
  *
@@ -15,6 +17,7 @@ import {
   fetchClusterReports,
   formatMissingNode,
   MAX_WAIT_MS,
+  type NodeReport,
 } from "../../../diagnostics/mod.ts";
 import { joinWithAnd, nodeList } from "../../../text/mod.ts";
 import { CommandError } from "../../errors.ts";
@@ -29,9 +32,15 @@ const WAYS_ON =
 /**
  * Asks the configured nodes for their status. Returns a warning, since a node that does not respond may still run.
  *
+ * @param uid of the backup's cluster; undefined for an etcd snapshot
+ * @param path the directory to restore into
  * @throws {CommandError} if the cluster with this UID has a leader
  */
-export async function checkClusterStopped(uid: string, args: ClientArguments): Promise<string> {
+export async function checkRunningNodes(
+  uid: string | undefined,
+  path: string,
+  args: ClientArguments,
+): Promise<string | undefined> {
   let cluster: ClusterReports;
   try {
     const { targets, platform, insecure } = resolveTargets(args, undefined);
@@ -43,15 +52,25 @@ export async function checkClusterStopped(uid: string, args: ClientArguments): P
     });
   } catch (error) {
     if (!(error instanceof DraftyError)) throw error;
-    return formatWarning(error.message);
+    return uid === undefined ? undefined : formatWarning(error.message);
   }
-  const leader = cluster.reports.find(({ role, clusterUid }) => role === "leader" && clusterUid === uid);
-  if (leader === undefined) return formatWarning(describeFindings(cluster, uid));
-  throw new CommandError(
-    "clusterRunning",
-    `the backup's cluster (uid ${uid}) is running with node ${leader.node} as its leader, and restoring would ` +
-      `create a second cluster beside it; ${WAYS_ON}`,
-  );
+  const leaders = cluster.reports.filter(({ role }) => role === "leader");
+  const own = leaders.find(({ clusterUid }) => clusterUid === uid);
+  if (own !== undefined) {
+    throw new CommandError(
+      "clusterRunning",
+      `the backup's cluster (uid ${uid}) is running with node ${own.node} as its leader, and restoring would ` +
+        `create a second cluster beside it; ${WAYS_ON}`,
+    );
+  }
+  if (leaders[0] !== undefined) return formatOtherCluster(leaders[0], path);
+  return uid === undefined ? undefined : formatWarning(describeFindings(cluster, uid));
+}
+
+function formatOtherCluster({ node, clusterUid }: NodeReport, path: string): string {
+  return `node ${node} already leads another cluster (uid ${clusterUid}), which ${path} cannot join. ` +
+    `If you restored node ${node} from this backup, that is the only restore needed: move ${path} aside, run ` +
+    "drafty member add for this node, and start it with an empty directory and --join";
 }
 
 function describeFindings({ reports, unreachable }: ClusterReports, uid: string): string {
