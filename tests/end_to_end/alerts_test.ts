@@ -304,6 +304,29 @@ testOnProcesses("alerts on a hung disk and on a much longer election timeout", a
   await assertAlerts(editScrape(cluster.scrapes[0], delay), "DraftyDiskHung", "DraftySlowFailover");
 }, problem);
 
+testOnProcesses("alerts on a state mismatch and on a wrong clock", async () => {
+  await using cluster = await ScrapedCluster.create(2);
+  await cluster.scrapeWhen(/^drafty_clock_offset_seconds\{/m);
+  const replace = (pattern: RegExp, value: number) =>
+    editScrape(cluster.scrapes.at(-1), (text) => text.replace(pattern, `$1 ${value}`));
+  await assertAlerts(replace(/^(drafty_follower_state_mismatch\S+) 0/m, 1), "DraftyStateMismatch");
+  await assertAlerts(replace(/^(drafty_clock_offset_seconds\S+) .*/m, -600), "DraftyClockWrong");
+}, problem);
+
+testOnProcesses("alerts on failures that keep being slow, however many quick ones there are", async () => {
+  await using cluster = await ScrapedCluster.create(1);
+  const fail = (quickCount: number, slowCount: number) =>
+    Array.from(
+      { length: STEPS_BEFORE },
+      (_, step) =>
+        editScrape(cluster.scrapes[0], (text) =>
+          text.replace(/^(drafty_failed_request_\S+_bucket\{le="0.5"\}) 0/m, `$1 ${step * quickCount}`)
+            .replace(/^(drafty_failed_request_\S+_count) 0/m, `$1 ${step * (quickCount + slowCount)}`)),
+    ).flat();
+  await assertAlerts(fail(1_000, 0));
+  await assertAlerts(fail(1_000, 1), "DraftySlowFailures");
+}, problem);
+
 testOnProcesses("the tests above cover every alert", async () => {
   const alerts = (await Deno.readTextFile(RULES)).match(/(?<=alert: )\w+/g) ?? [];
   assertEquals(alerts.filter((alert) => !firedAlerts.has(alert)), []);

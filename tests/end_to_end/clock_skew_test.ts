@@ -8,6 +8,7 @@
 import { fileURLToPath } from "node:url";
 import { assert, assertEquals } from "@std/assert";
 import { connect } from "../../src/client/mod.ts";
+import { run } from "../support/cli/capture.ts";
 import { withCluster } from "../support/processes/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../support/registration.ts";
 import { eventually } from "../support/waiting.ts";
@@ -85,6 +86,11 @@ testOnProcesses(
       const options = { servers: cluster.servers, timeoutMs: TIMEOUT_MS };
       await using client = await connect(options);
       using admin = cluster.client();
+      const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
+      await eventually("status to name the wrong clock", TIMEOUT_MS, async () => {
+        const { out } = await run("status", "--server", servers);
+        return /^warning: the clock of node 1 is .* ahead.*\nHealthy, but the clock of node 1/m.test(out);
+      });
       const putters: Record<string, (key: string) => Promise<{ version: string }>> = {
         ttlMs: (key) => client.put(key, "", { ttlMs: TTL_MS }),
         expiresAt: (key) => client.put(key, "", { expiresAt: new Date(Date.now() + TTL_MS) }),

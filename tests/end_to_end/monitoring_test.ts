@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import GRAFANA from "../../deploy/grafana.json" with { type: "json" };
 import { environmentVariable } from "../../src/cli/environment.ts";
-import { connect, RpcClient } from "../../src/client/mod.ts";
+import { connect, QuotaExceededError, RpcClient } from "../../src/client/mod.ts";
 import { buildLoadSamples } from "../../src/diagnostics/overview/overview_builder.ts";
 import { RecentMetrics } from "../../src/observability/metrics/recent.ts";
 import { EtcdClient } from "../support/api/etcd_client.ts";
@@ -166,6 +166,60 @@ testOnProcesses(
   },
   programProblem(PROMTOOL),
 );
+
+testOnProcesses("a failed request of any API counts once as a failure, and not as throughput", async () => {
+  await using cluster = new HttpCluster(1, "[storage]\nquota_bytes = 1048576");
+  await cluster.start(1);
+  await cluster.untilReady();
+  const { host, httpPort } = cluster.address(1);
+  const url = `http://${host}:${httpPort}`;
+  await using client = await connect({ servers: cluster.servers, timeoutMs: WAIT_TIMEOUT_MS });
+  using etcd = new EtcdClient(url);
+  Deno.env.set("DENO_KV_ACCESS_TOKEN", "unused");
+  using kv = await Deno.openKv(url);
+  const value = "x".repeat(60_000);
+  const fill = async () => {
+    for (let key = 0;; key++) await client.put(`${key}`, value);
+  };
+  await assertRejects(fill, QuotaExceededError);
+  const readCounts = async () => {
+    const { text } = await cluster.get(1, "/metrics");
+    return [
+      /^drafty_request_duration_seconds_count\{kind="write"\} (\d+)/m,
+      /^drafty_http_request_duration_seconds_count (\d+)/m,
+      /^drafty_failed_request_duration_seconds_count (\d+)/m,
+      /^drafty_requests_failed_total\{code="quota_exceeded"\} (\d+)/m,
+    ].map((pattern) => Number(pattern.exec(text)?.[1]));
+  };
+  const measure = async (call: () => Promise<unknown>) => {
+    const before = await readCounts();
+    await call().catch(() => {}); // the counts show whether it failed
+    return (await readCounts()).map((count, at) => count - before[at]!);
+  };
+  await kv.get(["a"]); // fetches the metadata, which is a request of its own
+  const writes = {
+    "the client library": () => client.put("a", value),
+    "the JSON API": () =>
+      fetch(`${url}/v1/kv/a`, { method: "PUT", body: value }).then((reply) => reply.text()),
+    "etcd's API": () => etcd.grpc("kv/put", { ...KEY, value: btoa(value) }),
+    "Deno KV": () => kv.set(["a"], value),
+  };
+  for (const [name, write] of Object.entries(writes)) assertEquals(await measure(write), [0, 0, 1, 1], name);
+  assertEquals(await measure(() => cluster.get(1, "/v1/kv/missing")), [0, 1, 0, 0], "a missing key");
+  const rejectedByListener = () => connect({ servers: cluster.servers, cluster: { id: "other" } });
+  assertEquals((await measure(rejectedByListener))[2]! > 0, true, "a request for another cluster");
+});
+
+testOnProcesses("a read that times out without a quorum is a slow failure, and not a read", async () => {
+  await using cluster = new HttpCluster(2);
+  await cluster.start(1);
+  using etcd = new EtcdClient(`http://127.0.0.1:${cluster.address(1).httpPort}`);
+  await etcd.grpc("kv/range", KEY, { "grpc-timeout": "700m" });
+  const { text } = await cluster.get(1, "/metrics");
+  assertMatch(text, /^drafty_request_duration_seconds_count\{kind="read"\} 0$/m);
+  assertMatch(text, /^drafty_failed_request_duration_seconds_bucket\{le="0.5"\} 0$/m);
+  assertMatch(text, /^drafty_failed_request_duration_seconds_count 1$/m);
+});
 
 testOnProcesses("key counts leave out the records of queues and locks", async () => {
   await using cluster = new HttpCluster(1);

@@ -139,3 +139,20 @@ testOnProcesses(
     );
   },
 );
+
+testOnProcesses("the queue guide's repair makes only the jobs due that are too far ahead", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  const mail = client.queue("mail");
+  const enqueue = (delayMs: number) => mail.enqueue("job", { delayMs });
+  // More than one page of the list, which changes while it is read.
+  await Promise.all(Array.from({ length: 1_200 }, () => enqueue(365 * 86_400_000)));
+  await enqueue(3_600_000);
+  const body = /```ts ignore\n([^]*?)```/.exec(GUIDE.split("### After the clocks were ahead")[1]!)![1];
+  const source = `export default async (mail) => { ${body} }`;
+  const { default: repair } = await import(`data:application/typescript,${encodeURIComponent(source)}`);
+  await repair(mail);
+  const { ready, delayed } = await mail.stats();
+  assertEquals({ ready, delayed }, { ready: 1_200, delayed: 1 });
+});

@@ -52,6 +52,15 @@ slowTest(
     const { ID } = await client.grpc("lease/grant", { TTL: 999 }, { token });
     const repeated = { token: [token, token] }; // as from python-etcd3
     assertEquals((await client.grpc("lease/timetolive", { ID }, repeated)).ID, ID);
+    assertEquals((await client.grpc("lease/timetolive", { ID }, { authorization: token })).ID, ID);
+    assertFails(await client.grpc("kv/range", { key }, { authorization: "wrong" }), "unauthenticated");
+    for (
+      const [method, path] of [["GET", "/v1/whoami"], ["GET", "/metrics"], ["POST", "/db/etcd"]] as const
+    ) {
+      const response = await cluster.fetch(1, path, { method, headers: { authorization: "root-secret" } });
+      await response.body?.cancel();
+      assertEquals(response.status, 401, path);
+    }
     const outside = [{ request_put: { key: btoa("other") } }, { request_range: ALL_KEYS }, {
       request_delete_range: ALL_KEYS,
     }];
@@ -81,6 +90,21 @@ slowTest(
     for (const action of ["etcd Auth/Authenticate", "etcd KV/Txn", "etcd Watch/Watch"]) {
       assert(cluster.log.count({ action }) > 0, `${action} is audited`);
     }
+  },
+);
+
+testOnProcesses(
+  "a Status probe without credentials logs nothing, and one with a wrong token does",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const path = stack.adopt(Deno.makeTempFileSync(), Deno.removeSync);
+    await writeTokens(path, [{ name: "root", role: "admin", token: "secret" }]);
+    const { cluster, client } = await start(stack, 1, `[access]\ntokens = "${path}"`);
+    const countFailures = () => cluster.log.count({ event: "authentication_failed" });
+    assert((await client.grpc("maintenance/status")).version);
+    assertEquals(countFailures(), 0);
+    assertFails(await client.grpc("maintenance/status", {}, { authorization: "wrong" }), "unauthenticated");
+    assertEquals(countFailures(), 1);
   },
 );
 

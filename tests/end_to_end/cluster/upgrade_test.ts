@@ -161,3 +161,30 @@ testOnProcesses(
     });
   },
 );
+
+testOnProcesses("a version whose difference has ended fails the check and keeps running", async () => {
+  await withCluster({}, async (cluster) => {
+    const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
+    const status = (...flags: string[]) => run("status", "--server", servers, ...flags);
+    const node = cluster.node(3);
+    const restartWith = async (program: string) => {
+      await node.terminate();
+      node.program = program;
+      await node.start();
+    };
+    using client = cluster.client();
+    for (const value of ["counted it", "done"]) await client.submit(atomic([mutation("set", "job", value)]));
+
+    await restartWith(DIVERGING_MODULE);
+    await eventually("the difference to be reported", TIMEOUT_MS, async () => {
+      const { out } = await status();
+      assertEquals(out.includes("Healthy"), false, out);
+      return /^warning: .*state differed.*\nThe state of .* differed from the leader's/m.test(out);
+    });
+    assertEquals(cluster.nodes.some((each) => each.countLogged({ event: "state_differed" }) > 0), true);
+
+    await restartWith(PROGRAM_PATH);
+    const { exitCode, err } = await status("--wait", "healthy", "--timeout", "1m");
+    assertEquals(exitCode, 0, err);
+  });
+});

@@ -257,6 +257,17 @@ Deno.test("an earlier stall does not skew role and write durations", () => {
   assertEquals([roleMs, oldestWriteMs], [20, 20]);
 });
 
+Deno.test("a leader warns of a difference that has ended", () => {
+  const fixture = new Fixture(VOTERS);
+  fixture.leadSettled();
+  const hashes = { hashIndex: 1, stateHash: fixture.replica.store.digest, chainAfter: 0, chainHash: 7 };
+  fixture.wait(50); // starts another heartbeat round
+  for (const readRound of [1, 2]) fixture.receive(2, acknowledgement(1, 1, { ...hashes, readRound }));
+  const { followers: [follower], warnings } = fetchStatus(fixture);
+  assertEquals([follower?.stateDiffers, follower?.stateDiffered], [false, true]);
+  assertMatch(warnings?.join() ?? "", /differed from that of node 2/);
+});
+
 Deno.test("a leader reports a follower's matching state, and a mismatch before it knows who is wrong", () => {
   const fixture = new Fixture(VOTERS);
   fixture.leadSettled();

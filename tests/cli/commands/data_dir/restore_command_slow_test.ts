@@ -61,10 +61,10 @@ testOnLoopback("restore refuses only if it finds a leader of the backup's cluste
   await cluster.start(2);
   await cluster.start(1, { dataDirectory: `${directory}/stopped/1` });
   await run("status", "--node", "1", "--wait", "leader", ...config, ...token, "--timeout", "1m");
-  await assertWarns(
-    /no leader, but node 2 still running; found node 1 running with another uid/,
-    "again/1",
-    ...config,
-    ...token,
-  );
+  const again = await restore("again/2", ...config, ...token);
+  assertEquals(again.exitCode, 0, again.err);
+  assertMatch(again.err, /node 1 already leads another cluster.*start it with an empty directory/);
+
+  await cluster.stop(1);
+  await assertWarns(/no leader, but node 2 still running/, "leaderless/1", ...config, ...token);
 });
