@@ -320,8 +320,8 @@ testOnProcesses("alerts on failures that keep being slow, however many quick one
       { length: STEPS_BEFORE },
       (_, step) =>
         editScrape(cluster.scrapes[0], (text) =>
-          text.replace(/^(drafty_failed_request_\S+_bucket\{le="0.5"\}) 0/m, `$1 ${step * quickCount}`)
-            .replace(/^(drafty_failed_request_\S+_count) 0/m, `$1 ${step * (quickCount + slowCount)}`)),
+          text.replace(/^(drafty_failed_request_\S+_bucket\{le="0.5"\}) .*/m, `$1 ${step * quickCount}`)
+            .replace(/^(drafty_failed_request_\S+_count) .*/m, `$1 ${step * (quickCount + slowCount)}`)),
     ).flat();
   await assertAlerts(fail(1_000, 0));
   await assertAlerts(fail(1_000, 1), "DraftySlowFailures");

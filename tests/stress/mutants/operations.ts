@@ -28,8 +28,8 @@ export default [{
 }, {
   name: "restore-refuses-for-any-leader",
   file: "src/cli/commands/data_dir/running_cluster_check.ts",
-  find: " && clusterUid === uid",
-  replace: "",
+  find: "leaders.find(({ clusterUid }) => clusterUid === uid)",
+  replace: "leaders[0]",
   test: "tests/cli/commands/data_dir/restore_command_slow_test.ts",
 }, {
   name: "http-write-counts-twice",

@@ -10,7 +10,6 @@ import {
   encodeTimestamp,
   type Entry,
   ETCD_DATABASE,
-  type StoreCommands,
 } from "../../../packraft/mod.ts";
 import { Store } from "../../../src/kv/mod.ts";
 import { writeSession } from "../../../src/state_machine/mod.ts";
@@ -36,9 +35,8 @@ export class StoreBuilder {
     this.append({ kind: "command", data: writer.finish() });
   }
 
-  run<Name extends keyof StoreCommands>(name: Name, fields: StoreCommands[Name]): void {
+  readonly run: (...args: Parameters<typeof encodeStoreCommand>) => void = (name, fields) =>
     this.submit(encodeStoreCommand(name, fields));
-  }
 }
 
 export function createFullStore(): Store {

@@ -12,14 +12,8 @@ import { loadConfig } from "../../settings.ts";
 import type { CliIo } from "../../terminal/io.ts";
 import { showWaiting } from "../../terminal/progress.ts";
 import { createWaitNotice } from "../../wait_notice.ts";
-import {
-  clientAddress,
-  type Connection,
-  MEMBERS_TIMEOUT_MS,
-  runOnConnection,
-  setUpClient,
-  staysOnNode,
-} from "./connection.ts";
+import { clientAddress, type Connection, MEMBERS_TIMEOUT_MS, setUpClient } from "./connection.ts";
+import { runOnConnection, staysOnNode } from "./selected_node.ts";
 
 export async function runConnected(invocation: Invocation, io: CliIo): Promise<number> {
   const { command } = invocation;
