@@ -147,6 +147,7 @@ export type {
 } from "./messages/records.ts";
 export { type Encoding, type KeyRange, LOCK_DATABASE } from "./messages/store_fields.ts";
 export {
+  type AcquireLock,
   ANY_VERSION,
   type Atomic,
   ATOMIC_RESULT,
@@ -158,6 +159,8 @@ export {
   type KeyMetadata,
   LEASE_REPORT,
   type LeaseReport,
+  LOCK_RESULT,
+  type LockResult,
   type Mutation,
   MUTATION_DEFAULTS,
   type Numbered,

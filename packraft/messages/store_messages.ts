@@ -323,6 +323,36 @@ export const ATOMIC_RESULT: Schema<AtomicResult> = record({
   sums: list(bytes({ max: 12 }), { max: MAX_SUMS }),
 });
 
+/** Adds a contender to the queue of a lock. Its fencing token is the SubmitResponse's `index`. */
+export type AcquireLock = {
+  /** The database that the lock belongs to. */
+  readonly database: string;
+  /** Encoded as a key of that database, so that a token's scopes apply to it. */
+  readonly name: Uint8Array;
+  /** Describes the contender. */
+  readonly value: Uint8Array;
+  /** The contender stays in the queue until this lease ends. */
+  readonly lease: number;
+  /** Whether to join the queue if the lock is held. */
+  readonly wait: boolean;
+};
+/** Schema for {@linkcode AcquireLock}. */
+export const ACQUIRE_LOCK: Schema<AcquireLock> = record({
+  database: DATABASE_NAME,
+  name: KEY,
+  value: VALUE,
+  lease: varint,
+  wait: bool,
+});
+
+/** Follows the {@linkcode AtomicResult} of a successful `acquireLock`. */
+export type LockResult = {
+  /** `busy` means that the lock is held and the contender does not wait, so nothing was written. */
+  readonly outcome: "acquired" | "queued" | "busy";
+};
+/** Schema for {@linkcode LockResult}. */
+export const LOCK_RESULT: Schema<LockResult> = record({ outcome: oneOf("acquired", "queued", "busy") });
+
 /** The store's commands and their arguments. `delete` has the same result as a DeleteRequest. */
 export type StoreCommands = {
   readonly delete: { readonly key: Uint8Array };
@@ -353,6 +383,7 @@ export type StoreCommands = {
   readonly compact: { readonly database: string; readonly revision: number };
   readonly aliasedLease: AliasedLease;
   readonly changeMessages: ChangeMessages;
+  readonly acquireLock: AcquireLock;
 };
 
 /** Command tags and schemas. `number` is the second byte; the first is 0, which never starts a `put`. */
@@ -375,6 +406,7 @@ export const STORE_COMMANDS: Numbered<StoreCommands> = {
   aliasedLease: { number: 13, schema: ALIASED_LEASE },
   changeMessages: { number: 14, schema: CHANGE_MESSAGES },
   recordBackup: { number: 15, schema: record({}) },
+  acquireLock: { number: 16, schema: ACQUIRE_LOCK },
 };
 
 // ------------------------------------------------------------------------------------------- queries

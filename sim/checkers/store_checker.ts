@@ -16,6 +16,7 @@ import {
   type Entry,
   KEY,
   KEY_VALUE_PAIR,
+  LOCK_RESULT,
   type Member,
   type Range,
   type ReadResult,
@@ -113,7 +114,7 @@ export class StoreChecker {
       );
     }
     if (expected === undefined || expected === "quotaExceeded") return;
-    const actual = decodeOutcome(result);
+    const actual = decodeOutcome(result, command[1] === STORE_COMMANDS.acquireLock.number);
     if (JSON.stringify(actual) === JSON.stringify(expected)) return;
     throw new Violation(
       "strict-serializability",
@@ -268,7 +269,7 @@ export class WatchChecker {
  * Applies a command to the model. Returns undefined if the result is not modelled or the command is unknown.
  */
 function applyToModel(model: StoreModel, command: Uint8Array): Outcome | undefined {
-  const { atomic, grantLease, renewLease, revokeLease, dropDatabase } = STORE_COMMANDS;
+  const { atomic, grantLease, renewLease, revokeLease, acquireLock, dropDatabase } = STORE_COMMANDS;
   if (command[0] !== 0) {
     const { key, value } = KEY_VALUE_PAIR.read(new ByteReader(command));
     model.put("", key.toHex(), value.toHex());
@@ -289,6 +290,8 @@ function applyToModel(model: StoreModel, command: Uint8Array): Outcome | undefin
       return leaseOutcome(model.renew(read(renewLease.schema, command).lease));
     case revokeLease.number:
       return leaseOutcome(model.revoke(read(revokeLease.schema, command).lease));
+    case acquireLock.number:
+      return model.acquireLock(read(acquireLock.schema, command));
     case dropDatabase.number: {
       const { database } = read(dropDatabase.schema, command);
       return { done: model.delete((entry) => entry.database === database) };
@@ -304,10 +307,12 @@ function read<T>(schema: Schema<T>, command: Uint8Array): T {
   return schema.read(new ByteReader(command, 2));
 }
 
-export function decodeOutcome(result: Uint8Array): Outcome {
-  const { status, failed, rejection, mutation, deletedCount } = ATOMIC_RESULT.read(new ByteReader(result));
+export function decodeOutcome(result: Uint8Array, isOfLock = false): Outcome {
+  const reader = new ByteReader(result);
+  const { status, failed, rejection, mutation, deletedCount } = ATOMIC_RESULT.read(reader);
   if (status === "checkFailed") return { failed: failed.map(({ check }) => check) };
-  return status === "done" ? { done: deletedCount } : { rejected: rejection, mutation };
+  if (status === "rejected") return { rejected: rejection, mutation };
+  return isOfLock ? { lock: LOCK_RESULT.read(reader).outcome } : { done: deletedCount };
 }
 
 /** The remaining TTL depends on the node's latest timestamp, so it is not compared. */

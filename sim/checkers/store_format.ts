@@ -7,6 +7,7 @@ import type { Outcome } from "./store_model.ts";
 
 export function formatOutcome(outcome: Outcome): string {
   if ("done" in outcome) return outcome.done === 0 ? "done" : `done (${outcome.done} deleted)`;
+  if ("lock" in outcome) return `done (${outcome.lock})`;
   if ("failed" in outcome) return `rejected (check ${outcome.failed.map((at) => at + 1).join(", ")} failed)`;
   return `rejected (${outcome.rejected}, at mutation ${outcome.mutation + 1})`;
 }

@@ -5,12 +5,17 @@
  * @module
  */
 import {
+  type AcquireLock,
   type Atomic,
   formatVersionstamp,
+  LOCK_DATABASE,
+  type LockResult,
   type Mutation,
+  MUTATION_DEFAULTS,
   type Range,
   type StoredEntry,
 } from "../../packraft/mod.ts";
+import { encodeTupleKey } from "../../src/encodings/mod.ts";
 import { computeEntryBytes, DATABASE_OVERHEAD_BYTES, LEASE_OVERHEAD_BYTES } from "../../src/kv/mod.ts";
 import type { EntryContext } from "../../src/state_machine/mod.ts";
 
@@ -34,7 +39,9 @@ export interface ModelChange {
   readonly value: string;
 }
 
-export type Outcome = { done: number } | { failed: number[] } | { rejected: string; mutation: number };
+export type Outcome = { done: number } | { failed: number[] } | { rejected: string; mutation: number } | {
+  lock: LockResult["outcome"];
+};
 
 export class StoreModel {
   /** Sorted by key. Copy-on-write, so a retained array is a point-in-time view. */
@@ -137,6 +144,18 @@ export class StoreModel {
     const seen = [...last.values()].filter((change) => change.kind === "set" || existed(change));
     this.#changes = [...changes, ...seen];
     return { done: before.filter((entry) => this.get(entry.database, entry.key) === undefined).length };
+  }
+
+  acquireLock({ database, name, value, lease, wait }: AcquireLock): Outcome {
+    const key = encodeTupleKey([database, name]);
+    const isHeld = this.entries.some((entry) =>
+      entry.database === LOCK_DATABASE && entry.key.startsWith(`${key.toHex()}02`)
+    );
+    if (isHeld && !wait) return { lock: "busy" };
+    const append = { ...MUTATION_DEFAULTS, kind: "setVersionstamped", key, value, lease } as const;
+    const rejection = this.#mutate(LOCK_DATABASE, append);
+    if (rejection !== undefined) return { rejected: rejection, mutation: 0 };
+    return { lock: isHeld ? "queued" : "acquired" };
   }
 
   /** Returns the reason if the mutation is rejected. */

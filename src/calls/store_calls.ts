@@ -4,6 +4,7 @@
  * @module
  */
 import {
+  type AcquireLock,
   type Atomic,
   ATOMIC_RESULT,
   type AtomicResult,
@@ -16,6 +17,8 @@ import {
   type HistoryEntry,
   LEASE_REPORT,
   type LeaseReport,
+  LOCK_RESULT,
+  type LockResult,
   MAX_RANGES,
   PackraftError,
   type Range,
@@ -29,6 +32,7 @@ import {
   type WatchEvents,
 } from "../../packraft/mod.ts";
 import { ProtocolError, RequestError } from "./errors.ts";
+import { toRejectedError } from "./rejections.ts";
 import type { CallOptions, ReadOptions } from "./validation.ts";
 import type { QueryResult } from "./read_results.ts";
 
@@ -111,6 +115,17 @@ export abstract class StoreCalls {
   ): Promise<WriteResult> {
     const { result, index } = await this.submit(name, fields, options);
     return { version: index, result: decodeResult(ATOMIC_RESULT, result) };
+  }
+
+  /** Takes a lock or joins its queue. `version` is the contender's fencing token. */
+  async acquireLock(request: AcquireLock, options?: CallOptions): Promise<LockResult & { version: number }> {
+    const { result, index } = await this.submit("acquireLock", request, options);
+    const read = (reader: ByteReader) => {
+      const status = ATOMIC_RESULT.read(reader);
+      if (status.status !== "done") throw toRejectedError(status);
+      return LOCK_RESULT.read(reader);
+    };
+    return { ...decodeResult({ read }, result), version: index };
   }
 
   /** Reads several ranges at a single point in time. */

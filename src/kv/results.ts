@@ -11,6 +11,8 @@ import {
   type Codec,
   HISTORY_RESULT,
   type HistoryResult,
+  LOCK_RESULT,
+  type LockResult,
   QUEUE_RESULT,
   type QueueResult,
 } from "../../packraft/mod.ts";
@@ -48,6 +50,10 @@ export function encodeHistoryResult(result: HistoryResult): Uint8Array {
 
 export function encodeQueueResult(result: QueueResult): Uint8Array {
   return encodeAfterDone(QUEUE_RESULT, result);
+}
+
+export function encodeLockResult(result: LockResult): Uint8Array {
+  return encodeAfterDone(LOCK_RESULT, result);
 }
 
 function encodeAfterDone<T>(codec: Codec<T>, result: T): Uint8Array {

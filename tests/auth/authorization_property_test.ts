@@ -226,6 +226,10 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
         changeFields({ database: fields.database(), queue: fields.key() }),
       ),
     ),
+  acquireLock(fields) {
+    const lock = { database: fields.database(), name: fields.key() };
+    return submit(encodeStoreCommand("acquireLock", { ...lock, value: lock.name, lease: 1, wait: true }));
+  },
   setHistory(fields) {
     const database = fields.database();
     fields.wholeDatabase();

@@ -1,6 +1,7 @@
 /** Keeps docs/reference/protocol.md in sync with the message schemas. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import {
+  ACQUIRE_LOCK,
   ALIAS_QUERY,
   ALIAS_REPORT,
   ALIASED_LEASE,
@@ -34,6 +35,7 @@ import {
   KEY_RANGE,
   KEY_VALUE_PAIR,
   LEASE_REPORT,
+  LOCK_RESULT,
   MAX_FRAME_BYTES,
   MEMBER,
   MEMBERSHIP,
@@ -96,6 +98,8 @@ const RECORD_NAMES = new Map<Shape, string>([
   [CLAIM_UPDATE.shape, "ClaimUpdate"],
   [CHANGE_MESSAGES.shape, "ChangeMessages"],
   [QUEUE_RESULT.shape, "QueueResult"],
+  [ACQUIRE_LOCK.shape, "AcquireLock"],
+  [LOCK_RESULT.shape, "LockResult"],
   [RANGE.shape, "Range"],
   [READ.shape, "Read"],
   [READ_RESULT.shape, "ReadResult"],

@@ -22,6 +22,7 @@ const FIELDS: StoreCommands = {
   grantLease: { ttlMs: 1 },
   renewLease: { lease: 1 },
   revokeLease: { lease: 1 },
+  acquireLock: { database: "db", name: bytes("k"), value: bytes("v"), lease: 1, wait: true },
   dropDatabase: { database: "db" },
   deleteRange: { database: "", from: bytes("k1"), before: bytes("k2") },
   advanceVersion: { version: 1_000 },
