@@ -1,14 +1,15 @@
 /**
- * Compares what applications believe about their leases and one lock with the committed state.
+ * Compares what applications believe about their leases and locks with the committed state.
  *
  * @module
  */
 import { formatVersionstamp, LOCK_DATABASE } from "../../packraft/mod.ts";
 import type { Lease, Lock } from "../../src/client/mod.ts";
+import { decodeLockKey } from "../../src/calls/mod.ts";
 import type { StoreModel } from "./store_model.ts";
 import { Violation } from "./violation.ts";
 
-type Claim = Pick<Lease, "id" | "isAlive"> | Pick<Lock, "fencingToken" | "isHeld">;
+type Claim = Pick<Lease, "id" | "isAlive"> | Pick<Lock, "name" | "fencingToken" | "isHeld">;
 
 export class LeaseChecker {
   readonly #model: StoreModel;
@@ -29,7 +30,7 @@ export class LeaseChecker {
   check(): void {
     for (const [claim, client] of this.#claims) {
       if ("isHeld" in claim) {
-        if (claim.isHeld) this.#checkHolder(client, claim.fencingToken);
+        if (claim.isHeld) this.#checkHolder(client, claim);
       } else if (claim.isAlive && !this.#model.leases.has(claim.id)) {
         throw new Violation(
           "lease-safety",
@@ -39,9 +40,18 @@ export class LeaseChecker {
     }
   }
 
+  /** Whether a plain key has this value, and is attached to a lease. */
+  isRegistered(key: string, value: string): boolean {
+    const encoder = new TextEncoder();
+    const entry = this.#model.get("", encoder.encode(key).toHex());
+    return entry?.value === encoder.encode(value).toHex() && entry.lease > 0;
+  }
+
   /** The queue is ordered by version, so this implies a single holder and increasing fencing tokens. */
-  #checkHolder(client: number, fencingToken: string): void {
-    const first = this.#model.entries.find(({ database }) => database === LOCK_DATABASE);
+  #checkHolder(client: number, { name, fencingToken }: Pick<Lock, "name" | "fencingToken">): void {
+    const first = this.#model.entries.find(({ database, key }) =>
+      database === LOCK_DATABASE && decodeLockKey(Uint8Array.fromHex(key)).name === name
+    );
     const expected = first && formatVersionstamp(first.version);
     if (fencingToken === expected) return;
     throw new Violation(

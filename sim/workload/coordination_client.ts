@@ -1,9 +1,13 @@
 /**
- * A simulated application that uses the public client's watches, leases and locks. Its process is paused, killed and
- * cut off from nodes.
+ * A simulated application that uses the public client's watches, leases, locks and elections. Its process is paused,
+ * killed and cut off from nodes.
+ *
+ * It is no more forgiving than a real service. Each process calls `elect()` and the registration recipe once, and nothing
+ * restarts them. Its other tasks repeat, but tolerate only the errors that the documentation tells them to expect.
  *
  * @module
  */
+import { register } from "../../examples/recipes/service_discovery.ts";
 import { NO_REVISIONS } from "../../packraft/mod.ts";
 import {
   type Client,
@@ -12,11 +16,11 @@ import {
   createClient,
   type Lease,
   type Lock,
+  LockBusyError,
   pause,
-  ProtocolError,
-  RequestError,
+  QuotaExceededError,
 } from "../../src/client/mod.ts";
-import { parsePoint } from "../../src/calls/mod.ts";
+import { isTransient, parsePoint } from "../../src/calls/mod.ts";
 import { Random, type Stream } from "../platform/mod.ts";
 import { WatchChecker } from "../checkers/store_checker.ts";
 import { Violation } from "../checkers/violation.ts";
@@ -25,6 +29,7 @@ import { VirtualClientPlatform } from "./library_platform.ts";
 
 const CLOSED_PORT = 0;
 const LOCK = "lock";
+const ELECTION = "election";
 /** Disjoint from the keys of the other workloads. */
 const PREFIX = "w";
 const PREFIX_HEX = new TextEncoder().encode(PREFIX).toHex();
@@ -51,7 +56,9 @@ export class CoordinationClient {
   #offlineUntilMs = 0;
   readonly #streams: Stream[] = [];
   /** What must still succeed after the faults have ended. */
-  readonly #goals = new Set(["acquire the lock", "keep a lease beyond its TTL"]);
+  readonly #goals = new Set(["acquire the lock", "keep a lease beyond its TTL", "lead the election"]);
+  /** Tells the current process's registration from that of a killed one. */
+  #processCount = 0;
   #watchChecker: WatchChecker | undefined;
   /** Survives restarts, as if the application had persisted it. */
   #resumeAfter: string | undefined;
@@ -75,7 +82,14 @@ export class CoordinationClient {
 
   get unmetGoal(): string | undefined {
     const [goal] = this.#goals;
-    return goal ?? (this.#watchChecker?.isUpToDate ? undefined : "receive all watch events");
+    if (goal !== undefined) return goal;
+    const { key, value } = this.#registration;
+    if (!this.#world.checker.store.leases.isRegistered(key, value)) return "register itself";
+    return this.#watchChecker?.isUpToDate ? undefined : "receive all watch events";
+  }
+
+  get #registration(): { key: string; value: string } {
+    return { key: `${PREFIX}-service-${this.#id}`, value: `process ${this.#processCount}` };
   }
 
   // ------------------------------------------------------------------------------------------ process
@@ -141,6 +155,7 @@ export class CoordinationClient {
     // Without the uid, a node of another cluster could serve the watch.
     if (configuration.clusterUid === "") return;
     this.#log("starts a new process");
+    this.#processCount++;
     const client = createClient({
       servers: this.#random.shuffled(configuration.servers),
       cluster: { uid: configuration.clusterUid },
@@ -152,26 +167,37 @@ export class CoordinationClient {
     });
     const tasks = [this.#lock, this.#lease, this.#write, this.#watch];
     if (this.#random.chance(0.3)) tasks.push(this.#observe);
-    // Only an event can end the run.
-    Promise.all(tasks.map((task) => this.#repeat(() => task.call(this, client)))).catch((error) =>
-      this.#world.queue.after(0, () => {
-        throw error instanceof Violation
-          ? error
-          : new Violation("no-crash", `client ${this.#id} failed with ${error}`);
-      })
+    const repeated = tasks.map((task) => this.#repeat(() => task.call(this, client)));
+    Promise.all([this.#campaign(client), this.#register(client), ...repeated]).catch((error) =>
+      this.#fail(error)
     );
+  }
+
+  /** Only an event can end the run. */
+  #fail(error: unknown): void {
+    this.#world.queue.after(0, () => {
+      throw error instanceof Violation
+        ? error
+        : new Violation("no-crash", `client ${this.#id} failed with ${error}`);
+    });
   }
 
   async #repeat(task: () => Promise<void>): Promise<void> {
     for (;;) {
       await this.#think();
-      await task().catch((error) => {
-        if (
-          !(error instanceof ClientError) || error instanceof ProtocolError || error instanceof RequestError
-        ) throw error;
-        this.counts.unknown++;
-      });
+      await task();
     }
+  }
+
+  /** Resolves to undefined if a call fails as any may: in an outage, in a full store, or because its lease has expired. */
+  #unlessUnavailable<Result>(call: Promise<Result>): Promise<Result | undefined> {
+    return call.catch((error) => {
+      const isExpected = isTransient(error) || error instanceof QuotaExceededError ||
+        (error instanceof ClientError && error.reason === "noSuchLease");
+      if (!isExpected) throw error;
+      this.counts.unknown++;
+      return undefined;
+    });
   }
 
   #think(): Promise<void> {
@@ -187,31 +213,133 @@ export class CoordinationClient {
   async #lock(client: Client): Promise<void> {
     if (!this.#goals.has("acquire the lock")) return;
     const ttlMs = this.#randomTtlMs();
-    const work = async (lock: Lock) => {
-      this.#log(`acquires the lock with fencing token ${lock.fencingToken}`);
-      if (!lock.isHeld) {
-        throw new Violation("lease-safety", `client ${this.#id} acquired the lock with an overdue lease`);
+    if (this.#random.chance(0.3)) return await this.#leadOnce(client, ttlMs);
+    const lock = this.#random.chance(0.3)
+      ? await this.#unlessUnavailable(client.tryLock(LOCK, { ttlMs }))
+      : await this.#waitForLock(client, ttlMs);
+    if (lock === undefined) return;
+    await this.#holdLock(lock, ttlMs);
+    const released = lock.release();
+    this.#requireAborted(lock);
+    await released;
+  }
+
+  /** `lock()` waits through outages, so it may fail only at its own timeout or in a full store. */
+  #waitForLock(client: Client, ttlMs: number): Promise<Lock | undefined> {
+    const timeoutMs = this.#random.chance(0.5) ? this.#random.pick([500, 3_000]) : undefined;
+    return client.lock(LOCK, { ttlMs, timeoutMs }).catch((error) => {
+      const isTimeout = error instanceof LockBusyError && timeoutMs !== undefined;
+      if (!isTimeout && !(error instanceof QuotaExceededError)) throw error;
+      this.counts.unknown++;
+      return undefined;
+    });
+  }
+
+  async #holdLock(lock: Lock, ttlMs: number): Promise<void> {
+    this.#log(`acquires the ${lock.name} with fencing token ${lock.fencingToken}`);
+    if (!lock.isHeld) {
+      throw new Violation(
+        "lease-safety",
+        `client ${this.#id} acquired the ${lock.name} with an overdue lease`,
+      );
+    }
+    if (this.#isStopping && lock.name === LOCK) this.#goals.delete("acquire the lock");
+    await this.#hold(lock, this.#isStopping ? 0 : this.#random.next() * ttlMs);
+  }
+
+  /** A leader that finishes its work or has a bug. `elect()` must pass that on, unless the leadership had ended. */
+  async #leadOnce(client: Client, ttlMs: number): Promise<void> {
+    const ending = this.#random.chance(0.5) ? "done" : new Error("a bug in the leader's function");
+    let hasEndedAsLeader = false;
+    const outcome = await this.#elect(client, LOCK, ttlMs, async (lock) => {
+      if (hasEndedAsLeader) {
+        throw new Violation("no-crash", `elect() of client ${this.#id} ignored ${ending}`);
       }
-      if (this.#isStopping) this.#goals.delete("acquire the lock");
-      await this.#hold(lock, this.#isStopping ? 0 : this.#random.next() * ttlMs);
-    };
-    if (this.#random.chance(0.2)) return await client.elect(LOCK, work, { ttlMs });
-    await using lock = this.#random.chance(0.3)
-      ? await client.tryLock(LOCK, { ttlMs })
-      : await client.lock(LOCK, {
-        ttlMs,
-        ...this.#random.pick([{}, {}, { timeoutMs: 500 }, { timeoutMs: 3_000 }]),
-      });
-    if (lock !== undefined) await work(lock);
+      await this.#writeAsLeader(client, lock);
+      hasEndedAsLeader = lock.isHeld;
+      if (ending instanceof Error) throw ending;
+      return ending;
+    }).catch((error) => error);
+    if (outcome instanceof Violation) throw outcome;
+    if (outcome === ending && hasEndedAsLeader) return;
+    throw new Violation("no-crash", `elect() of client ${this.#id} ended with ${outcome}`);
+  }
+
+  /** Campaigns for the life of the process. Once faults have ended, each leader returns to give the next its turn. */
+  async #campaign(client: Client): Promise<void> {
+    const result = await this.#elect(client, ELECTION, this.#randomTtlMs(), async (lock) => {
+      do {
+        await pause(this.platform, this.#random.next() * MAX_THINK_MS, lock.signal);
+        await this.#writeAsLeader(client, lock);
+      } while (!this.#isStopping);
+      return "done";
+    });
+    if (result !== "done") {
+      throw new Violation("no-crash", `elect() of client ${this.#id} ended with ${result}`);
+    }
+    this.#goals.delete("lead the election");
+  }
+
+  /** Calls `elect()`, and checks the lock of each run. */
+  #elect(client: Client, name: string, ttlMs: number, lead: (lock: Lock) => Promise<string>) {
+    return client.elect(name, async (lock) => {
+      try {
+        await this.#holdLock(lock, ttlMs);
+        return await lead(lock);
+      } catch (error) {
+        if (error instanceof Violation) this.#fail(error); // `elect()` would ignore it after a loss
+        throw error;
+      } finally {
+        // The leadership ends with this function, and work that it has left behind must be told.
+        this.platform.after(0, () => this.#requireAborted(lock));
+      }
+    }, { ttlMs });
+  }
+
+  /** Fails as applications do: with drafty's error, with that as a `cause`, or with a library's own abort error. */
+  async #writeAsLeader(client: Client, { signal }: Lock): Promise<void> {
+    try {
+      await client.put(this.#randomKey(), "led", { signal });
+      this.counts.ok++;
+    } catch (cause) {
+      if (this.#random.chance(0.3)) throw cause;
+      throw signal.aborted ? new Error("canceled") : new Error("could not save", { cause });
+    }
+  }
+
+  async #register(client: Client): Promise<void> {
+    await register(client, {
+      ...this.#registration,
+      ttlMs: this.#randomTtlMs(),
+      signal: new AbortController().signal,
+      log: (line) => this.#log(`logs: ${line}`),
+      sleep: (ms, signal) => pause(this.platform, ms, signal),
+    });
+    throw new Violation("no-crash", `the registration of client ${this.#id} has ended`);
   }
 
   async #lease(client: Client): Promise<void> {
     if (!this.#goals.has("keep a lease beyond its TTL")) return;
-    await using lease = await client.lease({ ttlMs: this.#isStopping ? TTL_MS.min : this.#randomTtlMs() });
+    const ttlMs = this.#isStopping ? TTL_MS.min : this.#randomTtlMs();
+    const lease = await this.#unlessUnavailable(client.lease({ ttlMs }));
+    if (lease === undefined) return;
     this.#log(`is granted lease ${lease.id} with a TTL of ${lease.ttlMs} ms`);
-    await client.put(this.#randomKey(), "leased", { lease });
-    await this.#hold(lease, this.#random.between(1, 2) * lease.ttlMs);
-    if (this.#isStopping && lease.isAlive) this.#goals.delete("keep a lease beyond its TTL");
+    if (await this.#unlessUnavailable(client.put(this.#randomKey(), "leased", { lease })) !== undefined) {
+      await this.#hold(lease, this.#random.between(1, 2) * lease.ttlMs);
+      if (this.#isStopping && lease.isAlive) this.#goals.delete("keep a lease beyond its TTL");
+    }
+    const revoked = lease.revoke();
+    this.#requireAborted(lease);
+    await revoked;
+  }
+
+  /** For a claim that has just ended, before its revocation can have reached a node. */
+  #requireAborted({ signal }: Lease | Lock): void {
+    if (signal.aborted) return;
+    throw new Violation(
+      "lease-safety",
+      `client ${this.#id} has given up a lease without aborting its signal`,
+    );
   }
 
   async #hold(claim: Lease | Lock, forMs: number): Promise<void> {
@@ -258,16 +386,22 @@ export class CoordinationClient {
     if (this.#isStopping) return;
     const key = this.#randomKey();
     using watcher = this.#random.chance(0.2) ? client.watch({ keys: [key] }) : undefined;
-    const result = await client.atomic().delete(this.#randomKey()).set(key, `${this.counts.ok}`).commit();
+    const write = client.atomic().delete(this.#randomKey()).set(key, `${this.counts.ok}`);
+    const result = await this.#unlessUnavailable(write.commit());
+    if (result === undefined) return;
     this.counts.ok++;
     if (watcher === undefined || !result.ok) return;
-    for await (const { version } of watcher) {
-      if (version === result.version) return;
-      if (version < result.version) continue;
-      throw new Violation(
-        "watch-completeness",
-        `a new watch of client ${this.#id} missed its own write, entry ${toIndex(result.version)}`,
-      );
+    try {
+      for await (const { version } of watcher) {
+        if (version === result.version) return;
+        if (version < result.version) continue;
+        throw new Violation(
+          "watch-completeness",
+          `a new watch of client ${this.#id} missed its own write, entry ${toIndex(result.version)}`,
+        );
+      }
+    } catch (error) {
+      if (!(error instanceof CompactedError)) throw error;
     }
   }
 

@@ -48,7 +48,10 @@ export type ClientErrorCode =
 export abstract class ClientError extends DraftyError {
   /** A stable, machine-readable code. */
   abstract override readonly code: ClientErrorCode;
-  /** Whether the write may have been applied despite the error. If false, it never will be. */
+  /**
+   * Whether the write may have been applied despite the error. If false, it never will be. It is true, whatever the
+   * class, if an operation of several writes has stopped partway.
+   */
   readonly mayHaveTakenEffect: boolean = false;
   /** A stable refinement of `code`, such as "alreadyMember". Empty if there is none. */
   readonly reason: string;
@@ -281,6 +284,8 @@ export class LeaseLostError extends ClientError {
   override readonly code = "leaseLost";
   /** Who is responsible for the error. */
   override readonly fault = "cluster";
+  /** Always true, because a write that this aborts may already have been sent. */
+  override readonly mayHaveTakenEffect = true;
 }
 
 /** A queue message was completed, deleted or delivered again while its handler ran, so the handler's outcome does not count. */
@@ -291,6 +296,8 @@ export class ClaimLostError extends ClientError {
   override readonly code = "claimLost";
   /** Who is responsible for the error. */
   override readonly fault = "cluster";
+  /** Always true, because a write that this aborts may already have been sent. */
+  override readonly mayHaveTakenEffect = true;
 }
 
 /** The changes that a watch or read needs have been compacted. Re-read the keys and watch from there. */

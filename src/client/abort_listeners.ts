@@ -44,8 +44,17 @@ export function combineSignals(
 
 /** Whether aborting the signal caused the error. Node's APIs wrap the abort reason in an `AbortError`. */
 export function isAbortOf(signal: AbortSignal | undefined, error: unknown): boolean {
-  if (signal?.aborted !== true) return false;
-  return error === signal.reason || (error instanceof Error && error.cause === signal.reason);
+  return signal?.aborted === true && listCauses(error).includes(signal.reason);
+}
+
+/** The error, its `cause`, the cause of that, and so on. */
+export function listCauses(error: unknown): unknown[] {
+  const chain = [error];
+  while (error instanceof Error && error.cause !== undefined && !chain.includes(error.cause)) {
+    error = error.cause;
+    chain.push(error);
+  }
+  return chain;
 }
 
 function createGroup(signal: AbortSignal): ListenerGroup {

@@ -21,6 +21,17 @@ export function nameError(operation: string, error: unknown): unknown {
   return error;
 }
 
+/** A call that goes on in the background. `name` is that of its queue or lock. */
+export interface BackgroundCall {
+  readonly operation: string;
+  readonly name?: string | undefined;
+}
+
+/** Names a call in the log, as in `listen("mail")`. */
+export function formatCall({ operation, name }: BackgroundCall): string {
+  return `${operation}(${typeof name === "string" ? JSON.stringify(name) : ""})`;
+}
+
 /** Runs the body of a method that returns a promise. */
 export async function runAs<Result>(operation: string, body: () => Promise<Result>): Promise<Result> {
   try {

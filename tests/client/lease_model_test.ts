@@ -2,7 +2,7 @@
  * Model-based tests of the lease deadline as the holder computes it. `tests/stress/mutants/client.ts` lists bugs that they must catch.
  */
 import { assert } from "@std/assert";
-import { type Lease, RpcCalls } from "../../src/client/mod.ts";
+import type { Lease } from "../../src/client/mod.ts";
 import fc from "../support/fast_check.ts";
 import { VirtualHost, VirtualStore } from "../support/client/virtual_store.ts";
 
@@ -86,7 +86,7 @@ Deno.test("the holder learns of a revocation at its next renewal", async () => {
   const granting = host.client.lease({ ttlMs: TTL_MS });
   await store.run(10, () => {});
   const lease = await granting;
-  void new RpcCalls(host.rpc, host).revokeLease(lease.id);
+  void host.client.admin.revokeLease(lease.id);
   await store.run(TTL_MS / 2, () => {});
   assert(lease.signal.aborted && !lease.isAlive);
 });

@@ -16,11 +16,14 @@ const MAX_MESSAGE_LENGTH = 1_000;
 
 export function errorReply(error: unknown, details: object = {}): Reply {
   const { code, status, message, headers, cause } = toApiError(error);
+  // A purge that stops partway can have any code, such as `forbidden`.
+  const mayHaveTakenEffect = code in UNKNOWN_OUTCOME_STATUSES ||
+    (cause instanceof ClientError && cause.mayHaveTakenEffect);
   const reply = jsonReply({
     error: redactTokens(message.slice(0, MAX_MESSAGE_LENGTH)).replaceAll(/\s+/g, " "),
     code,
     ...cause instanceof ClientError && cause.reason !== "" && { reason: cause.reason },
-    outcome: code in UNKNOWN_OUTCOME_STATUSES ? "unknown" : "not_done",
+    outcome: mayHaveTakenEffect ? "unknown" : "not_done",
     ...details,
   }, {
     ...headers,

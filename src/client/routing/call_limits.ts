@@ -42,12 +42,25 @@ export class BurstLimits implements CallLimits {
   }
 }
 
+/** A symbol, so that it is not among the options that an application can pass. */
+const CALL_START = Symbol("call start");
+
+type RequestOptions = CallOptions & { readonly [CALL_START]?: BurstTime };
+
+/**
+ * The options for the requests of a call that sends several in a row, such as a purge. The call's own `timeoutMs` then
+ * bounds them together. Without one, each gets the client's default.
+ */
+export function shareTimeout(nowMs: number, { timeoutMs, signal }: CallOptions = {}): RequestOptions {
+  return timeoutMs === undefined ? { signal } : { timeoutMs, signal, [CALL_START]: { nowMs } };
+}
+
 /** Throws the signal's reason if it is already aborted. */
-export function createCallLimits(start: BurstTime, timeoutMs: number, options: CallOptions): CallLimits {
+export function createCallLimits(start: BurstTime, timeoutMs: number, options: RequestOptions): CallLimits {
   const { signal } = options;
   signal?.throwIfAborted();
   const ms = options.timeoutMs === undefined ? timeoutMs : checkedTimeout("timeoutMs", options.timeoutMs);
-  return new BurstLimits(start, ms, signal, options.timeoutMs !== undefined);
+  return new BurstLimits(options[CALL_START] ?? start, ms, signal, options.timeoutMs !== undefined);
 }
 
 export function callStartMs({ deadlineMs, timeoutMs }: CallLimits): number {

@@ -4,6 +4,12 @@
  * A pending write is a single object. By the time its response arrives it has left the CPU cache, so every
  * closure on the way to its promise would cost another cache miss.
  *
+ * A write has one of three deadlines. If the call has its own `timeoutMs`, it has a **fixed deadline**, which nothing
+ * moves. Otherwise the client's default timeout applies, and restarts with progress so that a bulk load does not time
+ * out behind itself. While the write waits for the session window, its **queue deadline** restarts whenever any write
+ * is acknowledged (`Writer.acknowledgedMs`). Once it is sent, its **in-flight deadline** restarts only when the oldest
+ * pending write is acknowledged (`Writer.progressMs`), or later writes would keep a stuck one from ever timing out.
+ *
  * @module
  */
 import {
@@ -89,7 +95,7 @@ const NO_VALUE = new Uint8Array();
 
 type WriterPlatform = QueueClock & Pick<EventPlatform, "randomBytes">;
 
-/** A deadline that advances while the writes ahead are being acknowledged. */
+/** The in-flight deadline. */
 class ProgressLimits implements CallLimits {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
@@ -114,12 +120,9 @@ export class Writer {
   readonly hasFixedId: boolean;
   readonly barriers = new WriteBarriers();
   window: WriteWindow;
-  /** When a write was last acknowledged. The timeouts of queued writes run from then. */
+  /** When a write was last acknowledged. */
   acknowledgedMs = -Infinity;
-  /**
-   * When the oldest pending write was last acknowledged. The timeouts of sent writes run from then. Later writes do not
-   * count, or they would keep a stuck one from ever timing out.
-   */
+  /** When the oldest pending write was last acknowledged. */
   progressMs = -Infinity;
   #extendedLimits: CallLimits | undefined;
   readonly #platform: WriterPlatform;
@@ -147,12 +150,17 @@ export class Writer {
     });
   }
 
+  /** The deadline of a write that has not been sent. */
+  queueDeadlineMs({ deadlineMs, timeoutMs, hasOwnTimeout }: CallLimits): number {
+    return hasOwnTimeout ? deadlineMs : Math.max(deadlineMs, this.acknowledgedMs + timeoutMs);
+  }
+
   /** The limits of a write that leaves the queue. Equal limits share an object, which lets puts be batched. */
   extendLimits(limits: CallLimits): CallLimits {
+    if (limits.hasOwnTimeout) return limits;
     const { timeoutMs, signal } = limits;
-    const deadlineMs = Math.max(limits.deadlineMs, this.acknowledgedMs + timeoutMs);
+    const deadlineMs = this.queueDeadlineMs(limits);
     const base = deadlineMs === limits.deadlineMs ? limits : { deadlineMs, timeoutMs, signal };
-    if (limits.hasOwnTimeout) return base;
     const last = this.#extendedLimits;
     if (last?.deadlineMs === deadlineMs && last.signal === signal) return last;
     return this.#extendedLimits = new ProgressLimits(base, this);
@@ -200,7 +208,7 @@ export class Write<Result> implements SessionWrite, CallHandler {
   }
 
   get deadlineMs(): number {
-    return Math.max(this.#limits.deadlineMs, this.#writer.acknowledgedMs + this.#limits.timeoutMs);
+    return this.#writer.queueDeadlineMs(this.#limits);
   }
 
   get urgent(): boolean {

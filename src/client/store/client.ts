@@ -16,6 +16,7 @@ import {
 import { Cluster } from "../cluster.ts";
 import type { StateMachineClient } from "../state_machine.ts";
 import {
+  asPartlyDone,
   AtomicOperation,
   boundsToDelete,
   CALL_OPTIONS,
@@ -257,16 +258,13 @@ export class Client implements AsyncDisposable {
             "to free a lock, stop its holder",
         );
       }
-      const { result } = await this.#calls.command(
-        "dropDatabase",
-        { database: checkedDatabase(name) },
-        options,
-      );
+      const call = this.#calls.shareTimeout(options);
+      const { result } = await this.#calls.command("dropDatabase", { database: checkedDatabase(name) }, call);
       if (result.status !== "done") throw toRejectedError(result);
-      await commitDeleteRange(this.#calls, {
-        database: QUEUE_DATABASE,
-        ...tuplePrefixRange(queueKeyPrefix(name)),
-      }, options);
+      const queues = { database: QUEUE_DATABASE, ...tuplePrefixRange(queueKeyPrefix(name)) };
+      await commitDeleteRange(this.#calls, queues, call).catch((error) => {
+        throw asPartlyDone(error, "deleting the keys but not the queues");
+      });
     });
   }
 
@@ -724,18 +722,21 @@ export class Client implements AsyncDisposable {
    * Creates a lease that renews automatically. Attached keys are deleted when it is revoked, or `ttlMs`
    * (default 10,000) after renewals stop.
    *
+   * An outage of about one TTL loses the lease for good, which aborts its `signal` and prints a line. To keep a key for
+   * as long as a process lives, use the "Service discovery" recipe in `docs/guides/recipes.md`.
+   *
    * @throws {RejectedError} if the cluster has too many leases
    *
-   * @example Service registration
+   * @example
    * ```ts ignore
    * await using lease = await client.lease({ ttlMs: 5_000 });
-   * await client.put("services/web-1", "10.0.0.7:8080", { lease });
+   * await client.put("uploads/7", "in progress", { lease });
    * ```
    */
   lease(options?: LeaseOptions): Promise<Lease> {
     return runAs("lease", async () => {
       validateOptions(options, LEASE_OPTIONS);
-      return await RenewingLease.grant(this.#calls, options);
+      return await RenewingLease.grant(this.#calls, { operation: "lease" }, options);
     });
   }
 
@@ -760,7 +761,7 @@ export class Client implements AsyncDisposable {
 
   /**
    * Acquires a lock if it is free, and otherwise resolves to undefined. An unavailable cluster is an error, never
-   * undefined. `timeoutMs` limits requests, as in other calls.
+   * undefined. `timeoutMs` limits its requests together, as in other calls.
    *
    * @example
    * ```ts ignore
@@ -776,10 +777,14 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Leader election: acquires the lock `name` and calls `lead`. If the lock is lost, `lock.signal` is
-   * aborted, and `lead` runs again after reacquiring it. Resolves to the result of the first run that
-   * finishes with the lock held. Other errors from `lead` are rethrown. Aborting `signal` aborts `lock.signal`,
-   * waits for `lead`, releases the lock and resolves to undefined.
+   * Leader election: acquires the lock `name` and calls `lead`. Leadership lasts only as long as `lead` runs. However
+   * it ends, `lock.signal` is aborted before the lock is released.
+   *
+   * - If `lead` returns while leading, `elect` resolves to its result.
+   * - If it throws drafty's error for an outage or a full store, even as a `cause`, `elect` campaigns again after 1 s.
+   * - If it throws anything else while leading, `elect` rejects.
+   * - If the lock is lost, `elect` waits for `lead`, ignores its outcome and campaigns again.
+   * - If `signal` is aborted or the client is closed, `elect` waits for `lead` and resolves to undefined.
    *
    * @throws {LockBusyError} if a wait for the lock exceeds `timeoutMs`
    *
@@ -843,8 +848,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Closes the client: pending requests fail, and its locks are aborted and released. Resolves when they are released, or
-   * after 3 s if the cluster is unreachable. Does nothing on a handle from `database()`, which borrows its parent's client.
+   * Closes the client: pending requests fail, and its locks are aborted and released. Releases that an outage has
+   * delayed get one last attempt. Resolves when all are delivered, or after 3 s. Does nothing on a handle from `database()`, which borrows its parent's client.
    *
    * A running `listen()`, `watch()`, `observe()` or `elect()` ends without an error. To let jobs finish or return to
    * their queue, abort the `signal` of `listen()` and await it first.

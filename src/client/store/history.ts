@@ -5,6 +5,7 @@
  */
 import { DEFAULT_RETENTION, ETCD_DATABASE, LOCK_DATABASE, QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import {
+  asPartlyDone,
   CALL_OPTIONS,
   type CallOptions,
   checkInteger,
@@ -72,11 +73,13 @@ export interface HistoryStatus {
  * ```
  */
 export class DatabaseHistory {
+  readonly #calls: RpcCalls;
   readonly #client: HistoryClient;
   readonly #database: string;
 
   /** @ignore Use `client.history`. */
   constructor(calls: RpcCalls, database: string) {
+    this.#calls = calls;
     this.#client = new HistoryClient(calls, database);
     this.#database = database;
   }
@@ -96,14 +99,16 @@ export class DatabaseHistory {
       if ([LOCK_DATABASE, QUEUE_DATABASE].includes(this.#database)) {
         throw new RequestError(`the internal database ${this.#database} cannot keep history`);
       }
-      const call = pickCallOptions(options);
+      const call = this.#calls.shareTimeout(options);
       const retention = { ...(await this.#client.status(call))?.retention ?? DEFAULT_RETENTION };
       for (const name of ["maxAgeMs", "maxRevisions", "maxQuotaPercent"] as const) {
         retention[name] = options[name] ?? retention[name];
         checkInteger(name, retention[name], 0, name === "maxQuotaPercent" ? 100 : undefined);
       }
       await this.#client.configure(retention, call);
-      return await this.#requireStatus(call);
+      return await this.#requireStatus(call).catch((error) => {
+        throw asPartlyDone(error, "enabling history");
+      });
     });
   }
 

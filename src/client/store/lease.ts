@@ -9,13 +9,13 @@ import {
   checkInteger,
   formatCause,
   LeaseLostError,
-  pickCallOptions,
   RejectedError,
   toRejectedError,
 } from "../../calls/mod.ts";
 import { MAX_TIMEOUT_MS } from "../options.ts";
-import type { RpcCalls } from "./rpc_calls.ts";
-import { pause } from "./pause.ts";
+import type { BackgroundCall } from "../operation_names.ts";
+import { REVOKE_WAIT_MS, type RpcCalls } from "./rpc_calls.ts";
+import { pause, waitAtMost } from "./pause.ts";
 
 /** Options for `client.lease()`. */
 export interface LeaseOptions extends CallOptions {
@@ -33,16 +33,21 @@ const RENEWALS_PER_TTL = 3;
  * The client considers a lease lost after this fraction of its TTL, to allow for clock drift and late timers.
  */
 const SAFE_TTL_FRACTION = 0.85;
+/** Shorter than `REVOKE_WAIT_MS`, because the caller has already been cancelled or has timed out. */
+const ABANDON_WAIT_MS = 1_000;
 
 /**
  * A lease that renews itself in the background. Attached keys are deleted when it expires or is revoked.
  *
+ * An outage of about one TTL loses a lease for good. To keep a key for as long as a process lives, use the "Service
+ * discovery" recipe in `docs/guides/recipes.md`.
+ *
  * @example
  * ```ts ignore
  * const lease = await client.lease();
- * await client.put("workers/1", "idle", { lease });
+ * await client.put("uploads/7", "in progress", { lease });
  * await lease.revoke();
- * console.log(await client.get("workers/1")); // undefined
+ * console.log(await client.get("uploads/7")); // undefined
  * ```
  */
 export interface Lease extends AsyncDisposable {
@@ -50,13 +55,16 @@ export interface Lease extends AsyncDisposable {
   readonly id: number;
   /** The lifetime after the last renewal. */
   readonly ttlMs: number;
-  /** Aborted with a `LeaseLostError` when the lease may be lost, ahead of its expiry in the cluster. */
+  /**
+   * Aborted when the lease ends. The reason is an `AbortError` after `revoke()`. Otherwise it is a `LeaseLostError`,
+   * which comes ahead of the expiry in the cluster. A lost lease is never renewed again.
+   */
   readonly signal: AbortSignal;
   /** Whether the lease is still valid. After a process pause, this turns false before `signal` is aborted. */
   readonly isAlive: boolean;
   /**
-   * Revokes the lease and deletes its keys, as the end of an `await using` block does. Never rejects: if the cluster
-   * is unreachable, the lease expires later.
+   * Aborts `signal`, and then revokes the lease and deletes its keys, as the end of an `await using` block does. Never
+   * rejects: if the cluster is unreachable, it resolves after 3 s, and the client keeps trying until it is closed.
    */
   revoke(): Promise<void>;
 }
@@ -66,38 +74,44 @@ export class RenewingLease implements Lease {
   readonly id: number;
   readonly ttlMs: number;
   readonly #calls: RpcCalls;
-  readonly #lost = new AbortController();
+  /** The call that asked for the lease. */
+  readonly #call: BackgroundCall;
   /** Aborted when the lease is lost or revoked. */
   readonly #stopped = new AbortController();
   /** The lease cannot expire before this time. */
   #validUntilMs: number;
-  /** If false, late renewals are tolerated as long as the cluster still has the lease. */
+  /**
+   * Whether the application relies on the lease, which then counts as lost as soon as it may have expired. A lock's
+   * waiter does not: its late renewals are tolerated as long as the cluster still has the lease.
+   */
   #isStrict: boolean;
   #cancelExpiryTimer: () => void = () => {};
   /** Why the latest renewal failed, if it did. */
   #renewalFailure: string | undefined;
   #revocation: Promise<void> | undefined;
 
-  /**
-   * @param isStrict abort `signal` as soon as the lease may have expired, rather than once the cluster
-   * confirms it
-   */
-  static async grant(calls: RpcCalls, options: LeaseOptions = {}, isStrict = true): Promise<RenewingLease> {
-    const { ttlMs = DEFAULT_TTL_MS } = options;
+  /** The lease of a lock has no local deadline until `enforceDeadline()`. */
+  static async grant(
+    calls: RpcCalls,
+    call: BackgroundCall,
+    options: LeaseOptions = {},
+  ): Promise<RenewingLease> {
+    const { ttlMs = DEFAULT_TTL_MS, ...callOptions } = options;
     checkInteger("ttlMs", ttlMs, MIN_TTL_MS, MAX_TIMEOUT_MS);
     // Measure from before the request, because the cluster starts the TTL before the response arrives.
     const sinceMs = calls.platform.now();
-    const { version, result } = await calls.command("grantLease", { ttlMs }, asUrgent(options));
+    const { version, result } = await calls.command("grantLease", { ttlMs }, asUrgent(callOptions));
     if (result.status !== "done") throw toRejectedError(result);
-    return new RenewingLease(calls, version, ttlMs, sinceMs, isStrict);
+    return new RenewingLease(calls, call, version, ttlMs, sinceMs);
   }
 
-  private constructor(calls: RpcCalls, id: number, ttlMs: number, sinceMs: number, isStrict: boolean) {
+  private constructor(calls: RpcCalls, call: BackgroundCall, id: number, ttlMs: number, sinceMs: number) {
     this.#calls = calls;
+    this.#call = call;
     this.id = id;
     this.ttlMs = ttlMs;
     this.#validUntilMs = sinceMs + ttlMs * SAFE_TTL_FRACTION;
-    this.#isStrict = isStrict;
+    this.#isStrict = !this.#isOfLock;
     this.#resetExpiryTimer();
     const removeListener = onAbort(calls.closed, () => this.#markLost("the client was closed"));
     this.#stopped.signal.addEventListener("abort", removeListener);
@@ -105,7 +119,16 @@ export class RenewingLease implements Lease {
   }
 
   get signal(): AbortSignal {
-    return this.#lost.signal;
+    return this.#stopped.signal;
+  }
+
+  /** Whether it has ended other than by `revoke()`. */
+  get isLost(): boolean {
+    return this.signal.reason instanceof LeaseLostError;
+  }
+
+  get #isOfLock(): boolean {
+    return this.#call.operation !== "lease";
   }
 
   get isAlive(): boolean {
@@ -114,33 +137,44 @@ export class RenewingLease implements Lease {
 
   /** Aborts `signal` if the lease is overdue. After a process pause, the timer may not have fired yet. */
   checkDeadline(): void {
-    if (!this.#stopped.signal.aborted && !this.isAlive) this.#expire();
+    if (this.#isStrict && !this.isAlive) this.#expire();
   }
 
   /**
    * Starts enforcing the local deadline. Renews first if asked to, or if less time is left than a renewal may take.
    * Rejects with a `RejectedError` if that finds the lease gone.
    */
-  async enforceDeadline(signal: AbortSignal, mustRenew = true): Promise<void> {
+  async enforceDeadline(options: CallOptions, mustRenew = false): Promise<void> {
     if (mustRenew || this.#validUntilMs - this.#calls.platform.now() < this.ttlMs / 2) {
-      do await this.#renewOnce({ signal }); while (!this.isAlive);
+      do await this.#renewOnce(options); while (!this.isAlive);
     }
+    this.signal.throwIfAborted();
     this.#isStrict = true;
     this.#resetExpiryTimer();
   }
 
   revoke(): Promise<void> {
-    return this.#revocation ??= this.#revoke();
+    this.checkDeadline(); // a holder that has blocked the event loop may have lost the lease by now
+    return this.#revoke(REVOKE_WAIT_MS, false);
+  }
+
+  /** Revokes the lease of a lock that the application never got. No write relies on it, so it may overtake them. */
+  abandon(): Promise<void> {
+    return this.#revoke(ABANDON_WAIT_MS, true);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.revoke();
   }
 
-  async #revoke(): Promise<void> {
-    this.#cancelExpiryTimer();
-    this.#stopped.abort();
-    await this.#calls.revokeLease(this.id);
+  #revoke(waitMs: number, urgent: boolean): Promise<void> {
+    // This comes first, because the holder must be told before another client can take over.
+    this.#stop(
+      new DOMException(this.#isOfLock ? "the lock was released" : "the lease was revoked", "AbortError"),
+    );
+    const calls = this.#calls;
+    const call = { operation: this.#isOfLock ? "release" : "revoke", name: this.#call.name };
+    return this.#revocation ??= waitAtMost(calls.platform, waitMs, calls.revokeLease(this.id, call, urgent));
   }
 
   /**
@@ -156,6 +190,7 @@ export class RenewingLease implements Lease {
         Math.max(0, requestedAtMs + this.ttlMs / RENEWALS_PER_TTL - platform.now()),
         signal,
       );
+      this.checkDeadline(); // after a process pause, this timer fires before the expiry timer
       if (signal.aborted) return;
       requestedAtMs = platform.now();
       const timeoutMs = this.#isStrict ? this.ttlMs * SAFE_TTL_FRACTION : undefined;
@@ -190,17 +225,25 @@ export class RenewingLease implements Lease {
     this.#markLost(`it could not be renewed within its TTL of ${this.ttlMs} ms${cause}`);
   }
 
+  /** Does not revoke the lease, because its holder needs the rest of the TTL to stop. */
   #markLost(reason: string): void {
-    this.#calls.lockLeases.delete(this.id);
+    if (this.signal.aborted) return;
+    this.#calls.leasesToRevokeOnClose.delete(this.id);
+    const consequence = this.#isOfLock
+      ? "another client may now hold the lock"
+      : "it is no longer renewed, so its keys will not last";
+    const error = new LeaseLostError(`lease lost: ${reason}; ${consequence}`);
+    if (this.#isStrict && !this.#calls.closed.aborted) this.#calls.reportLoss(this.#call, error);
+    this.#stop(error);
+  }
+
+  #stop(reason: Error): void {
     this.#cancelExpiryTimer();
-    this.#stopped.abort();
-    this.#lost.abort(
-      new LeaseLostError(`lease lost: ${reason}; another client may now hold its locks and keys`),
-    );
+    this.#stopped.abort(reason);
   }
 }
 
 /** Queued behind thousands of other writes, a renewal would not be sent before the lease expires. */
 function asUrgent(options: CallOptions): CallOptions & { readonly urgent: true } {
-  return { ...pickCallOptions(options), urgent: true };
+  return { ...options, urgent: true };
 }

@@ -1,5 +1,5 @@
 /**
- * An abortable sleep.
+ * An abortable sleep, and a bounded wait.
  *
  * @module
  */
@@ -17,5 +17,16 @@ export function pause(platform: ClientPlatform, ms: number, signal?: AbortSignal
     };
     const cancel = platform.after(ms, end);
     const removeListener = onAbort(signal, end);
+  });
+}
+
+/** Waits for `work`, which must not reject, but at most for `ms`. The work then continues in the background. */
+export function waitAtMost(platform: ClientPlatform, ms: number, work: Promise<void>): Promise<void> {
+  return new Promise((resolve) => {
+    const cancel = platform.after(ms, resolve);
+    void work.then(() => {
+      cancel();
+      resolve();
+    });
   });
 }

@@ -110,6 +110,12 @@ export class RetryReporter {
     if (this.#connected !== true) this.#setStatus({ connected: true });
   }
 
+  /** Reports a failure that has interrupted the call, without waiting to see whether it lasts. */
+  interrupted(error: ClientError, line: string): void {
+    if (this.#onStatus === undefined) this.#context.platform.warn?.(line);
+    else this.#setStatus({ connected: false, error });
+  }
+
   /** The call no longer retries. */
   stop(): void {
     for (const wait of this.#waits.values()) wait.cancelCheck?.();

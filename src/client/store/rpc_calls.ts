@@ -16,6 +16,8 @@ import {
   decodeResult,
   encodeCommand,
   encodeQuery,
+  isTransient,
+  type LeaseLostError,
   type QueryResult,
   type ReadOptions,
   StoreCalls,
@@ -24,12 +26,17 @@ import {
 } from "../../calls/mod.ts";
 import type { RpcClient } from "../rpc_client.ts";
 import type { StateMachineCallOptions } from "../options.ts";
+import { shareTimeout } from "../routing/call_limits.ts";
 import type { ResponseStream, StreamOptions } from "../routing/page_stream.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
+import { type BackgroundCall, formatCall } from "../operation_names.ts";
+import { LossLog } from "./loss_log.ts";
+import { pause } from "./pause.ts";
 import { FailureLog, RetryReporter, type StatusOptions } from "./retry_reporter.ts";
 
-/** Short, because the lease expires anyway, but long enough to try another node if the leader does not respond. */
-const REVOKE_TIMEOUT_MS = 3_000;
+/** How long a caller waits for a revocation: long enough to try another node if the leader does not respond. */
+export const REVOKE_WAIT_MS = 3_000;
+const REVOKE_RETRY_PAUSE_MS = 100;
 
 /** Sends the store's commands and queries to a cluster. */
 export class RpcCalls extends StoreCalls {
@@ -37,10 +44,11 @@ export class RpcCalls extends StoreCalls {
   readonly client: RpcClient;
   /** The clock and random source. */
   readonly platform: ClientPlatform;
-  /** The lease ids of the locks that this client holds or waits for. `close()` revokes them. */
-  readonly lockLeases: Set<number> = new Set();
+  /** The leases of the locks that this client holds or waits for, and those whose revocation is undelivered. */
+  readonly leasesToRevokeOnClose: Set<number> = new Set();
   readonly #closing = new AbortController();
   readonly #failureLogs = new Map<string, FailureLog>();
+  readonly #lossLogs = new Map<string, LossLog>();
   #releasing: Promise<void> | undefined;
 
   /** `platform` must be the one that `client` uses. */
@@ -60,39 +68,68 @@ export class RpcCalls extends StoreCalls {
     return this.#closing.signal;
   }
 
+  /** The options for each request of a call that starts now, and sends several in a row. */
+  shareTimeout(options: CallOptions | undefined): CallOptions {
+    return shareTimeout(this.platform.now(), options);
+  }
+
   /** For a call that retries in the background. `name` is that of its queue or lock. */
   createReporter(operation: string, name: string | undefined, { onStatus }: StatusOptions): RetryReporter {
     const { platform, client } = this;
     const log = this.#failureLogs.get(operation) ?? new FailureLog(platform);
     this.#failureLogs.set(operation, log);
-    const label = `${operation}(${typeof name === "string" ? JSON.stringify(name) : ""})`;
-    return new RetryReporter({ platform, log, client }, label, onStatus);
+    return new RetryReporter({ platform, log, client }, formatCall({ operation, name }), onStatus);
+  }
+
+  /** Prints that the application has lost the lease or lock that it got from `call`. */
+  reportLoss(call: BackgroundCall, error: LeaseLostError): void {
+    const log = this.#lossLogs.get(call.operation) ?? new LossLog(this.platform);
+    this.#lossLogs.set(call.operation, log);
+    log.add(formatCall(call), error);
   }
 
   /** Closes the client immediately. Resolves when its locks are released, or the attempt has timed out. */
   close(): Promise<void> {
     // The revocations are sent asynchronously, so lock holders see the abort first.
-    this.#releasing ??= this.#releaseLocks();
+    this.#releasing ??= this.#revokeRemainingLeases();
     this.#closing.abort(clientClosed());
     this.client.close();
+    for (const log of this.#lossLogs.values()) log.flush();
     return this.#releasing;
   }
 
-  /** Revokes a lease on a best-effort basis. Never rejects. */
-  async revokeLease(lease: number): Promise<void> {
-    try {
-      await this.command("revokeLease", { lease }, { timeoutMs: REVOKE_TIMEOUT_MS });
-    } catch {
-      // The lease will expire.
+  /**
+   * Revokes a lease, retrying until the client is closed. Never rejects. Giving up would not do: downtime does not count
+   * towards a TTL, so after an outage the lease would block its lock, even for its own former holder.
+   *
+   * @param call names the revocation in the log if it keeps failing
+   * @param urgent whether it may overtake this client's queued writes, because the lease protects none
+   */
+  async revokeLease(lease: number, call: BackgroundCall, urgent = false): Promise<void> {
+    this.leasesToRevokeOnClose.add(lease);
+    let reporter: RetryReporter | undefined;
+    while (!this.closed.aborted) {
+      try {
+        await this.command("revokeLease", { lease }, { urgent });
+        reporter?.succeeded();
+        break;
+      } catch (error) {
+        if (!isTransient(error)) break; // the lease will expire
+        reporter ??= this.createReporter(call.operation, call.name, {});
+        reporter.failed(error);
+        await pause(this.platform, REVOKE_RETRY_PAUSE_MS, this.closed);
+      }
     }
-    this.lockLeases.delete(lease);
+    reporter?.stop();
+    this.leasesToRevokeOnClose.delete(lease);
   }
 
   /** Uses a second client: keeping this one open would let it retry pending writes after their lock is released. */
-  async #releaseLocks(): Promise<void> {
-    if (this.lockLeases.size === 0) return;
+  async #revokeRemainingLeases(): Promise<void> {
+    if (this.leasesToRevokeOnClose.size === 0) return;
     const calls = new RpcCalls(this.client.clone(), this.platform);
-    await Promise.all([...this.lockLeases].map((lease) => calls.revokeLease(lease)));
+    const revoke = (lease: number) => calls.command("revokeLease", { lease }, { timeoutMs: REVOKE_WAIT_MS });
+    await Promise.allSettled([...this.leasesToRevokeOnClose].map(revoke)); // those that fail will expire
     await calls.close();
   }
 

@@ -11,26 +11,12 @@ import {
   RejectedError,
   RequestError,
   RpcCalls,
+  RpcClient,
+  TimeoutError,
 } from "../../../src/client/mod.ts";
-import { VirtualHost, VirtualStore } from "../../support/client/virtual_store.ts";
+import { slowVirtualTest, virtualTest } from "../../support/client/virtual_store.ts";
 import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
 import { createSessions } from "../../../examples/recipes/login_sessions.ts";
-
-function virtualTest(
-  name: string,
-  run: (client: Client, host: VirtualHost, store: VirtualStore) => Promise<void>,
-) {
-  Deno.test(name, async () => {
-    const store = new VirtualStore();
-    const host = new VirtualHost(store);
-    let isDone = false;
-    const scenario = run(host.client, host, store).finally(() => isDone = true);
-    scenario.catch(() => {});
-    while (!isDone && store.events.nowMs < 60_000) await store.run(50, () => {});
-    assert(isDone, "the scenario hangs");
-    await scenario;
-  });
-}
 
 virtualTest("JSON values round-trip, and lossy ones are rejected", async (client) => {
   for (const value of [{ value: "a", encoding: "bytes" }, [1], 0, false, null, "7"]) {
@@ -297,15 +283,47 @@ virtualTest("observe() reports leaders and vacancies", async (client) => {
   assert(last.done);
 });
 
-virtualTest("queued writes time out only if the cluster makes no progress", async (client, host) => {
+virtualTest("queued writes time out only if the cluster makes no progress", async (_, host) => {
+  const rpc = new RpcClient({ servers: [{ host: "virtual", port: 1 }], platform: host, timeoutMs: 300 });
+  const client = new Client(new RpcCalls(rpc, host));
   await client.put("n", 0);
   host.responseDelayMs = 200;
-  const burst = () => Array.from({ length: 2_100 }, () => client.increment("n", 1, { timeoutMs: 300 }));
+  const burst = () => Array.from({ length: 2_100 }, () => client.increment("n", 1));
   assertEquals(Math.max(...await Promise.all(burst())), 2_100);
   host.partitioned = true;
   const startMs = host.now();
   assert((await Promise.allSettled(burst())).every(({ status }) => status === "rejected"));
   assert(host.now() - startMs < 400);
+});
+
+slowVirtualTest("a call's own timeout is a hard deadline behind a bulk load", async (client, host) => {
+  await client.put("n", 0);
+  host.responseDelayMs = 200;
+  const load = Promise.all(Array.from({ length: 4_000 }, () => client.increment("n")));
+  const startMs = host.now();
+  const error = await assertRejects(() => client.put("late", "", { timeoutMs: 300 }), TimeoutError);
+  assert(host.now() - startMs < 350, `it took ${host.now() - startMs} ms`);
+  await load;
+  assertEquals([error.mayHaveTakenEffect, await client.get("late")], [false, undefined]);
+});
+
+virtualTest("a call's own timeout bounds its requests together", async (client, host) => {
+  const jobs = client.atomic();
+  for (let n = 0; n < 1_000; n++) jobs.enqueue("mail", n);
+  await jobs.commit();
+  host.responseDelayMs = 200;
+  const options = { timeoutMs: 300 };
+  const calls = [
+    () => client.queue("mail").purge(options),
+    () => client.dropDatabase("shop", options),
+    () => client.history.enable(options),
+    () => client.tryLock("a", options),
+  ];
+  for (const call of calls) {
+    const startMs = host.now();
+    await assertRejects(call, ClientError, "after 0.3 s");
+    assert(host.now() - startMs < 350, `${call} took ${host.now() - startMs} ms`);
+  }
 });
 
 virtualTest(

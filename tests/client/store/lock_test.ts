@@ -1,5 +1,6 @@
 /** Tests leases, locks and elections against a cluster with a fake clock. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { getEventListeners } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ByteWriter, WATCH_EVENTS } from "../../../packraft/mod.ts";
 import {
@@ -387,13 +388,8 @@ lockTest("elect() waits until a full store has space, but lock() reports it", as
 lockTest("a signal that outlives elect() does not retain its locks", async (_cluster, newClient) => {
   const client = await newClient();
   const stopping = new AbortController();
-  const lock = await client.elect("leader", (lock) => lock, { signal: stopping.signal });
-  stopping.abort();
-  assertEquals(
-    lock?.signal.aborted,
-    false,
-    "the signal still references the lock and its listeners",
-  );
+  await client.elect("leader", () => {}, { signal: stopping.signal });
+  assertEquals(getEventListeners(stopping.signal, "abort"), [], "the signal still references the lock");
 });
 
 lockTest("the lock database cannot be dropped, since that would allow two holders", async (_, newClient) => {

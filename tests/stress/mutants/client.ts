@@ -7,16 +7,16 @@ const LOCK_LEASE = { file: LEASE.file, test: LOCK.test };
 
 export default [
   {
-    name: "a waiter takes the lock when its predecessor leaves",
+    name: "a waiter takes the lock when its queue changes",
     ...LOCK,
     find: "await this.#waitForChange(own, version, signal);",
-    replace: 'await this.#waitForChange(predecessor.key, version, signal) && { kind: "set" };',
+    replace: 'await this.#waitForChange(tuplePrefixRange(prefix), version, signal) && { kind: "set" };',
   },
   {
     name: "a waiter that gives up stays in the queue",
     ...LOCK,
-    find: "if (!isHeld) await this.#leave(lease);",
-    replace: "",
+    find: "detach();\n      if (!isHeld) await lease.abandon();",
+    replace: "detach();",
   },
   {
     name: "a waiter with a signal ignores its timeout",
@@ -25,7 +25,7 @@ export default [
     replace: "signal ?? limit.signal,",
   },
   {
-    name: "a waiter misses a release between its read and its watch",
+    name: "a waiter misses a release between joining and its watch",
     ...LOCK,
     find: "(own, version, signal)",
     replace: "(own, 0, signal)",
@@ -39,13 +39,13 @@ export default [
   {
     name: "a new holder does not confirm its lease",
     ...LOCK,
-    find: 'lease.enforceDeadline(signal, outcome === "readFirst")',
+    find: 'lease.enforceDeadline({ signal }, outcome === "readFirst")',
     replace: "Promise.resolve()",
   },
   {
     name: "close() leaves locks to expire",
     ...LOCK,
-    find: "this.#calls.lockLeases.add(lease.id);",
+    find: "this.#calls.leasesToRevokeOnClose.add(lease.id);",
     replace: "",
   },
   {

@@ -66,6 +66,20 @@ export default [
     test: "tests/client/routing/slow_nodes_test.ts",
   },
   {
+    name: "a call's own timeout restarts in the queue",
+    file: "src/client/session/write.ts",
+    find: "hasOwnTimeout ? deadlineMs : ",
+    replace: "",
+    test: "tests/client/store/everyday_calls_test.ts",
+  },
+  {
+    name: "each request of a call gets its whole timeout",
+    file: "src/client/routing/call_limits.ts",
+    find: "options[CALL_START] ?? ",
+    replace: "",
+    test: "tests/client/store/everyday_calls_test.ts",
+  },
+  {
     name: "later writes keep a stuck one alive",
     file: "src/client/session/write.ts",
     find: "this.#window.isOldest(this.#sequence)",

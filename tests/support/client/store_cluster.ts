@@ -8,7 +8,7 @@ import {
   type ClientRequestOf,
   type ClientResponse,
 } from "../../../packraft/mod.ts";
-import { hashBytes } from "../../../src/state_machine/mod.ts";
+import { hashBytes, PAUSE } from "../../../src/state_machine/mod.ts";
 import { KeyValueRequests } from "../../../src/kv/key_value_requests.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";
@@ -75,7 +75,7 @@ export class StoreCluster implements AsyncDisposable {
           type: "QueryResponse",
           more: false,
           ...age,
-          results: [...this.machine.query(request.query)],
+          results: [...this.machine.query(request.query)].filter((result) => result !== PAUSE),
         };
       case "SubscribeRequest":
         return this.#openWatchStream(request.query);

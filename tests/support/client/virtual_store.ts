@@ -2,6 +2,7 @@
  * The real client library and the real state machine, connected by an in-memory network on virtual time.
  */
 import { setImmediate } from "node:timers/promises";
+import { assert } from "@std/assert";
 import { type ClientRequest, type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
 import {
   type ByteStream,
@@ -12,6 +13,7 @@ import {
 } from "../../../src/client/mod.ts";
 import { EventQueue } from "../../../sim/platform/event_queue.ts";
 import { decodePackets } from "../../../sim/workload/raw_client.ts";
+import { slowTest } from "../slow.ts";
 import { StoreCluster } from "./store_cluster.ts";
 
 export class VirtualStore {
@@ -20,7 +22,12 @@ export class VirtualStore {
   readonly machine = this.#cluster.machine;
   #clusterTimeMs = 0;
   /** Called when a request reaches the store. */
-  onRequest?: (request: ClientRequest) => void;
+  onRequest: ((request: ClientRequest) => void) | undefined;
+
+  /** While the cluster is down, it loses all messages and its time stands still. */
+  isDown = false;
+  /** Overrides the response to a request, which is then not applied, unless it returns undefined. */
+  intercept: ((request: ClientRequest) => ClientResponse | undefined) | undefined;
 
   get lastIndex(): number {
     return this.#cluster.index;
@@ -38,15 +45,21 @@ export class VirtualStore {
     }
   }
 
+  /** For a `virtualTest`, whose runner advances the time. */
+  pass(durationMs: number): Promise<void> {
+    return new Promise((resolve) => this.events.after(durationMs, resolve));
+  }
+
   async serve(request: ClientRequest, send: (response: ClientResponse) => void): Promise<void> {
     this.#advanceClusterTime();
     this.onRequest?.(request);
-    const reply = this.#cluster.respond(request) as ClientResponse | AsyncIterable<ClientResponse>;
+    const reply = this.intercept?.(request) ??
+      this.#cluster.respond(request) as ClientResponse | AsyncIterable<ClientResponse>;
     for await (const response of Symbol.asyncIterator in reply ? reply : [reply]) send(response);
   }
 
   #advanceClusterTime(): void {
-    this.#cluster.pass(this.events.nowMs - this.#clusterTimeMs);
+    if (!this.isDown) this.#cluster.pass(this.events.nowMs - this.#clusterTimeMs);
     this.#clusterTimeMs = this.events.nowMs;
   }
 }
@@ -59,6 +72,10 @@ export class VirtualHost implements ClientPlatform {
   responseDelayMs = 1;
   /** A partitioned host loses all messages. */
   partitioned = false;
+  /** What the client has printed. */
+  readonly warnings: string[] = [];
+  /** The timers that would keep a real process alive. */
+  readonly timers = new Set<() => void>();
   /** A paused process runs no timers and reads no responses, but its clock advances. */
   #pausedUntilMs = -1;
   readonly #store: VirtualStore;
@@ -73,6 +90,7 @@ export class VirtualHost implements ClientPlatform {
 
   now = () => this.#store.events.nowMs * this.#clockRate;
   random = () => 0.5;
+  warn = (line: string) => void this.warnings.push(line);
 
   /** Includes the instant of resuming, in which overdue timers run. */
   get isPaused(): boolean {
@@ -84,9 +102,10 @@ export class VirtualHost implements ClientPlatform {
   }
 
   after(delayMs: number, run: () => void): () => void {
-    let cancelled = false;
-    this.#schedule(Math.ceil(delayMs / this.#clockRate), () => cancelled || run());
-    return () => cancelled = true;
+    const timer = () => this.timers.delete(timer) && run();
+    this.timers.add(timer);
+    this.#schedule(Math.ceil(delayMs / this.#clockRate), timer);
+    return () => this.timers.delete(timer);
   }
 
   connect(): Promise<ByteStream> {
@@ -97,12 +116,12 @@ export class VirtualHost implements ClientPlatform {
     const responses: Uint8Array[] = [];
     let broken = false;
     const deliverResponse = () => {
-      if ((broken ||= this.partitioned)) return;
+      if ((broken ||= this.partitioned || this.#store.isDown)) return;
       inbox.push(...responses.splice(0, 1));
       wake();
     };
     const deliverRequests = () => {
-      if ((broken ||= this.partitioned)) return;
+      if ((broken ||= this.partitioned || this.#store.isDown)) return;
       for (const packet of decodePackets(requests.shift() as Uint8Array)) {
         if (packet.family !== "request" || packet.message.type === "HelloRequest") continue;
         void this.#store.serve(packet.message, (message) => {
@@ -134,4 +153,27 @@ export class VirtualHost implements ClientPlatform {
       events.nowMs < this.#pausedUntilMs ? events.at(this.#pausedUntilMs, runUnlessPaused) : run();
     events.after(delayMs, runUnlessPaused);
   }
+}
+
+type Scenario = (client: Client, host: VirtualHost, store: VirtualStore) => Promise<void>;
+
+/** Registers a test that runs on virtual time, for up to ten minutes of it. */
+export function virtualTest(name: string, scenario: Scenario): void {
+  Deno.test(name, () => runScenario(scenario));
+}
+
+/** For a scenario with thousands of requests. */
+export function slowVirtualTest(name: string, scenario: Scenario): void {
+  slowTest(name, () => runScenario(scenario));
+}
+
+async function runScenario(scenario: Scenario): Promise<void> {
+  const store = new VirtualStore();
+  const host = new VirtualHost(store);
+  let isDone = false;
+  const running = scenario(host.client, host, store).finally(() => isDone = true);
+  running.catch(() => {});
+  while (!isDone && store.events.nowMs < 600_000) await store.run(50, () => {});
+  assert(isDone, "the scenario hangs");
+  await running;
 }

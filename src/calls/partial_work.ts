@@ -1,0 +1,42 @@
+/**
+ * Errors of operations that take several writes, such as a purge or an import.
+ *
+ * Suppose that a purge deletes 250 messages, and its second write finds no leader. That write's error says that it had
+ * no effect, which is true of the write but not of the purge.
+ *
+ * @module
+ */
+import { ClientError } from "./errors.ts";
+
+/** How the message of a single request says that it had no effect. */
+const NO_EFFECT_CLAUSE = /[:;] nothing was (written|changed)/;
+
+/**
+ * The error for an operation that failed after some of its writes had succeeded. It has the class, code and reason of
+ * the failed request's error, which becomes its `cause`. That one is not modified, since other calls may share it.
+ *
+ * @param done what has taken effect, such as "deleting 250 messages"
+ */
+export function asPartlyDone(error: unknown, done: string): unknown {
+  if (!(error instanceof ClientError) || error.mayHaveTakenEffect) return error;
+  const message = `stopped partway, after ${done}: ${error.detail.replace(NO_EFFECT_CLAUSE, "")}`;
+  // Skips the subclass's constructor, whose parameters vary. Its fields are copied instead.
+  const copy: ClientError = Reflect.construct(ClientError, [message], error.constructor);
+  return Object.assign(copy, error, {
+    message,
+    operation: undefined,
+    mayHaveTakenEffect: true,
+    cause: error,
+  });
+}
+
+/**
+ * Like `Promise.all` for concurrent writes, but it fails only once all have settled, so that the caller knows how many
+ * succeeded. If any of the failed ones may have taken effect, it throws that one's error.
+ */
+export async function settleWrites(writes: readonly Promise<unknown>[]): Promise<void> {
+  const results = await Promise.allSettled(writes);
+  const errors = results.flatMap((result) => result.status === "rejected" ? [result.reason] : []);
+  if (errors.length === 0) return;
+  throw errors.find((error) => error instanceof ClientError && error.mayHaveTakenEffect) ?? errors[0];
+}

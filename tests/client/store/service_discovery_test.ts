@@ -1,0 +1,109 @@
+/** The service discovery recipe, on virtual time. */
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { discover, register } from "../../../examples/recipes/service_discovery.ts";
+import { ForbiddenError, pause } from "../../../src/client/mod.ts";
+import { errorResponse } from "../../support/client/fake_server.ts";
+import { VirtualHost, type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
+
+/** A process that registers itself, and another that follows the registrations. */
+async function startService(host: VirtualHost, store: VirtualStore) {
+  const controller = new AbortController();
+  const seen: string[] = [];
+  const lines: string[] = [];
+  void (async () => {
+    for await (const values of discover(new VirtualHost(store).client, "api/")) seen.push(values.join());
+  })();
+  await store.pass(100);
+  const running = register(host.client, {
+    key: "api/1",
+    value: "up",
+    signal: controller.signal,
+    log: (line) => lines.push(line),
+    sleep: (ms, signal) => pause(host, ms, signal),
+  });
+  await store.pass(100);
+  const stop = async () => {
+    controller.abort();
+    await running;
+    await store.pass(100);
+  };
+  return { seen, lines, running, stop };
+}
+
+virtualTest(
+  "a registration outlasts an outage without flickering, and a clean stop removes it",
+  async (_, host, store) => {
+    const { seen, lines, stop } = await startService(host, store);
+    store.isDown = true;
+    await store.pass(30_000);
+    store.isDown = false;
+    await store.pass(20_000);
+    assertEquals(seen, ["", "up", "up"]);
+    assertMatch(lines.map((line) => line.split(" ")[0]).join(), /^registered(,cannot){1,2},registered$/);
+    await stop();
+    assertEquals(seen.at(-1), "");
+  },
+);
+
+virtualTest(
+  "a process registers again after a partition, a freeze, a revocation or a delete",
+  async (_, host, store) => {
+    const { seen } = await startService(host, store);
+    const { client } = new VirtualHost(store);
+    const faults = [
+      async () => {
+        host.partitioned = true;
+        await store.pass(15_000);
+        host.partitioned = false;
+      },
+      async () => {
+        host.pause(15_000);
+        await store.pass(15_000);
+      },
+      async () => await client.admin.revokeLease((await client.get("api/1"))!.leaseId!),
+      () => client.delete("api/1"),
+    ];
+    for (const fault of faults) {
+      seen.length = 0;
+      await fault();
+      await store.pass(7_000);
+      assertEquals(seen, ["", "up"]);
+    }
+  },
+);
+
+virtualTest("a stop removes the key that a lost lease still holds", async (_, host, store) => {
+  const { seen, stop } = await startService(host, store);
+  store.isDown = true;
+  await store.pass(12_000);
+  // The next lease is granted, but the key cannot be moved to it.
+  store.intercept = (request) => request.type === "GetRequest" ? errorResponse("noLeader") : undefined;
+  store.isDown = false;
+  await store.pass(6_000);
+  assertEquals([seen.at(-1), (await host.client.admin.leases()).length], ["up", 2]);
+  await stop();
+  assertEquals(seen.at(-1), "");
+});
+
+virtualTest(
+  "a registration waits for a full store, and fails on a permanent error",
+  async (_, host, store) => {
+    let attemptCount = 0;
+    store.intercept = ({ type }) => {
+      if (type !== "SubmitRequest") return undefined;
+      attemptCount++;
+      return errorResponse("quotaExceeded");
+    };
+    const { seen, lines, running } = await startService(host, store);
+    await store.pass(10_000);
+    assert(attemptCount <= 11, `${attemptCount} attempts`);
+    assertEquals(lines.length, 1);
+    store.intercept = undefined;
+    await store.pass(1_500);
+    assertEquals(seen.at(-1), "up");
+    store.intercept = ({ type }) => type === "GetRequest" ? errorResponse("forbidden") : undefined;
+    await assertRejects(() => running, ForbiddenError);
+    await store.pass(100);
+    assertEquals(seen.at(-1), "");
+  },
+);
