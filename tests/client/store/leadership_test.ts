@@ -318,15 +318,20 @@ virtualTest(
   },
 );
 
-virtualTest("a stopped leader's abort error is not printed, but any other is", async (client, host) => {
-  for (const isOwnError of [false, true]) {
+virtualTest("a stopped leader's error is printed, unless it is the abort itself", async (client, host) => {
+  const printErrorOf = async (createError: (signal: AbortSignal) => Error) => {
     const stop = new AbortController();
     const result = await client.elect("a", ({ signal }) => {
       stop.abort();
-      throw new Error("wrapped", { cause: isOwnError ? undefined : signal.reason });
+      throw createError(signal);
     }, { signal: stop.signal });
-    assertEquals([result, host.warnings.length], [undefined, isOwnError ? 1 : 0]);
-  }
+    assertEquals(result, undefined);
+    return host.warnings.splice(0).join();
+  };
+  assertEquals(await printErrorOf(({ reason }) => new Error("wrapped", { cause: reason })), "");
+  assertMatch(await printErrorOf(() => new TypeError("a bug")), /TypeError: a bug\n +at /);
+  const canceled = Object.assign(new Error("canceled"), { name: "CanceledError" });
+  assertMatch(await printErrorOf(() => canceled), /CanceledError: canceled$/);
 });
 
 // ---------------------------------------------------------------------------------------- acquiring
