@@ -298,8 +298,10 @@ export class CoordinationClient {
 
   /** Fails as applications do: with drafty's error, with that as a `cause`, or with a library's own abort error. */
   async #writeAsLeader(client: Client, { signal }: Lock): Promise<void> {
+    // With the default settings, a write in an outage times out before the lease is lost.
+    const timeoutMs = this.#random.chance(0.5) ? TTL_MS.min / 2 : undefined;
     try {
-      await client.put(this.#randomKey(), "led", { signal });
+      await client.put(this.#randomKey(), "led", { signal, timeoutMs });
       this.counts.ok++;
     } catch (cause) {
       if (this.#random.chance(0.3)) throw cause;

@@ -186,6 +186,23 @@ Deno.test("a contender that is paused at any point of acquiring never keeps a lo
   }
 });
 
+Deno.test("a contender that is paused again while it confirms its lease never gets a lost lock", async () => {
+  const store = new VirtualStore();
+  const paused = new Contender(store);
+  const other = new Contender(store);
+  const check = createSafetyCheck([paused, other]);
+  // Each write's response is read late. The second pause calls for a renewal, and the third makes that too old.
+  const pausesMs = [0, TTL_MS / 2, 2 * TTL_MS];
+  let clientId: string | undefined;
+  store.onRequest = (request) => {
+    if (request.type !== "SubmitRequest") return;
+    clientId ??= request.clientId.toHex();
+    if (request.clientId.toHex() === clientId) paused.host.pause(pausesMs.shift() ?? 0);
+  };
+  await store.run(4 * TTL_MS, check);
+  assertEquals([paused.state, other.state], ["waiting", "holding"]);
+});
+
 Deno.test("a partitioned holder's signal is aborted before the next holder starts", async () => {
   const store = new VirtualStore();
   const first = new Contender(store);

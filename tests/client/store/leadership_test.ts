@@ -1,5 +1,6 @@
 /** How leases, locks and elections begin and end, on virtual time. `tests/stress/mutants/leadership.ts` has bugs for it. */
 import { assert, assertEquals, assertMatch, assertRejects, assertStrictEquals } from "@std/assert";
+import GUIDE from "../../../docs/guides/client.md" with { type: "text" };
 import { type ClientRequest, STORE_COMMANDS } from "../../../packraft/mod.ts";
 import {
   type Client,
@@ -126,12 +127,16 @@ slowVirtualTest(
   },
 );
 
-virtualTest("a waiter's expired lease is not reported as a loss", async (client, host, store) => {
-  const lock = await new VirtualHost(store).client.lock("a");
-  const waiting = client.lock("a", { ttlMs: 1_000 });
-  await store.pass(100);
-  host.pause(3_000);
-  await store.pass(4_000);
+virtualTest("the end of a waiter's lease is not reported as a loss", async (client, host, store) => {
+  const other = new VirtualHost(store).client;
+  const lock = await other.lock("a");
+  // Without a watch, the waiter finds out through its next renewal.
+  store.intercept = ({ type }) =>
+    type === "SubscribeRequest" ? errorResponse("failedPrecondition") : undefined;
+  const waiting = client.lock("a", { ttlMs: 300 });
+  await store.pass(50);
+  await other.admin.revokeLease((await other.admin.leases()).at(-1)!.id);
+  await store.pass(200);
   await lock.release();
   await waiting;
   assertEquals(host.warnings, []);
@@ -231,6 +236,38 @@ virtualTest(
     golden("outage", reports.map((line) => line.split("\n")[0]).join("\n"));
     await client.close();
     assertEquals(await Promise.all(elections), [undefined, undefined, undefined]);
+  },
+);
+
+virtualTest(
+  "the guide's leader outlasts an outage and a failing service, and stops cleanly",
+  async (client, host, store) => {
+    const [, example] = /```js ignore\nimport .*\n([^`]*client\.elect\("scheduler"[^`]*)```/.exec(GUIDE)!;
+    const fencingTokens = new Set<string>();
+    let terminate = () => {};
+    const globals = {
+      client,
+      process: { once: (_: string, listener: () => void) => terminate = listener },
+      console: { error() {} },
+      fetch(_: string, { body }: { body: string }) {
+        fencingTokens.add(body);
+        return Promise.reject(new TypeError("fetch failed"));
+      },
+      async sleep(ms: number, _: undefined, { signal }: Lock) {
+        await pause(host, ms, signal);
+        signal.throwIfAborted();
+      },
+    };
+    const running = new Function(...Object.keys(globals), `return (async () => { ${example} })()`)(
+      ...Object.values(globals),
+    );
+    await store.pass(3_000);
+    await takeDown(store, 30_000);
+    await store.pass(6_000);
+    terminate();
+    await running;
+    assertEquals([fencingTokens.size, host.timers.size], [2, 0]);
+    assertEquals(await new VirtualHost(store).client.lockHolder("scheduler"), undefined);
   },
 );
 
@@ -373,14 +410,14 @@ virtualTest(
       );
       await store.pass(1_500);
       store.onRequest = undefined;
-      const rival = await new VirtualHost(store).client.lock(method, { timeoutMs: 0 });
+      const next = await new VirtualHost(store).client.lock(method, { timeoutMs: 0 });
       host.partitioned = false;
       await store.pass(4_000);
       assertEquals(outcome, method === "lock" ? "pending" : "leaseLost");
-      await rival.release();
+      await next.release();
       await store.pass(100);
       if (method === "lock") {
-        assert((outcome as Lock).fencingToken > rival.fencingToken);
+        assert((outcome as Lock).fencingToken > next.fencingToken);
       }
     }
   },

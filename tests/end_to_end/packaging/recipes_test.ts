@@ -4,6 +4,7 @@ import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
 import { runCron, type Schedule } from "../../../examples/recipes/cron_job.ts";
 import { createSessions } from "../../../examples/recipes/login_sessions.ts";
 import { admit } from "../../../examples/recipes/rate_limiter.ts";
+import { discover, register } from "../../../examples/recipes/service_discovery.ts";
 import { submit, work } from "../../../examples/recipes/work_queue.ts";
 import { QuotaExceededError } from "../../../src/client/mod.ts";
 import CLIENT_GUIDE from "../../../docs/guides/client.md" with { type: "text" };
@@ -45,6 +46,26 @@ testOnProcesses("the config watcher misses no change when the leader is killed",
   await client.delete("config/a");
   assertEquals((await next).value, { "config/a": 1, "config/b": 2 });
   assertEquals((await configs.next()).value, { "config/b": 2 });
+});
+
+testOnProcesses("a service registers and deregisters while the leader is killed", async () => {
+  await using cluster = await startTestCluster({ nodes: 3 });
+  const client = await cluster.connect(PATIENT);
+  await using instances = discover(client, "api/");
+  assertEquals((await instances.next()).value, []);
+  await cluster.kill(await cluster.leader());
+  const stop = new AbortController();
+  const running = register(client, {
+    key: "api/1",
+    value: "up",
+    ttlMs: 600_000,
+    signal: stop.signal,
+    log() {},
+  });
+  assertEquals((await instances.next()).value, ["up"]);
+  stop.abort();
+  await running;
+  assertEquals((await instances.next()).value, []);
 });
 
 const EACH_SECOND = { pattern: "* * * * * *", timeZone: "UTC" };

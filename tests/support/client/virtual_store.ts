@@ -24,7 +24,7 @@ export class VirtualStore {
   /** Called when a request reaches the store. */
   onRequest: ((request: ClientRequest) => void) | undefined;
 
-  /** While the cluster is down, it loses all messages and its time stands still. */
+  /** While the cluster is down, it loses all messages and its time stops. */
   isDown = false;
   /** Overrides the response to a request, which is then not applied, unless it returns undefined. */
   intercept: ((request: ClientRequest) => ClientResponse | undefined) | undefined;
