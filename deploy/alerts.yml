@@ -126,9 +126,14 @@ groups:
           action: "For busy, reduce the load. For no_space, free disk space."
 
       - alert: DraftyQueueBacklogOld
-        # The minimum, because a node that is cut off still sees messages that were handled long ago.
-        expr: min by (job, database, queue) (drafty_queue_age_seconds) > 15 * 60
-        for: 5m
+        # Only the leader's view, because a node that is cut off still sees messages that were handled long ago.
+        # The second half is `for: 5m` over all queues together. If many are behind, the metrics cover whichever are oldest
+        # at each scrape, and none of those may last for five minutes.
+        expr: >-
+          max by (job, database, queue) (drafty_queue_age_seconds and on (job, instance) drafty_role{role="leader"} == 1) > 15 * 60
+          and on (job) min_over_time(
+            max by (job) (drafty_queue_age_seconds and on (job, instance) drafty_role{role="leader"} == 1)[5m:]
+          ) > 15 * 60
         labels: { severity: ticket }
         annotations:
           summary: "A job in queue {{ $labels.queue }} has been waiting for a worker for more than 15 minutes."
@@ -168,6 +173,14 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} has dropped failed messages in the last hour, {{ $value }} in total."
           action: "They were not retried within 14 days (docs/guides/queues.md). Fix the cause and retry the remaining ones."
+
+      - alert: DraftyQueuesUnmonitored
+        expr: max by (job) (drafty_unmonitored_queues) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "More than 10,000 queues are in use, so the queue alerts do not cover {{ $value }} of them."
+          action: "Check all queues with drafty queue stats, and let small tenants share a queue."
 
       - alert: DraftyBackupOverdue
         # For daily backups. The metric is 0 until the first one, so a cluster without any fires too.

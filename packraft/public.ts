@@ -64,6 +64,7 @@ export type {
   UnsubscribeRequest,
 } from "./messages/client_requests.ts";
 export type {
+  ClaimResponse,
   ClientResponse,
   ConsoleResponse,
   DeleteResponse,
@@ -84,7 +85,7 @@ export type {
   UnsubscribeResponse,
 } from "./messages/client_responses.ts";
 export type { ErrorResponse } from "./messages/error_response.ts";
-export { KEEP_ALIVE_FEATURE } from "./messages/feature_levels.ts";
+export { CLAIM_FEATURE, KEEP_ALIVE_FEATURE } from "./messages/feature_levels.ts";
 export {
   ALIAS_REPORT,
   type AliasedLease,
@@ -122,17 +123,23 @@ export {
   type Deliveries,
   FAILURE_TOTALS,
   type FailureTotals,
+  MESSAGE_LISTING,
   MESSAGE_QUERY,
   type MessageId,
+  type MessageListing,
   type MessageQuery,
   OUTCOME_COUNTS,
   type OutcomeCounts,
   QUEUE_ACTIVITY,
   QUEUE_DATABASE,
   QUEUE_MESSAGE,
+  QUEUE_NAME,
+  QUEUE_REPORT,
   QUEUE_RESULT,
   type QueueActivity,
   type QueueMessage,
+  type QueueName,
+  type QueueReport,
   type QueueResult,
 } from "./messages/queue_messages.ts";
 export type {

@@ -235,7 +235,7 @@ LOG = {"term": INTEGER, "lastLogIndex": INTEGER, "commitIndex": INTEGER, "lastAp
 HOST = {
     "version": Bytes(range(65), is_text=True), "uptimeMs": INTEGER,
     "keyCount": INTEGER, "dataBytes": INTEGER, "usedBytes": INTEGER, "quotaBytes": INTEGER,
-    "lastBackupMs": INTEGER,
+    "lastBackupMs": INTEGER, "fullestQueuePercent": INTEGER, "failedMessages": INTEGER,
     "freeBytes": INTEGER,
 }
 SESSION = {"clientId": 16, "sequence": INTEGER, "acknowledgedUpTo": INTEGER}

@@ -9,7 +9,7 @@ export interface Schedule {
   pattern: string;
   /** Such as "Europe/Berlin" or "UTC". */
   timeZone: string;
-  /** How late a run may be enqueued, as after an outage: up to a week. Default: a minute. */
+  /** How late a run may be enqueued, as after a restart or an outage: up to a week. Default: a minute. */
   graceMs?: number;
   signal?: AbortSignal;
   onError?: (error: Error) => void;
@@ -17,39 +17,58 @@ export interface Schedule {
 
 /** Enqueues each run at most once, however many processes call this, until `signal` is aborted. */
 export async function runCron(client: Client, schedule: Schedule) {
-  const { name, pattern, timeZone, graceMs, signal, onError = console.error } = schedule;
+  const { name, pattern, timeZone, graceMs = 60_000, signal, onError = console.error } = schedule;
   if (!name || !timeZone) throw new Error('a schedule needs a name and a timeZone, such as "UTC"');
-  if (graceMs !== undefined && !(Number.isInteger(graceMs) && graceMs > 0 && graceMs <= 604_800_000)) {
+  if (!(Number.isInteger(graceMs) && graceMs > 0 && graceMs <= 604_800_000)) {
     throw new Error(`cron ${name}: graceMs must be an integer from 1 to 604800000 (a week), got ${graceMs}`);
   }
   const cron = new Cron(pattern, { timezone: timeZone });
   if (cron.nextRun() === null) throw new Error(`cron ${name}: "${pattern}" matches no future time`);
-  for (let due = cron.nextRun(); due !== null; due = cron.nextRun(due)) {
-    // In steps, because a timer cannot wait for a month, and does not notice when the clock is set.
-    for (let leftMs; (leftMs = due.getTime() - Date.now()) > 0 && !signal?.aborted;) {
-      await sleep(Math.min(leftMs, 10_000), undefined, { signal }).catch(() => {}); // rejects when aborted
+  const sinceKey = `cron/${name}/since/${timeZone} ${pattern}`; // when this pattern was first deployed
+  const lastKey = `cron/${name}/last`; // runs up to this time have been enqueued or reported
+  const startedAt = new Date().toISOString();
+  const wait = (ms: number) => sleep(ms, undefined, { signal }).catch(() => {}); // rejects when aborted
+
+  /** Waits for the next run, and enqueues or reports it. Returns false if there is none. */
+  async function handleNextRun() {
+    const [since, last] = await client.getMany([sinceKey, lastKey], { signal });
+    if (since === undefined) {
+      await client.atomic().check(sinceKey, null).set(sinceKey, startedAt).commit({ signal });
+      return true;
     }
-    if (signal?.aborted) return;
+    const after = new Date(last !== undefined && last.text > since.text ? last.text : since.text);
+    if (after.getTime() > Date.now() + graceMs) {
+      throw new Error(`its keys have the future time ${after.toISOString()}; check the hosts' clocks`);
+    }
+    const due = cron.nextRun(after);
+    if (due === null) return false;
+    // In steps, because a timer cannot wait for a month, and does not notice when the clock is set.
+    while (Date.now() < due.getTime() && !signal?.aborted) {
+      await wait(Math.min(due.getTime() - Date.now(), 10_000));
+    }
+    signal?.throwIfAborted();
+    const dueAt = due.toISOString();
+    const cutoff = new Date(Date.now() - graceMs);
+    const transaction = client.atomic().check(lastKey, last?.version ?? null); // fails if another process was first
+    if (due > cutoff) {
+      const timeoutMs = due.getTime() - cutoff.getTime();
+      await transaction.set(lastKey, dueAt).enqueue(name, { dueAt }).commit({ timeoutMs, signal });
+    } else if ((await transaction.set(lastKey, cutoff.toISOString()).commit({ signal })).ok) {
+      onError(new Error(`cron ${name}: missed the runs from ${dueAt} to ${cutoff.toISOString()}`));
+    }
+    return true;
+  }
+
+  while (!signal?.aborted) {
     try {
-      await enqueueRun(client, schedule, due);
+      if (!await handleNextRun()) return;
     } catch (cause) {
-      onError(new Error(`cron ${name}: could not enqueue the run of ${due.toISOString()}`, { cause }));
+      if (signal?.aborted) return;
+      onError(new Error(`cron ${name}: could not schedule the next run`, { cause }));
       if (cause instanceof ClientClosedError) return;
+      await wait(Math.min(graceMs / 10, 10_000));
     }
   }
-}
-
-async function enqueueRun(client: Client, { name, graceMs = 60_000, signal }: Schedule, due: Date) {
-  // A process that was frozen for a day must not repeat the runs whose markers have expired since.
-  const timeoutMs = due.getTime() + graceMs - Date.now();
-  if (timeoutMs <= 0) throw new Error(`it is more than ${graceMs} ms late`);
-  const dueAt = due.toISOString();
-  const marker = `cron/${name}/${dueAt}`;
-  await client.atomic()
-    .check(marker, null) // fails if another process was first
-    .set(marker, "", { ttlMs: graceMs + 3_600_000 })
-    .enqueue(name, { dueAt })
-    .commit({ timeoutMs, signal });
 }
 
 if (import.meta.main) {

@@ -4,6 +4,7 @@
  * @module
  */
 import {
+  MAX_CLAIMS,
   MAX_CONSOLE_PROMPT_BYTES,
   MAX_CONSOLE_TEXT_BYTES,
   MAX_EVENTS,
@@ -83,6 +84,10 @@ export type StatusResponse = {
   readonly quotaBytes?: number;
   /** The Unix time of the last successful backup. Absent if there has been none. */
   readonly lastBackupMs?: number;
+  /** How much of its limit the fullest queue uses, up to 100. Absent if 0. Any token may read this, so it has no name. */
+  readonly fullestQueuePercent?: number;
+  /** The number of failed messages in all queues. Absent if 0. */
+  readonly failedMessages?: number;
   /** Free space on the data disk; 0 if full or unknown. */
   readonly freeBytes: number;
   /** The state machine's name. Absent for the key-value store. */
@@ -250,6 +255,18 @@ export type SubmitResponse = {
   readonly result: Uint8Array;
 };
 
+/**
+ * Replaces the SubmitResponse of a `consume` that has claimed small messages, so that they need not be read. Sent only to
+ * a client that has asked for it in its HelloRequest.
+ */
+export type ClaimResponse = {
+  readonly type: "ClaimResponse";
+  readonly index: number;
+  readonly result: Uint8Array;
+  /** The encoded KeyValue of each message that the claim still holds. */
+  readonly messages: readonly Uint8Array[];
+};
+
 /** A page of query results. */
 export type QueryResponse = {
   readonly type: "QueryResponse";
@@ -295,6 +312,7 @@ export type ClientResponse =
   | HelloResponse
   | ConsoleResponse
   | SubmitResponse
+  | ClaimResponse
   | QueryResponse
   | SubscribeResponse
   | UnsubscribeResponse
@@ -322,6 +340,8 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         usedBytes: varint,
         quotaBytes: varint,
         lastBackupMs: varint,
+        fullestQueuePercent: varint,
+        failedMessages: varint,
         freeBytes: varint,
         ...CLUSTER_FIELDS,
         machine: text({ max: MAX_MACHINE_NAME_BYTES }),
@@ -363,6 +383,8 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
       "usedBytes",
       "quotaBytes",
       "lastBackupMs",
+      "fullestQueuePercent",
+      "failedMessages",
       "warnings",
     ),
   },
@@ -429,5 +451,13 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
   UnsubscribeResponse: { number: 0x91, schema: record({}) },
   PutManyResponse: { number: 0x93, schema: record({ indexes: list(varint, { max: MAX_PUTS_PER_MESSAGE }) }) },
   KeepAliveResponse: { number: 0x94, schema: record({}) },
+  ClaimResponse: {
+    number: 0x95,
+    schema: record({
+      index: varint,
+      result: bytes({ max: MAX_RESULT_BYTES }),
+      messages: list(bytes({ max: MAX_QUERY_RESULT_BYTES }), { max: MAX_CLAIMS }),
+    }),
+  },
   ErrorResponse: { number: 0x87, schema: ERROR_RESPONSE },
 };

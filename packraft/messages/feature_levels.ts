@@ -13,3 +13,6 @@ export const FEATURE_LEVELS: readonly string[] = [];
 
 /** A client that can decode KeepAliveResponse appends this to the levels in its HelloRequest. */
 export const KEEP_ALIVE_FEATURE = "keepalive";
+
+/** A client that can decode ClaimResponse appends this to the levels in its HelloRequest. */
+export const CLAIM_FEATURE = "claim";

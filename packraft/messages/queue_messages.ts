@@ -6,7 +6,7 @@
 import { ByteReader } from "../bytes/byte_reader.ts";
 import { ByteWriter } from "../bytes/byte_writer.ts";
 import { PackraftError } from "../errors.ts";
-import { MAX_CLAIMS, MAX_QUEUE_KEY_BYTES } from "../limits.ts";
+import { MAX_CLAIMS, MAX_KEY_BYTES, MAX_QUEUE_KEY_BYTES } from "../limits.ts";
 import {
   bool,
   bytes,
@@ -182,7 +182,7 @@ export const CLAIM_UPDATE: Schema<ClaimUpdate> = withOptional(
   "delayMs",
 );
 
-const QUEUE_NAME = bytes({ min: 1, max: MAX_QUEUE_KEY_BYTES });
+const QUEUE_KEY = bytes({ min: 1, max: MAX_QUEUE_KEY_BYTES });
 /** A consumer updates the claims that it holds, and releases those that it has just lost. */
 const MAX_UPDATES = 2 * MAX_CLAIMS;
 
@@ -206,7 +206,7 @@ export type Consume = {
 /** Schema for {@linkcode Consume}. */
 export const CONSUME: Schema<Consume> = record({
   database: DATABASE_NAME,
-  queue: QUEUE_NAME,
+  queue: QUEUE_KEY,
   updates: list(CLAIM_UPDATE, { max: MAX_UPDATES }),
   limit: varintUpTo(MAX_CLAIMS),
   acceptsSuspect: bool,
@@ -221,8 +221,66 @@ export type MessageQuery = { readonly database: string; readonly queue: Uint8Arr
 /** Schema for {@linkcode MessageQuery}. */
 export const MESSAGE_QUERY: Schema<MessageQuery> = record({
   database: DATABASE_NAME,
-  queue: QUEUE_NAME,
+  queue: QUEUE_KEY,
   id: MESSAGE_ID,
+});
+
+/** Reads one page of the messages in a state, in the order of their keys. */
+export type MessageListing = {
+  readonly database: string;
+  readonly queue: Uint8Array;
+  readonly state: "ready" | "delayed" | "claimed" | "failed";
+  /** The key to start at, or empty for the first one. */
+  readonly start: Uint8Array;
+  readonly reverse: boolean;
+  readonly limit: number;
+  /** Messages that entered the state after this version are left out. */
+  readonly upToVersion: number;
+};
+/** Schema for {@linkcode MessageListing}. */
+export const MESSAGE_LISTING: Schema<MessageListing> = record({
+  database: DATABASE_NAME,
+  queue: QUEUE_KEY,
+  state: oneOf("ready", "delayed", "claimed", "failed"),
+  start: bytes({ max: MAX_KEY_BYTES }),
+  reverse: bool,
+  limit: varint,
+  upToVersion: varint,
+});
+
+/** Identifies a queue. */
+export type QueueName = { readonly database: string; readonly queue: Uint8Array };
+/** Schema for {@linkcode QueueName}. */
+export const QUEUE_NAME: Schema<QueueName> = record({ database: DATABASE_NAME, queue: QUEUE_KEY });
+
+/** A queue's statistics at one point in time. */
+export type QueueReport = OutcomeCounts & {
+  /** The number of messages in each state. */
+  readonly ready: number;
+  readonly delayed: number;
+  readonly claimed: number;
+  readonly failed: number;
+  /** As in {@linkcode FailureTotals}. */
+  readonly dropped: number;
+  /** The Unix time at which the oldest ready message became ready. Empty if there is none. */
+  readonly readySinceMs: readonly number[];
+  /** What it uses of the storage quota. */
+  readonly usedBytes: number;
+  /** The size at which it rejects enqueues. Empty if there is no quota. */
+  readonly limitBytes: readonly number[];
+};
+/** Schema for {@linkcode QueueReport}. */
+export const QUEUE_REPORT: Schema<QueueReport> = record({
+  ready: varint,
+  delayed: varint,
+  claimed: varint,
+  failed: varint,
+  dropped: varint,
+  completed: varint,
+  failedAttempts: varint,
+  readySinceMs: list(varint, { max: 1 }),
+  usedBytes: varint,
+  limitBytes: list(varint, { max: 1 }),
 });
 
 /** Deletes messages, or makes failed or delayed ones ready. */
@@ -241,7 +299,7 @@ export const MAX_CHANGED_MESSAGES = 250;
 /** Schema for {@linkcode ChangeMessages}. */
 export const CHANGE_MESSAGES: Schema<ChangeMessages> = record({
   database: DATABASE_NAME,
-  queue: QUEUE_NAME,
+  queue: QUEUE_KEY,
   action: oneOf("delete", "retry"),
   state: oneOf("any", "ready", "delayed", "claimed", "failed"),
   ids: list(MESSAGE_ID, { max: 1 }),

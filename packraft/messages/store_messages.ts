@@ -23,8 +23,12 @@ import {
   type ChangeMessages,
   CONSUME,
   type Consume,
+  MESSAGE_LISTING,
   MESSAGE_QUERY,
+  type MessageListing,
   type MessageQuery,
+  QUEUE_NAME,
+  type QueueName,
 } from "./queue_messages.ts";
 import { KEY, VALUE } from "./records.ts";
 import {
@@ -599,6 +603,10 @@ export type StoreQueries = {
   readonly revisionAt: { readonly database: string; readonly timeMs: number };
   /** Returns the {@linkcode KeyValue} of a message in the queue database, or nothing. */
   readonly queueMessage: MessageQuery;
+  /** Returns the {@linkcode KeyValue} of each message. Fewer than `limit` mean that the listing has ended. */
+  readonly queueMessages: MessageListing;
+  /** Returns a QueueReport. */
+  readonly queueStats: QueueName;
 };
 
 /** Query tags and schemas. `number` is the second byte; the first is 0. */
@@ -618,4 +626,6 @@ export const STORE_QUERIES: Numbered<StoreQueries> = {
   aliasedLeases: { number: 10, schema: ALIAS_QUERY },
   revisionAt: { number: 11, schema: record({ database: DATABASE_NAME, timeMs: varint }) },
   queueMessage: { number: 12, schema: MESSAGE_QUERY },
+  queueMessages: { number: 13, schema: MESSAGE_LISTING },
+  queueStats: { number: 14, schema: QUEUE_NAME },
 };

@@ -158,8 +158,8 @@ export class NoSpaceError extends ClientError {
 }
 
 /**
- * The write would exceed the storage quota, or adds to a queue whose failed messages exceed their share of it. It had no
- * effect. Reads and deletes still work.
+ * The write had no effect, because there is no space for it. `reason` is "storeFull" if it would exceed the storage quota,
+ * and "queueFull" if it would take one queue over its share of that quota. Reads and deletes still work.
  */
 export class QuotaExceededError extends ClientError {
   /** The class name. */
@@ -398,7 +398,7 @@ export function toClientError(
   // The outcome of this code describes the session, not the write.
   if (code === "staleSequence") return new SessionLostError(`outcome unknown: ${message}`, isRetry);
   // This is the write's recorded result, so no earlier attempt can have taken effect.
-  if (code === "quotaExceeded") return new QuotaExceededError(message);
+  if (code === "quotaExceeded") return new QuotaExceededError(message, reason);
   // The leader abandoned the transfer, but the target may still be elected.
   if (reason === "transferTimeout" && outcome === "unknown") {
     return new FailedPreconditionError(message, reason, true);

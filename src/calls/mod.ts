@@ -130,6 +130,7 @@ export {
   MIN_CLAIM_TTL_MS,
   parseMessageId,
   QueueCalls,
+  type QueueCommandResult,
   type QueueStats,
   RetryLaterError,
 } from "./queue_calls.ts";
@@ -144,6 +145,7 @@ export {
   type ReadResult,
   StoreCalls,
   type SubmitOptions,
+  type SubmitResult,
   type WatchChange,
   type WatchResponse,
   type WriteResult,

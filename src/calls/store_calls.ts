@@ -57,6 +57,13 @@ export interface SubmitOptions extends CallOptions {
   readonly requestId?: Uint8Array | undefined;
 }
 
+export interface SubmitResult {
+  readonly result: Uint8Array;
+  readonly index: number;
+  /** The encoded queue messages that the command has claimed, if the response carried them. */
+  readonly messages?: readonly Uint8Array[];
+}
+
 export interface WriteResult {
   readonly version: number;
   readonly result: AtomicResult;
@@ -82,7 +89,7 @@ export abstract class StoreCalls {
     name: Name,
     fields: StoreCommands[Name],
     options?: SubmitOptions,
-  ): Promise<{ result: Uint8Array; index: number }>;
+  ): Promise<SubmitResult>;
 
   /** Sends a query and returns its encoded results. */
   abstract query<Name extends keyof StoreQueries>(

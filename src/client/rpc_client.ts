@@ -38,6 +38,7 @@ import {
   type QueryResult,
   readAge,
   type ReadOptions,
+  type SubmitResult,
   TimeoutError,
   validateOptions,
 } from "../calls/mod.ts";
@@ -173,6 +174,8 @@ export class RpcClient {
    *
    * A write with a `requestId` (16 bytes) is the only write of the session with that id, so any client of the same
    * identity can retry it. It is never queued.
+   *
+   * Only the key-value store returns `messages`, for a command that has claimed queue messages.
    */
   submit(
     command: Uint8Array | string,
@@ -180,8 +183,8 @@ export class RpcClient {
       readonly urgent?: boolean;
       readonly requestId?: Uint8Array | undefined;
     },
-  ): Promise<{ result: Uint8Array; index: number }> {
-    const call = new Promise<{ result: Uint8Array; index: number }>((resolve, reject) => {
+  ): Promise<{ result: Uint8Array; index: number; messages?: readonly Uint8Array[] }> {
+    const call = new Promise<SubmitResult>((resolve, reject) => {
       validateOptions(options, SUBMIT_OPTIONS);
       const write = new Write(
         options?.requestId === undefined ? this.#writer : this.#writer.withClientId(options.requestId),

@@ -13,7 +13,13 @@ export {
   type Target,
 } from "./explain/cluster_reports.ts";
 export { fetchNodeStatus, type NodeStatus, toNodeStatuses } from "./explain/node_status.ts";
-export { explainCluster, explainNode, explainWarnings } from "./explain/explanation.ts";
+export {
+  explainCluster,
+  explainFullQueue,
+  explainNode,
+  explainWarnings,
+  QUOTA_WARNING_PERCENT,
+} from "./explain/explanation.ts";
 export {
   adviseUnreachable,
   diagnoseUnreachable,

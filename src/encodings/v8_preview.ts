@@ -63,18 +63,24 @@ export function* previewV8InSlices(
  * Like `JSON.stringify`, it omits a field that is `undefined`, and writes null for such an array item.
  */
 export function formatV8AsJson(bytes: Uint8Array, maxLength = maxJsonLength(bytes)): string | undefined {
-  return runToEnd(formatV8AsJsonInSlices(bytes, maxLength));
+  return runToEnd(formatV8AsJsonInSlices(bytes, maxLength))?.json;
 }
 
-/** The interruptible form of {@linkcode formatV8AsJson}. */
+/**
+ * The interruptible form of {@linkcode formatV8AsJson}.
+ *
+ * @param isoDates writes a valid Date as its ISO string. The result's `hasDates` says whether there was one.
+ */
 export function* formatV8AsJsonInSlices(
   bytes: Uint8Array,
   maxLength: number,
-): Sliced<string | undefined> {
+  isoDates = false,
+): Sliced<{ json: string; hasDates: boolean } | undefined> {
   const output = new Output();
   try {
-    yield* new Formatter(bytes, output, maxLength, "json").run();
-    return output.slice();
+    const formatter = new Formatter(bytes, output, maxLength, isoDates ? "jsonWithDates" : "json");
+    yield* formatter.run();
+    return { json: output.slice(), hasDates: formatter.hasWrittenDates };
   } catch {
     return undefined;
   }
@@ -137,9 +143,11 @@ type Referent = { readonly start: number; end?: number } | Uint8Array;
 type Task = Generator<Task | undefined, void, void>;
 
 class Formatter {
+  hasWrittenDates = false;
   readonly #input: V8Input;
   readonly #output: Output;
   readonly #json: boolean;
+  readonly #isoDates: boolean;
   readonly #maxBufferBytes: number;
   /** The space inside brackets and after separators. */
   readonly #space: string;
@@ -154,7 +162,7 @@ class Formatter {
     bytes: Uint8Array,
     output: Output,
     maxLength: number,
-    notation: "json" | "preview",
+    notation: "json" | "jsonWithDates" | "preview",
     maxBufferBytes = 0,
   ) {
     this.#input = new V8Input(bytes);
@@ -162,6 +170,7 @@ class Formatter {
     this.#remaining = maxLength;
     this.#maxBufferBytes = maxBufferBytes;
     this.#json = notation !== "preview";
+    this.#isoDates = notation === "jsonWithDates";
     this.#space = this.#json ? "" : " ";
   }
 
@@ -246,8 +255,12 @@ class Formatter {
       case TAG.set:
         this.#writeNonJson("Set ");
         return yield* this.#items("{", "}", TAG.setEnd, (tag) => this.value(tag));
-      case TAG.date:
-        return this.#writeNonJson(new Date(input.double()).toJSON() ?? "Invalid Date");
+      case TAG.date: {
+        const iso: string | null = new Date(input.double()).toJSON();
+        if (iso === null || !this.#isoDates) return this.#writeNonJson(iso ?? "Invalid Date");
+        this.hasWrittenDates = true;
+        return this.#write(`"${iso}"`);
+      }
       case TAG.trueObject:
       case TAG.falseObject:
         return this.#writeNonJson(`[Boolean: ${tag === TAG.trueObject}]`);

@@ -21,12 +21,14 @@ import {
   STORE_QUERIES,
   type StoredEntry,
 } from "../../packraft/mod.ts";
+import type { QueueKeys } from "../encodings/mod.ts";
 import {
   type CommandContext,
   type EntryContext,
   type LoggedTime,
   NO_RESULT,
   PAUSE,
+  type QueueHealth,
   Slicer,
   type StateMachine,
   type Subscription,
@@ -51,7 +53,8 @@ import { CHANGE_LOG_BYTES, MAX_BACKLOG_BYTES } from "./watch/change_log.ts";
 import { WatchSubscription } from "./watch/subscription.ts";
 import { Watches } from "./watch/watches.ts";
 import { andThen, type CommandWork } from "./work.ts";
-import { type QueueReport, reportQueues } from "./queues.ts";
+import { assessQueues, type QueueMetrics, reportQueues } from "./queue_monitoring.ts";
+import { readSmallClaim } from "./queue_reads.ts";
 
 /** What the store may hold for readers that lag. A node passes its `MemoryBudget`. */
 export interface SlowReaderLimits {
@@ -85,6 +88,7 @@ export class KeyValueMachine implements StateMachine {
   /** May include part of a command. */
   #uncheckedState: KeyValueState;
   #totalsAtStart: Totals | undefined;
+  #lastQueueHealth: QueueHealth = { fullestQueuePercent: 0, failedMessages: 0 };
   /** Backs the copies returned by reads. */
   readonly #copies = new ByteArena();
 
@@ -198,8 +202,19 @@ export class KeyValueMachine implements StateMachine {
   }
 
   /** For metrics. */
-  reportQueues(): QueueReport[] {
+  reportQueues(): QueueMetrics {
     return reportQueues(this.#state);
+  }
+
+  /** For the status. While a command is partly applied, it repeats the last result. */
+  assessQueues(): QueueHealth {
+    if (!this.slicer.isPaused) this.#lastQueueHealth = assessQueues(this.#state);
+    return this.#lastQueueHealth;
+  }
+
+  /** See {@linkcode readSmallClaim}. Also returns none while a command is partly applied. */
+  readSmallClaim(keys: QueueKeys, claim: number): Uint8Array[] {
+    return this.slicer.isPaused ? [] : readSmallClaim(this.#state, keys, claim);
   }
 
   /** For reading. A snapshot install replaces them. */

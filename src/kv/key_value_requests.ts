@@ -3,8 +3,16 @@
  *
  * @module
  */
-import { type ByteWriter, type ClientResponse, NO_METADATA, type StoredEntry } from "../../packraft/mod.ts";
 import {
+  type ByteWriter,
+  type ClientResponse,
+  NO_METADATA,
+  STORE_COMMANDS,
+  type StoredEntry,
+} from "../../packraft/mod.ts";
+import { QueueKeys } from "../encodings/mod.ts";
+import {
+  type ClaimReader,
   MAX_SMALL_RESPONSE_BYTES,
   type NativeRead,
   type NativeRequests,
@@ -12,7 +20,7 @@ import {
   type Read,
   type ReadFreshness,
 } from "../state_machine/mod.ts";
-import { writeDelete, writePut } from "./command.ts";
+import { OPCODE_MARKER, tryReadFields, writeDelete, writePut } from "./command.ts";
 import { DELETED, weighCommand } from "./command_table.ts";
 import type { KeyValueMachine } from "./key_value_machine.ts";
 import { checkQuotaResult } from "./quota.ts";
@@ -32,6 +40,15 @@ export class KeyValueRequests implements NativeRequests {
     if (request.type === "DeleteRequest") return writeDelete(writer, request.key);
     const entry = request.type === "PutRequest" ? request : request.entries[position];
     if (entry !== undefined) writePut(writer, entry.key, entry.value);
+  }
+
+  createClaimReader(command: Uint8Array): ClaimReader | undefined {
+    const { number, schema } = STORE_COMMANDS.consume;
+    if (command[0] !== OPCODE_MARKER || command[1] !== number) return undefined;
+    const consume = tryReadFields(schema, command);
+    if (consume === undefined || consume.limit === 0) return undefined;
+    const keys = new QueueKeys(consume.database, consume.queue.slice());
+    return (index) => this.#machine.readSmallClaim(keys, index);
   }
 
   createWriteResponse(

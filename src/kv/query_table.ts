@@ -14,7 +14,7 @@ import {
 } from "./history/queries.ts";
 import { readRange } from "./history/range_read.ts";
 import { coversTransaction, type KeyAccess } from "./key_access.ts";
-import { queryMessage } from "./queues.ts";
+import { listMessages, queryMessage, queryStats } from "./queue_reads.ts";
 import { listDatabases, listLeases, queryRanges } from "./reads.ts";
 import type { KeyValueState } from "./state.ts";
 
@@ -58,6 +58,8 @@ const QUERIES: { readonly [Name in keyof StoreQueries]: Row<StoreQueries[Name]> 
   keyHistory: { role: "read", keys: ({ key }, may) => may.key(key), run: listKeyHistory },
   transaction: { role: "read", keys: coversTransaction, run: queryTransaction },
   queueMessage: { role: "read", keys: ({ queue }, may) => may.key(queue), run: queryMessage },
+  queueMessages: { role: "read", keys: ({ queue }, may) => may.key(queue), run: listMessages },
+  queueStats: { role: "read", keys: ({ queue }, may) => may.key(queue), run: queryStats },
   aliasedLeases: {
     role: "read",
     keys: (query, may) => query.alias === 0n ? may.allKeys() : may.anyKey() && query.ranges.every(may.range),

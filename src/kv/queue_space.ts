@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { ByteReader, DELIVERIES } from "../../packraft/mod.ts";
+import { ByteReader, DELIVERIES, type KeyValue } from "../../packraft/mod.ts";
 import { QueueKeys } from "../encodings/mod.ts";
 import { computeEntryBytes, EXPIRY_OVERHEAD_BYTES } from "./quota.ts";
 
@@ -37,11 +37,30 @@ export const MESSAGE_HEADROOM_BYTES = EXPIRY_OVERHEAD_BYTES + DELIVERIES_BYTES;
 
 export type StatisticsKind = "activity" | "totals";
 
-interface QueueSize {
-  readonly keys: QueueKeys;
-  /** Its key in the map of sizes. */
-  readonly name: string;
-  bytes: number;
+/** What a node knows about a queue without reading it. Only `bytes` may affect the replicated state. */
+export class QueueSummary {
+  /** Its marker key, with one character for each byte. */
+  readonly id: string;
+  entryCount = 0;
+  /** Its size, without statistics and headroom. */
+  bytes = 0;
+  readyCount = 0;
+  /** No ready message is older than this Unix time. Removing the oldest one does not update it. */
+  minReadySinceMs = Infinity;
+  failedCount = 0;
+  /** The versions at which a message last failed and was last dropped; 0 for never. */
+  lastFailureVersion = 0;
+  lastDropVersion = 0;
+
+  constructor(id: string) {
+    this.id = id;
+  }
+}
+
+export function parseQueueKeys({ id }: QueueSummary): QueueKeys {
+  const marker = new Uint8Array(id.length);
+  for (let at = 0; at < id.length; at++) marker[at] = id.charCodeAt(at);
+  return QueueKeys.parse(marker);
 }
 
 /**
@@ -52,16 +71,18 @@ export class QueueUsage {
   /** All entries, with their headroom. */
   reservedBytes = 0;
   readonly statisticsBytes: Record<StatisticsKind, number> = { activity: 0, totals: 0 };
-  /** The size of each queue, without statistics and headroom. It may be out of date for `#current`. */
-  readonly #sizes = new Map<string, number>();
+  /** The failed messages of all queues. */
+  failedCount = 0;
+  /** The queues that have entries, by id. `#current` is added or removed only when it is saved. */
+  readonly #queues = new Map<string, QueueSummary>();
   /** The queue that was used last. A command writes many keys of one queue, and parsing each would slow it down. */
-  #current: QueueSize | undefined;
+  #current: { readonly keys: QueueKeys; readonly queue: QueueSummary } | undefined;
 
   /** @param sign 1 for an entry that is added, and -1 for one that is removed */
-  count({ key, value }: { key: Uint8Array; value: Uint8Array }, hasExpiry: boolean, sign: 1 | -1): void {
-    const queue = this.#select(key);
+  count({ key, value }: KeyValue, version: number, hasExpiry: boolean, sign: 1 | -1): void {
+    const { keys, queue } = this.#select(key);
     const bytes = computeEntryBytes(key.length + value.length, hasExpiry);
-    const part = queue.keys.parsePart(key);
+    const part = keys.parsePart(key);
     let headroomBytes = 0;
     if (part === "activity" || part === "totals") {
       if (part === "activity") headroomBytes = Math.max(0, ACTIVITY_BYTES - value.length);
@@ -72,37 +93,52 @@ export class QueueUsage {
       queue.bytes += sign * bytes;
     }
     this.reservedBytes += sign * (bytes + headroomBytes);
+    queue.entryCount += sign;
+
+    // The rest is for monitoring.
+    if (part === "ready") {
+      queue.readyCount += sign;
+      if (queue.readyCount === 0) queue.minReadySinceMs = Infinity;
+      if (sign === 1) queue.minReadySinceMs = Math.min(queue.minReadySinceMs, QueueKeys.parseOrder(key));
+    } else if (part === "failed") {
+      this.failedCount += sign;
+      queue.failedCount += sign;
+      queue.lastFailureVersion = Math.max(queue.lastFailureVersion, version);
+    } else if (part === "totals") {
+      queue.lastDropVersion = sign === 1 ? version : 0;
+    }
   }
 
   measure({ marker }: QueueKeys): number {
-    return this.#select(marker).bytes;
+    return this.#select(marker).queue.bytes;
+  }
+
+  listQueues(): Iterable<QueueSummary> {
+    this.#saveCurrent();
+    return this.#queues.values();
   }
 
   /** The largest queue is also the one that is closest to its limit. */
-  findLargest(): QueueKeys | undefined {
-    this.#saveCurrent();
-    let largest = { name: "", bytes: 0 };
-    this.#sizes.forEach((bytes, name) => {
-      if (bytes > largest.bytes) largest = { name, bytes };
-    });
-    if (largest.bytes === 0) return undefined;
-    return QueueKeys.parse(Uint8Array.from(largest.name, (character) => character.charCodeAt(0)));
+  findLargest(): QueueSummary | undefined {
+    let largest: QueueSummary | undefined;
+    for (const queue of this.listQueues()) if (queue.bytes > (largest?.bytes ?? 0)) largest = queue;
+    return largest;
   }
 
-  #select(key: Uint8Array): QueueSize {
+  #select(key: Uint8Array): { readonly keys: QueueKeys; readonly queue: QueueSummary } {
     if (this.#current?.keys.contains(key)) return this.#current;
     this.#saveCurrent();
     const keys = QueueKeys.parse(key.slice());
-    const name = String.fromCharCode(...keys.marker);
-    this.#current = { keys, name, bytes: this.#sizes.get(name) ?? 0 };
+    const id = String.fromCharCode(...keys.marker);
+    this.#current = { keys, queue: this.#queues.get(id) ?? new QueueSummary(id) };
     return this.#current;
   }
 
   #saveCurrent(): void {
     if (this.#current === undefined) return;
-    const { name, bytes } = this.#current;
-    if (bytes === 0) this.#sizes.delete(name);
-    else this.#sizes.set(name, bytes);
+    const { queue } = this.#current;
+    if (queue.entryCount === 0) this.#queues.delete(queue.id);
+    else this.#queues.set(queue.id, queue);
   }
 }
 

@@ -74,13 +74,14 @@ export function encodeQueueFullResult(
 export function checkQuotaResult(result: Uint8Array): ClientResponse | undefined {
   if (result.length === 0 || result[0] !== QUOTA_MARKER) return undefined;
   const reader = new ByteReader(result, 1);
+  const isStoreFull = reader.u8() === STORE_FULL;
   return {
     type: "ErrorResponse",
     code: "quotaExceeded",
     outcome: "notDone",
     retryAfterMs: 0,
-    message: reader.u8() === STORE_FULL ? formatStoreFull(reader) : formatQueueFull(reader),
-    reason: "",
+    message: isStoreFull ? formatStoreFull(reader) : formatQueueFull(reader),
+    reason: isStoreFull ? "storeFull" : "queueFull",
   };
 }
 
@@ -93,7 +94,7 @@ function formatQueueFull(reader: ByteReader): string {
   const queue = JSON.stringify(name) + (database && ` in database ${JSON.stringify(database)}`);
   return `queue ${queue} is full: it uses ${formatSize(usedBytes)} and the write needs ` +
     `${formatSize(growthBytes)} more, but other data and queues leave it ${formatSize(limitBytes)} ` +
-    "of the storage quota; let workers catch up, retry failed messages, or raise " +
+    "of the storage quota; let workers catch up, retry failed messages, purge those that you no longer need, or raise " +
     "storage.quota_bytes on every voter (docs/guides/queues.md#a-full-queue)";
 }
 

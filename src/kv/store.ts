@@ -5,7 +5,7 @@
  * @module
  */
 import { type Configuration, FEATURE_LEVELS, type KeyValue } from "../../packraft/mod.ts";
-import { ReplicatedState, Sessions, type WriteResult } from "../state_machine/mod.ts";
+import { type QueueHealth, ReplicatedState, Sessions, type WriteResult } from "../state_machine/mod.ts";
 import { KeyValueMachine, type SlowReaderLimits } from "./key_value_machine.ts";
 import { KeyValueRequests } from "./key_value_requests.ts";
 
@@ -35,6 +35,10 @@ export class Store extends ReplicatedState<KeyValueMachine> {
 
   override get lastBackupMs(): number {
     return this.machine.lastBackupMs;
+  }
+
+  override assessQueues(): QueueHealth {
+    return this.machine.assessQueues();
   }
 
   override get programName(): string {

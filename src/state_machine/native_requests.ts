@@ -14,6 +14,9 @@ export type NativeRead = ClientRequestOf<"GetRequest">;
 /** The applied index at which a read was served, and its staleness bound. */
 export type ReadFreshness = Pick<ClientResponseOf<"GetResponse">, "appliedIndex" | "isAgeKnown" | "ageMs">;
 
+/** Returns the messages that the command at `index` has claimed, valid until the next write, or none if they must be read. */
+export type ClaimReader = (index: number) => Uint8Array[];
+
 export interface NativeRequests {
   /**
    * A command's cost in a batch, measured in puts; at least 1. `requiredLevel` has already accepted the
@@ -22,6 +25,8 @@ export interface NativeRequests {
   weightOf(command: Uint8Array): number;
   /** Encodes a request as a command. `position` selects one write of a multi-put request. */
   writeCommand(writer: ByteWriter, request: NativeWrite, position: number): void;
+  /** Undefined unless the command can claim queue messages. The result does not retain `command`. */
+  createClaimReader(command: Uint8Array): ClaimReader | undefined;
   /** Builds the response for a command that was applied at `index`. */
   createWriteResponse(
     type: "PutRequest" | "DeleteRequest",

@@ -293,6 +293,20 @@ const READS: Builders<keyof StoreQueries | "GetRequest"> = {
         id: { version: 1, position: 0 },
       }),
     ),
+  queueMessages: (fields) =>
+    query(
+      encodeStoreQuery("queueMessages", {
+        database: fields.database(),
+        queue: fields.key(),
+        state: "ready",
+        start: fields.key(),
+        reverse: fields.pick([false, true]),
+        limit: 10,
+        upToVersion: Number.MAX_SAFE_INTEGER,
+      }),
+    ),
+  queueStats: (fields) =>
+    query(encodeStoreQuery("queueStats", { database: fields.database(), queue: fields.key() })),
   revisionAt: (fields) =>
     query(encodeStoreQuery("revisionAt", { database: fields.knownDatabase(), timeMs: 1 })),
   historyStatus: (fields) => query(encodeStoreQuery("historyStatus", { database: fields.knownDatabase() })),

@@ -288,6 +288,17 @@ testOnProcesses("alerts on an old or large backlog, but not on a new and small o
   await assertAlerts(cluster.scrapes.slice(-1));
   const age = (text: string) => text.replace(/^(drafty_queue_age_seconds\S+) .*/m, "$1 1000");
   await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueueBacklogOld");
+  // With many old queues, each scrape reports different ones.
+  const rotating = Array.from({ length: 60 }, (_, step) => {
+    const rename = (text: string) => age(text).replaceAll('queue="default"', `queue="tenant-${step}"`);
+    return editScrape(cluster.scrapes.at(-1), rename);
+  });
+  await assertAlerts(rotating.flat(), "DraftyQueueBacklogOld");
+  const cutOff = (text: string) =>
+    age(text).replace('drafty_role{role="leader"} 1', 'drafty_role{role="leader"} 0');
+  await assertAlerts(editScrape(cluster.scrapes.at(-1), cutOff));
+  const overflow = (text: string) => text.replace(/^(drafty_unmonitored_queues) 0/m, "$1 1");
+  await assertAlerts(editScrape(cluster.scrapes.at(-1), overflow), "DraftyQueuesUnmonitored");
   const resize = (used: number, limit: number) =>
     editScrape(cluster.scrapes.at(-1), (text) =>
       text.replace(/^(drafty_quota_bytes) .*/m, "$1 100e6")

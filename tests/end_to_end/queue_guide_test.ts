@@ -1,13 +1,15 @@
 /** Runs the commands, the handlers and the Python worker of docs/guides/queues.md. */
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
-import { connect, RetryLaterError } from "../../src/client/mod.ts";
+import { connect, NonRetryableError, QuotaExceededError, RetryLaterError } from "../../src/client/mod.ts";
 import { programProblem, testOnProcesses } from "../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { failureText, runWith, successText } from "../support/cli/capture.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
 
-const normalize = (text: string) => text.replaceAll(/\b0{12}\w{8}\b|\S+T\S+Z/g, "N").trim();
+/** Hides ids, times and the queue's limit, which depends on the host's memory and widens its column. */
+const normalize = (text: string) =>
+  text.replaceAll(/\b0{12}\w{8}\b|\S+T\S+Z|[\d.]+ [MG]B/g, "N").replaceAll(/ +/g, " ").trim();
 const serverOptions = (
   { servers: [server] }: HttpCluster,
 ) => ["--server", `127.0.0.1:${server?.port}`, "--timeout", "20s"];
@@ -139,3 +141,57 @@ testOnProcesses(
     );
   },
 );
+
+testOnProcesses("the queue guide refunds an order whose job has failed for good", async () => {
+  await using cluster = new HttpCluster(1);
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  const section = GUIDE.split("## Act on a final failure")[1]!.split("\n## ")[0]!;
+  const body = [...section.matchAll(/```ts ignore\n([^]*?)```/g)].map(([, code]) => code).join("");
+  const source = `export default (client, console, fulfil, refund) => {
+    ${body.replaceAll(/^await /gm, "void ")}; return refundFailedOrders;
+  }`;
+  const { default: start } = await import(`data:application/typescript,${encodeURIComponent(source)}`);
+  const logged: string[] = [];
+  const refunded: number[] = [];
+  const refundFailedOrders = start(
+    client,
+    { error: (line: string) => logged.push(line) },
+    () => Promise.reject(new NonRetryableError("declined")),
+    (order: number) => refunded.push(order),
+  );
+  await eventually("onFailed", WAIT_TIMEOUT_MS, () => logged.length > 0);
+  await refundFailedOrders();
+  await refundFailedOrders();
+  assertEquals([logged, refunded], [["order 7 has failed for good: NonRetryableError: declined"], [7]]);
+});
+
+testOnProcesses("status, explain and queue stats lead to a full queue and to a failed job", async () => {
+  await using cluster = new HttpCluster(1, "[storage]\nquota_bytes = 2000000");
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  const run = async (line: string) =>
+    successText(await runWith({}, ...line.split(" "), ...serverOptions(cluster)));
+  await client.queue("tenant-a").enqueue("job");
+  const stop = new AbortController();
+  await client.queue("tenant-a").listen(() => Promise.reject(new NonRetryableError("expected")), {
+    signal: stop.signal,
+    onError: () => stop.abort(),
+  });
+  const enqueue = () => client.queue("tenant-b").enqueue("x".repeat(100_000));
+  for (let count = 0; count < 10; count++) await enqueue();
+
+  const status = await run("status --wait healthy");
+  assertMatch(status, /^warning: a queue is 8\d% full/m);
+  const explanation = await run("explain");
+  assertMatch(explanation, /^Healthy, but a queue is 8\d% full/);
+  assertMatch(explanation, /^A queue is 8\d% full[^]*^1 queue message has failed/m);
+  assert(!`${status}${explanation}`.includes("tenant"));
+  assertMatch(await run("queue stats"), /full: tenant-b\nwarning: failed messages: tenant-a\n$/);
+  const { usedBytes, limitBytes } = await client.queue("tenant-b").stats();
+  const { used_bytes, limit_bytes } = JSON.parse(await run("queue stats tenant-b --json"));
+  assertEquals([used_bytes, limit_bytes, Math.floor(usedBytes / 100_000)], [usedBytes, limitBytes, 10]);
+
+  await enqueue();
+  assertEquals((await assertRejects(enqueue, QuotaExceededError)).reason, "queueFull");
+});

@@ -59,7 +59,7 @@ class SmallStore {
   }
 
   report(name: string) {
-    const report = this.machine.reportQueues().find((queue) => queue.name === name);
+    const report = this.machine.reportQueues().queues.find((queue) => queue.name === name);
     assert(report !== undefined, `queue ${name} is not reported`);
     return report;
   }
@@ -127,7 +127,7 @@ Deno.test("the largest queue is reported, however many come before it", () => {
   const store = new SmallStore();
   store.fill("z", 4_000);
   for (let n = 0; n < 120; n++) store.fill(`q${n}`, 0, 1);
-  const { usedBytes, limitBytes } = store.report("z");
+  const { usedBytes, limitBytes: [limitBytes = Infinity] } = store.report("z");
   assertGreater(usedBytes, limitBytes);
 });
 

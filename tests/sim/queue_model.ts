@@ -75,8 +75,10 @@ interface Delivery {
   readonly job: Job<number>;
   readonly startMs: number;
   endMs?: number;
-  outcome?: "returned" | "threw" | "postponed" | "handedBack";
+  outcome?: "returned" | "threw" | "threwWhileStopping" | "postponed" | "handedBack";
   isReportedLost?: boolean;
+  /** Whether `onFailed` was called. */
+  isReportedFailed?: boolean;
   /** Whether the handler returned before its signal was aborted. */
   hasSucceeded?: boolean;
 }
@@ -105,6 +107,11 @@ class Application {
       attemptTimeoutMs: 400,
       timeoutMs: DRAIN_LIMIT_MS,
     });
+    // As if the nodes were short of memory, so that some workers have to read their claims.
+    if (id % 3 === 0) {
+      const submit = rpc.submit.bind(rpc);
+      rpc.submit = (...args) => submit(...args).then(({ result, index }) => ({ result, index }));
+    }
     if (slowRequestMs < Infinity) {
       const submit = rpc.submit.bind(rpc);
       const query = rpc.query.bind(rpc);
@@ -189,6 +196,10 @@ class QueueRun {
           this.problems.push(`the first success of ${id} was rejected`);
         }
       },
+      onFailed: (_, job) => {
+        const { deliveries } = this.messages[job.message] as Message;
+        (deliveries.find((each) => each.job === job) as Delivery).isReportedFailed = true;
+      },
     }).catch((error) => this.problems.push(`listen() rejected: ${error}`));
   }
 
@@ -232,9 +243,11 @@ class QueueRun {
     }
     delivery.outcome = count <= message.failures ? "threw" : "returned";
     delivery.hasSucceeded = delivery.outcome === "returned" && !job.signal.aborted;
+    if (delivery.outcome === "returned") return;
+    if (worker.stop.signal.aborted && !message.isHopeless) delivery.outcome = "threwWhileStopping";
     const Failure = message.isHopeless ? NonRetryableError : Error;
     // A real stack is stored with the message, so a seed's run would depend on the checkout's path.
-    if (delivery.outcome === "threw") throw Object.assign(new Failure("expected"), { stack: "" });
+    throw Object.assign(new Failure("expected"), { stack: "" });
   }
 
   /** Looks up and counts messages while they move, and ends the wait of some. */
@@ -365,7 +378,7 @@ function checkDeliveries({ id, dueMs, isHopeless, deliveries, retries }: Message
     assert(!isReportedLost || isOvertaken, `${label} lost its claim without a fault`);
     // A frozen worker can start a delivery after its successor.
     if (next === undefined || (next.job.attempt < job.attempt && mayHaveLapsed(next))) continue;
-    if (outcome === "handedBack") continue;
+    if (outcome === "handedBack" || outcome === "threwWhileStopping") continue;
     assert(outcome === "threw" || outcome === "postponed", `${label} was repeated without a cause`);
     const backoffMs = outcome === "postponed"
       ? POSTPONE_MS
@@ -397,6 +410,13 @@ async function checkOutcomes({ messages, faults }: QueueRun, { client, queue, pl
   for (const [number, message] of messages.entries()) {
     const { id = "", killsWorker, failures, deliveries } = message;
     checkDeliveries(message, faults);
+    const reportCount = deliveries.filter(({ isReportedFailed }) => isReportedFailed).length;
+    const failureCount = Number(dead.has(number));
+    // A fault can skip `onFailed`, but cannot make it wrong.
+    assert(
+      faults === "none" ? reportCount === failureCount : reportCount <= failureCount,
+      `onFailed was called ${reportCount} times for ${id}`,
+    );
     // A healthy message may fail if injected faults, unlike another message, ended all its deliveries as a suspect.
     const unlucky = deliveries.filter((each) =>
       each.job.attempt > SUSPECT_LAPSES && each.worker.isDisturbed && mayHaveLapsed(each)

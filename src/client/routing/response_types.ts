@@ -70,7 +70,12 @@ export function isFinal(
   request: ClientRequest,
   outcome: Outcome,
 ): outcome is Extract<Outcome, { kind: "responded" }> {
-  return outcome.kind === "responded" && outcome.responses.at(-1)?.type === RESPONSE_TYPES[request.type];
+  return outcome.kind === "responded" && isSuccess(request, outcome.responses.at(-1));
+}
+
+function isSuccess({ type }: ClientRequest, response: ClientResponse | undefined): boolean {
+  if (response?.type === "ClaimResponse") return type === "SubmitRequest";
+  return response?.type === RESPONSE_TYPES[type];
 }
 
 /** Converts an outcome for the retry policy. A response of the wrong type counts as no response. */
@@ -78,7 +83,8 @@ export function toAttempt(request: ClientRequest, outcome: Outcome): Attempt {
   if (outcome.kind !== "responded") return outcome;
   const response = outcome.responses.at(-1);
   const isExpected = response !== undefined &&
-    [RESPONSE_TYPES[request.type], "RedirectResponse", "ErrorResponse"].includes(response.type);
+    (isSuccess(request, response) || response.type === "RedirectResponse" ||
+      response.type === "ErrorResponse");
   return isExpected
     ? { kind: "responded", response }
     : { kind: "noResponse", reason: `unexpected ${response?.type}` };

@@ -17,6 +17,7 @@ import {
   type QueueClock,
   SessionLostError,
   type SessionWrite,
+  type SubmitResult,
   type WriteSession,
   WriteWindow,
 } from "../../calls/mod.ts";
@@ -67,7 +68,7 @@ export const DELETE: WriteKind<{ found: boolean; index: number }> = {
 export function submitTo(
   machine: MachineField,
   urgent = false,
-): WriteKind<{ result: Uint8Array; index: number }> {
+): WriteKind<SubmitResult> {
   return {
     urgent,
     createRequest: ({ clientId, sequence, acknowledgedUpTo }, command) => ({
@@ -79,6 +80,9 @@ export function submitTo(
       ...machine,
     }),
     parseResponse(response) {
+      if (response?.type === "ClaimResponse") {
+        return { result: response.result, index: response.index, messages: response.messages };
+      }
       const { result, index } = expectResponse(response, "SubmitResponse");
       return { result, index };
     },

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type ClaimUpdate, MAX_LAPSES, type MessageId, type QueueMessage } from "../../../packraft/mod.ts";
+import { type ClaimUpdate, MAX_LAPSES, type QueueMessage } from "../../../packraft/mod.ts";
 import { isAbortOf, onAbort } from "../abort_listeners.ts";
 import {
   ClaimLostError,
@@ -15,23 +15,25 @@ import {
   type MessageRecord,
   NonRetryableError,
   type QueueCalls,
+  type QueueCommandResult,
   RetryLaterError,
 } from "../../calls/mod.ts";
+import { MAX_TIMEOUT_MS } from "../options.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
 import { pause } from "./pause.ts";
 import { ResumableWatch } from "./watch.ts";
 import { type RetryReporter, type StatusOptions } from "./retry_reporter.ts";
 
-/** One delivery of a message, as passed to the handler and to `onError`. */
+/** One delivery of a message, as passed to the handler, to `onError` and to `onFailed`. */
 export interface Job<T = unknown> {
   /** The id that `enqueue()` returned. It is the same in every attempt, so it can serve as an idempotency key. */
   readonly id: string;
-  /** The message. Undefined in `onError` if it could not be deserialized. */
+  /** The message. Undefined in a callback if it could not be deserialized. */
   readonly message: T;
   /** 1 for the first delivery. Failures and lapsed claims raise it. */
   readonly attempt: number;
-  /** Whether the message fails for good if the handler throws. */
+  /** Whether it has no retries left. To act on a job that has failed for good, use `onFailed`. */
   readonly isLastAttempt: boolean;
   /** Aborted when the handler's outcome no longer counts: after a timeout, a lost claim, or closing the client. */
   readonly signal: AbortSignal;
@@ -45,15 +47,26 @@ export interface ListenOptions<T = unknown> extends StatusOptions {
   readonly claimTtlMs?: number | undefined;
   /** Aborts a job's signal and fails the attempt if its handler takes longer. Default: no limit. */
   readonly timeoutMs?: number | undefined;
-  /** Stops claiming messages. `listen()` resolves when the running handlers have finished. */
+  /**
+   * Stops claiming messages. `listen()` resolves when the running handlers and the callbacks have finished. From now on, a
+   * handler's error returns its job to the queue without using an attempt, unless it is a `NonRetryableError`.
+   */
   readonly signal?: AbortSignal | undefined;
-  /** How long after `signal` to abort unfinished jobs and return them to the front of the queue. Default: 7,000. */
+  /**
+   * How long after `signal` to abort unfinished jobs and return them to the front of the queue. Callbacks get 2 s more.
+   * Default: 7,000.
+   */
   readonly shutdownTimeoutMs?: number | undefined;
   /**
    * Receives the handler's errors, a `DOMException` named "TimeoutError" for either timeout, and `ClaimLostError`.
    * Default: `console.error`. If it throws, `listen()` rejects.
    */
   readonly onError?: ((error: unknown, job: Job<T>) => void) | undefined;
+  /**
+   * Called after `onError`, once the cluster has confirmed that this attempt failed the job for good. If it throws,
+   * `listen()` rejects. A crash skips it, so use `keysIfUndelivered` for whatever must not be missed.
+   */
+  readonly onFailed?: ((error: unknown, job: Job<T>) => void) | undefined;
 }
 
 const DEFAULT_CONCURRENCY = 5;
@@ -61,6 +74,8 @@ const DEFAULT_CLAIM_TTL_MS = 10_000;
 /** Docker kills a container 10 s after SIGTERM. This leaves 3 s to return the unfinished jobs, even in a failover. */
 const DEFAULT_SHUTDOWN_TIMEOUT_MS = 7_000;
 const LAST_COMMAND_TIMEOUT_MS = 5_000;
+/** How long callbacks may run on after the shutdown timeout. With the default, that still ends within Docker's 10 s. */
+const LAST_CALLBACK_TIMEOUT_MS = 2_000;
 /** A command that timed out might still claim messages, which would lapse. Its retries are deduplicated instead. */
 const COMMAND_TIMEOUT_MS = 600_000;
 const RENEWALS_PER_TTL = 3;
@@ -80,12 +95,13 @@ const IDLE_MS = 86_400_000;
 const RETRY_PAUSE_MS = 100;
 /** Check the queue after this many failed watch attempts, in case the nodes are at their watch limit. */
 const MAX_WATCH_ATTEMPTS = 6;
+const JOB_RETURNS = "the job returns to the queue without using up an attempt";
 
 /** The one consumer in each process that is claiming, running or settling a suspect. A crash affects all queues. */
 const suspectOwners = new WeakMap<ClientPlatform, object>();
 
 interface Claim<T> {
-  readonly record: MessageRecord;
+  record: MessageRecord;
   version: number;
   readonly isSuspect: boolean;
   readonly receivedMs: number;
@@ -96,6 +112,8 @@ interface Claim<T> {
   cancelTimeout?: () => void;
   /** Set when the claim was lost while the event loop was blocked. The handler may run until the next renewal. */
   isOverdue?: boolean;
+  /** Why the attempt failed. */
+  error?: unknown;
 }
 
 class ClaimedJob<T> implements Job<T> {
@@ -106,10 +124,10 @@ class ClaimedJob<T> implements Job<T> {
   readonly #claim: Claim<T>;
 
   constructor(claim: Claim<T>) {
-    const { id, deliveries, message } = claim.record;
+    const { id, deliveries } = claim.record;
     this.id = formatMessageId(id);
     this.attempt = deliveries.attempts + 1;
-    this.isLastAttempt = deliveries.failureCount >= message.backoffScheduleMs.length;
+    this.isLastAttempt = hasNoRetries(claim.record);
     this.#claim = claim;
   }
 
@@ -141,8 +159,8 @@ export class QueueConsumer<T> {
   readonly #held = new Set<Claim<T>>();
   /** The outcomes that the cluster has yet to confirm. */
   readonly #outcomes: Update<T>[] = [];
-  /** The last command, if its messages have not been read yet. */
-  #unread: { readonly version: number; readonly suspects: readonly MessageId[] } | undefined;
+  /** The last command, if its messages are not among the held claims yet. */
+  #unread: QueueCommandResult | undefined;
   /** The latest versions at which the queue was seen with and without ready messages. */
   #readyVersion = 0;
   #emptyVersion = 0;
@@ -159,7 +177,10 @@ export class QueueConsumer<T> {
   #failure: { readonly error: unknown } | undefined;
   readonly #stopping = new AbortController();
   readonly #finished = new AbortController();
+  #shutdownDeadlineMs = -Infinity;
   #isPastShutdownTimeout = false;
+  /** The application's asynchronous callbacks that are still running. These promises never reject. */
+  readonly #callbacks = new Set<Promise<unknown>>();
   #wake = () => {};
 
   constructor(
@@ -173,7 +194,10 @@ export class QueueConsumer<T> {
     this.#decode = decode;
     this.#handler = handler;
     this.#options = options;
-    this.#reporter = queue.calls.createReporter("listen", queue.keys.name, options);
+    const { onStatus } = options;
+    this.#reporter = queue.calls.createReporter("listen", queue.keys.name, {
+      onStatus: onStatus && ((status) => this.#runCallback(() => onStatus(status))),
+    });
     this.#ttlMs = options.claimTtlMs ?? DEFAULT_CLAIM_TTL_MS;
     this.#id = Math.ceil(this.#calls.platform.random() * Number.MAX_SAFE_INTEGER);
   }
@@ -184,7 +208,6 @@ export class QueueConsumer<T> {
     if (this.#options.signal?.aborted) return;
     const { signal } = this.#finished;
     const removers = [
-      onAbort(this.#reporter.callbackFailed, () => this.#fail(this.#reporter.callbackFailed.reason)),
       onAbort(closed, () => this.#finish(closed.reason)),
       onAbort(this.#options.signal, () => this.#stopping.abort()),
       onAbort(this.#stopping.signal, () => void this.#limitShutdown()),
@@ -205,7 +228,36 @@ export class QueueConsumer<T> {
     for (const remove of removers) remove();
     await watching;
     this.#reporter.stop();
+    await this.#waitForCallbacks();
     if (this.#failure !== undefined && !closed.aborted) throw this.#failure.error;
+  }
+
+  /** A callback that throws or rejects stops the consumer. */
+  #runCallback(callback: () => unknown): void {
+    try {
+      const running = Promise.resolve(callback()).catch(this.#fail).finally(() =>
+        this.#callbacks.delete(running)
+      );
+      this.#callbacks.add(running);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  /** An application exits when `listen()` resolves, which would cut off a report that is still being sent. */
+  async #waitForCallbacks(): Promise<void> {
+    const { closed, platform } = this.#calls;
+    if (this.#callbacks.size === 0) return;
+    const done = new AbortController();
+    const removeListener = onAbort(closed, () => done.abort());
+    void Promise.all(this.#callbacks).then(() => done.abort());
+    const timeoutMs = Math.max(0, this.#shutdownDeadlineMs - platform.now()) + LAST_CALLBACK_TIMEOUT_MS;
+    await pause(platform, Math.min(timeoutMs, MAX_TIMEOUT_MS), done.signal);
+    removeListener();
+    if (done.signal.aborted) return;
+    platform.warn?.(
+      `drafty: ${this.#reporter.label} has stopped before its callbacks finished; if they need longer, raise shutdownTimeoutMs`,
+    );
   }
 
   readonly #fail = (error: unknown): void => {
@@ -227,6 +279,7 @@ export class QueueConsumer<T> {
     const { platform } = this.#calls;
     const { signal } = this.#finished;
     const { shutdownTimeoutMs = DEFAULT_SHUTDOWN_TIMEOUT_MS } = this.#options;
+    this.#shutdownDeadlineMs = platform.now() + shutdownTimeoutMs;
     this.#wake();
     if (this.#held.size > 0) await pause(platform, shutdownTimeoutMs, signal);
     this.#isPastShutdownTimeout = true;
@@ -234,11 +287,7 @@ export class QueueConsumer<T> {
       this.#settle(claim, "releaseToFront");
       this.#interrupt(
         claim,
-        createTimeoutError(
-          "shutdownTimeoutMs",
-          shutdownTimeoutMs,
-          "the job returns to the queue without using up an attempt",
-        ),
+        createTimeoutError("shutdownTimeoutMs", shutdownTimeoutMs, JOB_RETURNS),
       );
     }
     await pause(platform, LAST_COMMAND_TIMEOUT_MS, signal);
@@ -329,7 +378,18 @@ export class QueueConsumer<T> {
     else this.#emptyVersion = result.version;
     this.#hasSuspects = result.hasSuspects;
     if (result.count > 0) this.#unread = result;
-    for (const position of result.lost) this.#onLost(updates[position] as Update<T>);
+    for (const [position, update] of updates.entries()) {
+      if (result.lost.includes(position)) this.#onLost(update);
+      else this.#onConfirmed(update);
+    }
+  }
+
+  #onConfirmed({ action, source: claim }: Update<T>): void {
+    const { onFailed } = this.#options;
+    if (onFailed === undefined || claim?.job === undefined) return;
+    const { record, error, job } = claim;
+    const isFinal = action === "failPermanently" || (action === "fail" && hasNoRetries(record));
+    if (isFinal) this.#runCallback(() => onFailed(error, job));
   }
 
   async #track<Result>(request: Promise<Result>): Promise<Result> {
@@ -373,8 +433,11 @@ export class QueueConsumer<T> {
 
   async #receive(): Promise<void> {
     if (this.#unread === undefined) return;
-    const { version, suspects: [suspect] } = this.#unread;
-    const records = await this.#track(this.#queue.readClaimed(version, { signal: this.#finished.signal }));
+    const { version, suspects: [suspect], records: carried } = this.#unread;
+    // After a late response the claim may have lapsed, and a read returns only what it still holds.
+    const records = carried !== undefined && this.#calls.platform.now() < this.#renewAtMs
+      ? carried
+      : await this.#track(this.#queue.readClaimed(version, { signal: this.#finished.signal }));
     this.#finished.signal.throwIfAborted();
     this.#unread = undefined;
     if (suspect !== undefined && records.length === 0) {
@@ -391,7 +454,8 @@ export class QueueConsumer<T> {
   }
 
   /** A delayed command can claim a message whose lapsed claim was this consumer's own. Its handler must not run again. */
-  #resumeDelivery({ id, deliveries: { lapsedClaims } }: MessageRecord, version: number): boolean {
+  #resumeDelivery(record: MessageRecord, version: number): boolean {
+    const { id, deliveries: { lapsedClaims } } = record;
     if (lapsedClaims.length === 0) return false;
     const claim = this.#unsettled.find((own) =>
       own.version === lapsedClaims.at(-1) && formatMessageId(own.record.id) === formatMessageId(id)
@@ -400,6 +464,7 @@ export class QueueConsumer<T> {
     for (const outcome of this.#outcomes) if (outcome.source === claim) outcome.claim = version;
     this.#outcomes.push({ action: "release", id, claim: claim.version, error: "" }); // withdraws the lapse
     claim.version = version;
+    claim.record = record; // another consumer may have used up a retry meanwhile
     return true;
   }
 
@@ -429,8 +494,9 @@ export class QueueConsumer<T> {
     const { timeoutMs } = this.#options;
     if (timeoutMs !== undefined) {
       claim.cancelTimeout = this.#calls.platform.after(timeoutMs, () => {
-        const error = createTimeoutError("timeoutMs", timeoutMs, "the attempt has failed");
-        this.#settle(claim, "fail", { error: formatJobError(error) });
+        const consequence = this.#options.signal?.aborted ? JOB_RETURNS : "the attempt has failed";
+        const error = createTimeoutError("timeoutMs", timeoutMs, consequence);
+        this.#settleError(claim, error);
         this.#interrupt(claim, error);
       });
     }
@@ -443,11 +509,28 @@ export class QueueConsumer<T> {
         this.#settle(claim, "postpone", { delayMs: error.delayMs });
         return;
       }
-      // A handler that the shutdown signal itself has interrupted is not at fault.
-      if (isAbortOf(this.#options.signal, error)) return void this.#settle(claim, "releaseToFront");
-      const action = error instanceof NonRetryableError ? "failPermanently" : "fail";
-      if (this.#settle(claim, action, { error: formatJobError(error) })) this.#report(error, job);
+      if (this.#settleError(claim, error)) this.#report(error, job);
     }
+  }
+
+  /** Returns false if the claim already has an outcome. */
+  #settleError(claim: Claim<T>, error: unknown): boolean {
+    const action = this.#chooseAction(error);
+    if (!this.#settle(claim, action, { error: formatJobError(error) })) return false;
+    claim.error = error;
+    return true;
+  }
+
+  /**
+   * During a shutdown, axios throws its own abort error, and a database driver says that its pool is closed. Neither can be
+   * told from a real failure, so no error uses an attempt then. But only a job that has clearly been interrupted returns to
+   * the front: one that stops its own worker would otherwise be the first job of every new worker.
+   */
+  #chooseAction(error: unknown): ClaimUpdate["action"] {
+    const { signal } = this.#options;
+    if (error instanceof NonRetryableError) return "failPermanently";
+    if (!signal?.aborted) return "fail";
+    return isAbortOf(signal, error) ? "releaseToFront" : "release";
   }
 
   /** Only a claim's first outcome counts. Returns false for a later one. */
@@ -466,18 +549,22 @@ export class QueueConsumer<T> {
 
   #report(error: unknown, job: Job<T>): void {
     const { onError } = this.#options;
-    const isLast = job.isLastAttempt || error instanceof NonRetryableError;
+    this.#runCallback(() => onError === undefined ? this.#logError(error, job) : onError(error, job));
+  }
+
+  #logError(error: unknown, job: Job<T>): void {
+    const action = this.#chooseAction(error);
+    const isLast = action === "failPermanently" || (action === "fail" && job.isLastAttempt);
     const attempt = `attempt ${job.attempt}${isLast ? ", the last" : ""}`;
     const context = `(queue ${this.#queue.keys.name}, message ${job.id}, ${attempt})`;
-    try {
-      if (onError !== undefined) Promise.resolve(onError(error, job)).catch(this.#fail);
-      // An interruption, such as a deploy, has no stack worth printing.
-      else if (job.signal.aborted) {
-        this.#calls.platform.warn?.(`drafty: ${job.signal.reason.message} ${context}`);
-      } else console.error("Exception in queue handler", context, error);
-    } catch (error) {
-      this.#fail(error);
-    }
+    // An interruption, such as a deploy, has no stack worth printing.
+    const { platform } = this.#calls;
+    if (job.signal.aborted) platform.warn?.(`drafty: ${job.signal.reason.message} ${context}`);
+    else if (action === "releaseToFront") {
+      platform.warn?.(`drafty: the shutdown has interrupted the handler, so ${JOB_RETURNS} ${context}`);
+    } else if (action === "release") {
+      console.error(`Exception in queue handler during the shutdown, so ${JOB_RETURNS}`, context, error);
+    } else console.error("Exception in queue handler", context, error);
   }
 
   async #watchEventLoop(): Promise<void> {
@@ -533,9 +620,13 @@ function createUpdate<T>(
   return { action, id: source.record.id, claim: source.version, error: "", source, ...details };
 }
 
-/** A release is not the outcome of a handler, so there is nothing to report if it is refused. */
+/** A release leaves the job as it was, so there is nothing to report if it is refused. */
 function isRelease(action: ClaimUpdate["action"]): boolean {
   return action === "release" || action === "releaseToFront";
+}
+
+function hasNoRetries({ deliveries, message }: MessageRecord): boolean {
+  return deliveries.failureCount >= message.backoffScheduleMs.length;
 }
 
 function abortJob<T>(claim: Claim<T>, reason: unknown): void {

@@ -20,6 +20,7 @@ import {
   type ReadOptions,
   StoreCalls,
   type SubmitOptions,
+  type SubmitResult,
   type WatchResponse,
 } from "../../calls/mod.ts";
 import type { RpcClient } from "../rpc_client.ts";
@@ -101,7 +102,7 @@ export class RpcCalls extends StoreCalls {
     name: Name,
     fields: StoreCommands[Name],
     options?: SubmitOptions,
-  ): Promise<{ result: Uint8Array; index: number }> {
+  ): Promise<SubmitResult> {
     return this.client.submit(encodeCommand(name, fields), forStore(options));
   }
 

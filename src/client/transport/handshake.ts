@@ -10,6 +10,7 @@
 import {
   appendPacket,
   type ByteWriter,
+  CLAIM_FEATURE,
   type ClientResponse,
   encodePacket,
   FEATURE_LEVELS,
@@ -80,7 +81,7 @@ export class Handshake {
         type: "HelloRequest",
         clusterId: id,
         clusterUid: uid,
-        levels: [...FEATURE_LEVELS, KEEP_ALIVE_FEATURE],
+        levels: [...FEATURE_LEVELS, KEEP_ALIVE_FEATURE, CLAIM_FEATURE],
         ...(this.#token === undefined ? {} : { token: this.#token }),
       },
     });

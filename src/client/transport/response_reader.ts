@@ -75,6 +75,11 @@ export class ResponseReader {
     if (response.type === "SubmitResponse") {
       return { ...response, result: this.#values.copy(response.result) };
     }
+    if (response.type === "ClaimResponse" && response.messages.length <= MAX_COPIED_RESULTS) {
+      const { type, index } = response;
+      const messages = response.messages.map((message) => this.#values.copy(message));
+      return { type, index, result: this.#values.copy(response.result), messages };
+    }
     if (response.type === "QueryResponse" && response.results.length <= MAX_COPIED_RESULTS) {
       const { type, more, appliedIndex, isAgeKnown, ageMs } = response;
       const results = response.results.map((result) => this.#values.copy(result));

@@ -13,12 +13,20 @@ import { explainNoLeader, explainOther } from "./leaderless_explanation.ts";
 import { explainFollower, explainFollowers, explainMembership } from "./member_explanation.ts";
 import { explainReads, explainWrites } from "./pending_explanation.ts";
 import { describeRoleReason } from "./phrases.ts";
-import { capitalize, formatDuration, formatSize, joinWithAnd, nodeList, pluralize } from "../../text/mod.ts";
+import {
+  capitalize,
+  formatCount,
+  formatDuration,
+  formatSize,
+  joinWithAnd,
+  nodeList,
+  pluralize,
+} from "../../text/mod.ts";
 import { explainSlowness } from "./slowness.ts";
 import { adviseUnreachable, isRejection } from "./unreachable_reason.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
 
-/** Matches the alert in `deploy/alerts.yml`. */
+/** For the store and for each queue. The store's alert in `deploy/alerts.yml` matches it. */
 export const QUOTA_WARNING_PERCENT = 80;
 
 /** Explains the leadership or its absence, pending requests and replication lag. */
@@ -86,6 +94,8 @@ function explainLeader(view: ClusterView, leader: NodeReport): string[] {
     describeLeadership(leader),
     ...explainTransfer(leader),
     ...explainQuota(leader),
+    ...explainFullQueue(leader),
+    ...explainFailedMessages(leader),
     ...explainDisks(view.reports),
     ...explainSlowness(view),
     ...explainPending(view, leader),
@@ -126,6 +136,23 @@ function explainQuota({ usedBytes = 0, quotaBytes = Infinity }: NodeReport): str
     }), and writes that exceed it are ` +
     "rejected: delete keys or queue messages that you no longer need, or raise storage.quota_bytes on every voter",
   ];
+}
+
+/** Any token may read the status, so the queue's name is left to a command that checks the token's scopes. */
+export function explainFullQueue(
+  { fullestQueuePercent = 0 }: Pick<NodeReport, "fullestQueuePercent">,
+): string[] {
+  if (fullestQueuePercent < QUOTA_WARNING_PERCENT) return [];
+  return [
+    `a queue is ${fullestQueuePercent}% full, and enqueues that exceed its limit are rejected: ` +
+    "find it with drafty queue stats, then check its workers or raise storage.quota_bytes on every voter",
+  ];
+}
+
+function explainFailedMessages({ failedMessages = 0 }: NodeReport): string[] {
+  if (failedMessages === 0) return [];
+  const messages = formatCount(failedMessages, "queue message has", "queue messages have");
+  return [`${messages} failed: drafty queue stats shows where, and drafty queue list shows why`];
 }
 
 function explainDisks(reports: readonly NodeReport[]): string[] {

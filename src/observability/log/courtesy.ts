@@ -137,6 +137,7 @@ export function politeResponse(response: ClientResponse): string {
     case "PutResponse":
     case "DeleteResponse":
     case "SubmitResponse":
+    case "ClaimResponse":
       return AYE;
     case "RedirectResponse":
       return notTheLeader(response.leader);

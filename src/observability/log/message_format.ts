@@ -198,6 +198,7 @@ export function formatClientResponse(response: ClientResponse): string {
     case "ConsoleResponse":
       return `${response.text.split("\n").length - 1} lines of console output`;
     case "SubmitResponse":
+    case "ClaimResponse":
       return `applied at entry ${response.index}: ${previewBytes(response.result)}`;
     case "QueryResponse": {
       // Not their number, which reads as a number of keys although one result can hold many.

@@ -1,8 +1,9 @@
 /** Long polls, scopes and paging of the queue operations. `contract_test.ts` calls each of them. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { connect } from "../../../src/client/mod.ts";
+import { connect, RpcClient } from "../../../src/client/mod.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { testOnLoopback } from "../../support/loopback.ts";
+import { consumeFields, encodeStoreCommand } from "../../support/kv/store_commands.ts";
 import { ApiCluster } from "../../support/api/api_cluster.ts";
 
 function waitForPolls(cluster: ApiCluster, count: number) {
@@ -66,7 +67,8 @@ testOnLoopback("a scoped token lists only its own queues and messages", async ()
   assertEquals(queues.map(({ name }: { name: string }) => name), ["shop/a", "shop/b"]);
   const list = (cursor: string) =>
     cluster.json(`GET /v1/queues/shop/a/messages?state=ready&limit=1&cursor=${cursor}`, { as });
-  const first = await list("00");
+  const first = await list("");
+  assertMatch((await list("00")).error, /^cursor must be/);
   const second = await list(first.cursor);
   assertEquals([first.messages[0].json, second.messages[0].json, second.cursor], [1, 2, null]);
   const newest = await list("&reverse");
@@ -120,4 +122,28 @@ testOnLoopback("a JSON worker puts a job of the largest size off, and its status
   const read = (name: string) => Number(new RegExp(`^drafty_${name}\\S* (.*)`, "m").exec(metrics)?.[1]);
   assertEquals(Math.floor(read("queue_used_bytes") / 1_000), 262);
   assertEquals((read("queue_limit_bytes") / read("quota_bytes")).toFixed(2), "0.58");
+});
+
+testOnLoopback("a cursor leaves out the messages that were added after the first page", async () => {
+  await using cluster = await ApiCluster.start();
+  const enqueue = (json: unknown) => cluster.json("POST /v1/queues/mail/messages", { json: { json } });
+  for (const number of [1, 2, 3]) await enqueue(number);
+  const seen = [];
+  for (let cursor = ""; cursor !== null && seen.length < 10;) {
+    const page = await cluster.json(`GET /v1/queues/mail/messages?state=ready&limit=1&cursor=${cursor}`);
+    seen.push(page.messages[0].json);
+    cursor = page.cursor;
+    await enqueue("new");
+  }
+  assertEquals(seen, [1, 2, 3]);
+});
+
+testOnLoopback("a node sends a small job with its claim, and a large one when it is read", async () => {
+  await using cluster = await ApiCluster.start();
+  using rpc = new RpcClient({ servers: cluster.servers, token: "admin-token", timeoutMs: WAIT_TIMEOUT_MS });
+  for (const [length, carriedCount] of [[200, 1], [100_000, undefined]]) {
+    await cluster.json("POST /v1/queues/k/messages", { json: { json: "x".repeat(length!) } });
+    const { messages } = await rpc.submit(encodeStoreCommand("consume", consumeFields({ ttlMs: 600_000 })));
+    assertEquals(messages?.length, carriedCount);
+  }
 });

@@ -86,10 +86,50 @@ testOnProcesses(
     for (const jobs of Object.values(runs)) {
       assertEquals(new Set(jobs.values()).size, jobs.size);
     }
-    const markers = await client.list({ prefix: "cron/" }).toArray();
-    assert(markers.length >= 4 && markers.every(({ ttlMs }) => ttlMs !== undefined));
+    // For each schedule, its last run and its two patterns.
+    assertEquals(await client.count({ prefix: "cron/" }), 6);
   },
 );
+
+testOnProcesses("a cron schedule catches up within its grace period, unless it is new", async () => {
+  await using cluster = await startTestCluster({ nodes: 1 });
+  const client = await cluster.connect(PATIENT);
+  const HOUR_MS = 3_600_000;
+  // Hourly runs, of which the latest was half an hour ago.
+  const latestMs = Math.floor(Date.now() / 60_000) * 60_000 - HOUR_MS / 2;
+  const pattern = `${new Date(latestMs).getUTCMinutes()} * * * *`;
+  const hoursAgo = (hours: number) => new Date(latestMs - hours * HOUR_MS).toISOString();
+  await client.put(`cron/known/since/UTC ${pattern}`, hoursAgo(100));
+  await client.put("cron/known/last", hoursAgo(5));
+  await client.put("cron/changed/last", hoursAgo(5));
+  await client.put("cron/skewed/last", hoursAgo(-100));
+  const errors: string[] = [];
+  const deploy = async (graceMs: number, isDone: () => Promise<boolean>) => {
+    const stop = new AbortController();
+    const onError = ({ message, cause }: Error) => errors.push(`${cause ?? message}`);
+    const running = ["known", "known", "new", "changed", "skewed"].map((name) =>
+      runCron(client, { name, pattern, timeZone: "UTC", graceMs, signal: stop.signal, onError })
+    );
+    await waitFor("the schedules to catch up", isDone);
+    stop.abort();
+    await Promise.all(running);
+  };
+  const listRuns = (name: string) =>
+    Array.fromAsync(client.queue<{ dueAt: string }>(name).list("ready"), ({ message }) => message.dueAt);
+  const countSkews = () => errors.filter((error) => error.includes("check the hosts' clocks")).length;
+  await deploy(2 * HOUR_MS, async () => countSkews() === 1 && (await listRuns("known")).length >= 2);
+  // A longer grace period repeats nothing.
+  await deploy(48 * HOUR_MS, async () => countSkews() === 2 && await client.count({ prefix: "cron/" }) === 7);
+  assertEquals(await Promise.all(["known", "new", "changed"].map(listRuns)), [
+    [hoursAgo(1), hoursAgo(0)],
+    [],
+    [],
+  ]);
+  const missed = errors.filter((error) => error.includes("missed"));
+  assertEquals(missed.map((error) => error.split(" to ")[0]), [
+    `cron known: missed the runs from ${hoursAgo(4)}`,
+  ]);
+});
 
 testOnProcesses(
   "a cron schedule reports the runs that a full queue or an outage costs, and carries on",
@@ -108,7 +148,7 @@ testOnProcesses(
       name: "report",
       ...EACH_SECOND,
       graceMs: 900,
-      onError: ({ cause }) => causes.push(cause),
+      onError: ({ cause }) => cause && causes.push(cause),
     };
     await assertRejects(
       () => runCron(client, { ...schedule, pattern: "0 0 30 2 *" }),

@@ -104,6 +104,15 @@ testOnProcesses(
       await client.database("shop").put("mails", mails);
       assertEquals(parse(await tools.http("GET", "/v1/kv/mails?db=shop")), mails);
     });
+    await test.step("a list converts valid Dates on request, and a write must then choose a form", async () => {
+      await client.database("rows").put("a", { at: new Date(0) });
+      await client.database("rows").put("b", { at: new Date(NaN) });
+      const [{ json, v8 }, invalid] = parse(await tools.http("GET", "/v1/kv?db=rows&iso_dates")).entries;
+      assertEquals([json, invalid.json], [{ at: "1970-01-01T00:00:00.000Z" }, undefined]);
+      const body = JSON.stringify({ writes: [{ set: ["a"], json, v8 }] });
+      await assertRejected(() => tools.http("POST", "/v1/txn?db=rows", body), "exactly one");
+      await client.dropDatabase("rows");
+    });
     await test.step("an undefined field does not keep an object from arriving as JSON", async () => {
       await client.database("shop").put("mail", { to: "ada", cc: undefined });
       assertEquals(parse(await tools.http("GET", "/v1/kv/mail?db=shop")), { to: "ada" });

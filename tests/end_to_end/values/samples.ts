@@ -7,7 +7,12 @@ import { Buffer } from "node:buffer";
 import { runInNewContext } from "node:vm";
 
 /** What a key or a job holds: bytes, or a JavaScript value. */
-export type Stored = { readonly bytes: Uint8Array } | { readonly data: unknown; readonly isJson: boolean };
+export type Stored = { readonly bytes: Uint8Array } | {
+  readonly data: unknown;
+  readonly isJson: boolean;
+  /** Whether only its Dates keep it from being JSON. */
+  readonly isJsonWithDates?: boolean;
+};
 /** A rejection's message must contain `rejected`. */
 export type Outcome = Stored | { readonly rejected: string };
 
@@ -61,6 +66,14 @@ function builtIn(input: unknown, plain: Outcome): Sample {
   return { kind: "object", input, plain, database: { data: input, isJson: false } };
 }
 
+/** An object that is the JSON `expected` once its Dates are ISO strings. */
+function withDates(input: unknown, expected: string): Sample {
+  return {
+    ...builtIn(input, utf8(expected)),
+    database: { data: input, isJson: false, isJsonWithDates: true },
+  };
+}
+
 function invalid(input: unknown, rejected: string): Sample {
   return { kind: "object", input, plain: { rejected }, database: { rejected } };
 }
@@ -81,6 +94,7 @@ class Digest extends Uint8Array {}
 const shared = { a: 1 };
 const circular: Record<string, unknown> = {};
 circular.self = circular;
+const epoch = new Date(0);
 const long = "x".repeat(12_000);
 
 export const SAMPLES: readonly Sample[] = [
@@ -105,7 +119,9 @@ export const SAMPLES: readonly Sample[] = [
   object(runInNewContext("({ list: [{}] })"), '{"list":[{}]}'),
   object(JSON.parse('{"__proto__":{"a":1}}'), '{"__proto__":{"a":1}}'),
   object([shared, shared], '[{"a":1},{"a":1}]'),
-  builtIn({ long, at: new Date(0) }, utf8(`{"long":"${long}","at":"1970-01-01T00:00:00.000Z"}`)),
+  withDates({ long, at: epoch }, `{"long":"${long}","at":"1970-01-01T00:00:00.000Z"}`),
+  withDates([epoch, [epoch]], '["1970-01-01T00:00:00.000Z",["1970-01-01T00:00:00.000Z"]]'),
+  builtIn({ at: epoch, id: 1n }, { rejected: ".id is a bigint" }),
   builtIn({ map: new Map([[1, new Set([2])]]) }, { rejected: ".map is an instance of Map" }),
   builtIn({ id: 1234567890123456789n }, { rejected: ".id is a bigint" }),
   builtIn({ file: Uint8Array.of(1) }, { rejected: ".file is an instance of Uint8Array" }),

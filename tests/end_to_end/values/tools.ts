@@ -154,6 +154,12 @@ export function toolReaders(tools: Tools): Readers {
     async "GET /v1/kv as an entry"(location, expected) {
       assertFields(parse(await tools.http("GET", `${keyPath(location)}&format=entry`)), expected);
     },
+    async "GET /v1/kv with iso_dates"(location, expected) {
+      const path = `${keyPath(location)}&iso_dates`;
+      assertFields(parse(await tools.http("GET", `${path}&format=entry`)), expected, true);
+      if ("bytes" in expected || !expected.isJsonWithDates) return;
+      assert.equal(decodeUtf8(await tools.http("GET", path)), JSON.stringify(expected.data));
+    },
     async "the etcd API"({ db, key }, expected) {
       if (db !== "etcd") return;
       const { kvs } = parse(await tools.http("POST", "/v3/kv/range", `{"key":"${toBytes(key).toBase64()}"}`));
@@ -195,20 +201,32 @@ export function cliProducer(tools: Tools): Writer {
 export function toolWorkers(tools: Tools): Readers {
   return {
     async "drafty queue list"({ key }, expected) {
-      assertFields(parse(await tools.cli(["queue", "list", key, "--state", "ready", "--json"]))[0], expected);
+      assertFields(
+        parse(await tools.cli(["queue", "list", key, "--state", "ready", "--json"]))[0],
+        expected,
+        true,
+      );
     },
     async "POST /v1/queues/claim"({ key }, expected) {
       const { message } = parse(await tools.http("POST", `/v1/queues/${key}/claim`));
-      assertFields(message, expected);
+      assertFields(message, expected, true);
       await tools.http("POST", `/v1/queues/${key}/release`, JSON.stringify({ receipt: message.receipt }));
     },
   };
 }
 
-function assertFields({ value, json, v8 }: Record<string, unknown>, expected: Stored): void {
+function assertFields(
+  { value, json, v8 }: Record<string, unknown>,
+  expected: Stored,
+  isoDates = false,
+): void {
   if ("bytes" in expected) {
     assert.deepEqual(value, decodeUtf8(expected.bytes) ?? { hex: expected.bytes.toHex() });
-  } else if (expected.isJson) assert.equal(JSON.stringify(json), JSON.stringify(expected.data));
+    return;
+  }
+  const hasJson = expected.isJson || (isoDates && expected.isJsonWithDates);
+  assert.equal(JSON.stringify(json), hasJson ? JSON.stringify(expected.data) : undefined);
+  if (expected.isJson) assert.equal(v8, undefined);
   else assertData(deserialize(Uint8Array.fromHex(`${v8}`)), expected);
 }
 

@@ -13,8 +13,8 @@ export default [
     name: "a job that the shutdown signal interrupts goes behind the backlog",
     file: "src/client/store/queue_consumer.ts",
     test: "tests/client/store/queue_test.ts",
-    find: 'return void this.#settle(claim, "releaseToFront")',
-    replace: 'return void this.#settle(claim, "release")',
+    find: '? "releaseToFront" : "release"',
+    replace: '? "release" : "release"',
   },
   {
     name: "the job of a long poll that has gone goes behind the backlog",
@@ -53,10 +53,10 @@ export default [
   },
   {
     name: "a reverse listing ignores its cursor",
-    file: "src/calls/queue_calls.ts",
+    file: "src/encodings/queue_keys.ts",
     test: "tests/api/json/queues_test.ts",
-    find: "start?.length && reverse &&",
-    replace: "false &&",
+    find: "? nextKey(start) : before",
+    replace: "? before : before",
   },
   {
     name: "KV Connect accepts larger messages than Deno",
@@ -70,7 +70,7 @@ export default [
     file: "src/observability/metrics/families.ts",
     test: "tests/api/json/queues_test.ts",
     find: "value: queue.usedBytes",
-    replace: "value: queue.limitBytes",
+    replace: "value: queue.limitBytes[0] ?? 0",
   },
   {
     name: "reads omit the jobs that are falling due",

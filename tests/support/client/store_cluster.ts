@@ -8,7 +8,7 @@ import {
   type ClientRequestOf,
   type ClientResponse,
 } from "../../../packraft/mod.ts";
-import { hashBytes } from "../../../src/state_machine/mod.ts";
+import { hashBytes, PAUSE } from "../../../src/state_machine/mod.ts";
 import { KeyValueRequests } from "../../../src/kv/key_value_requests.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { FakeServer, type Reply } from "./fake_server.ts";
@@ -22,6 +22,8 @@ export class StoreCluster implements AsyncDisposable {
   /** Starts at 1 because a leader commits a no-op before serving requests. */
   index = 1;
   subscriptionCount = 0;
+  /** Whether a response carries the messages of a claim. A node leaves them out when it is short of memory. */
+  attachesClaim = () => true;
   /** Overrides the response unless it returns undefined. */
   intercept: ((request: ClientRequest) => Reply | undefined) | undefined;
   readonly #requests = new KeyValueRequests(this.machine);
@@ -63,8 +65,9 @@ export class StoreCluster implements AsyncDisposable {
         return { type: "PingResponse", node: 1, role: "leader", leader: 1 };
       case "PutRequest":
       case "DeleteRequest":
-      case "SubmitRequest":
         return this.#deduplicate(request);
+      case "SubmitRequest":
+        return this.#attachClaim(request.command, this.#deduplicate(request));
       case "GetRequest":
         // The value is a view, and the response may be sent after a later write.
         return [...this.#requests.serveRead(request, () => age)].map((response) =>
@@ -75,7 +78,7 @@ export class StoreCluster implements AsyncDisposable {
           type: "QueryResponse",
           more: false,
           ...age,
-          results: [...this.machine.query(request.query)],
+          results: [...this.machine.query(request.query)].filter((result) => result !== PAUSE),
         };
       case "SubscribeRequest":
         return this.#openWatchStream(request.query);
@@ -104,6 +107,13 @@ export class StoreCluster implements AsyncDisposable {
     } finally {
       subscription.close();
     }
+  }
+
+  #attachClaim(command: Uint8Array, response: ClientResponse): ClientResponse {
+    if (response.type !== "SubmitResponse") return response;
+    const views = this.#requests.createClaimReader(command)?.(response.index) ?? [];
+    if (views.length === 0 || !this.attachesClaim()) return response;
+    return { ...response, type: "ClaimResponse", messages: views.map((view) => view.slice()) };
   }
 
   #deduplicate(request: ClientRequestOf<"PutRequest" | "DeleteRequest" | "SubmitRequest">): ClientResponse {

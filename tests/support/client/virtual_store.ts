@@ -22,6 +22,11 @@ export class VirtualStore {
   /** Called when a request reaches the store. */
   onRequest?: (request: ClientRequest) => void;
 
+  /** See {@linkcode StoreCluster.attachesClaim}. */
+  set attachesClaim(decide: () => boolean) {
+    this.#cluster.attachesClaim = decide;
+  }
+
   get lastIndex(): number {
     return this.#cluster.index;
   }

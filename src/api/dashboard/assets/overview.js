@@ -7,7 +7,7 @@ import { h } from "preact";
 import { charts } from "./charts.js";
 import { count, duration, pluralize, size, timeOfDay } from "./format.js";
 import { nodeTable } from "./nodes.js";
-import { FailedMessages } from "./queues.js";
+import { QueueNotices } from "./queues.js";
 import { Ring } from "./ring.js";
 import { card, placeholder } from "./widgets.js";
 /** @import { ComponentChildren } from "preact" */
@@ -21,7 +21,7 @@ export function ClusterOverview(app) {
   const { overview } = app;
   const summary = card("summary", "Summary", overview.explanation.map((text) => h("p", null, text)));
   return [
-    app.hasStore && h(FailedMessages, app),
+    app.hasStore && h(QueueNotices, app),
     h(
       "div",
       { class: "tiles" },

@@ -6,7 +6,7 @@
 import { h } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, request, useLiveData, withQuery } from "./api.js";
-import { count, duration, pluralize, timeOfDay } from "./format.js";
+import { count, duration, pluralize, size, timeOfDay } from "./format.js";
 import { POLL_MS, useInventory } from "./inventory.js";
 import {
   actionButton,
@@ -35,6 +35,8 @@ const UNATTENDED_MS = 5_000;
 const NOTICE_POLL_MS = 5_000;
 const NOTICE_PAGES = 10;
 const NOTICE_LINKS = 5;
+/** As in `drafty status`. */
+const NEARLY_FULL_PERCENT = 80;
 const ACTIVITY_CHART = {
   title: "Jobs in the last hour",
   unit: "/min",
@@ -68,27 +70,45 @@ function apiPath({ db, name }, operation, parameters = {}) {
   return withQuery(`queues/${encodeURIComponent(name)}/${operation}`, { db, ...parameters });
 }
 
-/** A notice for the overview, if any queue that the viewer can read has failed messages. @param {App} app */
-export function FailedMessages({ paused }) {
-  const { data: queues = [] } = useLiveData("failed", {
-    load: findFailedQueues,
-    pollMs: NOTICE_POLL_MS,
-    paused,
-  });
-  const total = queues.reduce((sum, { failed }) => sum + failed, 0);
-  return total > 0 && h(
+/** Names the queues that are nearly full or have failed messages, among those that the viewer can read. @param {App} app */
+export function QueueNotices({ paused }) {
+  const { data: queues = [] } = useLiveData("notices", { load: loadQueues, pollMs: NOTICE_POLL_MS, paused });
+  const full = queues.filter(isNearlyFull);
+  const failing = queues.filter(({ failed }) => failed > 0);
+  const failedCount = failing.reduce((sum, { failed }) => sum + failed, 0);
+  return [
+    queueNotice(
+      `${pluralize(full.length, "queue is", "queues are")} full or nearly full`,
+      full.map((queue) =>
+        h(
+          "a",
+          { href: linkTo(queue, findLargestState(queue)) },
+          `${formatName(queue)} (${percentFull(queue)}%)`,
+        )
+      ),
+    ),
+    queueNotice(
+      `${pluralize(failedCount, "queue message has", "queue messages have")} failed`,
+      failing.map((queue) =>
+        h("a", { href: linkTo(queue, "failed") }, `${formatName(queue)} (${count(queue.failed)})`)
+      ),
+    ),
+  ];
+}
+
+/** @param {string} text @param {import("preact").ComponentChild[]} links */
+function queueNotice(text, links) {
+  return links.length > 0 && h(
     "p",
     { class: "notice", role: "status" },
-    `${pluralize(total, "queue message has", "queue messages have")} failed: `,
-    queues.slice(0, NOTICE_LINKS).map((queue) =>
-      h("a", { href: linkTo(queue, "failed") }, `${formatName(queue)} (${count(queue.failed)})`)
-    ),
-    queues.length > NOTICE_LINKS && h("a", { href: "#/queues" }, "All queues"),
+    `${text}: `,
+    links.slice(0, NOTICE_LINKS),
+    links.length > NOTICE_LINKS && h("a", { href: "#/queues" }, "All queues"),
   );
 }
 
 /** @param {AbortSignal} signal */
-async function findFailedQueues(signal) {
+async function loadQueues(signal) {
   /** @type {Queue[]} */
   const queues = [];
   for (let pages = 0, cursor = ""; cursor !== null && pages < NOTICE_PAGES; pages++) {
@@ -96,7 +116,37 @@ async function findFailedQueues(signal) {
     queues.push(...page.queues);
     cursor = page.cursor;
   }
-  return queues.filter(({ failed }) => failed > 0);
+  return queues;
+}
+
+/** @param {Queue} queue */
+function percentFull({ used_bytes, limit_bytes }) {
+  if (limit_bytes === null || used_bytes === 0) return 0;
+  return Math.min(100, Math.floor(100 * used_bytes / limit_bytes));
+}
+
+/** @param {Queue} queue */
+function isNearlyFull(queue) {
+  return percentFull(queue) >= NEARLY_FULL_PERCENT;
+}
+
+/** The state with the most messages. @param {Queue} queue */
+function findLargestState(queue) {
+  return STATES.toSorted((a, b) => queue[b] - queue[a])[0];
+}
+
+/** @param {Queue} queue */
+function formatLimit(queue) {
+  return queue.limit_bytes === null ? "" : `${percentFull(queue)}% of ${size(queue.limit_bytes)}`;
+}
+
+/** @param {Queue} queue */
+function sizeLine(queue) {
+  const text = `Size: ${[size(queue.used_bytes), formatLimit(queue)].filter(Boolean).join(", ")}.`;
+  if (!isNearlyFull(queue)) return h("p", { class: "aside" }, text);
+  const advice =
+    "Enqueues that exceed the limit are rejected. Check the workers, or raise storage.quota_bytes.";
+  return h("p", { class: "notice", role: "status" }, `${text} ${advice}`);
 }
 
 /** @param {App} app */
@@ -122,6 +172,11 @@ function QueueList(app) {
         Failed: (queue) =>
           detailed(countLink("failed")(queue), queue.dropped > 0 && `${count(queue.dropped)} dropped`),
         Completed: ({ completed }) => count(completed),
+        Size: (queue) =>
+          detailed(
+            isNearlyFull(queue) ? h("strong", null, size(queue.used_bytes)) : size(queue.used_bytes),
+            formatLimit(queue),
+          ),
         "Oldest ready message": (queue) =>
           queue.age_ms === null ? "–" : [duration(queue.age_ms), unattendedNotice(app, queue)],
       }),
@@ -234,6 +289,7 @@ function Messages(app) {
   return card(
     "messages",
     `Queue ${formatName(queue)}`,
+    stats && sizeLine(stats),
     stats && unattendedNotice(app, stats),
     activity && activityChart(stats, activity.minutes),
     messageSearch(queue),
@@ -300,8 +356,9 @@ function FoldedPayload({ queue, message: { id, preview } }) {
 
 /** @param {QueueName} queue @param {string} id @param {AbortSignal} signal @returns {Promise<string>} */
 async function loadPayload(queue, id, signal) {
-  const { json } = await request(apiPath(queue, `messages/${id}`), { signal });
-  if (json !== undefined) return JSON.stringify(json, null, 2);
+  const { json, v8 } = await request(apiPath(queue, `messages/${id}`), { signal });
+  // With `v8`, the JSON would show Dates as if they were strings.
+  if (json !== undefined && v8 === undefined) return JSON.stringify(json, null, 2);
   return (await request(apiPath(queue, `messages/${id}`, { full_preview: true }), { signal })).preview;
 }
 

@@ -1,0 +1,102 @@
+/**
+ * What the status and the metrics say about all queues together.
+ *
+ * With a queue per tenant there are too many for a series each, so the metrics cover the worst. No single ranking can
+ * find those: a hundred large queues would hide a small one whose job has just failed. Each alert in
+ * `deploy/alerts.yml` therefore has its own ranking, and the rankings take turns.
+ *
+ * Reading 10,000 queues from the store would stall the node, so the rankings use the summaries in `QueueUsage`.
+ *
+ * @module
+ */
+import { QUEUE_DATABASE, type QueueReport } from "../../packraft/mod.ts";
+import type { QueueHealth } from "../state_machine/mod.ts";
+import { reportQueue } from "./queue_reads.ts";
+import { parseQueueKeys, type QueueSummary } from "./queue_space.ts";
+import { measureSpace, type State } from "./queues.ts";
+import { StoredQueue } from "./stored_queue.ts";
+
+/** These bound the work and the label cardinality of a metrics scrape. */
+const MAX_RANKED_QUEUES = 10_000;
+const MAX_AGE_LOOKUPS = 1_000;
+const MAX_REPORTED_QUEUES = 100;
+
+export interface NamedQueueReport extends QueueReport {
+  readonly database: string;
+  readonly name: string;
+}
+
+export interface QueueMetrics {
+  /** The worst queues, sorted by database and name. */
+  readonly queues: readonly NamedQueueReport[];
+  /** How many queues could be in trouble without being among them, because there are too many to rank. */
+  readonly unmonitoredCount: number;
+}
+
+export function assessQueues(state: State): QueueHealth {
+  const space = measureSpace(state);
+  const largest = space.usage.findLargest();
+  const fraction = largest === undefined
+    ? 0
+    : largest.bytes / space.computeLimitBytes(parseQueueKeys(largest));
+  return {
+    fullestQueuePercent: Math.min(100, Math.floor(100 * fraction)),
+    failedMessages: space.usage.failedCount,
+  };
+}
+
+export function reportQueues(state: State): QueueMetrics {
+  const { usage } = measureSpace(state);
+  const ranked: QueueSummary[] = [];
+  /** These have only their counts of past jobs, so no alert concerns them. */
+  const unused: QueueSummary[] = [];
+  let unmonitoredCount = 0;
+  for (const queue of usage.listQueues()) {
+    if (queue.bytes === 0 && queue.lastDropVersion === 0) {
+      if (unused.length < MAX_REPORTED_QUEUES) unused.push(queue);
+    } else if (ranked.length < MAX_RANKED_QUEUES) ranked.push(queue);
+    else unmonitoredCount++;
+  }
+  // Failures and drops rank by time and not by number, or old ones would hide every new one.
+  const rankings = [
+    rank(ranked, ({ bytes }) => bytes),
+    rankByAge(state, ranked),
+    rank(ranked, ({ failedCount, lastFailureVersion }) => failedCount > 0 ? lastFailureVersion : 0),
+    rank(ranked, ({ lastDropVersion }) => lastDropVersion),
+  ];
+  // The largest queue is reported even if it was not ranked, because the status warns about it.
+  const candidates = [usage.findLargest()];
+  for (let position = 0; position < MAX_REPORTED_QUEUES; position++) {
+    for (const ranking of rankings) candidates.push(ranking[position]);
+  }
+  const queues = [...new Set([...candidates, ...unused])]
+    .filter((queue) => queue !== undefined)
+    .slice(0, MAX_REPORTED_QUEUES)
+    .sort((a, b) => a.id < b.id ? -1 : 1)
+    .map(parseQueueKeys)
+    .map((keys) => ({ database: keys.database, name: keys.name, ...reportQueue(state, keys) }));
+  return { queues, unmonitoredCount };
+}
+
+/** The worst first, without those whose severity is 0. */
+function rank(queues: readonly QueueSummary[], severity: (queue: QueueSummary) => number): QueueSummary[] {
+  return queues.filter((queue) => severity(queue) > 0).sort((a, b) => severity(b) - severity(a));
+}
+
+/**
+ * A summary overstates a queue's age once workers have taken its oldest message. So this looks up the true age of the
+ * queues that seem oldest, and corrects their summaries. If there are more, the next scrapes get to the others.
+ */
+function rankByAge({ databases, now }: State, queues: readonly QueueSummary[]): QueueSummary[] {
+  const entries = databases.get(QUEUE_DATABASE)?.entries;
+  if (entries === undefined) return [];
+  const oldestFirst = (a: QueueSummary, b: QueueSummary) => a.minReadySinceMs - b.minReadySinceMs;
+  const oldest = queues.filter(({ readyCount }) => readyCount > 0).sort(oldestFirst).slice(
+    0,
+    MAX_AGE_LOOKUPS,
+  );
+  for (const queue of oldest) {
+    queue.minReadySinceMs = new StoredQueue(entries, parseQueueKeys(queue), now).readySinceMs;
+  }
+  return oldest.sort(oldestFirst);
+}
