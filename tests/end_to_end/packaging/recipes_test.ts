@@ -7,7 +7,7 @@ import { admit } from "../../../examples/recipes/rate_limiter.ts";
 import { submit, work } from "../../../examples/recipes/work_queue.ts";
 import { QuotaExceededError } from "../../../src/client/mod.ts";
 import CLIENT_GUIDE from "../../../docs/guides/client.md" with { type: "text" };
-import { type Client, connect } from "../../../mod.ts";
+import { type Client, connect, createClient } from "../../../mod.ts";
 import { startTestCluster } from "../../../testing.ts";
 import { HttpCluster } from "../../support/api/http_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
@@ -132,7 +132,7 @@ testOnProcesses("a cron schedule catches up within its grace period, unless it i
 });
 
 testOnProcesses(
-  "a cron schedule reports the runs that a full queue or an outage costs, and carries on",
+  "a cron schedule reports a full queue and an outage, and carries on",
   async () => {
     await using cluster = new HttpCluster(1, "[storage]\nquota_bytes = 300000");
     await cluster.start(1);
@@ -160,14 +160,16 @@ testOnProcesses(
       const signal = AbortSignal.abort();
       await assertRejects(() => runCron(client, { ...schedule, graceMs, signal }), Error, "graceMs");
     }
-    const running = runCron(client, schedule);
+    // It reports an outage when a call times out.
+    const impatient = createClient({ servers: cluster.servers, timeoutMs: 1_000 });
+    const running = runCron(impatient, schedule);
     await waitFor("a report of the full queue", () => causes.at(-1) instanceof QuotaExceededError);
     await cluster.stop(1);
     await waitFor("a report of the outage", () => !(causes.at(-1) instanceof QuotaExceededError));
     await cluster.start(1, { newCluster: false });
     await queue.purge();
     await waitFor("a run", async () => (await queue.stats()).ready > 0);
-    await client.close();
+    await impatient.close();
     await running;
   },
 );
