@@ -7,19 +7,33 @@ import { ByteWriter, varintBytes } from "../../packraft/mod.ts";
 import { TAG, WRITTEN_VERSION } from "./v8_tags.ts";
 
 const INITIAL_BUFFER_BYTES = 64;
+/** A larger buffer is not kept for the next value, so that one large value does not pin its memory. */
+const MAX_REUSED_BYTES = 16 * 1024;
 const BIGINT_DIGIT_BYTES = 8;
 const scratch = new DataView(new ArrayBuffer(8));
 const scratchBytes = new Uint8Array(scratch.buffer);
+const latin1Scratch = new Uint8Array(1_024);
+
+/**
+ * The writer of the last finished output, since growing a new buffer costs as much as encoding a small value. It is taken
+ * and not shared, because outputs can overlap: a getter may encode another value, and a sliced encoding pauses.
+ */
+let spareWriter: ByteWriter | undefined;
 
 export class V8Output {
-  readonly #writer = new ByteWriter(INITIAL_BUFFER_BYTES);
+  readonly #writer: ByteWriter;
 
   constructor() {
+    this.#writer = spareWriter ?? new ByteWriter(INITIAL_BUFFER_BYTES);
+    spareWriter = undefined;
+    this.#writer.reset();
     this.#writer.u8(TAG.version);
     this.#writer.varint(WRITTEN_VERSION);
   }
 
+  /** The output must not be used afterwards. */
   finish(): Uint8Array<ArrayBuffer> {
+    if (this.#writer.capacity <= MAX_REUSED_BYTES) spareWriter = this.#writer;
     return this.#writer.finish();
   }
 
@@ -91,9 +105,11 @@ export class V8Output {
   }
 }
 
-/** Returns undefined if a character is outside Latin-1. */
+/** Returns undefined if a character is outside Latin-1. The result is valid until the next call. */
 function tryEncodeLatin1(text: string): Uint8Array | undefined {
-  const bytes = new Uint8Array(text.length);
+  const bytes = text.length <= latin1Scratch.length
+    ? latin1Scratch.subarray(0, text.length)
+    : new Uint8Array(text.length);
   for (let i = 0; i < text.length; i++) {
     const unit = text.charCodeAt(i);
     if (unit > 0xff) return undefined;
