@@ -18,7 +18,7 @@ import { StoredQueue } from "./stored_queue.ts";
 
 /** These bound the work and the label cardinality of a metrics scrape. */
 const MAX_RANKED_QUEUES = 10_000;
-const MAX_AGE_LOOKUPS = 1_000;
+const MAX_AGE_LOOKUPS = 500;
 const MAX_REPORTED_QUEUES = 100;
 
 export interface NamedQueueReport extends QueueReport {

@@ -86,14 +86,14 @@ Deno.test("the worst queue of each alert is reported, however many others are in
 
 Deno.test("busy queues, whose old messages are gone, do not hide one that is stuck", () => {
   const tenants = new Tenants();
-  const busy = listNames("busy", 1_500);
+  const busy = listNames("busy", 750);
   for (const name of busy) tenants.enqueue(name);
   tenants.enqueue("stuck");
   for (const name of busy) {
     tenants.enqueue(name, 100);
     tenants.deleteFirst(name);
   }
-  tenants.machine.reportQueues(); // one scrape corrects the age of 1,000 queues
+  tenants.machine.reportQueues(); // one scrape corrects the age of 500 queues
   assert(tenants.reportedNames.includes("stuck"));
 });
 

@@ -399,6 +399,24 @@ browserTest("the editor neither rounds numbers nor loses writes unnoticed", asyn
   assertEquals((await client.get("user"))?.text, '{"id": 1212161655204048896}');
 });
 
+browserTest(
+  "the overview warns about a full queue, and names it if the token may read it",
+  async (browser) => {
+    await using cluster = await ApiCluster.start(1, "[storage]\nquota_bytes = 2000000");
+    await using client = await connect({ servers: cluster.servers, token: "admin-token", timeoutMs: 20_000 });
+    for (let count = 0; count < 10; count++) await client.queue("bank").enqueue("x".repeat(100_000));
+    const page = await openDashboard(browser, cluster);
+    await signIn(page, "shop-token");
+    await page.getByRole("heading", { name: /Healthy, but a queue is 8\d% full/ }).waitFor();
+    assertEquals(await page.getByText("bank").count(), 0);
+    await press(page, "Sign out");
+    await signIn(page, "admin-token");
+    await page.getByText("1 queue is full or nearly full").getByRole("link", { name: /^bank/ }).click();
+    await page.getByText(/Size: 1.0 MB, 8\d% of 1.1 MB/).waitFor();
+    await checkScreens(page, "full-queue");
+  },
+);
+
 browserTest("a failed job is found with its error, retried and purged in the dashboard", async (browser) => {
   await using cluster = await ApiCluster.start();
   await using client = await connect({ servers: cluster.servers, token: "admin-token", timeoutMs: 20_000 });

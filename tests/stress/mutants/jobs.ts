@@ -1,4 +1,4 @@
-/** Bugs in the space and limits of queues, and in finding, postponing and returning jobs. */
+/** Bugs in the space and limits of queues, in monitoring them, and in finding, listing, postponing and returning jobs. */
 import type { SourceMutant } from "./main.ts";
 
 export default [
@@ -99,5 +99,117 @@ export default [
     test: "tests/sim/queues_test.ts",
     find: 'location.section === "failed" ? amend',
     replace: "true ? amend",
+  },
+  {
+    name: "a listing returns what its loop has added",
+    file: "src/kv/queue_reads.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: "if (version <= upToVersion) return true;",
+    replace: "return true;",
+  },
+  {
+    name: "a listing omits a claim that is renewed",
+    file: "src/kv/queue_reads.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: 'if (state === "claimed")',
+    replace: "if (false)",
+  },
+  {
+    name: "a listing omits a message whose lapse is withdrawn",
+    file: "src/kv/stored_queue.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: "this.#write(location, message,",
+    replace: "this.move(location, location, message,",
+  },
+  {
+    name: "a cursor forgets when its listing started",
+    file: "src/api/json/queues.ts",
+    test: "tests/api/json/queues_test.ts",
+    find: "upToVersion: Number(version)",
+    replace: "upToVersion: Number.MAX_SAFE_INTEGER",
+  },
+  {
+    name: "a purge of an undefined state deletes everything",
+    file: "src/client/store/queue.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: '"state" in options',
+    replace: "false",
+  },
+  {
+    name: "a failure that was rejected is reported as final",
+    file: "src/client/store/queue_consumer.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: "else this.#onConfirmed(update);",
+    replace: "this.#onConfirmed(update);",
+  },
+  {
+    name: "an error during a shutdown uses an attempt",
+    file: "src/client/store/queue_consumer.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: 'if (!signal?.aborted) return "fail";',
+    replace: 'if (!isAbortOf(signal, error)) return "fail";',
+  },
+  {
+    name: "a job that stops its own worker returns to the front",
+    file: "src/client/store/queue_consumer.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: "return isAbortOf(signal, error) ?",
+    replace: "return true ?",
+  },
+  {
+    name: "listen() does not wait for its callbacks",
+    file: "src/client/store/queue_consumer.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: "    await this.#waitForCallbacks();\n",
+    replace: "",
+  },
+  {
+    name: "a worker reads the messages that a response has carried",
+    file: "src/client/store/queue_consumer.ts",
+    test: "tests/client/store/queue_test.ts",
+    find: "carried !== undefined &&",
+    replace: "false &&",
+  },
+  {
+    name: "a node attaches no messages to a claim",
+    file: "src/node/node.ts",
+    test: "tests/api/json/queues_test.ts",
+    find: "nativeRequests?.createClaimReader(command)",
+    replace: "undefined",
+  },
+  {
+    name: "a claim is attached although memory is low",
+    file: "src/api/packraft/client_listener.ts",
+    test: "tests/api/packraft/client_listener_test.ts",
+    find: "if (!this.capacity.responses.share(client.holder).isHalfFree)",
+    replace: "if (false)",
+  },
+  {
+    name: "a claim is attached for a client that cannot decode it",
+    file: "src/api/packraft/client_listener.ts",
+    test: "tests/api/packraft/client_listener_test.ts",
+    find: " && client.acceptsClaimResponses",
+    replace: "",
+  },
+  {
+    name: "old failures hide a new one from the metrics",
+    file: "src/kv/queue_monitoring.ts",
+    test: "tests/kv/queue_monitoring_test.ts",
+    find: "? lastFailureVersion : 0",
+    replace: "? failedCount : 0",
+  },
+  {
+    name: "a queue that has dropped a message is not ranked",
+    file: "src/kv/queue_monitoring.ts",
+    test: "tests/kv/queue_monitoring_test.ts",
+    find: "({ lastDropVersion }) => lastDropVersion",
+    replace: "() => 0",
+  },
+  {
+    name: "the age of a busy queue is never corrected",
+    file: "src/kv/queue_monitoring.ts",
+    test: "tests/kv/queue_monitoring_test.ts",
+    find: "queue.minReadySinceMs = new StoredQueue",
+    replace: "void new StoredQueue",
   },
 ] satisfies SourceMutant[];
