@@ -288,10 +288,12 @@ testOnProcesses("alerts on an old or large backlog, but not on a new and small o
   await assertAlerts(cluster.scrapes.slice(-1));
   const age = (text: string) => text.replace(/^(drafty_queue_age_seconds\S+) .*/m, "$1 1000");
   await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueueBacklogOld");
-  // With many old queues, each scrape reports different ones.
-  const rotating = Array.from({ length: 60 }, (_, step) => {
-    const rename = (text: string) => age(text).replaceAll('queue="default"', `queue="tenant-${step}"`);
-    return editScrape(cluster.scrapes.at(-1), rename);
+  // With many old queues, each is the oldest only briefly.
+  const rotating = Array.from({ length: 20 }, (_, step) => {
+    const ages = [0, 1, 2].map((tenant) =>
+      `drafty_queue_age_seconds{database="",queue="${tenant}"} ${step % 3 === tenant ? 1_000 : 0}\n`
+    );
+    return editScrape(cluster.scrapes.at(-1), (text) => text + ages.join(""));
   });
   await assertAlerts(rotating.flat(), "DraftyQueueBacklogOld");
   const cutOff = (text: string) =>
