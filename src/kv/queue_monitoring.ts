@@ -29,7 +29,7 @@ export interface NamedQueueReport extends QueueReport {
 export interface QueueMetrics {
   /** The worst queues, sorted by database and name. */
   readonly queues: readonly NamedQueueReport[];
-  /** How many queues could be in trouble without being among them, because there are too many to rank. */
+  /** How many queues could need an alert without being among them, because there are too many to rank. */
   readonly unmonitoredCount: number;
 }
 

@@ -299,7 +299,7 @@ const READS: Builders<keyof StoreQueries | "GetRequest"> = {
         database: fields.database(),
         queue: fields.key(),
         state: "ready",
-        start: fields.key(),
+        start: hex("00"), // a position in the queue, which gives no access to other keys
         reverse: fields.pick([false, true]),
         limit: 10,
         upToVersion: Number.MAX_SAFE_INTEGER,

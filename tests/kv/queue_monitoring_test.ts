@@ -64,7 +64,7 @@ function listNames(prefix: string, length: number): string[] {
   return Array.from({ length }, (_, number) => `${prefix}-${number}`);
 }
 
-Deno.test("the worst queue of each alert is reported, however many others are in trouble", () => {
+Deno.test("the worst queue of each alert is reported, whatever the others hold", () => {
   const tenants = new Tenants();
   // These have dropped and failed more messages, but earlier.
   for (const name of listNames("dropping", 120)) for (let i = 0; i < 2; i++) tenants.fail(name);

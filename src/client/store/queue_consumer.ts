@@ -555,15 +555,14 @@ export class QueueConsumer<T> {
   #logError(error: unknown, job: Job<T>): void {
     const action = this.#chooseAction(error);
     const isLast = action === "failPermanently" || (action === "fail" && job.isLastAttempt);
-    const attempt = `attempt ${job.attempt}${isLast ? ", the last" : ""}`;
+    const remark = isLast ? ", the last" : action === "release" ? ", not counted during a shutdown" : "";
+    const attempt = `attempt ${job.attempt}${remark}`;
     const context = `(queue ${this.#queue.keys.name}, message ${job.id}, ${attempt})`;
     // An interruption, such as a deploy, has no stack worth printing.
     const { platform } = this.#calls;
     if (job.signal.aborted) platform.warn?.(`drafty: ${job.signal.reason.message} ${context}`);
     else if (action === "releaseToFront") {
       platform.warn?.(`drafty: the shutdown has interrupted the handler, so ${JOB_RETURNS} ${context}`);
-    } else if (action === "release") {
-      console.error(`Exception in queue handler during the shutdown, so ${JOB_RETURNS}`, context, error);
     } else console.error("Exception in queue handler", context, error);
   }
 

@@ -70,6 +70,9 @@ testOnLoopback("a scoped token lists only its own queues and messages", async ()
   const first = await list("");
   assertMatch((await list("00")).error, /^cursor must be/);
   const second = await list(first.cursor);
+  // A cursor cannot reach the queues before or after this one.
+  assertEquals((await list("9999-00")).messages, first.messages);
+  assertEquals((await list("9999-ff&reverse")).messages, second.messages);
   assertEquals([first.messages[0].json, second.messages[0].json, second.cursor], [1, 2, null]);
   const newest = await list("&reverse");
   const older = await list(`${newest.cursor}&reverse`);

@@ -128,8 +128,8 @@ Deno.test("history without a size limit counts against the quota, and a full sto
   const { etcd, machine, client } = new Harness(1e6);
   await etcd.history.configure({ maxAgeMs: 0, maxRevisions: 0, maxQuotaPercent: 0 });
   const put = { key, value: new Uint8Array(400_000) };
-  for (const expected of ["ok", "ok", "quotaExceeded"]) assertEquals(await outcome(etcd.put(put)), expected);
-  assertEquals(await outcome(client.database(database).put(key, put.value)), "quotaExceeded");
+  for (const expected of ["ok", "ok", "storeFull"]) assertEquals(await outcome(etcd.put(put)), expected);
+  assertEquals(await outcome(client.database(database).put(key, put.value)), "storeFull");
   assertLessOrEqual(machine.usedBytes, 1e6);
   await etcd.history.compact((await etcd.deleteRange(ALL)).revision);
   assertEquals(await outcome(etcd.put(put)), "ok");
