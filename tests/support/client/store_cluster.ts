@@ -22,6 +22,8 @@ export class StoreCluster implements AsyncDisposable {
   /** Starts at 1 because a leader commits a no-op before serving requests. */
   index = 1;
   subscriptionCount = 0;
+  /** Whether a response carries the messages of a claim. A node leaves them out when it is short of memory. */
+  attachesClaim = () => true;
   /** Overrides the response unless it returns undefined. */
   intercept: ((request: ClientRequest) => Reply | undefined) | undefined;
   readonly #requests = new KeyValueRequests(this.machine);
@@ -63,8 +65,9 @@ export class StoreCluster implements AsyncDisposable {
         return { type: "PingResponse", node: 1, role: "leader", leader: 1 };
       case "PutRequest":
       case "DeleteRequest":
-      case "SubmitRequest":
         return this.#deduplicate(request);
+      case "SubmitRequest":
+        return this.#attachClaim(request.command, this.#deduplicate(request));
       case "GetRequest":
         // The value is a view, and the response may be sent after a later write.
         return [...this.#requests.serveRead(request, () => age)].map((response) =>
@@ -104,6 +107,13 @@ export class StoreCluster implements AsyncDisposable {
     } finally {
       subscription.close();
     }
+  }
+
+  #attachClaim(command: Uint8Array, response: ClientResponse): ClientResponse {
+    if (response.type !== "SubmitResponse") return response;
+    const views = this.#requests.createClaimReader(command)?.(response.index) ?? [];
+    if (views.length === 0 || !this.attachesClaim()) return response;
+    return { ...response, type: "ClaimResponse", messages: views.map((view) => view.slice()) };
   }
 
   #deduplicate(request: ClientRequestOf<"PutRequest" | "DeleteRequest" | "SubmitRequest">): ClientResponse {

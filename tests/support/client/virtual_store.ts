@@ -29,6 +29,11 @@ export class VirtualStore {
   /** Overrides the response to a request, which is then not applied, unless it returns undefined. */
   intercept: ((request: ClientRequest) => ClientResponse | undefined) | undefined;
 
+  /** See {@linkcode StoreCluster.attachesClaim}. */
+  set attachesClaim(decide: () => boolean) {
+    this.#cluster.attachesClaim = decide;
+  }
+
   get lastIndex(): number {
     return this.#cluster.index;
   }
