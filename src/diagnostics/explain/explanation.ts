@@ -24,6 +24,7 @@ import {
 } from "../../text/mod.ts";
 import { explainSlowness } from "./slowness.ts";
 import { adviseUnreachable, isRejection } from "./unreachable_reason.ts";
+import { explainWrongClocks } from "./wall_clocks.ts";
 import { formatWriteBlock } from "./write_blocks.ts";
 
 /** For the store and for each queue. The store's alert in `deploy/alerts.yml` matches it. */
@@ -98,6 +99,7 @@ function explainLeader(view: ClusterView, leader: NodeReport): string[] {
     ...explainFailedMessages(leader),
     ...explainDisks(view.reports),
     ...explainSlowness(view),
+    ...explainWrongClocks(leader),
     ...explainPending(view, leader),
     ...explainFollowers(view, leader),
   ];
@@ -220,6 +222,7 @@ function explainLeaderView(view: ClusterView, leader: NodeReport, report: NodeRe
   return [
     describeLeadership(leader),
     ...follower === undefined ? [] : [explainFollower(view, leader, follower)],
+    ...follower === undefined ? [] : explainWrongClocks(leader, follower.id),
   ];
 }
 
