@@ -48,7 +48,10 @@ export type ClientErrorCode =
 export abstract class ClientError extends DraftyError {
   /** A stable, machine-readable code. */
   abstract override readonly code: ClientErrorCode;
-  /** Whether the write may have been applied despite the error. If false, it never will be. */
+  /**
+   * Whether the write may have been applied despite the error. If false, it never will be. It is true, whatever the
+   * class, if an operation of several writes has stopped partway.
+   */
   readonly mayHaveTakenEffect: boolean = false;
   /** A stable refinement of `code`, such as "alreadyMember". Empty if there is none. */
   readonly reason: string;
@@ -158,8 +161,8 @@ export class NoSpaceError extends ClientError {
 }
 
 /**
- * The write would exceed the storage quota, or adds to a queue whose failed messages exceed their share of it. It had no
- * effect. Reads and deletes still work.
+ * The write had no effect, because there is no space for it. `reason` is "storeFull" if it would exceed the storage quota,
+ * and "queueFull" if it would take one queue over its share of that quota. Reads and deletes still work.
  */
 export class QuotaExceededError extends ClientError {
   /** The class name. */
@@ -281,6 +284,8 @@ export class LeaseLostError extends ClientError {
   override readonly code = "leaseLost";
   /** Who is responsible for the error. */
   override readonly fault = "cluster";
+  /** Always true, because a write that this aborts may already have been sent. */
+  override readonly mayHaveTakenEffect = true;
 }
 
 /** A queue message was completed, deleted or delivered again while its handler ran, so the handler's outcome does not count. */
@@ -291,6 +296,8 @@ export class ClaimLostError extends ClientError {
   override readonly code = "claimLost";
   /** Who is responsible for the error. */
   override readonly fault = "cluster";
+  /** Always true, because a write that this aborts may already have been sent. */
+  override readonly mayHaveTakenEffect = true;
 }
 
 /** The changes that a watch or read needs have been compacted. Re-read the keys and watch from there. */
@@ -398,7 +405,7 @@ export function toClientError(
   // The outcome of this code describes the session, not the write.
   if (code === "staleSequence") return new SessionLostError(`outcome unknown: ${message}`, isRetry);
   // This is the write's recorded result, so no earlier attempt can have taken effect.
-  if (code === "quotaExceeded") return new QuotaExceededError(message);
+  if (code === "quotaExceeded") return new QuotaExceededError(message, reason);
   // The leader abandoned the transfer, but the target may still be elected.
   if (reason === "transferTimeout" && outcome === "unknown") {
     return new FailedPreconditionError(message, reason, true);

@@ -15,6 +15,7 @@ export {
   type ExpiryOptions,
   versionToCheck,
 } from "./atomic_operation.ts";
+export { asPartlyDone, settleWrites } from "./partial_work.ts";
 export { decodeData, Entry, type EntryFields, formatAsText, MAX_DATE_MS } from "./entry.ts";
 export {
   ClaimLostError,
@@ -130,6 +131,7 @@ export {
   MIN_CLAIM_TTL_MS,
   parseMessageId,
   QueueCalls,
+  type QueueCommandResult,
   type QueueStats,
   RetryLaterError,
 } from "./queue_calls.ts";
@@ -144,6 +146,7 @@ export {
   type ReadResult,
   StoreCalls,
   type SubmitOptions,
+  type SubmitResult,
   type WatchChange,
   type WatchResponse,
   type WriteResult,

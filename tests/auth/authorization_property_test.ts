@@ -226,6 +226,10 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
         changeFields({ database: fields.database(), queue: fields.key() }),
       ),
     ),
+  acquireLock(fields) {
+    const lock = { database: fields.database(), name: fields.key() };
+    return submit(encodeStoreCommand("acquireLock", { ...lock, value: lock.name, lease: 1, wait: true }));
+  },
   setHistory(fields) {
     const database = fields.database();
     fields.wholeDatabase();
@@ -293,6 +297,20 @@ const READS: Builders<keyof StoreQueries | "GetRequest"> = {
         id: { version: 1, position: 0 },
       }),
     ),
+  queueMessages: (fields) =>
+    query(
+      encodeStoreQuery("queueMessages", {
+        database: fields.database(),
+        queue: fields.key(),
+        state: "ready",
+        start: hex("00"), // a position in the queue, which gives no access to other keys
+        reverse: fields.pick([false, true]),
+        limit: 10,
+        upToVersion: Number.MAX_SAFE_INTEGER,
+      }),
+    ),
+  queueStats: (fields) =>
+    query(encodeStoreQuery("queueStats", { database: fields.database(), queue: fields.key() })),
   revisionAt: (fields) =>
     query(encodeStoreQuery("revisionAt", { database: fields.knownDatabase(), timeMs: 1 })),
   historyStatus: (fields) => query(encodeStoreQuery("historyStatus", { database: fields.knownDatabase() })),

@@ -288,6 +288,19 @@ testOnProcesses("alerts on an old or large backlog, but not on a new and small o
   await assertAlerts(cluster.scrapes.slice(-1));
   const age = (text: string) => text.replace(/^(drafty_queue_age_seconds\S+) .*/m, "$1 1000");
   await assertAlerts(editScrape(cluster.scrapes.at(-1), age), "DraftyQueueBacklogOld");
+  // With many old queues, each is the oldest only briefly.
+  const rotating = Array.from({ length: 20 }, (_, step) => {
+    const ages = [0, 1, 2].map((tenant) =>
+      `drafty_queue_age_seconds{database="",queue="${tenant}"} ${step % 3 === tenant ? 1_000 : 0}\n`
+    );
+    return editScrape(cluster.scrapes.at(-1), (text) => text + ages.join(""));
+  });
+  await assertAlerts(rotating.flat(), "DraftyQueueBacklogOld");
+  const cutOff = (text: string) =>
+    age(text).replace('drafty_role{role="leader"} 1', 'drafty_role{role="leader"} 0');
+  await assertAlerts(editScrape(cluster.scrapes.at(-1), cutOff));
+  const overflow = (text: string) => text.replace(/^(drafty_unmonitored_queues) 0/m, "$1 1");
+  await assertAlerts(editScrape(cluster.scrapes.at(-1), overflow), "DraftyQueuesUnmonitored");
   const resize = (used: number, limit: number) =>
     editScrape(cluster.scrapes.at(-1), (text) =>
       text.replace(/^(drafty_quota_bytes) .*/m, "$1 100e6")
