@@ -162,6 +162,7 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "service-renumbers-write": { scenario: "service-on-deposed-leader", violates: "expectation" },
   "forwarded-write-loses-identity": { scenario: "forwarded-write", violates: "expectation" },
   "states-not-compared": { scenario: "diverged-follower", violates: "expectation" },
+  "only-latest-states-compared": { scenario: "divergence-that-ends", violates: "expectation" },
   "leader-is-always-right": { scenario: "diverged-leader", violates: "no-false-divergence" },
   "old-divergence-notice-trusted": { scenario: "late-divergence-notice", violates: "no-false-divergence" },
   "learner-trusted": { scenario: "diverged-learner", violates: "expectation" },

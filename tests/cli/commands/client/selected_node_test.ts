@@ -1,7 +1,7 @@
 /** Commands whose `--node` is down, while the cluster works. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { formatNodeTables } from "../../../../src/cli/commands/demo/local_addresses.ts";
-import { failureText, runWith, successText, withoutWaitNotices } from "../../../support/cli/capture.ts";
+import { failureText, runWith, withoutWaitNotices } from "../../../support/cli/capture.ts";
 import { HttpCluster } from "../../../support/api/http_node.ts";
 import { slowTest } from "../../../support/slow.ts";
 
@@ -13,7 +13,8 @@ slowTest("--node falls back to the others, unless the command is about that node
   await cluster.startAll();
   await cluster.untilReady();
   const config = `${cluster.directory}/cluster.toml`;
-  Deno.writeTextFileSync(config, `[cluster]\nid = "local"\n${formatNodeTables(cluster.config.nodes)}`);
+  const settings = '[cluster]\nid = "local"\nread_from = "any"\n';
+  Deno.writeTextFileSync(config, settings + formatNodeTables(cluster.config.nodes));
   const run = (line: string, input = "") => {
     const stream = () => ReadableStream.from([new TextEncoder().encode(input)]);
     return runWith({ stream }, ...line.split(" "), "--config", config);
@@ -23,7 +24,9 @@ slowTest("--node falls back to the others, unless the command is about that node
 
   // While it is up, it serves the reads that any node could.
   assertEquals((await run("put colour green --timeout 1m")).exitCode, 0);
-  for (let count = 0; count < 8; count++) successText(await run("get colour --node 1 --timeout 1m"));
+  for (let count = 0; count < 8; count++) {
+    assertEquals((await run("get colour --node 1 --timeout 1m")).out, "green\n");
+  }
   assertEquals(await countReads(), 8);
 
   await cluster.stop(1);
