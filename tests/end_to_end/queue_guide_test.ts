@@ -7,9 +7,9 @@ import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import { failureText, runWith, successText } from "../support/cli/capture.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
 
-/** Hides ids, times and the queue's limit, which depends on the host's memory and widens its column. */
+/** Hides ids, times and sizes, which also change a column's width. A queue's limit depends on the host's memory. */
 const normalize = (text: string) =>
-  text.replaceAll(/\b0{12}\w{8}\b|\S+T\S+Z|[\d.]+ [MG]B/g, "N").replaceAll(/ +/g, " ").trim();
+  text.replaceAll(/\b0{12}\w{8}\b|\S+T\S+Z|[\d.]+ [kMG]?B/g, "N").replaceAll(/ +/g, " ").trim();
 const serverOptions = (
   { servers: [server] }: HttpCluster,
 ) => ["--server", `127.0.0.1:${server?.port}`, "--timeout", "20s"];

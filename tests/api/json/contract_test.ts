@@ -147,9 +147,9 @@ slowTest("the server and its OpenAPI document agree", async () => {
   assertEquals((await call(200, `GET /v1/kv?db=d&reverse&cursor=${cursor}&delimiter=/&search=ada`)).folders, [
     ["users"],
   ]);
-  const range = "prefix=61&start=61&end=62&key_encoding=hex&preview=9";
+  const range = "prefix=61&start=61&end=62&key_encoding=hex&preview=9&iso_dates";
   assertEquals((await call(200, `GET /v1/kv?${range}`)).entries[0].preview, "x");
-  for (const watch of [`/v1/watch?${range}`, "/v1/watch/61?key_encoding=hex&preview=9"]) {
+  for (const watch of [`/v1/watch?${range}`, "/v1/watch/61?key_encoding=hex&preview=9&iso_dates"]) {
     assertEquals(await call(200, `GET ${watch}&after=${first}`), {
       kind: "set",
       key: "a",
@@ -228,7 +228,7 @@ slowTest("the server and its OpenAPI document agree", async () => {
   );
   for (const path of ["kv/a", "kv", "history/a"]) {
     const at = path === "history/a" ? "revision" : "stale&at";
-    const found = await call(200, `GET /v1/${path}?db=etcd&${at}=3&preview=9`);
+    const found = await call(200, `GET /v1/${path}?db=etcd&${at}=3&preview=9&iso_dates`);
     assertEquals((found.entries?.[0] ?? found).preview, "two");
     await call(410, `GET /v1/${path}?db=etcd&${at}=2`);
     assertEquals((await call(409, `GET /v1/${path}?db=etcd&${at}=9`)).reason, "futureRevision");
