@@ -21,7 +21,8 @@ export async function register(client: Client, registration: Registration) {
   let lease: Lease | undefined;
   // A lost lease may still hold the key, so revoking it right away would make the key flicker.
   const lostLeases: Lease[] = [];
-  let lastProblem: string | undefined;
+  // The errors of one outage can alternate, so each code is printed only once.
+  const problems = new Set<string>();
   try {
     while (!signal.aborted) {
       try {
@@ -33,16 +34,16 @@ export async function register(client: Client, registration: Registration) {
         if ((await client.get(key, { signal }))?.leaseId !== lease.id) {
           await client.put(key, value, { lease, signal });
           log(`registered ${key}`);
-        } else if (lastProblem !== undefined) {
+        } else if (problems.size > 0) {
           log(`${key} is still registered`);
         }
         lostLeases.length = 0; // they have no key now, and will expire
-        lastProblem = undefined;
+        problems.clear();
       } catch (error) {
         if (signal.aborted || error instanceof ClientClosedError) return;
         if (!canRetry(error)) throw error;
-        if (error.code !== lastProblem) log(`cannot confirm ${key}, retrying: ${error.message}`);
-        lastProblem = error.code;
+        if (!problems.has(error.code)) log(`cannot confirm ${key}, retrying: ${error.message}`);
+        problems.add(error.code);
       }
       await sleep(1_000, signal);
     }
@@ -64,10 +65,10 @@ export async function* discover(client: Client, prefix: string, signal?: AbortSi
   }
 }
 
-/** An outage, a full disk or store, or a lease that has just expired. */
+/** An outage, a session evicted during one, a full disk or store, or a lease that has just expired. */
 function canRetry(error: unknown): error is ClientError {
   if (!(error instanceof ClientError)) return false;
-  const isOutage = error.fault === "cluster" || error.fault === "machine";
+  const isOutage = error.fault === "cluster" || error.fault === "machine" || error.code === "sessionLost";
   return isOutage || error.code === "quotaExceeded" || error.reason === "noSuchLease";
 }
 

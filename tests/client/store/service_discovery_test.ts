@@ -107,3 +107,31 @@ virtualTest(
     assertEquals(seen.at(-1), "");
   },
 );
+
+virtualTest("a process registers again after its session was evicted", async (_, host, store) => {
+  const { seen, stop } = await startService(host, store);
+  host.partitioned = true;
+  await store.pass(22_000);
+  // The first write to get through is a retry, so the client cannot simply resend it under a new session.
+  store.intercept = ({ type }) => {
+    if (type !== "SubmitRequest") return;
+    store.intercept = undefined;
+    return errorResponse("staleSequence");
+  };
+  host.partitioned = false;
+  await store.pass(7_000);
+  assertEquals(seen, ["", "up", "", "up"]);
+  await stop();
+});
+
+virtualTest("a long outage prints each kind of error once", async (_, host, store) => {
+  const { lines, stop } = await startService(host, store);
+  for (const code of ["noLeader", "noSpace", "noLeader", "noSpace"] as const) {
+    store.intercept = () => ({ ...errorResponse(code), retryAfterMs: 500 });
+    await store.pass(20_000);
+  }
+  store.intercept = undefined;
+  await store.pass(7_000);
+  assertMatch(lines.map((line) => line.split(" ")[0]).join(), /^registered(,cannot){2,3},registered$/);
+  await stop();
+});
