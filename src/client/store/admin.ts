@@ -128,7 +128,7 @@ export class Admin {
       validateOptions(options, { database: "string", ...CALL_OPTIONS });
       const only = options?.database && checkedDatabase(options.database);
       const isListed = (database: string) => only === undefined || database === only;
-      const call = pickCallOptions(options);
+      const call = this.#calls.shareTimeout(options);
       const range = {
         ...selectorBounds(LOCK_DATABASE, {}),
         limit: 0,

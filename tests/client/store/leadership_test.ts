@@ -4,6 +4,7 @@ import GUIDE from "../../../docs/guides/client.md" with { type: "text" };
 import { type ClientRequest, STORE_COMMANDS } from "../../../packraft/mod.ts";
 import {
   type Client,
+  ClientClosedError,
   type ConnectionStatus,
   ForbiddenError,
   LeaseLostError,
@@ -288,6 +289,17 @@ virtualTest("a leader that keeps failing in a full store runs once a second", as
   assertEquals(host.warnings, []);
 });
 
+virtualTest("a candidate that cannot join in a full store tries once a second", async (client, _, store) => {
+  store.intercept = (request) =>
+    describe(request) === "acquireLock" ? errorResponse("quotaExceeded") : undefined;
+  const requests = recordRequests(store);
+  const electing = client.elect("a", () => "led");
+  await store.pass(9_500);
+  assertEquals(requests.filter((name) => name === "grantLease").length, 10);
+  store.intercept = undefined;
+  assertEquals(await electing, "led");
+});
+
 virtualTest("an abort or close() ends the pause between two campaigns", async (_, __, store) => {
   for (const ending of ["abort", "close"]) {
     const { client } = new VirtualHost(store);
@@ -475,5 +487,25 @@ slowVirtualTest(
     await lock.release();
     assertEquals(await other.lockHolder("a"), undefined);
     await load.done;
+  },
+);
+
+virtualTest("the timeoutMs of admin.locks() bounds its requests together", async (client, host) => {
+  await client.lock("a");
+  host.responseDelayMs = 600;
+  await assertRejects(() => client.admin.locks({ timeoutMs: 1_000 }), TimeoutError);
+});
+
+virtualTest(
+  "close() during an outage does not tell a waiter that it has recovered",
+  async (client, host, store) => {
+    await new VirtualHost(store).client.lock("a");
+    const waiting = assertRejects(() => client.lock("a"), ClientClosedError);
+    await store.pass(100);
+    store.isDown = true;
+    await store.pass(20_000);
+    await client.close();
+    await waiting;
+    assertEquals(host.warnings.slice(1), ['drafty: lock("a") has stopped retrying']);
   },
 );
