@@ -84,7 +84,10 @@ export type StatusResponse = {
   readonly quotaBytes?: number;
   /** The Unix time of the last successful backup. Absent if there has been none. */
   readonly lastBackupMs?: number;
-  /** How much of its limit the fullest queue uses, up to 100. Absent if 0. Any token may read this, so it has no name. */
+  /**
+   * How full the fullest queue is, or the space of all queues if that is fuller, up to 100. Absent if 0. Any token may read
+   * this, so it has no name.
+   */
   readonly fullestQueuePercent?: number;
   /** The number of failed messages in all queues. Absent if 0. */
   readonly failedMessages?: number;

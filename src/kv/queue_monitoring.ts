@@ -12,7 +12,7 @@
 import { QUEUE_DATABASE, type QueueReport } from "../../packraft/mod.ts";
 import type { QueueHealth } from "../state_machine/mod.ts";
 import { reportQueue } from "./queue_reads.ts";
-import { parseQueueKeys, type QueueSummary } from "./queue_space.ts";
+import { parseQueueKeys, type QueueSpace, type QueueSummary } from "./queue_space.ts";
 import { measureSpace, type State } from "./queues.ts";
 import { StoredQueue } from "./stored_queue.ts";
 
@@ -35,14 +35,23 @@ export interface QueueMetrics {
 
 export function assessQueues(state: State): QueueHealth {
   const space = measureSpace(state);
-  const largest = space.usage.findLargest();
-  const fraction = largest === undefined
-    ? 0
-    : largest.bytes / space.computeLimitBytes(parseQueueKeys(largest));
   return {
-    fullestQueuePercent: Math.min(100, Math.floor(100 * fraction)),
+    fullestQueuePercent: Math.min(100, Math.floor(100 * measureFullness(space))),
     failedMessages: space.usage.failedCount,
   };
+}
+
+/**
+ * How close any queue is to rejecting enqueues, where 1 is full. The largest queue alone does not show that: if the
+ * workers of 300 tenants stop, each queue stays far below its limit until the last few messages, and then all are full.
+ */
+function measureFullness(space: QueueSpace): number {
+  const largest = space.usage.findLargest();
+  if (largest === undefined) return 0;
+  const { reservedBytes } = space.usage;
+  const ownFraction = largest.bytes / space.computeLimitBytes(parseQueueKeys(largest));
+  const sharedFraction = reservedBytes / (reservedBytes + Math.max(0, space.freeBytes));
+  return Math.max(ownFraction, sharedFraction);
 }
 
 export function reportQueues(state: State): QueueMetrics {

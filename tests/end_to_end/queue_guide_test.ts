@@ -182,10 +182,10 @@ testOnProcesses("status, explain and queue stats lead to a full queue and to a f
   for (let count = 0; count < 10; count++) await enqueue();
 
   const status = await run("status --wait healthy");
-  assertMatch(status, /^warning: a queue is 8\d% full/m);
+  assertMatch(status, /^warning: queue space is 8\d% full/m);
   const explanation = await run("explain");
-  assertMatch(explanation, /^Healthy, but a queue is 8\d% full/);
-  assertMatch(explanation, /^A queue is 8\d% full[^]*^1 queue message has failed/m);
+  assertMatch(explanation, /^Healthy, but queue space is 8\d% full/);
+  assertMatch(explanation, /^Queue space is 8\d% full[^]*^1 queue message has failed/m);
   assert(!`${status}${explanation}`.includes("tenant"));
   assertMatch(await run("queue stats"), /full: tenant-b\nwarning: failed messages: tenant-a\n$/);
   const { usedBytes, limitBytes } = await client.queue("tenant-b").stats();

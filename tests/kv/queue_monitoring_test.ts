@@ -122,3 +122,14 @@ Deno.test("the status shows that a queue is filling up, and a rejection says wha
   tenants.apply(atomic([mutation("set", "data", "x".repeat(350_000))]));
   assertEquals([getPercent(), tenants.enqueue("small", 200_000)], [100, "storeFull"]);
 });
+
+Deno.test("the status warns well before many queues of the same size use up their space", () => {
+  const tenants = new Tenants();
+  tenants.machine.quota = { effectiveBytes: 1_000_000 };
+  const percents = [];
+  while (tenants.enqueue(`tenant-${percents.length % 300}`, 200) === undefined) {
+    percents.push(tenants.machine.assessQueues().fullestQueuePercent);
+  }
+  assertLess(percents[Math.floor(0.5 * percents.length)]!, 80);
+  assertGreater(percents[Math.floor(0.9 * percents.length)]!, 80);
+});

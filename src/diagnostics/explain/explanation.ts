@@ -146,8 +146,8 @@ export function explainFullQueue(
 ): string[] {
   if (fullestQueuePercent < QUOTA_WARNING_PERCENT) return [];
   return [
-    `a queue is ${fullestQueuePercent}% full, and enqueues that exceed its limit are rejected: ` +
-    "find it with drafty queue stats, then check its workers or raise storage.quota_bytes on every voter",
+    `queue space is ${fullestQueuePercent}% full, for one queue or for all together, and enqueues that exceed it are rejected: ` +
+    "find the largest queues with drafty queue stats, then check their workers or raise storage.quota_bytes on every voter",
   ];
 }
 

@@ -407,7 +407,7 @@ browserTest(
     for (let count = 0; count < 10; count++) await client.queue("bank").enqueue("x".repeat(100_000));
     const page = await openDashboard(browser, cluster);
     await signIn(page, "shop-token");
-    await page.getByRole("heading", { name: /Healthy, but a queue is 8\d% full/ }).waitFor();
+    await page.getByRole("heading", { name: /Healthy, but queue space is 8\d% full/ }).waitFor();
     assertEquals(await page.getByText("bank").count(), 0);
     await press(page, "Sign out");
     await signIn(page, "admin-token");
