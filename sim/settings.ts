@@ -169,7 +169,7 @@ export function generateSettings(seed: number, override: SettingsOverride = {}):
     thinkMs: random.between(100, 1_500),
     inFlight: random.pick([1, 1, 3]),
     safetyMs: random.between(15_000, 60_000),
-    network: generateNetwork(random, randomRate),
+    network: generateNetwork(seed, random, randomRate),
     faults: {
       ...NO_FAULTS,
       partition: randomRate(20),
@@ -256,9 +256,14 @@ function mergeSettings(settings: Settings, override: SettingsOverride): Settings
   return result as unknown as Settings;
 }
 
-function generateNetwork(random: Random, randomRate: (max: number) => number): Settings["network"] {
+function generateNetwork(
+  seed: number,
+  random: Random,
+  randomRate: (max: number) => number,
+): Settings["network"] {
   return {
-    minDelayMs: 0.2,
+    // One run in four spans zones or regions, where batches overlap (`src/raft/pacing.ts`).
+    minDelayMs: new Random(seed, "distance").pick([0.2, 0.2, 0.2, 0.2, 0.2, 0.2, 3, 20]),
     meanDelayMs: random.between(0.2, 3) * random.pick([1, 1, 10]),
     loss: randomRate(0.3),
     duplicate: randomRate(0.5),

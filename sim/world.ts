@@ -263,7 +263,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
   force(fault: Fault): void {
     const isDisplaced = "node" in fault && this.directories.isDisplaced(fault.node);
     if (isMembershipFault(fault) && (isDisplaced || !this.membership.apply(fault))) return;
-    this.faultCounts[fault.kind] = (this.faultCounts[fault.kind] ?? 0) + 1;
+    this.countFault(fault.kind);
     this.trace.mix(this.queue.nowMs, 99, fault.kind.length, "node" in fault ? fault.node : 0);
     this.trace.log(this.queue.nowMs, () => formatFault(fault), "fault");
     if (isDirectoryFault(fault)) return this.directories.apply(fault);
@@ -401,6 +401,10 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
       "message",
       { from, message },
     );
+  }
+
+  countFault(kind: string): void {
+    this.faultCounts[kind] = (this.faultCounts[kind] ?? 0) + 1;
   }
 
   #traceLoss(from: HostId, to: HostId, bytes: Uint8Array, reason: "lost" | "cut"): void {

@@ -119,6 +119,9 @@ const FAULT_NAMES: Readonly<Record<string, string>> = {
   cutOff: "message cut off",
   clogged: "message clogged",
   intercepted: "message intercepted",
+  distantRead: "follower read on a slow link",
+  distantReadInPartition: "follower read on a slow link, partition",
+  distantReadInMemberChange: "follower read on a slow link, member change",
 };
 
 function formatInteger(value: number): string {

@@ -187,8 +187,8 @@ export class SlowSteps {
   }
 
   #record(kind: string, node: NodeId, text: string): void {
-    const { faultCounts, queue, trace } = this.#world;
-    faultCounts[kind] = (faultCounts[kind] ?? 0) + 1;
+    const { queue, trace } = this.#world;
+    this.#world.countFault(kind);
     trace.log(queue.nowMs, () => `node ${node} ${text}`, "highlight");
   }
 }

@@ -26,7 +26,11 @@ export class HostService {
     const write = node.write.bind(node);
     const readIndex = node.readIndex.bind(node);
     node.write = (...args) => process.handle(() => write(...args));
-    node.readIndex = (onDone) => process.handle(() => readIndex(onDone));
+    node.readIndex = (onDone) => {
+      let isWaiting = () => false;
+      process.handle(() => isWaiting = readIndex(onDone));
+      return () => isWaiting();
+    };
     // A reader that had to wait resolves its promise from the node's own timer.
     const runReader = node.scheduler.runReader.bind(node.scheduler);
     node.scheduler.runReader = (gate, priority, work) =>

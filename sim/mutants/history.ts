@@ -175,7 +175,14 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     summary: "the service reads the local store without a ReadIndex",
     origin: "a direct path to the store",
     settings,
-    hooks: () => ({ dispatcher: (node) => void (node.readIndex = (onDone) => onDone(undefined)) }),
+    hooks: () => ({
+      dispatcher(node) {
+        node.readIndex = (onDone) => {
+          onDone(undefined);
+          return () => false;
+        };
+      },
+    }),
   },
   {
     name: "service-renumbers-write",

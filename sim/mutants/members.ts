@@ -5,6 +5,7 @@
  */
 import { FEATURE_LEVELS, NO_METADATA } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
+import { RAFT_RULES, type ReadRequestFacts } from "../../src/raft/mod.ts";
 import type { Mutant } from "../mutant.ts";
 import type { SettingsOverride } from "../settings.ts";
 import { BUSY_CLIENTS } from "./settings.ts";
@@ -27,6 +28,13 @@ const RAPID_CHANGES: SettingsOverride = {
   leaderIsolation: 0.6,
   faults: { ...CHURN.faults, addMember: 200, removeMember: 200, transfer: 60 },
 };
+
+const SHORTCUT_PITFALL = "a pitfall of serving follower reads without a round of heartbeats";
+
+/** The rule for follower reads, without one of its conditions. */
+function assuming(assumed: Partial<ReadRequestFacts>): Mutant["rules"] {
+  return { requestConfirmsLeader: (facts) => RAFT_RULES.requestConfirmsLeader({ ...facts, ...assumed }) };
+}
 
 export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
@@ -104,6 +112,41 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     origin: "etcd's ReadIndex retries",
     rules: { matchesRound: () => true },
     scenario: "follower-read-race",
+  },
+  {
+    name: "two-of-five-confirm-read",
+    summary: "a follower's ReadIndex request confirms the leader although the two are no quorum",
+    origin: SHORTCUT_PITFALL,
+    rules: assuming({ quorum: 2 }),
+    scenario: "two-of-five-read",
+  },
+  {
+    name: "learner-confirms-read",
+    summary: "a learner's ReadIndex request confirms the leader, as a voter's does",
+    origin: SHORTCUT_PITFALL,
+    rules: assuming({ isSenderVoter: true }),
+    scenario: "learner-of-deposed-leader",
+  },
+  {
+    name: "read-index-before-own-commit",
+    summary: "a new leader answers a ReadIndex request before it has committed an entry of its term",
+    origin: SHORTCUT_PITFALL,
+    rules: assuming({ hasCommittedInTerm: true }),
+    scenario: "new-leader-read-index",
+  },
+  {
+    name: "request-confirms-other-reads",
+    summary: "a follower's ReadIndex request also confirms the leader's own reads, like a heartbeat response",
+    origin: SHORTCUT_PITFALL,
+    hooks: () => ({
+      receive(message, from, { roleState }) {
+        const progress = roleState.name === "leader" && roleState.progress.get(from);
+        // The simulator gives mutants the leader's live state.
+        if (progress && message.type === "ReadIndexRequest") progress.readRound = roleState.reads.round;
+        return message;
+      },
+    }),
+    scenario: "late-read-index-request",
   },
   {
     name: "follower-reads-alone",

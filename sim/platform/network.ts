@@ -100,6 +100,10 @@ export class Network {
     }
   }
 
+  get hasCuts(): boolean {
+    return this.#cuts.size > 0;
+  }
+
   isCut(from: HostId, to: HostId): boolean {
     return this.#cuts.has(linkKey(from, to));
   }

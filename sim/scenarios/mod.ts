@@ -4,6 +4,7 @@
  * @module
  */
 import type { Scenario } from "../dsl/scenario.ts";
+import { FOLLOWER_READ_SCENARIOS } from "../slow/follower_reads.ts";
 import { SLOW_RUNS } from "../slow/runs.ts";
 import { SLOW_SCENARIOS } from "../slow/scenarios.ts";
 import { REMOVAL_SCENARIOS } from "./removals.ts";
@@ -56,6 +57,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...TIME_SCENARIOS,
   ...EVENT_LOOP_SCENARIOS,
   ...SLOW_SCENARIOS,
+  ...FOLLOWER_READ_SCENARIOS,
   ...SLOW_RUNS,
   ...KNOWN_BUG_SCENARIOS,
 ];

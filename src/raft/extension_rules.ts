@@ -7,6 +7,21 @@
 import { isPlausible } from "./integrity/range_checks.ts";
 import { PAPER_RULES, quorumValue } from "./rules.ts";
 
+/** What a leader knows when a ReadIndexRequest of its own term arrives. */
+export interface ReadRequestFacts {
+  readonly quorum: number;
+  /** False for a leader that is removing itself. */
+  readonly isLeaderVoter: boolean;
+  /** False for a learner, whose term says nothing about elections. */
+  readonly isSenderVoter: boolean;
+  /** Whether the sender is the incarnation in the configuration. Another one does not know that member's votes. */
+  readonly isSenderCurrent: boolean;
+  /** If not, the next leader may be elected under another configuration. */
+  readonly isConfigurationCommitted: boolean;
+  /** If not, the commit index may lack writes that an earlier leader has acknowledged (`mayServeReads`). */
+  readonly hasCommittedInTerm: boolean;
+}
+
 const EXTENSION_RULES = {
   // ----------------------------------------------------------------------------- from Ongaro's thesis
 
@@ -32,6 +47,18 @@ const EXTENSION_RULES = {
 
   /** However late, a response is valid for the reads of its own request and of earlier ones, and for no others. */
   readRequestsCovered: (position: number, _inFlightCount: number): number => position + 1,
+
+  /**
+   * A follower's reads need no round of heartbeats if it and the leader are a quorum, because its request shows that
+   * both were in this term after those reads arrived. This is not in the thesis; see `follower_reads.ts`.
+   */
+  requestConfirmsLeader: (facts: ReadRequestFacts): boolean =>
+    facts.quorum <= 2 &&
+    facts.isLeaderVoter &&
+    facts.isSenderVoter &&
+    facts.isSenderCurrent &&
+    facts.isConfigurationCommitted &&
+    facts.hasCommittedInTerm,
 
   /** Check that an election is winnable before incrementing the term (PreVote; thesis, 9.6). */
   usesPreVote: (): boolean => true,

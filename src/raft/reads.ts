@@ -7,25 +7,25 @@
  * The leader therefore records its commit index, the *read index*, and confirms its leadership with a
  * numbered round of heartbeats. A read is released once a quorum has acknowledged the round and the read
  * index is applied. Reads that arrive during a round wait for the next, because only a round started after a
- * read proves anything about it.
+ * read proves anything about it. `pacing.ts` decides when that one starts.
  *
- * A follower requests the read index from the leader, which handles it like a local read, and then waits
- * until it has applied that index. One request covers all reads pending when it is sent. Its random nonce
- * rules out responses to earlier requests, including those from before a restart or a leader change. A retry
- * does not cancel the requests before it, whose responses may just be slow.
+ * Followers can serve reads too, with a read index from the leader. That is in `follower_reads.ts`, which can be
+ * skipped on a first reading.
  *
  * @module
  */
-import type { ReadIndexRequest, ReadIndexResponse } from "../../packraft/mod.ts";
+import { maybeRequestReadIndex, nextRequestMs, sendReadIndex } from "./follower_reads.ts";
+import { nextBatchMs } from "./pacing.ts";
 import { broadcastHeartbeat } from "./replication/appends.ts";
-import type { ConfirmedRead, Follower, Leader, Read } from "./role.ts";
+import type { ConfirmedRead, Leader, ReadRound } from "./role.ts";
 import type { ServerState } from "./state.ts";
-import type { NodeId } from "./types.ts";
 
 export function handleRead(state: ServerState, token: number, allowFollower: boolean): void {
   const { role } = state;
-  if (role.name === "leader") role.reads.waiting.push({ token });
-  else if (allowFollower && role.name === "follower" && role.leader !== 0) role.reads.waiting.push(token);
+  if (role.name === "leader") {
+    role.lastRequestMs = state.nowMs;
+    role.reads.waiting.push({ token });
+  } else if (allowFollower && role.name === "follower" && role.leader !== 0) role.reads.waiting.push(token);
   else state.outbox.reject({ token, reason: "notLeader" });
 }
 
@@ -33,7 +33,7 @@ export function handleRead(state: ServerState, token: number, allowFollower: boo
 export function flushReads(state: ServerState): void {
   const { role } = state;
   if (role.name === "leader") {
-    maybeFinishRound(state, role);
+    finishRounds(state, role);
     maybeStartRound(state, role);
     role.reads.confirmed = releaseConfirmed(state, role.reads.confirmed);
   } else if (role.name === "follower") {
@@ -42,108 +42,46 @@ export function flushReads(state: ServerState): void {
   }
 }
 
-// --------------------------------------------------------------------------------------- the leader
-
-/** The request's term is at most currentTerm. */
-export function handleReadIndexRequest(
-  state: ServerState,
-  from: NodeId,
-  { term, round }: ReadIndexRequest,
-): void {
-  if (state.role.name === "leader" && term === state.currentTerm) {
-    state.role.reads.waiting.push({ from, round });
-  } else respond(state, from, term, round, undefined);
-}
-
 function maybeStartRound(state: ServerState, leader: Leader): void {
+  if (state.nowMs < nextRoundMs(state, leader)) return;
   const { reads } = leader;
-  if (reads.waiting.length === 0 || reads.inRound.length > 0) return;
-  if (!state.rules.mayServeReads(state.commitIndex, leader.termStartIndex)) return;
-  reads.inRound = reads.waiting;
-  reads.roundReadIndex = state.commitIndex; // a read sees at least what was committed when it arrived
+  reads.rounds.push({
+    round: reads.round + 1, // that of the next heartbeat
+    readIndex: state.commitIndex, // a read sees at least what was committed when it arrived
+    reads: reads.waiting,
+    startedMs: state.nowMs,
+  });
   reads.waiting = [];
   broadcastHeartbeat(state, leader);
-  reads.awaitedRound = reads.round;
-  maybeFinishRound(state, leader); // a single voter is its own quorum
+  finishRounds(state, leader); // a single voter is its own quorum
 }
 
-function maybeFinishRound(state: ServerState, leader: Leader): void {
-  const { reads } = leader;
-  if (reads.inRound.length === 0) return;
+function nextRoundMs(state: ServerState, { reads, termStartIndex, quorumDelayMs }: Leader): number {
+  if (reads.waiting.length === 0) return Infinity;
+  if (!state.rules.mayServeReads(state.commitIndex, termStartIndex)) return Infinity;
+  return nextBatchMs(reads.rounds, 1, quorumDelayMs);
+}
+
+/** Confirms the reads of each round that a quorum has acknowledged. */
+function finishRounds(state: ServerState, leader: Leader): void {
+  const { rounds, confirmed } = leader.reads;
+  while (rounds[0] !== undefined && isAcknowledged(state, leader, rounds[0])) {
+    const { reads, readIndex } = rounds[0];
+    rounds.shift();
+    for (const read of reads) {
+      if ("token" in read) confirmed.push({ token: read.token, readIndex });
+      else sendReadIndex(state, leader, read, readIndex, leader.quorumDelayMs);
+    }
+  }
+}
+
+function isAcknowledged(state: ServerState, leader: Leader, { round }: ReadRound): boolean {
   let responses = state.isVoter ? 1 : 0;
   for (const [node, { readRound }] of leader.progress) {
-    if (readRound >= reads.awaitedRound && state.isCounted(node)) responses++;
+    if (readRound >= round && state.isCounted(node)) responses++;
   }
-  if (!state.rules.readConfirmed(responses, state.quorum)) return;
-  for (const read of reads.inRound) confirm(state, leader, read, reads.roundReadIndex);
-  reads.inRound = [];
+  return state.rules.readConfirmed(responses, state.quorum);
 }
-
-function confirm(state: ServerState, leader: Leader, read: Read, readIndex: number): void {
-  if ("token" in read) leader.reads.confirmed.push({ token: read.token, readIndex });
-  else respond(state, read.from, state.currentTerm, read.round, readIndex);
-}
-
-/** An undefined `readIndex` rejects the request. */
-function respond(
-  state: ServerState,
-  to: NodeId,
-  requestTerm: number,
-  round: number,
-  readIndex: number | undefined,
-): void {
-  state.outbox.sendAfterHardState({
-    to,
-    message: {
-      type: "ReadIndexResponse",
-      term: state.currentTerm,
-      requestTerm,
-      round,
-      confirmed: readIndex !== undefined,
-      readIndex: readIndex ?? 0,
-    },
-  });
-}
-
-// ------------------------------------------------------------------------------------- the follower
-
-function maybeRequestReadIndex(state: ServerState, { leader, reads }: Follower): void {
-  if (leader === 0) return;
-  if (reads.inFlight.length > 0 && state.nowMs - reads.requestedMs < state.options.electionTimeoutMs.min) {
-    return;
-  }
-  // Newer reads need a new nonce: the leader may have answered the old one before they arrived.
-  if (reads.waiting.length > 0) {
-    reads.inFlight.push({
-      round: 1 + Math.floor(state.options.random() * (2 ** 48 - 1)),
-      tokens: reads.waiting,
-    });
-    reads.waiting = [];
-  }
-  const round = reads.inFlight.at(-1)?.round;
-  if (round === undefined) return;
-  reads.requestedMs = state.nowMs;
-  state.outbox.send({ to: leader, message: { type: "ReadIndexRequest", term: state.currentTerm, round } });
-}
-
-export function handleReadIndexResponse(state: ServerState, from: NodeId, response: ReadIndexResponse): void {
-  const { role } = state;
-  if (role.name !== "follower") return;
-  const { reads } = role;
-  const position = reads.inFlight.findIndex(({ round }) => state.rules.matchesRound(response.round, round));
-  if (position < 0) return;
-  const covered = reads.inFlight.splice(0, state.rules.readRequestsCovered(position, reads.inFlight.length));
-  const tokens = covered.flatMap((request) => request.tokens);
-  if (response.confirmed) {
-    for (const token of tokens) reads.confirmed.push({ token, readIndex: response.readIndex });
-  } else {
-    const reason = `node ${from} could not confirm a read index`;
-    state.outbox.emitIgnored(from, response.type, "readUnconfirmed", reason);
-    for (const token of tokens) state.outbox.reject({ token, reason: "notLeader" });
-  }
-}
-
-// --------------------------------------------------------------------------------------------- both
 
 /** Releases the reads whose index is applied, and returns the rest. */
 function releaseConfirmed(state: ServerState, confirmed: ConfirmedRead[]): ConfirmedRead[] {
@@ -151,4 +89,19 @@ function releaseConfirmed(state: ServerState, confirmed: ConfirmedRead[]): Confi
   const isReady = (read: ConfirmedRead) => state.rules.mayReleaseRead(state.lastApplied, read.readIndex);
   for (const read of confirmed) if (isReady(read)) state.outbox.releaseRead(read.token);
   return confirmed.filter((read) => !isReady(read));
+}
+
+// ------------------------------------------------------------------ reads that wait for the next batch
+
+/** When the waiting reads get their round or request, unless an earlier one ends first. Infinity if there are none. */
+export function readsDueMs(state: ServerState): number {
+  const { role } = state;
+  if (role.name === "leader") return nextRoundMs(state, role);
+  return role.name === "follower" ? nextRequestMs(role) : Infinity;
+}
+
+/** Whether a read's confirmation has yet to start. If so, it will also hold for the reads that arrive now. */
+export function isReadWaiting({ role }: ServerState, token: number): boolean {
+  if (role.name === "follower") return role.reads.waiting.includes(token);
+  return role.name === "leader" && role.reads.waiting.some((read) => "token" in read && read.token === token);
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { OpenBatch } from "./pacing.ts";
 import type { Readings } from "./time/clock_readings.ts";
 import type { Progress } from "./replication/progress.ts";
 import type { Configuration, DiskState, NodeId, RaftEvent, RejoinResponse, VoteRejection } from "./types.ts";
@@ -30,8 +31,10 @@ export interface FollowerReads {
   /** Reads not yet covered by a ReadIndexRequest. */
   waiting: number[];
   /** The unanswered requests, oldest first: each nonce, with the reads that no earlier request covers. */
-  readonly inFlight: { readonly round: number; readonly tokens: readonly number[] }[];
+  readonly inFlight: (OpenBatch & { readonly round: number; readonly tokens: readonly number[] })[];
   requestedMs: number;
+  /** How long the network delays a request, according to the leader's last response (`pacing.ts`). */
+  networkDelayMs: number;
   /** Released once `readIndex` is applied. */
   confirmed: ConfirmedRead[];
 }
@@ -64,6 +67,10 @@ export interface Leader {
   /** The index of this term's initial no-op. */
   readonly termStartIndex: number;
   heartbeatDueMs: number;
+  /** The network delay to the nearest quorum that is responding (`pacing.ts`). */
+  quorumDelayMs: number;
+  /** When the last write or read arrived. */
+  lastRequestMs: number;
   /** How long entries have been waiting since the last commit, and how long that commit took (`timestamps.ts`). */
   readonly commitWait: { currentMs: number; previousMs: number };
   readonly reads: LeaderReads;
@@ -86,22 +93,30 @@ export interface LeaderTransfer {
   sentMs: number;
 }
 
-/** A local client's read, or a follower's ReadIndexRequest. */
-export type Read =
-  | { readonly token: number }
-  | { readonly from: NodeId; readonly round: number };
+/** A follower's ReadIndexRequest. */
+export interface FollowerRead {
+  readonly from: NodeId;
+  readonly round: number;
+}
 
-/** Linearizable reads pending on the leader. They move from `waiting` to `inRound` to `confirmed`. */
+/** A local client's read, or a follower's. */
+export type Read = { readonly token: number } | FollowerRead;
+
+/** Reads that wait for a quorum to acknowledge a round of heartbeats. */
+export interface ReadRound extends OpenBatch {
+  readonly round: number;
+  readonly readIndex: number;
+  readonly reads: readonly Read[];
+}
+
+/** Linearizable reads pending on the leader. They move from `waiting` to `rounds` to `confirmed`. */
 export interface LeaderReads {
   /** Not in a round yet. */
   waiting: Read[];
   /** The latest round. Each heartbeat starts one. */
   round: number;
-  /** Reads waiting for a quorum to acknowledge `awaitedRound`. */
-  inRound: readonly Read[];
-  awaitedRound: number;
-  /** The read index for `inRound`. */
-  roundReadIndex: number;
+  /** Oldest first. */
+  readonly rounds: ReadRound[];
   /** Released once `readIndex` is applied. */
   confirmed: ConfirmedRead[];
 }

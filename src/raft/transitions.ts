@@ -86,7 +86,9 @@ export function becomeLeader(state: ServerState, reason: RoleReason): void {
     progress,
     termStartIndex: lastIndex + 1,
     heartbeatDueMs: state.nowMs + state.options.heartbeatMs,
-    reads: { waiting: [], round: 0, inRound: [], awaitedRound: 0, roundReadIndex: 0, confirmed: [] },
+    quorumDelayMs: 0,
+    lastRequestMs: -Infinity,
+    reads: { waiting: [], round: 0, rounds: [], confirmed: [] },
     commitWait: { currentMs: 0, previousMs: 0 },
     readings: newReadings(),
     transfer: undefined,
@@ -143,8 +145,8 @@ function rejectReads(state: ServerState, next: Role["name"]): void {
     }
   }
   if (role.name !== "leader" || next === "leader") return;
-  const { waiting, inRound, confirmed } = role.reads;
-  for (const read of [...waiting, ...inRound, ...confirmed]) {
+  const { waiting, rounds, confirmed } = role.reads;
+  for (const read of [...waiting, ...rounds.flatMap(({ reads }) => reads), ...confirmed]) {
     // Followers retry their ReadIndexRequests themselves.
     if ("token" in read) state.outbox.reject({ token: read.token, reason: "leadershipLost" });
   }

@@ -165,7 +165,14 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     if (this.#applying !== undefined) return this.#state.clockMs;
     if (this.#requests.reads.hasReadable || this.#state.disk.hasResults) return this.#state.clockMs;
     const dueMs = Math.min(this.#batches.retryMs, this.#expiryTicker.dueMs(this.#state.nowMs));
-    return Math.min(this.#raft.nextWakeMs(), this.#state.clockMs + (dueMs - this.#state.nowMs));
+    const proposeInMs = this.#mayPropose ? this.#requests.writes.findDueMs() - this.#raft.nowMs : Infinity;
+    const waitMs = Math.min(dueMs - this.#state.nowMs, Math.max(0, proposeInMs));
+    return Math.min(this.#raft.nextWakeMs(), this.#state.clockMs + waitMs);
+  }
+
+  /** A leader's writes stay queued while too much waits for its disk. */
+  get #mayPropose(): boolean {
+    return !this.#batches.isFull || !this.#raft.isLeader;
   }
 
   get isLeader(): boolean {
@@ -272,9 +279,12 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   /**
    * Calls `onDone` from a flush, once the state has every write that was committed before this call, or with the
    * reason why no leader confirmed that.
+   *
+   * Returns a function that says whether the confirmation has yet to start. As long as that is so, `onDone` also covers
+   * the writes that are committed by then, and later reads can share it.
    */
-  readIndex(onDone: (failure: string | undefined) => void): void {
-    this.#requests.cluster.readIndex(onDone);
+  readIndex(onDone: (failure: string | undefined) => void): () => boolean {
+    return this.#requests.cluster.readIndex(onDone);
   }
 
   /** While anything observes the state, a follower learns of each commit without waiting for a heartbeat. */
@@ -371,7 +381,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#checkServing();
     const timeoutChange = this.#timeoutChanges.observe(this.#raft.electionTimeoutMs, this.#state.nowMs);
     if (timeoutChange !== undefined) this.#state.emit(timeoutChange);
-    if (!this.#batches.isFull || !this.#raft.isLeader) this.#requests.writes.propose();
+    if (this.#mayPropose) this.#requests.writes.propose();
     this.#requests.reads.beginFlush();
     this.#expiryTicker.maybeLog(this.#state.nowMs, this.#state.quotas);
     if (this.#applying !== undefined) this.#resumeApplying(this.#applying.entry);

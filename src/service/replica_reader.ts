@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { IdMap } from "../../packraft/mod.ts";
 import {
   clientClosed,
   NoLeaderError,
@@ -11,6 +12,7 @@ import {
   TimeoutError,
 } from "../calls/mod.ts";
 import type { KeyValueMachine } from "../kv/mod.ts";
+import { MAX_OPEN_BATCHES } from "../raft/mod.ts";
 import { type Platform, type Priority, Semaphore, type Timers } from "../runtime/mod.ts";
 import { mayHaveLeft, type Presence, type ServiceBackend } from "./requests/mod.ts";
 
@@ -18,6 +20,11 @@ import { mayHaveLeft, type Presence, type ServiceBackend } from "./requests/mod.
 export const REQUEST_TIMEOUT_MS = 20_000;
 /** How often deadlines and signals are checked, and a rejected barrier is retried. */
 const SWEEP_MS = 20;
+/**
+ * A barrier stays open until its read index is applied, even after its reads have timed out. Without a limit, they would
+ * pile up on a node that lags.
+ */
+const MAX_OPEN_BARRIERS = 2 * MAX_OPEN_BATCHES;
 /** A node that lags by more than this, because of its disk for example, acknowledges writes before it applies them. */
 const MAX_APPLY_WAIT_MS = { etcd: 500, other: 40 };
 /**
@@ -33,6 +40,13 @@ interface Wait {
   readonly isReady?: () => boolean;
 }
 
+/** Reads that share a read index. */
+interface Barrier {
+  readonly reads: IdMap<Wait>;
+  /** Whether its confirmation has yet to start. If not, a write may have been acknowledged since. */
+  readonly acceptsReads: () => boolean;
+}
+
 export type ServicePlatform = Timers & Pick<Platform, "random" | "randomBytes">;
 
 export class ReplicaReader {
@@ -40,12 +54,14 @@ export class ReplicaReader {
   readonly platform: ServicePlatform;
   /** See `EtcdService.exportState`. */
   readonly exports = new Semaphore(1);
-  /** Reads that arrive during a barrier need the next one. */
-  #nextReads = new Set<Wait>();
-  #barrierReads = new Set<Wait>();
-  #barrier: "idle" | "running" | "rejected" = "idle";
+  /** Oldest first. The Raft core decides when each one's confirmation starts. */
+  #barriers: Barrier[] = [];
+  /** Reads that have no barrier yet. */
+  #nextReads = new IdMap<Wait>();
+  /** After a rejection, the next barrier waits for the sweep. */
+  #nextBarrier: "idle" | "scheduled" | "rejected" = "idle";
   /** Checked after every flush. */
-  readonly #conditions = new Set<Wait>();
+  readonly #conditions = new IdMap<Wait>();
   /** The newest write that was acknowledged before it was applied here. */
   readonly #acknowledgedVersions = { etcd: 0, other: 0 };
   #cancelSweep: (() => void) | undefined;
@@ -97,8 +113,12 @@ export class ReplicaReader {
         this.#run("request", work.bind(undefined, usesLocal()), succeed, fail);
       };
       if (isReady()) return resume();
-      this.#add(stale ? this.#conditions : this.#nextReads, { limits, fail, resume, isReady });
-      if (!stale && this.#barrier === "idle") this.#startBarrier();
+      const wait = { limits, fail, resume, isReady };
+      if (stale) return this.#add(this.#conditions, wait);
+      const newest = this.#barriers.at(-1);
+      if (newest?.acceptsReads()) return this.#add(newest.reads, wait);
+      this.#add(this.#nextReads, wait);
+      this.#maybeStartBarrier();
     });
   }
 
@@ -161,37 +181,46 @@ export class ReplicaReader {
     });
   }
 
-  #startBarrier(): void {
-    this.#barrier = this.#nextReads.size === 0 ? "idle" : "running";
-    if (this.#barrier === "idle") return;
+  #maybeStartBarrier(): void {
+    if (this.#nextBarrier !== "idle" || this.#nextReads.size === 0) return;
+    if (this.#barriers.length >= MAX_OPEN_BARRIERS) return;
+    this.#nextBarrier = "scheduled";
     this.platform.soon(() => {
-      [this.#barrierReads, this.#nextReads] = [this.#nextReads, this.#barrierReads];
-      this.backend.readIndex((failure) => this.platform.soon(() => this.#endBarrier(failure === undefined)));
+      const reads = this.#nextReads;
+      this.#nextReads = new IdMap();
+      this.#nextBarrier = "idle";
+      const acceptsReads = this.backend.readIndex((failure) =>
+        this.platform.soon(() => this.#endBarrier(reads, failure === undefined))
+      );
+      this.#barriers.push({ reads, acceptsReads });
     });
   }
 
-  #endBarrier(isConfirmed: boolean): void {
-    const reads = this.#barrierReads;
-    this.#barrierReads = new Set();
+  #endBarrier(reads: IdMap<Wait>, isConfirmed: boolean): void {
+    this.#barriers = this.#barriers.filter((barrier) => barrier.reads !== reads);
     if (isConfirmed) {
-      this.#startBarrier();
-      for (const read of reads) read.resume?.();
+      this.#maybeStartBarrier();
+      for (const read of reads.values()) read.resume?.();
     } else {
-      this.#nextReads = reads.union(this.#nextReads);
-      this.#barrier = "rejected";
+      for (const read of reads.values()) this.#nextReads.add(read);
+      if (this.#nextBarrier === "idle") this.#nextBarrier = "rejected";
     }
+  }
+
+  #listWaits(): IdMap<Wait>[] {
+    return [this.#conditions, ...this.#barriers.map(({ reads }) => reads), this.#nextReads];
   }
 
   readonly #checkConditions = (): void => resumeReady(this.#conditions);
 
-  #add(waits: Set<Wait>, wait: Wait): void {
+  #add(waits: IdMap<Wait>, wait: Wait): void {
     waits.add(wait);
     this.#cancelSweep ??= this.platform.after(SWEEP_MS, this.#sweep);
   }
 
   readonly #sweep = (): void => {
     this.#cancelSweep = undefined;
-    [this.#conditions, this.#barrierReads, this.#nextReads].forEach(resumeReady);
+    this.#listWaits().forEach(resumeReady);
     const pendingCount = this.#expire(
       this.platform.now(),
       () =>
@@ -201,22 +230,23 @@ export class ReplicaReader {
           )
           : new TimeoutError("the read timed out: this node could not confirm that its state is current"),
     );
-    if (this.#barrier === "rejected") this.#startBarrier();
+    if (this.#nextBarrier === "rejected") {
+      this.#nextBarrier = "idle";
+      this.#maybeStartBarrier();
+    }
     if (pendingCount > 0) this.#cancelSweep ??= this.platform.after(SWEEP_MS, this.#sweep);
   };
 
   /** Returns how many waits remain. */
   #expire(nowMs: number, createError: () => Error): number {
     let error: Error | undefined;
-    return [this.#barrierReads, this.#nextReads, this.#conditions].reduce((count, waits) => {
-      for (const wait of waits) {
-        const { deadlineMs, signal } = wait.limits;
-        if ((nowMs >= deadlineMs || signal?.aborted) && waits.delete(wait)) {
-          wait.fail(error ??= createError());
-        }
-      }
-      return count + waits.size;
-    }, 0);
+    let count = 0;
+    for (const waits of this.#listWaits()) {
+      const isOver = ({ limits }: Wait) => nowMs >= limits.deadlineMs || limits.signal?.aborted === true;
+      for (const wait of waits.takeWhere(isOver)) wait.fail(error ??= createError());
+      count += waits.size;
+    }
+    return count;
   }
 }
 
@@ -228,6 +258,6 @@ export function cannotServeError(): NoLeaderError {
   );
 }
 
-function resumeReady(waits: Set<Wait>): void {
-  for (const wait of waits) if (wait.isReady?.() && waits.delete(wait)) wait.resume?.();
+function resumeReady(waits: IdMap<Wait>): void {
+  for (const wait of waits.takeWhere(({ isReady }) => isReady?.() === true)) wait.resume?.();
 }

@@ -1,7 +1,7 @@
-/** Linearizable reads on followers and learners (thesis §6.4; src/raft/reads.ts). */
+/** Linearizable reads on followers and learners (thesis §6.4; src/raft/follower_reads.ts). */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import type { ReadIndexResponse } from "../../packraft/mod.ts";
-import type { Ready } from "../../src/raft/mod.ts";
+import { RAFT_RULES, type Ready } from "../../src/raft/mod.ts";
 import { TestCluster } from "./cluster.ts";
 import {
   acknowledge,
@@ -31,6 +31,9 @@ import expected from "./testdata/follower_reads.golden" with { type: "text" };
 const golden = goldenFile(import.meta, expected);
 
 const VOTERS = [1, 2, 3];
+/** With five, the leader and one follower are no quorum. */
+const FIVE_VOTERS = [1, 2, 3, 4, 5];
+const REQUEST = { type: "ReadIndexRequest", term: 2, round: 99 } as const;
 
 /** Node 2, which follows node 1 in term 2, has four entries, and has applied two. */
 function follower(): TestServer {
@@ -56,7 +59,15 @@ function sentRound(ready: Ready): number {
 }
 
 function readIndexResponse(round: number, readIndex: number): ReadIndexResponse {
-  return { type: "ReadIndexResponse", term: 2, requestTerm: 2, round, confirmed: true, readIndex };
+  return {
+    type: "ReadIndexResponse",
+    term: 2,
+    requestTerm: 2,
+    round,
+    confirmed: true,
+    readIndex,
+    networkDelayMs: 0,
+  };
 }
 
 function notLeader(...tokens: number[]) {
@@ -193,10 +204,9 @@ Deno.test("a follower ignores responses to ReadIndex requests sent before its re
 // -------------------------------------------------------------------------------------------- leader
 
 Deno.test("a leader responds to ReadIndex once a quorum confirms its leadership", () => {
-  const leader = createSettledLeader(VOTERS, 2);
-  leader.receive(2, { type: "ReadIndexRequest", term: 2, round: 99 });
-  const responses = findSent(leader.take(), "ReadIndexResponse");
-  assertEquals(responses, []);
+  const leader = createSettledLeader(FIVE_VOTERS, 2);
+  assertEquals(findSent(leader.receive(2, REQUEST), "ReadIndexResponse"), []);
+  assertEquals(findSent(acknowledge(leader, 4), "ReadIndexResponse"), []);
   const ready = acknowledge(leader, 3);
   assertEquals(findSent(ready, "ReadIndexResponse"), [{ to: 2, message: readIndexResponse(99, 1) }]);
 });
@@ -211,13 +221,14 @@ Deno.test("a leader without a quorum does not respond to ReadIndex", () => {
 });
 
 Deno.test("heartbeats sent before a ReadIndex request do not confirm it", () => {
-  const leader = createSettledLeader(VOTERS, 2);
+  const leader = createSettledLeader(FIVE_VOTERS, 2);
   leader.wait(HEARTBEAT_MS);
   leader.settle();
   leader.step({ kind: "message", from: 2, message: { type: "ReadIndexRequest", term: 2, round: 99 } });
   leader.settle();
   const late = appendResponse({ term: 2, matchIndex: 1, prevLogIndex: 1, readRound: 0 });
   for (const from of [2, 3]) assertEquals(findSent(leader.receive(from, late), "ReadIndexResponse"), []);
+  acknowledge(leader, 2);
   assertEquals(findSent(acknowledge(leader, 3), "ReadIndexResponse").length, 1, "the new round confirms it");
 });
 
@@ -231,7 +242,13 @@ Deno.test("a new leader returns a read index only after committing an entry in i
 });
 
 Deno.test("ReadIndex is rejected immediately unless the receiver leads the request's term", () => {
-  const unconfirmed = { type: "ReadIndexResponse", confirmed: false, readIndex: 0, round: 5 } as const;
+  const unconfirmed = {
+    type: "ReadIndexResponse",
+    confirmed: false,
+    readIndex: 0,
+    round: 5,
+    networkDelayMs: 0,
+  } as const;
   assertReady(follower().receive(3, { type: "ReadIndexRequest", term: 2, round: 5 }), {
     messages: toEach([3], { ...unconfirmed, term: 2, requestTerm: 2 }),
   });
@@ -242,14 +259,13 @@ Deno.test("ReadIndex is rejected immediately unless the receiver leads the reque
 });
 
 Deno.test("local and follower reads share a round", () => {
-  const leader = createSettledLeader(VOTERS, 2);
+  const leader = createSettledLeader(FIVE_VOTERS, 2);
   leader.read(70);
   leader.step({ kind: "message", from: 2, message: { type: "ReadIndexRequest", term: 2, round: 5 } });
   leader.step({ kind: "message", from: 3, message: { type: "ReadIndexRequest", term: 2, round: 6 } });
-  assertEquals(findSent(leader.settle(), "AppendEntriesRequest").map(({ message }) => message.readRound), [
-    1,
-    1,
-  ]);
+  const heartbeats = findSent(leader.settle(), "AppendEntriesRequest");
+  assertEquals(heartbeats.map(({ message }) => message.readRound), [1, 1, 1, 1]);
+  acknowledge(leader, 3);
   const ready = acknowledge(leader, 2);
   assertEquals([
     ready.reads,
@@ -258,6 +274,64 @@ Deno.test("local and follower reads share a round", () => {
     [70],
     [[2, 5], [3, 6]],
   ]);
+});
+
+// ------------------------------------------------------------------------ without a round of heartbeats
+
+/** Whether the leader responds to a request without waiting for a round. */
+function isConfirmedByRequest(leader: TestServer, from: number, incarnation = 0): boolean {
+  leader.step({ kind: "message", from, incarnation, message: REQUEST });
+  return findSent(leader.take(), "ReadIndexResponse").length > 0;
+}
+
+Deno.test("a voter's request confirms the leader of two or three, which also sends it the commit index", () => {
+  for (const voters of [[1, 2], VOTERS]) {
+    const leader = createSettledLeader(voters, 2);
+    const { messages } = leader.receive(2, REQUEST);
+    const sent = messages.map((
+      { to, message },
+    ) => [to, "leaderCommit" in message ? message.leaderCommit : message]);
+    assertEquals(sent, [[2, readIndexResponse(99, 1)], [2, 1]]);
+    assertReady(leader.receive(2, REQUEST), { messages: toEach([2], readIndexResponse(99, 1)) });
+  }
+});
+
+Deno.test("a request does not confirm the leader's own reads, nor a learner's", () => {
+  const configuration = initialConfiguration(VOTERS, [4]);
+  const leader = createSettledLeader(VOTERS, 2, [], { configuration });
+  leader.read(70);
+  assert(!isConfirmedByRequest(leader, 4));
+  const ready = leader.receive(2, REQUEST);
+  assertEquals([ready.reads, findSent(ready, "ReadIndexResponse").map(({ to }) => to)], [[], [2]]);
+});
+
+Deno.test("a request does not confirm the leader of four", () => {
+  assert(!isConfirmedByRequest(createSettledLeader([1, 2, 3, 4], 2), 2));
+});
+
+Deno.test("a request does not confirm the leader until a change of membership is committed", () => {
+  const leader = createSettledLeader([1, 2, 3, 4], 2);
+  leader.changeMembers(70, { kind: "deregister", id: 4 });
+  leader.settle();
+  assert(!isConfirmedByRequest(leader, 2));
+  acknowledge(leader, 3);
+  assert(isConfirmedByRequest(leader, 2));
+});
+
+Deno.test("a request does not confirm a leader that is removing itself", () => {
+  const leader = createSettledLeader([1, 2, 3, 4], 2);
+  leader.changeMembers(70, { kind: "deregister", id: 1 });
+  leader.settle();
+  assert(!isConfirmedByRequest(leader, 2));
+  // Such a leader steps down once the change is committed, so only the rule itself shows this condition alone.
+  const facts = { quorum: 2, isSenderVoter: true, isSenderCurrent: true, hasCommittedInTerm: true };
+  const confirms = (isLeaderVoter: boolean) =>
+    RAFT_RULES.requestConfirmsLeader({ ...facts, isConfigurationCommitted: true, isLeaderVoter });
+  assertEquals([confirms(true), confirms(false)], [true, false]);
+});
+
+Deno.test("a request from an incarnation that is not the configured one does not confirm the leader", () => {
+  assert(!isConfirmedByRequest(createSettledLeader(VOTERS, 2), 2, 7));
 });
 
 // ------------------------------------------------------------------------------------------- cluster

@@ -29,6 +29,36 @@ Deno.test("reads share a barrier, and time out after 20 s whether they are queue
   assertEquals(await pass(1_100), Array(5).fill("read timeout"));
 });
 
+Deno.test("a read joins a barrier only until its confirmation starts, and does not wait for earlier ones", async () => {
+  const { node, store, track, pass } = createNode();
+  const barriers: (() => void)[] = [];
+  node.onBarrier = (confirm) => barriers.push(confirm);
+  for (const name of ["first", "second", "third"]) {
+    node.isBarrierWaiting = name === "third";
+    track(name, store.version());
+    await pass(0);
+  }
+  assertEquals(barriers.length, 2);
+  barriers[0]!();
+  assertEquals(await pass(0), ["first"]);
+  barriers[1]!();
+  assertEquals(await pass(0), ["second", "third"]);
+});
+
+Deno.test("a node that lags keeps a bounded number of barriers, and then serves every read", async () => {
+  const { node, store, track, pass } = createNode();
+  const barriers: (() => void)[] = [];
+  node.onBarrier = (confirm) => barriers.push(confirm);
+  for (let i = 0; i < 50; i++) {
+    track("read", store.version());
+    await pass(0);
+  }
+  assertEquals(barriers.length, 32);
+  node.onBarrier = (confirm) => confirm();
+  for (const confirm of barriers) confirm();
+  assertEquals(await pass(0), Array(50).fill("read"));
+});
+
 Deno.test("a lagging node acknowledges a write only if it has a leader, and stale reads then wait for it", async () => {
   const { node, track, pass, put } = createNode();
   const read = () => track("read", node.reader.read({ stale: true }, () => {}));

@@ -10,6 +10,7 @@
  */
 import type { ClientRequest, ClientResponse } from "../../../packraft/mod.ts";
 import { getReadMode, needsLeader } from "./response_types.ts";
+import { NearestServers } from "./nearest_servers.ts";
 import type { Outcome } from "../transport/connection.ts";
 import { type Attempt, isUnresponsive } from "./retry_policy.ts";
 import type { EventPlatform } from "../transport/event_platform.ts";
@@ -30,7 +31,8 @@ interface UnresponsiveServer {
 export class ServerOrder {
   readonly #configured: readonly ServerAddress[];
   readonly #servers: Servers;
-  readonly #platform: Pick<EventPlatform, "now" | "random">;
+  readonly #platform: Pick<EventPlatform, "now">;
+  readonly #nearest: NearestServers;
   readonly #prefersFirst: boolean;
   /** Keyed by address, with the most recent failure last. */
   readonly #unresponsive = new Map<string, UnresponsiveServer>();
@@ -49,6 +51,7 @@ export class ServerOrder {
     this.#configured = this.#responsive = listed;
     this.#servers = servers;
     this.#platform = platform;
+    this.#nearest = new NearestServers(servers, platform);
   }
 
   /** True if no server has responded yet, or all are unresponsive. */
@@ -115,8 +118,8 @@ export class ServerOrder {
     if (first !== undefined) return this.#findIndex([first]);
     if (needsLeader(request)) return this.#findIndex(this.#leaderHints);
     if (this.#prefersFirst || getReadMode(request) !== "any") return 0;
-    // Reads that any node can serve are spread over the nodes.
-    return Math.floor(this.#platform.random() * this.#responsive.length);
+    if (this.#responsive.length <= 1) return 0;
+    return this.#responsive.indexOf(this.#nearest.choose(this.#responsive));
   }
 
   /** The index of the first responsive one among `servers`, or 0. */

@@ -65,6 +65,15 @@ export function isRecentlyActive(state: ServerState, leader: Leader, node: NodeI
   return state.nowMs - lastContactMs <= state.electionTimeout.maxMs + roundTripMs;
 }
 
+/** If the nearest follower stops responding, commits depend on a more distant one. */
+export function findQuorumDelayMs(state: ServerState, leader: Leader): number {
+  const delaysMs = state.isVoter ? [0] : [];
+  for (const [node, { networkDelay }] of leader.progress) {
+    if (state.isCounted(node) && isRecentlyActive(state, leader, node)) delaysMs.push(networkDelay.ms);
+  }
+  return delaysMs.sort((a, b) => a - b)[state.quorum - 1] ?? 0;
+}
+
 export function recordContact(state: ServerState, progress: Progress): void {
   maybeResetDispute(state, progress); // needs the previous lastContactMs
   progress.lastContactMs = state.nowMs;

@@ -4,8 +4,7 @@
  *
  * @module
  */
-import type { ClientResponse } from "../../../packraft/mod.ts";
-import type { ClientRequestOf } from "../../../packraft/mod.ts";
+import { type ClientRequestOf, type ClientResponse, IdMap } from "../../../packraft/mod.ts";
 import type { MemberChange, Rejected, Transferred } from "../../raft/mod.ts";
 import { type ClusterRequest, WAIT_DESCRIPTIONS } from "./request_context.ts";
 import { membersResponse, shuttingDown, validateMember } from "./responses.ts";
@@ -19,7 +18,7 @@ export class ClusterRequests<Requester> {
     { readonly requester: Requester; readonly type: ClusterRequest["type"] }
   >();
   /** Callbacks for the transfers and read indexes that the node itself requested. */
-  readonly #callbacks = new Map<number, (failure: string | undefined) => void>();
+  readonly #callbacks = new IdMap<(failure: string | undefined) => void>();
 
   constructor(state: ReplicaState<Requester>) {
     this.#state = state;
@@ -68,10 +67,12 @@ export class ClusterRequests<Requester> {
   }
 
   /** See `Replica.readIndex`. */
-  readIndex(onDone: (failure: string | undefined) => void): void {
-    const token = this.#state.nextToken();
+  readIndex(onDone: (failure: string | undefined) => void): () => boolean {
+    const { raft, nextToken } = this.#state;
+    const token = nextToken();
     this.#callbacks.set(token, onDone);
-    this.#state.raft.step({ kind: "read", token, allowFollower: true });
+    raft.step({ kind: "read", token, allowFollower: true });
+    return () => raft.isReadWaiting(token);
   }
 
   /** Once a membership change is in the log, it is tracked as a pending write. */

@@ -77,6 +77,11 @@ export class WriteRequests<Requester> {
     this.#proposals.propose();
   }
 
+  /** See {@linkcode ProposalQueue.findDueMs}. */
+  findDueMs(): number {
+    return this.#proposals.findDueMs();
+  }
+
   /** Removes and returns the writes of an accepted or rejected proposal, if it came from this handler. */
   take(token: number): EntryWrites<Requester> | undefined {
     return this.#proposals.take(token);

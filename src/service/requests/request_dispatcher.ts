@@ -46,7 +46,7 @@ export interface ServiceBackend {
   /** Records a successful request of this node's own callers in the metrics. Each API records its failures. */
   recordLatency(kind: "read" | "write", durationMs: number): void;
   /** See `Replica.readIndex`. */
-  readIndex(onDone: (failure: string | undefined) => void): void;
+  readIndex(onDone: (failure: string | undefined) => void): () => boolean;
   /** Returns undefined if the node has stopped. */
   subscribe(
     identity: Identity,
@@ -150,9 +150,11 @@ export class RequestDispatcher implements ServiceBackend {
     this.#options.latencies?.[kind].add(durationMs);
   }
 
-  readIndex(onDone: (failure: string | undefined) => void): void {
+  readIndex(onDone: (failure: string | undefined) => void): () => boolean {
     const { loop, replica } = this.#options;
-    loop.handle("a read", () => replica.readIndex(onDone));
+    let isWaiting = () => false; // if the node has stopped
+    loop.handle("a read", () => isWaiting = replica.readIndex(onDone));
+    return isWaiting;
   }
 
   subscribe(

@@ -160,6 +160,7 @@ Deno.test("a follower serves mode any once it has applied the leader's read inde
   const { round } = sent.message;
   fixture.receive(2, {
     type: "ReadIndexResponse",
+    networkDelayMs: 0,
     term: 1,
     requestTerm: 1,
     round,
@@ -179,6 +180,7 @@ Deno.test("an unconfirmed follower read is redirected, or fails if there is no l
   const { round } = sent.message;
   fixture.receive(2, {
     type: "ReadIndexResponse",
+    networkDelayMs: 0,
     term: 1,
     requestTerm: 1,
     round,

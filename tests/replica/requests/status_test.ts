@@ -210,6 +210,7 @@ Deno.test("leaders and followers count unconfirmed and unapplied reads", () => {
   assertEquals([fetchStatus(follower).readsUnconfirmed, fetchStatus(follower).readsUnapplied], [1, 0]);
   const confirmed = {
     type: "ReadIndexResponse",
+    networkDelayMs: 0,
     term: 1,
     requestTerm: 1,
     confirmed: true,

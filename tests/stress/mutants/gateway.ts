@@ -8,7 +8,7 @@ export default [
     name: "reads skip the read index",
     file: "src/service/replica_reader.ts",
     find: "this.backend.readIndex((failure)",
-    replace: "((onDone: (failure?: string) => void) => onDone())((failure)",
+    replace: "((onDone: (failure?: string) => void) => (onDone(), () => false))((failure)",
     test,
   },
   {
@@ -21,8 +21,8 @@ export default [
   {
     name: "a read joins the barrier in flight",
     file: "src/service/replica_reader.ts",
-    find: "this.#conditions : this.#nextReads,",
-    replace: "this.#conditions : this.#barrierReads.size > 0 ? this.#barrierReads : this.#nextReads,",
+    find: "if (newest?.acceptsReads())",
+    replace: "if (newest !== undefined)",
     test,
   },
   {

@@ -1,0 +1,92 @@
+/**
+ * Chooses the server for a read that any node can serve.
+ *
+ * With a node in each of three zones, a random choice sends two reads in three to another zone. Always choosing the
+ * quickest node would be as bad within one zone: all reads would go to whichever happened to win. So reads are spread
+ * over all servers but those that are clearly farther or slower than another.
+ *
+ * A read says little about distance, because it includes the node's own round trip to the leader. Pings are timed
+ * instead. They are sent only along with reads, so an idle client sends none.
+ *
+ * @module
+ */
+import type { EventPlatform } from "../transport/event_platform.ts";
+import type { ServerAddress } from "../transport/platform.ts";
+import { NO_DEADLINE, type Servers } from "./servers.ts";
+
+const PING_INTERVAL_MS = 1_000;
+/** The shortest of this many pings is the current response time. One alone may have met a pause, or a new connection. */
+const RECENT_PING_COUNT = 3;
+/** The shortest of this many is the distance, which load does not inflate. */
+const KEPT_PING_COUNT = 30;
+/** A node that responds this much later than its distance explains is slow, and not just busy. */
+const TOLERATED_DELAY_MS = 25;
+/** A server is clearly worse than another if it takes this many times as long, plus the margin. */
+const CLEAR_FACTOR = 2;
+const CLEAR_MARGIN_MS = 0.5;
+
+/** What the pings to one server show. Until there are enough, it is neither avoided nor preferred. */
+class PingTimes {
+  /** Infinity while a ping is in flight. */
+  pingAtMs = -Infinity;
+  /** What a request to it takes now. */
+  recentMs = Infinity;
+  /** What a request to it takes at best. */
+  bestCaseMs = 0;
+  #timesMs: number[] = [];
+
+  record(timeMs: number, nowMs: number): void {
+    this.#timesMs = [...this.#timesMs, timeMs].slice(-KEPT_PING_COUNT);
+    const hasEnough = this.#timesMs.length >= RECENT_PING_COUNT;
+    this.pingAtMs = hasEnough ? nowMs + PING_INTERVAL_MS : nowMs;
+    if (!hasEnough) return;
+    this.recentMs = Math.min(...this.#timesMs.slice(-RECENT_PING_COUNT));
+    this.bestCaseMs = Math.max(Math.min(...this.#timesMs), this.recentMs - TOLERATED_DELAY_MS);
+  }
+
+  /** The server is avoided until it responds again. */
+  recordFailure(nowMs: number): void {
+    this.pingAtMs = nowMs + PING_INTERVAL_MS;
+    this.recentMs = Infinity;
+    this.bestCaseMs = Infinity;
+  }
+}
+
+export class NearestServers {
+  readonly #servers: Servers;
+  readonly #platform: Pick<EventPlatform, "now" | "random">;
+  /** Only the servers that have been chosen before, so that a client which reads once needs one connection. */
+  readonly #times = new Map<ServerAddress, PingTimes>();
+
+  constructor(servers: Servers, platform: Pick<EventPlatform, "now" | "random">) {
+    this.#servers = servers;
+    this.#platform = platform;
+  }
+
+  /** Returns one of `candidates`, which must not be empty, and pings those that are due. */
+  choose(candidates: readonly ServerAddress[]): ServerAddress {
+    let quickestMs = Infinity;
+    for (const server of candidates) {
+      const times = this.#times.get(server);
+      if (times === undefined) continue;
+      if (times.pingAtMs <= this.#servers.cachedNowMs) this.#ping(server, times);
+      quickestMs = Math.min(quickestMs, times.recentMs);
+    }
+    const limitMs = CLEAR_FACTOR * quickestMs + CLEAR_MARGIN_MS;
+    const nearest = candidates.filter((server) => (this.#times.get(server)?.bestCaseMs ?? 0) <= limitMs);
+    const chosen = nearest[Math.floor(this.#platform.random() * nearest.length)]!;
+    if (!this.#times.has(chosen)) this.#times.set(chosen, new PingTimes());
+    return chosen;
+  }
+
+  #ping(server: ServerAddress, times: PingTimes): void {
+    if (this.#servers.isClosed) return;
+    const sentMs = this.#platform.now();
+    times.pingAtMs = Infinity;
+    this.#servers.attempt(server, { type: "PingRequest" }, NO_DEADLINE, (outcome) => {
+      const nowMs = this.#platform.now();
+      if (outcome.kind === "responded") times.record(nowMs - sentMs, nowMs);
+      else times.recordFailure(nowMs);
+    });
+  }
+}
