@@ -32,6 +32,7 @@ import {
   VALUE,
 } from "./measurement.ts";
 import { measureQueues } from "./queues.ts";
+import { measureZones } from "./zones.ts";
 
 interface Part {
   readonly title: string;
@@ -66,6 +67,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     measure: measureCoordination,
     needsEtcd: true,
   },
+  "zones": { title: "Round trips across zones", measure: measureZones, needsEtcd: true },
   "recovery": { title: "Failover and restart", measure: measureRecovery, needsEtcd: true },
   "partition": { title: "A lock on a partitioned leader", measure: measurePartition },
   "deno-kv": { title: "Deno KV", measure: measureDenoKv },

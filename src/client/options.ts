@@ -70,7 +70,8 @@ export interface ClientOptions {
   /** Allows sending `token` to non-loopback hosts without TLS, or with optional TLS. Use it only on a trusted network. */
   readonly insecure?: boolean | undefined;
   /**
-   * Which nodes serve reads. "any" is also linearizable: followers check with the leader. Default: "leader".
+   * Which nodes serve reads. "any" is also linearizable: followers check with the leader. It prefers the nodes that
+   * are clearly nearer, and spreads reads among equals. Default: "leader".
    */
   readonly readFrom?: "leader" | "any" | undefined;
   /** Called when the client follows a redirect to the leader. */

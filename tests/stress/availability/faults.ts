@@ -10,10 +10,18 @@ export const PROXY_HOST = "127.0.0.2";
 /** An fsync delay that outlasts any run. */
 export const HUNG_MS = 1e9;
 
-/** Forwards a port of `PROXY_HOST` to the same port of `HOST`. It adds latency without limiting the bandwidth. */
-export function startProxy(port: number, roundTripMs: number): Disposable {
+/**
+ * Forwards a port of `PROXY_HOST` to the same port of `HOST`. It adds latency without limiting the bandwidth.
+ *
+ * @param roundTripMs if it is a function, its result may change only while no data is in transit
+ */
+export function startProxy(port: number, roundTripMs: number | (() => number)): Disposable {
   const sockets = new Set<Socket>();
-  const later = (action: () => void) => setTimeout(action, roundTripMs / 2);
+  const later = (action: () => void) => {
+    const delayMs = (typeof roundTripMs === "number" ? roundTripMs : roundTripMs()) / 2;
+    if (delayMs === 0) action();
+    else setTimeout(action, delayMs);
+  };
   const forward = (from: Socket, to: Socket) => {
     sockets.add(from);
     from.setNoDelay().on("error", () => {}) // "close" follows
