@@ -7,7 +7,7 @@ import { copyEntries, EtcdService } from "../../../src/service/mod.ts";
 import { hashBytes, type Principal, type Subscription } from "../../../src/state_machine/mod.ts";
 import { FakeNode } from "../service/fake_node.ts";
 import { encodeStoreQuery } from "./store_commands.ts";
-import type { StoreCalls } from "../../../src/calls/mod.ts";
+import { pickCallOptions, type StoreCalls } from "../../../src/calls/mod.ts";
 
 export const ALL = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 const EMPTY = new Uint8Array();
@@ -19,7 +19,9 @@ export class Harness {
   readonly calls = this.node.createService();
   readonly etcd = new EtcdService(this.calls, copyEntries);
   /** Only for calls that need no connection of their own. */
-  readonly client = new Client(this.calls as StoreCalls as RpcCalls);
+  readonly client = new Client(
+    Object.assign(this.calls, { shareTimeout: pickCallOptions }) as StoreCalls as RpcCalls,
+  );
   index = 1;
   elapsedMs = 1;
   principal: Principal | undefined;
