@@ -87,3 +87,14 @@ testOnLoopback("drafty_keys is omitted for a state machine without an item count
   const { text } = await cluster.get(1, "/metrics");
   assertEquals(text.match(/^drafty_(keys|data_bytes) .*/gm), ["drafty_data_bytes 8"]);
 });
+
+testOnLoopback("an etcd method that is not implemented does not count as an internal error", async () => {
+  await using node = await HttpNode.start();
+  const response = await node.fetch("/v3/auth/enable", { method: "POST" });
+  await response.body?.cancel();
+  assertEquals(response.status, 501);
+  const { text } = await node.get("/metrics");
+  assertEquals(text.match(/^drafty_requests_failed_total\{.*[1-9]$/gm), [
+    'drafty_requests_failed_total{code="no_such_path"} 1',
+  ]);
+});
