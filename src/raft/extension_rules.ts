@@ -51,6 +51,9 @@ const EXTENSION_RULES = {
   /**
    * A follower's reads need no round of heartbeats if it and the leader are a quorum, because its request shows that
    * both were in this term after those reads arrived. This is not in the thesis; see `follower_reads.ts`.
+   *
+   * `isLeaderVoter`, `isSenderCurrent` and `isConfigurationCommitted` have unit tests instead of mutants, because they
+   * back each other up. A leader is no voter, and a superseded sender is heard, only while a change is uncommitted.
    */
   requestConfirmsLeader: (facts: ReadRequestFacts): boolean =>
     facts.quorum <= 2 &&

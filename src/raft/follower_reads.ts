@@ -23,7 +23,7 @@
  */
 import type { ReadIndexRequest, ReadIndexResponse } from "../../packraft/mod.ts";
 import { findMember } from "./membership/configurations.ts";
-import { nextBatchMs } from "./pacing.ts";
+import { nextBatchMs, USUAL_READ_BATCHES } from "./pacing.ts";
 import type { Follower, FollowerRead, Leader } from "./role.ts";
 import type { ServerState } from "./state.ts";
 import type { NodeId } from "./types.ts";
@@ -52,7 +52,7 @@ export function maybeRequestReadIndex(state: ServerState, follower: Follower): v
 
 export function nextRequestMs({ leader, reads }: Follower): number {
   if (leader === 0 || reads.waiting.length === 0) return Infinity;
-  return nextBatchMs(reads.inFlight, 1, reads.networkDelayMs);
+  return nextBatchMs(reads.inFlight, USUAL_READ_BATCHES, reads.networkDelayMs);
 }
 
 export function handleReadIndexResponse(state: ServerState, from: NodeId, response: ReadIndexResponse): void {

@@ -14,13 +14,19 @@
 
 /** Below this delay, waiting for an open batch costs less than extra batches do. */
 const SLOW_NETWORK_MS = 4;
-/** Limits what a leader that has lost its quorum adds to its log, and so the writes whose outcome is unknown. */
+/**
+ * Limits the small batches that a leader adds to its log after it has lost its quorum, and so the writes whose outcome
+ * is unknown. A full batch of writes is never held back (`proposal_queue.ts`).
+ */
 export const MAX_OPEN_BATCHES = 16;
-/** Fewer than may be open, because a batch of writes also waits for an fsync. */
+/** Below the limit, because a batch of writes stays open for a round trip and an fsync. */
 const BATCHES_PER_ROUND_TRIP = 12;
 const MIN_SPACING_MS = 2;
 /** On an idle leader, this many heartbeats take a second or two. */
 const IDLE_SAMPLES_PER_PERIOD = 8;
+
+/** On a fast network, reads wait for the one open confirmation. */
+export const USUAL_READ_BATCHES = 1;
 
 export interface OpenBatch {
   readonly startedMs: number;

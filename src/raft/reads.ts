@@ -15,7 +15,7 @@
  * @module
  */
 import { maybeRequestReadIndex, nextRequestMs, sendReadIndex } from "./follower_reads.ts";
-import { nextBatchMs } from "./pacing.ts";
+import { nextBatchMs, USUAL_READ_BATCHES } from "./pacing.ts";
 import { broadcastHeartbeat } from "./replication/appends.ts";
 import type { ConfirmedRead, Leader, ReadRound } from "./role.ts";
 import type { ServerState } from "./state.ts";
@@ -59,7 +59,7 @@ function maybeStartRound(state: ServerState, leader: Leader): void {
 function nextRoundMs(state: ServerState, { reads, termStartIndex, quorumDelayMs }: Leader): number {
   if (reads.waiting.length === 0) return Infinity;
   if (!state.rules.mayServeReads(state.commitIndex, termStartIndex)) return Infinity;
-  return nextBatchMs(reads.rounds, 1, quorumDelayMs);
+  return nextBatchMs(reads.rounds, USUAL_READ_BATCHES, quorumDelayMs);
 }
 
 /** Confirms the reads of each round that a quorum has acknowledged. */

@@ -22,7 +22,7 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
   readonly store: State;
   /** Requests beyond this limit are rejected as `busy`. */
   readonly maxPendingRequests: number;
-  /** The limit on write batches in flight. Writes that arrive meanwhile form the next batch. */
+  /** The limit on write batches in flight on a fast network. Writes that arrive meanwhile form the next batch. */
   readonly maxUncommittedBatches: number;
   /** A leader proposes nothing more while this much waits for its disk. */
   readonly maxUnwrittenBytes?: number;

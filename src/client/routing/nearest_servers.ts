@@ -8,6 +8,10 @@
  * A read says little about distance, because it includes the node's own round trip to the leader. Pings are timed
  * instead. They are sent only along with reads, so an idle client sends none.
  *
+ * A server is skipped if its best case is clearly worse than what another takes now. Suppose that three servers once
+ * responded in 0.2 ms, and under load now take 1, 10 and 15 ms. None is skipped, since any of them could be the quickest.
+ * One that has never responded in less than 40 ms is skipped.
+ *
  * @module
  */
 import type { EventPlatform } from "../transport/event_platform.ts";
@@ -73,6 +77,7 @@ export class NearestServers {
       quickestMs = Math.min(quickestMs, times.recentMs);
     }
     const limitMs = CLEAR_FACTOR * quickestMs + CLEAR_MARGIN_MS;
+    // Never empty: the quickest server's best case is no worse than its current time.
     const nearest = candidates.filter((server) => (this.#times.get(server)?.bestCaseMs ?? 0) <= limitMs);
     const chosen = nearest[Math.floor(this.#platform.random() * nearest.length)]!;
     if (!this.#times.has(chosen)) this.#times.set(chosen, new PingTimes());

@@ -111,6 +111,15 @@ Deno.test("a rejoining member gets a new incarnation in the log and is admitted 
   assertEquals(leader.view.lastLogIndex, 2, "repeated requests are idempotent");
 });
 
+Deno.test("a superseded incarnation's ReadIndex request does not confirm the leader, even before it is fenced off", () => {
+  const leader = leaderWithoutThree();
+  requestRejoin(leader, ROUND);
+  assertEquals([leader.view.lastLogIndex, leader.view.commitIndex], [2, 1]);
+  const message = { type: "ReadIndexRequest", term: 2, round: 9 } as const;
+  leader.step({ kind: "message", from: 3, incarnation: 0, message });
+  assertEquals(findSent(leader.settle(), "ReadIndexResponse"), []);
+});
+
 Deno.test("a rejoin request that does not echo this leader's response is treated as stale", () => {
   const leader = leaderWithoutThree();
   const request = followUpRequest(leader, ROUND);
