@@ -121,7 +121,7 @@ slowTest("no cheap request does unbounded work, through any API", async (test) =
   const purge = async () => {
     await using store = await connect({ servers: cluster.servers, timeoutMs: WAIT_TIMEOUT_MS });
     await Promise.all(list(KEY_COUNT, (i) => store.queue("q").enqueue(i)));
-    return await http("/v1/queues/q/purge");
+    return await http("/v1/queues/q/purge", '{"state":"all"}');
   };
   const watch = async () => {
     const ranges = list(MAX_WATCHED, () => ({ from: NONE, before: NONE }));

@@ -221,7 +221,8 @@ slowTest("roles and scopes apply, and denials are audited without the key", asyn
   };
   for (const [as, lines] of Object.entries(denied)) {
     for (const line of lines) {
-      assertEquals((await cluster.json(line.replace(" ", " /v1/"), { as })).code, "forbidden", line);
+      const json = line.endsWith("/purge") ? { state: "all" } : undefined;
+      assertEquals((await cluster.json(line.replace(" ", " /v1/"), { as, json })).code, "forbidden", line);
     }
   }
   assertEquals((await cluster.json("GET /v1/databases", { as: "shop" })).databases, [{

@@ -150,3 +150,16 @@ testOnLoopback("a node sends a small job with its claim, and a large one when it
     assertEquals(messages?.length, carriedCount);
   }
 });
+
+testOnLoopback("a purge deletes the messages of every state only when it is asked to", async () => {
+  await using cluster = await ApiCluster.start();
+  const purge = (json?: object) => cluster.json("POST /v1/queues/mail/purge", { json });
+  for (const delay_ms of [0, 0, 600_000, 600_000]) {
+    await cluster.json("POST /v1/queues/mail/messages", { json: { json: "job", delay_ms } });
+  }
+  for (const body of [undefined, { state: undefined }, { state: null }, { state: "" }]) {
+    assertMatch(JSON.stringify(await purge(body)), /state must be one of ready, .*, all, got /);
+  }
+  assertEquals(await purge({ state: "failed" }), { count: 0 });
+  assertEquals(await purge({ state: "all" }), { count: 4 });
+});
