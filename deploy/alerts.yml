@@ -192,11 +192,14 @@ groups:
           action: "See their errors in the dashboard or with drafty queue list. Fix the cause, then run drafty queue retry."
 
       # Not increase(): a node that restarts and replays its log would look like a counter reset.
+      # The last line is for a queue with old drops that returns to the 100 reported ones, and had no series an hour ago.
+      # That time alone would not do, because a restart of an idle cluster moves it forward.
       - alert: DraftyQueueMessagesDropped
         expr: >-
           max by (job, database, queue) (drafty_queue_dropped_messages_total) > 0
           unless max by (job, database, queue) (drafty_queue_dropped_messages_total)
           == max by (job, database, queue) (drafty_queue_dropped_messages_total offset 1h)
+          unless time() - max by (job, database, queue) (drafty_queue_last_drop_timestamp_seconds) > 3600
         labels: { severity: ticket }
         annotations:
           summary: "Queue {{ $labels.queue }} has dropped failed messages in the last hour, {{ $value }} in total."

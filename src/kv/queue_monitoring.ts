@@ -11,7 +11,7 @@
  */
 import { QUEUE_DATABASE, type QueueReport } from "../../packraft/mod.ts";
 import type { QueueHealth } from "../state_machine/mod.ts";
-import { reportQueue } from "./queue_reads.ts";
+import { openQueue, reportQueue } from "./queue_reads.ts";
 import { parseQueueKeys, type QueueSpace, type QueueSummary } from "./queue_space.ts";
 import { measureSpace, type State } from "./queues.ts";
 import { StoredQueue } from "./stored_queue.ts";
@@ -24,6 +24,8 @@ const MAX_REPORTED_QUEUES = 100;
 export interface NamedQueueReport extends QueueReport {
   readonly database: string;
   readonly name: string;
+  /** When it last dropped a message, as a Unix time. */
+  readonly lastDropMs: number | undefined;
 }
 
 export interface QueueMetrics {
@@ -83,7 +85,12 @@ export function reportQueues(state: State): QueueMetrics {
     .slice(0, MAX_REPORTED_QUEUES)
     .sort((a, b) => a.id < b.id ? -1 : 1)
     .map(parseQueueKeys)
-    .map((keys) => ({ database: keys.database, name: keys.name, ...reportQueue(state, keys) }));
+    .map((keys) => ({
+      database: keys.database,
+      name: keys.name,
+      lastDropMs: openQueue(state, keys)?.lastDropMs,
+      ...reportQueue(state, keys),
+    }));
   return { queues, unmonitoredCount };
 }
 

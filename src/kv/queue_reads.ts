@@ -25,7 +25,7 @@ const MAX_ATTACHED_BYTES = 64 * 1024;
 /** How many new messages a listing skips between pauses. About a millisecond of work. */
 const MAX_SKIPPED = 512;
 
-function openQueue({ databases, now }: State, keys: QueueKeys): StoredQueue | undefined {
+export function openQueue({ databases, now }: State, keys: QueueKeys): StoredQueue | undefined {
   const entries = databases.get(QUEUE_DATABASE)?.entries;
   return entries && new StoredQueue(entries, keys, now);
 }

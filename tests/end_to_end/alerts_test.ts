@@ -272,12 +272,16 @@ testOnProcesses("alerts on failed queue messages, and on those that retention dr
   void client.queue().listen(() => Promise.reject(new Error("expected")), { onError() {} });
   await cluster.scrapeWhen(/state="failed"\} 1/);
   await assertAlerts(cluster.scrapes.slice(-1), "DraftyQueueMessagesFailed");
-  const drop = (text: string) => text.replace(/^(drafty_queue_dropped_messages_total\S+) 0/m, "$1 1");
-  await assertAlerts(
-    editScrape(cluster.scrapes.at(-1), drop),
-    "DraftyQueueMessagesFailed",
-    "DraftyQueueMessagesDropped",
-  );
+  // The simulated time starts at 0.
+  const dropAt = (seconds: number) =>
+    editScrape(cluster.scrapes.at(-1), (text) =>
+      text.replace(
+        /^drafty_queue_dropped_messages_total(\S+) 0/m,
+        `drafty_queue_dropped_messages_total$1 1\ndrafty_queue_last_drop_timestamp_seconds$1 ${seconds}`,
+      ));
+  await assertAlerts(dropAt(0), "DraftyQueueMessagesFailed", "DraftyQueueMessagesDropped");
+  // A queue with an old drop returns to the reported ones.
+  await assertAlerts(dropAt(-2 * 3_600), "DraftyQueueMessagesFailed");
 }, problem);
 
 testOnProcesses("alerts on an old or large backlog, but not on a new and small one", async () => {

@@ -84,6 +84,17 @@ Deno.test("the worst queue of each alert is reported, whatever the others hold",
   assertEquals(tenants.machine.assessQueues().failedMessages, 241);
 });
 
+Deno.test("a queue reports when it last dropped a message", () => {
+  const tenants = new Tenants();
+  const findLastDropMs = () => tenants.machine.reportQueues().queues[0]?.lastDropMs;
+  tenants.fail("mail");
+  assertEquals(findLastDropMs(), undefined);
+  tenants.pass(15 * DAY_MS);
+  tenants.pass(3 * DAY_MS);
+  tenants.reload();
+  assertEquals(Math.round(findLastDropMs()! / DAY_MS), 15);
+});
+
 Deno.test("busy queues, whose old messages are gone, do not hide one that is stuck", () => {
   const tenants = new Tenants();
   const busy = listNames("busy", 750);
