@@ -23,7 +23,7 @@ import {
   Streams,
   WallClock,
 } from "./platform/mod.ts";
-import type { Configuration, NodeId } from "../src/raft/mod.ts";
+import { type Configuration, isSlowNetwork, type NodeId } from "../src/raft/mod.ts";
 import { type ReplicaEvent } from "../src/replica/mod.ts";
 import { addressAt, initialConfiguration } from "./bootstrap.ts";
 import { writtenAt } from "./checkers/acknowledged_writes.ts";
@@ -401,6 +401,20 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
       "message",
       { from, message },
     );
+    if (message.type === "ReadIndexResponse" && isSlowNetwork(message.networkDelayMs)) {
+      this.#countDistantRead(from);
+    }
+  }
+
+  /** Lets a campaign's summary show that its seeds reach follower reads on slow links, and under which faults. */
+  #countDistantRead(leader: NodeId): void {
+    const view = this.host(leader).view();
+    if (view === undefined) return;
+    const { index, members } = view.configuration;
+    const isChanging = index > view.commitIndex || members.some(({ role }) => role === "learner");
+    this.countFault("distantRead");
+    if (this.network.hasCuts) this.countFault("distantReadInPartition");
+    if (isChanging) this.countFault("distantReadInMemberChange");
   }
 
   countFault(kind: string): void {

@@ -64,7 +64,12 @@ slowTest("the etcd workload alone detects reads that violate real-time order", a
     summary: "a node serves a linearizable query from its own state",
     origin: "this test",
     hooks: () => ({
-      dispatcher: (node) => void (node.readIndex = (onDone) => onDone(undefined)),
+      dispatcher(node) {
+        node.readIndex = (onDone) => {
+          onDone(undefined);
+          return () => false;
+        };
+      },
     }),
   };
   let failure;
