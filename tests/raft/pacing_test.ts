@@ -1,10 +1,11 @@
 /** When batches overlap (src/raft/pacing.ts). `tests/replica/requests/pacing_test.ts` covers writes. */
 import { assertEquals } from "@std/assert";
-import { MAX_OPEN_BATCHES } from "../../src/raft/mod.ts";
+import { MAX_OPEN_BATCHES, nextBatchMs } from "../../src/raft/mod.ts";
 import {
   acknowledge,
   createSettledLeader,
   ELECTION_MIN_MS,
+  initialConfiguration,
   seededRandom,
   TestServer,
 } from "../support/raft/harness.ts";
@@ -64,6 +65,32 @@ Deno.test("on a slow network, rounds overlap up to a limit, and one response con
   assertEquals(leader.receive(2, response).reads, [1, 2, 3]);
 });
 
+Deno.test("a longer round trip spaces batches further apart, so that the limit is not reached early", () => {
+  const spacingsMs = [4, 24, 120].map((delayMs) => nextBatchMs([{ startedMs: 0 }], 1, delayMs));
+  assertEquals(spacingsMs, [2, 2, 10]);
+});
+
+Deno.test("a round that overlaps another has the commit index of its own start", () => {
+  const leader = measure({ 2: 24, 3: 24, 4: 24, 5: 24 }, createSettledLeader([1, 2, 3, 4, 5], 2));
+  leader.receive(2, { type: "ReadIndexRequest", term: 2, round: 8 });
+  leader.propose(1);
+  leader.settle();
+  for (const node of [3, 4]) leader.receive(node, appendResponse({ term: 2, matchIndex: 2, readRound: 0 }));
+  leader.wait(2);
+  leader.receive(2, { type: "ReadIndexRequest", term: 2, round: 9 });
+  acknowledge(leader, 3);
+  const responses = findSent(acknowledge(leader, 4), "ReadIndexResponse");
+  assertEquals(responses.map(({ message }) => [message.round, message.readIndex]), [[8, 1], [9, 2]]);
+});
+
+Deno.test("a deposed leader rejects the reads of every open round", () => {
+  const leader = measure({ 2: 24, 3: 24 });
+  readEvery(leader, 2, 3);
+  assertEquals(countOpenRounds(leader), 3);
+  const { rejected } = leader.receive(3, appendRequest({ term: 3 }));
+  assertEquals(rejected.map(({ token }) => token), [1, 2, 3]);
+});
+
 Deno.test("a read that just missed a round gets the next one without any other input", () => {
   const leader = measure({ 2: 24, 3: 24 });
   heartbeat(leader, {});
@@ -78,6 +105,33 @@ Deno.test("the delay is that of the nearest quorum that responds", () => {
   const leader = measure({ 2: 1, 3: 24 });
   assertEquals(quorumDelayMs(leader), 1);
   assertEquals(quorumDelayMs(measure({ 3: 24 }, leader)), 24);
+});
+
+Deno.test("a learner does not count towards the delay to a quorum", () => {
+  const leader = createSettledLeader(VOTERS, 2, [], { configuration: initialConfiguration(VOTERS, [4]) });
+  for (let count = 0; count < 5; count++) {
+    heartbeat(leader, {});
+    acknowledge(leader, 4, 0); // immediately, but without the entries that would get it promoted
+    leader.wait(24);
+    for (const node of [2, 3]) acknowledge(leader, node);
+  }
+  assertEquals(quorumDelayMs(leader), 24);
+});
+
+Deno.test("the delay stays known while old samples expire", () => {
+  const leader = measure({ 2: 24, 3: 24 });
+  for (let count = 0; count < 20; count++) {
+    heartbeat(leader, { 2: 24, 3: 24 });
+    assertEquals(quorumDelayMs(leader), 24);
+  }
+});
+
+Deno.test("a late response to an earlier heartbeat does not make a slow network look fast", () => {
+  const leader = measure({ 2: 24, 3: 24 });
+  readEvery(leader, 1, 1);
+  leader.receive(2, appendResponse({ term: 2, matchIndex: 1, prevLogIndex: 1, readRound: 1 }));
+  heartbeat(leader, {});
+  assertEquals(quorumDelayMs(leader), 24);
 });
 
 Deno.test("a load that lasts does not make a fast network look slow, but a slower route does", () => {
@@ -151,4 +205,14 @@ Deno.test("on a slow link, a watched follower hears of a commit although later e
     const ready = leader.receive(2, appendResponse({ term: 2, matchIndex: 2, isWatched: true }));
     assertEquals(findSent(ready, "AppendEntriesRequest").length, expectedCount);
   }
+});
+
+Deno.test("a watched follower that has stopped responding gets no message just for a commit", () => {
+  const leader = measure({ 2: 24, 3: 24 });
+  leader.receive(2, appendResponse({ term: 2, matchIndex: 1, isWatched: true }));
+  for (let count = 0; count < 2; count++) heartbeat(leader, { 3: 24 });
+  leader.propose(1);
+  leader.settle();
+  const ready = acknowledge(leader, 3);
+  assertEquals([leader.view.commitIndex, findSent(ready, "AppendEntriesRequest")], [2, []]);
 });

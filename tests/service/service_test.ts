@@ -45,6 +45,21 @@ Deno.test("a read joins a barrier only until its confirmation starts, and does n
   assertEquals(await pass(0), ["second", "third"]);
 });
 
+Deno.test("the reads of a rejected barrier get another one after a pause", async () => {
+  const { node, store, track, pass } = createNode();
+  const barriers: (() => void)[] = [];
+  node.onBarrier = (end) => barriers.push(end);
+  track("read", store.version());
+  await pass(0);
+  node.barrierFailure = "no leader";
+  barriers[0]!();
+  assertEquals([await pass(0), barriers.length], [[], 1]);
+  assertEquals([await pass(20), barriers.length], [[], 2]);
+  node.barrierFailure = undefined;
+  barriers[1]!();
+  assertEquals(await pass(0), ["read"]);
+});
+
 Deno.test("a node that lags keeps a bounded number of barriers, and then serves every read", async () => {
   const { node, store, track, pass } = createNode();
   const barriers: (() => void)[] = [];

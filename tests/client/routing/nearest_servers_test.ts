@@ -23,6 +23,7 @@ function findReadNodes(cluster: FakeCluster, afterSeconds: number): number[] {
 Deno.test("reads go to the nodes that are clearly nearer, and are spread among equals", () => {
   assertEquals(findReadNodes(createCluster([40, 0.3, 40]), 2), [2]);
   assertEquals(findReadNodes(createCluster([0.2, 1.5, 0.3]), 2), [1, 3]);
+  assertEquals(findReadNodes(createCluster([0.05, 0.3, 0.5]), 2), [1, 2, 3]);
   assertEquals(findReadNodes(createCluster([30, 40, 50]), 2), [1, 2, 3]);
 });
 
@@ -32,6 +33,25 @@ Deno.test("a load that delays some pings does not send all reads to one node", (
   findReadNodes(cluster, 1);
   roundTripsMs.splice(0, 3, 1, 10, 15);
   assertEquals(findReadNodes(cluster, 5), [1, 2, 3]);
+});
+
+Deno.test("one slow ping does not move reads away from the nearest node", () => {
+  const cluster = createCluster([0.3, 40, 40]);
+  findReadNodes(cluster, 2);
+  const { workMs } = cluster;
+  let pingCount = 0;
+  cluster.workMs = (node, request) =>
+    node === 1 && request.type === "PingRequest" && ++pingCount === 1 ? 200 : workMs!(node, request);
+  assertEquals(findReadNodes(cluster, 0), [1]);
+  assert(pingCount > 1);
+});
+
+Deno.test("a node that has moved further away eventually loses its reads", () => {
+  const roundTripsMs = [0.3, 0.3, 0.3];
+  const cluster = createCluster(roundTripsMs);
+  findReadNodes(cluster, 1);
+  roundTripsMs[0] = 10;
+  assertEquals(findReadNodes(cluster, 35), [2, 3]);
 });
 
 Deno.test("reads leave the nearest node while it is slow, and return to it", () => {
@@ -74,4 +94,11 @@ Deno.test("a single read sends no ping, a busy client few, and an idle one none"
   assert(cluster.takeRecipients("PingRequest").length <= 3 * 11);
   cluster.pass(10_000);
   assertEquals(cluster.takeRecipients("PingRequest"), []);
+});
+
+Deno.test("a node is not pinged again while a ping to it is in flight", () => {
+  const cluster = createCluster([0.3, 40, 900]);
+  findReadNodes(cluster, 5);
+  cluster.call(250, GET_ANY); // ten seconds
+  assert(cluster.takeRecipients("PingRequest").filter((node) => node === 3).length <= 10);
 });

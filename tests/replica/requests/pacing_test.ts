@@ -1,5 +1,5 @@
 /** When batches of writes overlap. `tests/raft/pacing_test.ts` covers reads, and how the network is measured. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertGreater } from "@std/assert";
 import { MAX_OPEN_BATCHES } from "../../../src/raft/mod.ts";
 import { Fixture } from "../../support/replica/fixture.ts";
 
@@ -41,4 +41,16 @@ Deno.test("a write that just missed a batch is proposed without any other input"
   assertEquals([countBatches(fixture), fixture.replica.nextWakeMs() - fixture.nowMs], [2, 2]);
   fixture.wait(2);
   assertEquals(countBatches(fixture), 3);
+});
+
+Deno.test("writes that wait for the leader's disk do not keep waking it", () => {
+  const fixture = new Fixture([1, 2, 3], 100, { maxUnwrittenBytes: 1 });
+  fixture.leadSettled();
+  fixture.isDiskPaused = true;
+  for (const sequence of [1, 2]) {
+    fixture.put(`put ${sequence}`, sequence);
+    fixture.replica.flush();
+  }
+  assertEquals(fixture.replica.view().log.lastIndex, 2, "the second write stays queued");
+  assertGreater(fixture.replica.nextWakeMs(), fixture.nowMs);
 });

@@ -43,7 +43,11 @@ export class Fixture {
   readonly subscriptions: WatchStream[] = [];
   nowMs = 0;
 
-  constructor(voters: readonly number[], maxPendingRequests = 10) {
+  constructor(
+    voters: readonly number[],
+    maxPendingRequests = 10,
+    limits: { maxUnwrittenBytes?: number } = {},
+  ) {
     const storage = createStubStorage({
       append: (persist) => {
         if (this.diskIsFull) {
@@ -68,6 +72,7 @@ export class Fixture {
         maxUncommittedBatches: 2,
         snapshotAfterBytes: 1_000_000,
         snapshotChunkBytes: 1_000,
+        ...limits,
       },
       {
         wake: () => {},
