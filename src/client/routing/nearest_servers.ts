@@ -12,6 +12,9 @@
  * responded in 0.2 ms, and under load now take 1, 10 and 15 ms. None is skipped, since any of them could be the quickest.
  * One that has never responded in less than 40 ms is skipped.
  *
+ * A node can also answer pings quickly and still serve reads badly, because it lags or has no leader. Preferring it
+ * would then make every read slow. So reads go to the farther servers for a while if the nearer ones keep failing them.
+ *
  * @module
  */
 import type { EventPlatform } from "../transport/event_platform.ts";
@@ -28,15 +31,25 @@ const TOLERATED_DELAY_MS = 25;
 /** A server is clearly worse than another if it takes this many times as long, plus the margin. */
 const CLEAR_FACTOR = 2;
 const CLEAR_MARGIN_MS = 0.5;
+/** A read is late if it takes this many round trips to the farthest server, plus the margin. It needs at most three. */
+const LATE_READ_ROUND_TRIPS = 3;
+const LATE_READ_MARGIN_MS = 100;
+/** After this many late or failed reads in a row, a server is not preferred for `AVOID_MS`. */
+const MAX_BAD_READS = 3;
+const AVOID_MS = 5_000;
 
-/** What the pings to one server show. Until there are enough, it is neither avoided nor preferred. */
-class PingTimes {
+/** What is known about one server. Until there are enough pings, it is neither skipped nor preferred. */
+class ServerTimes {
   /** Infinity while a ping is in flight. */
   pingAtMs = -Infinity;
   /** What a request to it takes now. */
   recentMs = Infinity;
   /** What a request to it takes at best. */
   bestCaseMs = 0;
+  /** The shortest of the kept pings. */
+  distanceMs = 0;
+  badReadCount = 0;
+  avoidUntilMs = -Infinity;
   #timesMs: number[] = [];
 
   record(timeMs: number, nowMs: number): void {
@@ -45,10 +58,11 @@ class PingTimes {
     this.pingAtMs = hasEnough ? nowMs + PING_INTERVAL_MS : nowMs;
     if (!hasEnough) return;
     this.recentMs = Math.min(...this.#timesMs.slice(-RECENT_PING_COUNT));
-    this.bestCaseMs = Math.max(Math.min(...this.#timesMs), this.recentMs - TOLERATED_DELAY_MS);
+    this.distanceMs = Math.min(...this.#timesMs);
+    this.bestCaseMs = Math.max(this.distanceMs, this.recentMs - TOLERATED_DELAY_MS);
   }
 
-  /** The server is avoided until it responds again. */
+  /** The server is skipped until it responds again. */
   recordFailure(nowMs: number): void {
     this.pingAtMs = nowMs + PING_INTERVAL_MS;
     this.recentMs = Infinity;
@@ -60,7 +74,7 @@ export class NearestServers {
   readonly #servers: Servers;
   readonly #platform: Pick<EventPlatform, "now" | "random">;
   /** Only the servers that have been chosen before, so that a client which reads once needs one connection. */
-  readonly #times = new Map<ServerAddress, PingTimes>();
+  readonly #times = new Map<ServerAddress, ServerTimes>();
 
   constructor(servers: Servers, platform: Pick<EventPlatform, "now" | "random">) {
     this.#servers = servers;
@@ -79,12 +93,32 @@ export class NearestServers {
     const limitMs = CLEAR_FACTOR * quickestMs + CLEAR_MARGIN_MS;
     // Never empty: the quickest server's best case is no worse than its current time.
     const nearest = candidates.filter((server) => (this.#times.get(server)?.bestCaseMs ?? 0) <= limitMs);
-    const chosen = nearest[Math.floor(this.#platform.random() * nearest.length)]!;
-    if (!this.#times.has(chosen)) this.#times.set(chosen, new PingTimes());
+    // Among equals, late reads are more likely due to load, which moving them would only concentrate.
+    const choices = nearest.length === candidates.length ? nearest : this.#avoidBadReads(nearest, candidates);
+    const chosen = choices[Math.floor(this.#platform.random() * choices.length)]!;
+    if (!this.#times.has(chosen)) this.#times.set(chosen, new ServerTimes());
     return chosen;
   }
 
-  #ping(server: ServerAddress, times: PingTimes): void {
+  /** @param durationMs Infinity if the server has failed or rejected the read */
+  recordRead(server: ServerAddress, durationMs: number): void {
+    const times = this.#times.get(server);
+    if (times === undefined) return;
+    let farthestMs = 0;
+    for (const { distanceMs } of this.#times.values()) farthestMs = Math.max(farthestMs, distanceMs);
+    const isBad = durationMs > LATE_READ_ROUND_TRIPS * farthestMs + LATE_READ_MARGIN_MS;
+    times.badReadCount = isBad ? times.badReadCount + 1 : 0;
+    if (times.badReadCount >= MAX_BAD_READS) times.avoidUntilMs = this.#servers.cachedNowMs + AVOID_MS;
+  }
+
+  /** If every server is bad, the fault lies elsewhere, such as in the query or the leader. */
+  #avoidBadReads(nearest: ServerAddress[], candidates: readonly ServerAddress[]): ServerAddress[] {
+    const isGood = (server: ServerAddress) =>
+      (this.#times.get(server)?.avoidUntilMs ?? -Infinity) <= this.#servers.cachedNowMs;
+    return [nearest.filter(isGood), candidates.filter(isGood)].find(({ length }) => length > 0) ?? nearest;
+  }
+
+  #ping(server: ServerAddress, times: ServerTimes): void {
     if (this.#servers.isClosed) return;
     const sentMs = this.#platform.now();
     times.pingAtMs = Infinity;

@@ -261,6 +261,11 @@ export class RetryingCall {
 
   #updateRouting(server: ServerAddress, attempt: Attempt, isFromLeader: boolean): void {
     const { search, attemptErrors, order, pendingReads } = this.#shared;
+    if (this.#allowFollower) {
+      const isServed = attempt.kind === "responded" && attempt.response.type !== "ErrorResponse" &&
+        attempt.response.type !== "RedirectResponse";
+      order.recordRead(server, isServed ? this.#shared.servers.cachedNowMs - this.#attemptStartMs : Infinity);
+    }
     if (this.#allowFollower && isSlow(attempt)) order.markLagging(server);
     else order.record(server, attempt);
     if (this.#allowFollower && !isNotLeader(attempt)) pendingReads.releaseAll();

@@ -89,6 +89,11 @@ export class ServerOrder {
     }
   }
 
+  /** For a read that any node can serve. See {@linkcode NearestServers.recordRead}. */
+  recordRead(server: ServerAddress, durationMs: number): void {
+    this.#nearest.recordRead(server, durationMs);
+  }
+
   markLagging(server: ServerAddress): void {
     this.markUnresponsive(server, LAGGING_PING_AFTER_MS);
   }

@@ -1,5 +1,7 @@
 /** Where reads go with `readFrom: "any"`, on virtual time. */
 import { assert, assertEquals } from "@std/assert";
+import type { ClientRequest } from "../../../packraft/mod.ts";
+import { errorResponse } from "../../support/client/fake_server.ts";
 import { FakeCluster, GET_ANY } from "../fake_cluster.ts";
 
 /** Nodes 1 to 3 at these round-trip times, which the test may change. A read takes 40 ms more, as across zones. */
@@ -83,6 +85,34 @@ Deno.test("reads leave the nearest node while it is behind, although it responds
   cluster.workMs = (node, request) =>
     node === 1 && request.type === "GetRequest" ? 60_000 : workMs!(node, request);
   assertEquals(findReadNodes(cluster, 2), [2, 3]);
+});
+
+Deno.test("reads leave the nearest node while it serves them late or rejects them, and return to it", () => {
+  for (const fault of ["late", "busy", "noLeader"] as const) {
+    const cluster = createCluster([0.3, 40, 40]);
+    assertEquals(findReadNodes(cluster, 2), [1]);
+    const { workMs } = cluster;
+    const isAffected = (node: number, { type }: ClientRequest) => node === 1 && type === "GetRequest";
+    if (fault === "late") cluster.workMs = (...args) => isAffected(...args) ? 300 : workMs!(...args);
+    else cluster.override = (...args) => isAffected(...args) ? errorResponse(fault) : undefined;
+    findReadNodes(cluster, 2);
+    cluster.call(200, GET_ANY);
+    const attemptCount = cluster.takeRecipients().filter((node) => node === 1).length;
+    assert(attemptCount <= 16, `${fault}: ${attemptCount} attempts of 200 reads went to node 1`);
+    Object.assign(cluster, { workMs, override: undefined });
+    assertEquals(findReadNodes(cluster, 6), [1], fault);
+  }
+});
+
+Deno.test("reads that are late at every node stay at the nearest, and are still spread among equals", () => {
+  for (const [roundTripsMs, expected] of [[[0.3, 40, 40], 0.6], [[0.3, 0.3, 0.3], 0.2]] as const) {
+    const cluster = createCluster([...roundTripsMs]);
+    const { workMs } = cluster;
+    cluster.workMs = (node, request) => workMs!(node, request) + (request.type === "GetRequest" ? 300 : 0);
+    findReadNodes(cluster, 2);
+    cluster.call(100, GET_ANY);
+    assert(cluster.takeRecipients().filter((node) => node === 1).length >= 100 * expected);
+  }
 });
 
 Deno.test("a single read sends no ping, a busy client few, and an idle one none", () => {
