@@ -1,4 +1,3 @@
-import { setTimeout } from "node:timers/promises";
 import { type Client, ClientClosedError, ClientError, connect, type Lease } from "@drafty/drafty/client";
 
 export interface Registration {
@@ -73,7 +72,15 @@ function canRetry(error: unknown): error is ClientError {
 }
 
 function sleepUnlessAborted(ms: number, signal: AbortSignal) {
-  return setTimeout(ms, undefined, { signal }).catch(() => {}); // rejects when aborted
+  return new Promise<void>((resolve) => {
+    const end = () => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", end);
+      resolve();
+    };
+    const timer = setTimeout(end, signal.aborted ? 0 : ms);
+    signal.addEventListener("abort", end);
+  });
 }
 
 if (import.meta.main) {

@@ -36,7 +36,8 @@ def vectors(path):
             fields = {"token": "", "clientHost": "", "certificateName": "", **fields}
         if name == "StatusResponse":
             fields = {"machine": "", "machineVersion": "", "usedBytes": 0, "quotaBytes": 0, "warnings": [], **fields}
-            fields.setdefault("lastBackupMs", 0)
+            for optional in ("lastBackupMs", "fullestQueuePercent", "failedMessages"):
+                fields.setdefault(optional, 0)
             fields["configuration"].setdefault("levels", [])
             for member in fields["configuration"]["members"]:
                 member.setdefault("endpoints", [])
