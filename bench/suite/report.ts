@@ -55,6 +55,10 @@ const HIGHLIGHTS: readonly (readonly [label: string, system: string, cell: Cell]
   ["Time for a put, at 20 per second, with etcd's client", "etcd", ["everyday", "Put, warm nodes, p50"]],
   ["Puts per second, with 256 of etcd's clients", "etcd", ["etcd-api", "Put, 256 clients"]],
   ["Puts per second, with 256 of drafty's clients", "etcd", ["native", "Put, 256 clients"]],
+  ["Round trips for a get across zones, with etcd's API", "etcd", [
+    "zones",
+    "etcd API: get, busy, beside a follower",
+  ]],
   ["Failover, with the same election timeout", "etcd", ["recovery", "Failover", "tuned etcd"]],
   ["Memory of an idle node", "etcd", ["native", "Idle RSS"]],
   ["Jobs processed per second, 10 at a time", "BullMQ", [
