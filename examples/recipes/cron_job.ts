@@ -51,7 +51,8 @@ export async function runCron(client: Client, schedule: Schedule) {
     const cutoff = new Date(Date.now() - graceMs);
     const transaction = client.atomic().check(lastKey, last?.version ?? null); // fails if another process was first
     if (due > cutoff) {
-      const timeoutMs = due.getTime() - cutoff.getTime();
+      // Ends with the grace period, but after 10 s at most, so that an outage is reported while it lasts.
+      const timeoutMs = Math.min(due.getTime() - cutoff.getTime(), 10_000);
       await transaction.set(lastKey, dueAt).enqueue(name, { dueAt }).commit({ timeoutMs, signal });
     } else if ((await transaction.set(lastKey, cutoff.toISOString()).commit({ signal })).ok) {
       onError(new Error(`cron ${name}: missed the runs from ${dueAt} to ${cutoff.toISOString()}`));

@@ -40,6 +40,7 @@ virtualTest(
     await store.pass(20_000);
     assertEquals(seen, ["", "up", "up"]);
     assertMatch(lines.map((line) => line.split(" ")[0]).join(), /^registered(,cannot){1,2},registered$/);
+    assertMatch(host.warnings.join("\n"), /lease lost/);
     await stop();
     assertEquals(seen.at(-1), "");
   },
@@ -71,6 +72,47 @@ virtualTest(
     }
   },
 );
+
+virtualTest("no key disappears, whenever an outage ends", async (_, host, store) => {
+  const { seen, stop } = await startService(host, store);
+  // Before, around and after the moment at which the client gives its lease up.
+  for (let outageMs = 4_000; outageMs <= 13_000; outageMs += 1_500) {
+    store.isDown = true;
+    await store.pass(outageMs);
+    store.isDown = false;
+    await store.pass(11_000);
+  }
+  assertEquals(seen.lastIndexOf(""), 0);
+  await stop();
+});
+
+for (const ending of ["crashes", "closes its client first"]) {
+  virtualTest(`the key of a process that ${ending} stays for up to 10 s`, async (client, host, store) => {
+    const { seen, running } = await startService(host, store);
+    host.partitioned = ending === "crashes";
+    if (!host.partitioned) await client.close().then(() => running);
+    await store.pass(8_000);
+    assertEquals(seen, ["", "up"]);
+    await store.pass(2_000);
+    assertEquals(seen, ["", "up", ""]);
+  });
+}
+
+virtualTest("in an outage, a stop and close() each give up after 3 s", async (client, host, store) => {
+  const { seen, stop } = await startService(host, store);
+  store.isDown = true;
+  await store.pass(2_000);
+  for (const step of [stop, () => client.close()]) {
+    const startMs = host.now();
+    await step();
+    assertEquals(Math.round((host.now() - startMs) / 1_000), 3);
+  }
+  store.isDown = false;
+  await store.pass(8_000);
+  assertEquals(seen, ["", "up"]);
+  await store.pass(5_000);
+  assertEquals(seen, ["", "up", ""]);
+});
 
 virtualTest("a stop removes the key that a lost lease still holds", async (_, host, store) => {
   const { seen, stop } = await startService(host, store);

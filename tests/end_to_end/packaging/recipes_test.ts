@@ -2,6 +2,7 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import GUIDE from "../../../docs/guides/recipes.md" with { type: "text" };
 import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
 import { runCron, type Schedule } from "../../../examples/recipes/cron_job.ts";
+import { serve } from "../../../examples/recipes/graceful_shutdown.ts";
 import { createSessions } from "../../../examples/recipes/login_sessions.ts";
 import { admit } from "../../../examples/recipes/rate_limiter.ts";
 import { discover, register } from "../../../examples/recipes/service_discovery.ts";
@@ -233,6 +234,29 @@ testOnProcesses("the work queue handles every message when the leader is killed"
   stop.abort();
   await Promise.all(workers);
 });
+
+testOnProcesses(
+  "a service outlives the leader, and finishes its job and resigns if a part fails",
+  async () => {
+    await using cluster = await startTestCluster({ nodes: 3 });
+    const client = await cluster.connect(PATIENT);
+    using cleanup = new DisposableStack();
+    cleanup.adopt(console.log, (original) => console.log = original);
+    // The part that follows the settings does nothing but print their keys.
+    console.log = (line) => assert(line !== "config/mailer/broken", "expected");
+    const isLeading = async () => await client.lockHolder("mailer") !== undefined;
+    const serving = serve([...cluster.servers], "mailer", async () => {
+      await client.put("config/mailer/broken", "");
+      await waitFor("the service to resign", async () => !await isLeading());
+    });
+    const failure = assertRejects(() => serving, Error, "expected");
+    await waitFor("the service to lead", isLeading);
+    await cluster.kill(await cluster.leader());
+    await client.queue("mailer").enqueue("ada");
+    await failure;
+    assertEquals([(await client.queue("mailer").stats()).completed, await isLeading()], [1, false]);
+  },
+);
 
 testOnProcesses("a login session outlives the leader, but not a logout", async () => {
   await using cluster = await startTestCluster({ nodes: 3 });

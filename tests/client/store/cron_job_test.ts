@@ -1,0 +1,93 @@
+/** The cron recipe in outages, on virtual time. `tests/end_to_end/packaging/recipes_test.ts` runs it on real nodes. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { Cron } from "croner";
+import SOURCE from "../../../examples/recipes/cron_job.ts" with { type: "text" };
+import { ClientClosedError, pause, QuotaExceededError } from "../../../src/client/mod.ts";
+import { errorResponse } from "../../support/client/fake_server.ts";
+import { type VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
+
+/** The recipe uses the global clock, so it is wrapped in a function whose parameters replace that and its imports. */
+const body = SOURCE.split("\nif (import.meta.main")[0]!.replaceAll(/^import .*|^export /gm, "");
+const wrapped = `export default (Date, sleep, Cron, ClientClosedError) => { ${body}; return runCron; }`;
+const { default: createRunCron } = await import(`data:application/typescript,${encodeURIComponent(wrapped)}`);
+
+/** Starts a schedule with a run every 10 s. The host's clock starts at the Unix epoch. */
+function startSchedule(host: VirtualHost, graceMs: number) {
+  class VirtualDate extends Date {
+    static override now = host.now;
+
+    constructor(time: number | string = host.now()) {
+      super(time);
+    }
+  }
+  const sleep = (ms: number, _value: unknown, { signal }: { signal: AbortSignal }) => pause(host, ms, signal);
+  const controller = new AbortController();
+  const errors: Error[] = [];
+  const running = createRunCron(VirtualDate, sleep, Cron, ClientClosedError)(host.client, {
+    name: "report",
+    pattern: "*/10 * * * * *",
+    timeZone: "UTC",
+    graceMs,
+    signal: controller.signal,
+    onError: (error: Error) => errors.push(error),
+  });
+  /** Resolves to the due times of the jobs, in seconds and in the queue's order. */
+  const stop = async () => {
+    controller.abort();
+    await running;
+    const jobs = host.client.queue<{ dueAt: string }>("report").list("ready");
+    return await Array.fromAsync(jobs, ({ message }) => Date.parse(message.dueAt) / 1_000);
+  };
+  return { errors, stop };
+}
+
+virtualTest(
+  "an outage is reported while it lasts, and its runs follow it in order",
+  async (_, host, store) => {
+    const { errors, stop } = startSchedule(host, 3_600_000);
+    await store.pass(15_000);
+    store.isDown = true;
+    await store.pass(20_000);
+    assertMatch(errors.join(), /could not schedule/);
+    await store.pass(15_000);
+    store.isDown = false;
+    await store.pass(25_000);
+    assertEquals(await stop(), [10, 20, 30, 40, 50, 60, 70]);
+  },
+);
+
+virtualTest("the runs that an outage makes too late are reported once", async (_, host, store) => {
+  const { errors, stop } = startSchedule(host, 20_000);
+  await store.pass(15_000);
+  store.isDown = true;
+  await store.pass(47_000);
+  store.isDown = false;
+  await store.pass(13_000);
+  assertEquals(await stop(), [10, 50, 60, 70]);
+  const missed = errors.filter(({ cause }) => cause === undefined);
+  assertMatch(missed.join("\n"), /^.*missed the runs from \S+T00:00:20\S+ to \S+T00:00:4\S+$/);
+});
+
+virtualTest("a run whose response is lost in an outage is not repeated", async (_, host, store) => {
+  const { stop } = startSchedule(host, 60_000);
+  await store.pass(5_000);
+  store.onRequest = () => store.isDown = true;
+  await store.pass(20_000);
+  assertEquals(store.machine.reportQueues().queues[0]?.ready, 1);
+  store.onRequest = undefined;
+  store.isDown = false;
+  await store.pass(20_000);
+  assertEquals(await stop(), [10, 20, 30, 40]);
+});
+
+virtualTest("a schedule that starts in a full store reports it, and catches up", async (_, host, store) => {
+  store.intercept = ({ type }) =>
+    type === "SubmitRequest" ? errorResponse("quotaExceeded", { reason: "storeFull" }) : undefined;
+  const { errors, stop } = startSchedule(host, 60_000);
+  await store.pass(25_000);
+  assertEquals(errors.length, 5, "one attempt every 6 s");
+  assert(errors.every(({ cause }) => cause instanceof QuotaExceededError));
+  store.intercept = undefined;
+  await store.pass(10_000);
+  assertEquals(await stop(), [10, 20, 30]);
+});
