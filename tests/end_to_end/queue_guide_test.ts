@@ -1,5 +1,6 @@
 /** Runs the commands, the handlers and the Python worker of docs/guides/queues.md. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { createServer } from "node:http";
 import GUIDE from "../../docs/guides/queues.md" with { type: "text" };
 import { connect, NonRetryableError, QuotaExceededError, RetryLaterError } from "../../src/client/mod.ts";
 import { programProblem, testOnProcesses } from "../support/registration.ts";
@@ -45,6 +46,30 @@ testOnProcesses(
   programProblem("python3") ?? programProblem("curl"),
 );
 
+testOnProcesses("the queue guide's Python worker outlasts a node that dies while it responds", async () => {
+  await using cluster = new HttpCluster(1);
+  const port = cluster.address(1).httpPort!;
+  const source = /^```python\n([^]*?)^```/m.exec(GUIDE)![1]!.replace(":9101", `:${port}`);
+  const dying = createServer((request, response) => {
+    dying.close();
+    request.resume().on("end", () => {
+      response.writeHead(200, { "content-length": 100 }).write('{"message":', () => response.socket?.end());
+    });
+  }).listen(port, "127.0.0.1");
+  await using worker = new Deno.Command("python3", { args: ["-u", "-c", source], stdout: "piped" }).spawn();
+  let printed = "";
+  const reading = Array.fromAsync(worker.stdout, (bytes) => printed += new TextDecoder().decode(bytes));
+  for (const error of [/IncompleteRead/, /IncompleteRead[^]*refused/]) {
+    await eventually(`the worker to print ${error}`, WAIT_TIMEOUT_MS, () => error.test(printed));
+  }
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  await client.queue("mail").enqueue({ to: "ada" });
+  await eventually("the job", WAIT_TIMEOUT_MS, () => printed.includes("sending to ada"));
+  worker.kill();
+  await reading;
+}, programProblem("python3"));
+
 testOnProcesses("drafty queue asks before deleting on a terminal, and rejects bad input", async () => {
   await using cluster = new HttpCluster(1);
   await cluster.start(1);
@@ -83,7 +108,12 @@ testOnProcesses("drafty queue asks before deleting on a terminal, and rejects ba
   successText(await queue(`retry mail ${id}`));
   failureText(await queue(`retry mail ${id}`), 1);
   assertEquals(successText(await queue(`cancel mail ${id}`, "yes")), "deleted 1 message\n");
-  assertMatch(failureText(await queue(`get mail ${id}`), 1), /completed, cancelled, dropped or unknown/);
+  for (const missing of [id, "7"]) {
+    assertMatch(
+      failureText(await queue(`get mail ${missing}`), 1),
+      /completed, cancelled, dropped or unknown/,
+    );
+  }
   assertEquals(successText(await queue("purge mail --yes", "no")), "deleted 1 message\n");
 });
 
@@ -133,6 +163,7 @@ testOnProcesses(
 
     const { id } = await client.queue("reports").enqueue({ month: "may" }, { delayMs: 600_000 });
     assertEquals((await getStatus(id)).state, "delayed");
+    assertEquals(await getStatus(id.slice(1)), { state: "unknown" });
     await client.queue("reports").retry(id);
     await eventually(
       "the result",
@@ -194,6 +225,51 @@ testOnProcesses("status, explain and queue stats lead to a full queue and to a f
 
   await enqueue();
   assertEquals((await assertRejects(enqueue, QuotaExceededError)).reason, "queueFull");
+});
+
+testOnProcesses("a full queue rejects only its enqueues, and a full store still lets it drain", async () => {
+  await using cluster = new HttpCluster(1, "[storage]\nquota_bytes = 1000000");
+  await cluster.start(1);
+  await using client = await connect({ servers: cluster.servers, timeoutMs: 20_000 });
+  const queue = client.queue<string>("stuck");
+  /** Writes ever smaller values until none fits, and returns the reason of the last rejection. */
+  const fill = async (write: (value: string) => Promise<unknown>) => {
+    let reason;
+    for (const length of [50_000, 2_000, 0]) {
+      ({ reason } = await assertRejects(async () => {
+        for (;;) await write("x".repeat(length));
+      }, QuotaExceededError));
+    }
+    return reason;
+  };
+  const handleOne = async (handler: (message: string) => unknown) => {
+    const stop = new AbortController();
+    const errors: unknown[] = [];
+    await queue.listen((message) => (stop.abort(), handler(message)), {
+      concurrency: 1,
+      signal: stop.signal,
+      onError: (error) => errors.push(error),
+    });
+    return errors;
+  };
+
+  assertEquals(await fill((value) => queue.enqueue(value)), "queueFull");
+  const order = client.atomic().set("order", "one chair").enqueue(queue, "job");
+  assertEquals((await assertRejects(() => order.commit(), QuotaExceededError)).reason, "queueFull");
+  assertEquals(await client.get("order"), undefined);
+  const [error] = await handleOne((message) => queue.enqueue(message));
+  assert(error instanceof QuotaExceededError);
+  await client.queue("other").enqueue("job");
+  await client.put("order", "one chair");
+  successText(await runWith({}, "status", "--wait", "healthy", ...serverOptions(cluster)));
+
+  assertEquals(await fill((value) => client.put(`results/${crypto.randomUUID()}`, value)), "storeFull");
+  const enqueue = () => client.queue("other").enqueue("job");
+  assertEquals((await assertRejects(enqueue, QuotaExceededError)).reason, "storeFull");
+  const { ready } = await queue.stats();
+  await handleOne(() => Promise.reject(new NonRetryableError("expected")));
+  assertEquals([await queue.retryAll(), await handleOne(() => {}), await queue.purge()], [1, [], ready - 1]);
+  await enqueue();
 });
 
 testOnProcesses("the queue guide's repair makes only the jobs due that are too far ahead", async () => {

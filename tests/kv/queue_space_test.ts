@@ -102,6 +102,15 @@ for (const perQueue of [3, Infinity]) {
   });
 }
 
+Deno.test("of a quota of 96 MB, one stuck queue takes 56 MB and a second 19 MB", () => {
+  const store = new SmallStore(96e6);
+  const usedMegabytes = ["first", "second"].map((name) => {
+    store.fill(name, 100_000);
+    return Math.round(store.report(name).usedBytes / 1e6);
+  });
+  assertEquals(usedMegabytes, [56, 19]);
+});
+
 Deno.test("the statistics of many finished queues take a small part of the quota", () => {
   const store = new SmallStore();
   for (let n = 0; n < 400; n++) store.settle(`q${n}`, store.fill(`q${n}`, 0, 1), "acknowledge");

@@ -179,7 +179,6 @@ export class QueueConsumer<T> {
   readonly #stopping = new AbortController();
   readonly #finished = new AbortController();
   #shutdownDeadlineMs: number | undefined;
-  #isPastShutdownTimeout = false;
   /** The application's asynchronous callbacks that are still running. These promises never reject. */
   readonly #callbacks = new Set<Promise<unknown>>();
   #wake = () => {};
@@ -289,7 +288,6 @@ export class QueueConsumer<T> {
     this.#shutdownDeadlineMs = platform.now() + shutdownTimeoutMs;
     this.#wake();
     if (this.#held.size > 0) await pause(platform, shutdownTimeoutMs, signal);
-    this.#isPastShutdownTimeout = true;
     for (const claim of this.#held) {
       this.#settle(claim, "releaseToFront");
       this.#interrupt(
@@ -455,7 +453,8 @@ export class QueueConsumer<T> {
       if (this.#resumeDelivery(record, version)) continue;
       const claim = { record, version, isSuspect: suspect !== undefined, receivedMs };
       this.#held.add(claim);
-      if (this.#isPastShutdownTimeout) this.#settle(claim, "releaseToFront");
+      // The command was sent before the shutdown began. If an outage has delayed it, that was seconds ago.
+      if (this.#stopping.signal.aborted) this.#settle(claim, "releaseToFront");
     }
     if (this.#tickMs === undefined) void this.#watchEventLoop();
   }

@@ -1,6 +1,12 @@
 /** Long polls, scopes and paging of the queue operations. `contract_test.ts` calls each of them. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { connect, RpcClient } from "../../../src/client/mod.ts";
+import { Converters } from "../../../src/api/http/limits/slicing.ts";
+import { errorReply } from "../../../src/api/json/errors.ts";
+import { createQueueOperations } from "../../../src/api/json/queues.ts";
+import { ApiRequest, type RequestParts } from "../../../src/api/json/request.ts";
+import { createOutput, TestRequest } from "../../support/api/test_request.ts";
+import { FakeNode } from "../../support/service/fake_node.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { testOnLoopback } from "../../support/loopback.ts";
 import { consumeFields, encodeStoreCommand } from "../../support/kv/store_commands.ts";
@@ -87,6 +93,7 @@ testOnLoopback("a scoped token lists only its own queues and messages", async ()
     cluster.json(`GET /v1/queues/${name}/messages/${first.messages[0].id}`, { as });
   assertEquals(await lookUp("shop/a"), first.messages[0]);
   assertEquals([(await lookUp("shop/b")).code, (await lookUp("bank")).code], ["notFound", "forbidden"]);
+  assertEquals((await cluster.json("GET /v1/queues/shop/a/messages/mistyped", { as })).code, "notFound");
   const json = { json: 1, keys_if_undelivered: ["bank/pin"] };
   assertEquals((await cluster.json("POST /v1/queues/shop/a/messages", { as, json })).code, "forbidden");
 });
@@ -162,4 +169,67 @@ testOnLoopback("a purge deletes the messages of every state only when it is aske
   }
   assertEquals(await purge({ state: "failed" }), { count: 0 });
   assertEquals(await purge({ state: "all" }), { count: 4 });
+});
+
+/** The operations on one queue, without a transport. Each log entry takes a millisecond of the cluster's time. */
+function openVirtualQueue() {
+  const node = new FakeNode();
+  const caller = { store: node.createService() };
+  const operations = createQueueOperations(() => 0);
+  const call = async (id: string, json: object) => {
+    const operation = operations.find((each) => each.id === id)!;
+    const request = new ApiRequest({
+      caller,
+      converter: new Converters(() => 0).forRequest(new TestRequest()),
+      pathParameters: ["mail"],
+      query: "",
+      header: () => undefined,
+      body: new TextEncoder().encode(JSON.stringify(json)),
+      chargeBytes() {},
+      output: createOutput(),
+    } as unknown as RequestParts, operation.parameters ?? []);
+    assert(!("open" in operation));
+    const reply = "poll" in operation
+      ? operation.poll(request, new AbortController().signal)
+      : operation.handle(request);
+    const { status, body } = await Promise.resolve(reply).catch(errorReply);
+    return { status, ...JSON.parse(new TextDecoder().decode(body)) };
+  };
+  const pass = (ms: number) => {
+    const index = node.store.lastApplied += ms;
+    node.store.machine.advanceTime({ index, timeMs: 1, elapsedMs: index });
+  };
+  const countClaimed = () => node.store.machine.reportQueues().queues[0]?.claimed;
+  return { node, call, pass, countClaimed };
+}
+
+Deno.test("a claim that fails between its write and its read admits it, and loses no message", async () => {
+  const { node, call, pass, countClaimed } = openVirtualQueue();
+  const { id } = await call("enqueueMessage", { json: "job", backoff_schedule_ms: [] });
+  node.onFlush = () => node.cannotServe = true;
+  const { status, code, outcome, error } = await call("claimMessage", { ttl_ms: 5_000 });
+  assertEquals([status, code, outcome, countClaimed()], [504, "outcomeUnknown", "unknown", 1]);
+  assertMatch(error, /after claiming a message/);
+  node.onFlush = () => {};
+  node.cannotServe = false;
+  pass(5_001);
+  const { message } = await call("claimMessage", {});
+  assertEquals([message.id, message.attempt], [id, 2]);
+});
+
+Deno.test("a claim lapses after 30 s unless it is extended, and a second lapse marks a suspect", async () => {
+  const { call, pass, countClaimed } = openVirtualQueue();
+  await call("enqueueMessage", { json: "job" });
+  const { receipt } = (await call("claimMessage", {})).message;
+  pass(29_000);
+  await call("extendMessage", { receipt });
+  pass(29_000);
+  assertEquals(countClaimed(), 1);
+  for (const [ms, isSuspect] of [[2_000, false], [31_000, true]] as const) {
+    pass(ms);
+    assertEquals(countClaimed(), 0);
+    assertEquals((await call("claimMessage", {})).message.suspect, isSuspect);
+  }
+  const { status, code } = await call("extendMessage", { receipt });
+  assertEquals([status, code], [409, "claimLost"]);
 });
