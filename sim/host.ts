@@ -176,6 +176,22 @@ export class Host {
     return this.#node?.capacity.findImbalances().map((problem) => `node ${this.id}: ${problem}`) ?? [];
   }
 
+  /** Counts what the running node holds, by kind. */
+  countResources(): Record<string, number> {
+    if (this.#node === undefined || this.#process === undefined) throw new Error(`node ${this.id} is down`);
+    const { connectionCounts, links, memory, watchCount } = this.#node.internals;
+    const { clients, peers } = connectionCounts();
+    return {
+      timers: this.#process.timerCount,
+      openFiles: [...this.disk.handles].length,
+      clientConnections: clients,
+      peerConnections: peers,
+      queuedPeerMessages: links().reduce((sum, { messageCount }) => sum + messageCount, 0),
+      watches: watchCount(),
+      pooledBytes: memory().reduce((sum, { bytes }) => sum + bytes, 0),
+    };
+  }
+
   view(): RaftView | undefined {
     return this.#replica?.view();
   }

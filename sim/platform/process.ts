@@ -90,6 +90,11 @@ export class Process implements Platform {
     return this.#isAlive;
   }
 
+  /** The timers that have neither fired nor been cancelled. */
+  get timerCount(): number {
+    return this.#timers.size;
+  }
+
   /** The true time at which a pause or disk operation ends. */
   get blockedUntilMs(): number {
     return this.#blockedUntilMs;

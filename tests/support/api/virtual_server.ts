@@ -131,21 +131,37 @@ export class RawClient {
   readonly #server: VirtualServer;
   readonly #stream: Stream;
   readonly #received = new ByteWriter();
+  readonly #buffer = new Uint8Array(16 * 1024);
+  /** How much more it reads before it stops. */
+  #allowedBytes: number;
 
   constructor(server: VirtualServer, stream: Stream, reads: boolean) {
     this.#server = server;
     this.#stream = stream;
-    const buffer = new Uint8Array(16 * 1024);
+    this.#allowedBytes = reads ? Infinity : 0;
+    const buffer = this.#buffer;
     stream.start({
       onRead: (byteCount) => {
         if (byteCount === null) return void (this.isClosed = true);
         this.#received.raw(buffer.subarray(0, byteCount));
-        stream.read(buffer);
+        this.#allowedBytes -= byteCount;
+        if (this.#allowedBytes > 0) stream.read(buffer);
       },
       onWritten: () => this.isWriting = false,
       onError: () => this.isClosed = true,
     });
     if (reads) stream.read(buffer);
+  }
+
+  /** Lets a client that was connected with `reads: false` read about this much. */
+  read(byteCount: number): void {
+    const wasReading = this.#allowedBytes > 0;
+    this.#allowedBytes = byteCount;
+    if (!wasReading) this.#server.process.handle(() => this.#stream.read(this.#buffer));
+  }
+
+  get receivedBytes(): number {
+    return this.#received.length;
   }
 
   /** Each part arrives separately. */
