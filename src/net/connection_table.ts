@@ -174,7 +174,7 @@ export class ConnectionTable {
 
   /** Closes a connection that exceeds a connection limit. */
   evict(connection: Connection, detail: string): void {
-    this.close(connection, "capacity", detail, this.#options.reject);
+    this.close(connection, "capacity", detail, () => this.#options.reject(connection, detail));
   }
 
   #describeLimit(): string {
@@ -343,11 +343,11 @@ export class ConnectionTable {
     });
   }
 
-  /** The timeout that will close the connection if it sees no further activity. */
+  /** The timeout that will close the connection if it sees no further activity. It has a `detail` if it needs a warning. */
   #nextTimeout(
     connection: Connection,
     nowMs: number,
-  ): { readonly kind: CloseKind; readonly remainingMs: number; readonly detail: string } | undefined {
+  ): { readonly kind: CloseKind; readonly remainingMs: number; readonly detail?: string } | undefined {
     const { frameTimeoutMs, firstFrameTimeoutMs, idleTimeoutMs } = this.#options;
     const { incomplete, lastContactMs, hasCompletedFrame } = connection;
     if (connection.session.hasPendingResponses) return undefined;
@@ -361,22 +361,23 @@ export class ConnectionTable {
     const isServed = firstFrameTimeoutMs ? hasCompletedFrame : !this.#new.has(connection);
     const remainingMs = lastContactMs + (isServed ? idleTimeoutMs : firstFrameTimeoutMs ?? frameTimeoutMs) -
       nowMs;
+    // A pause after a request is normal, as at a prompt. The client reconnects for its next one.
+    if (isServed) return { kind: "idle", remainingMs };
     return { kind: "idle", remainingMs, detail: `idle for ${Math.round((nowMs - lastContactMs) / 1000)} s` };
   }
 
-  /** Closes, counts and logs a connection that violates a limit. */
+  /** Closes and counts a connection that violates a limit. Logs a warning if there is a `detail`. */
   close(
     connection: Connection,
     kind: CloseKind,
-    detail: string,
-    reject?: ConnectionTableOptions["reject"],
+    detail: string | undefined,
+    close = () => connection.close(),
   ): void {
     if (connection.isClosed) return;
     this.#closedCounts[kind]++;
     this.delete(connection);
-    if (reject === undefined) connection.close();
-    else reject(connection, detail);
-    connection.warn(kind, `closed, ${detail}`);
+    close();
+    if (detail !== undefined) connection.warn(kind, `closed, ${detail}`);
   }
 }
 

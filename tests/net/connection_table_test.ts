@@ -76,7 +76,7 @@ class Fixture {
 }
 
 Deno.test(
-  "ConnectionTable times out silent connections after 5 s and established ones after a minute",
+  "ConnectionTable times out silent connections after 5 s, and established ones after a minute without a warning",
   () => {
     const fixture = new Fixture();
     fixture.add("silent");
@@ -85,10 +85,11 @@ Deno.test(
     fixture.nowMs = 5_001;
     fixture.table.sweep();
     assertEquals(fixture.closed, ["silent idle"]);
+    assertEquals(established.isClosed, false);
     fixture.nowMs = 60_001;
     fixture.table.sweep();
-    assertEquals(fixture.closed[1], "established idle");
-    golden("idle", fixture.details[1]!);
+    assertEquals([established.isClosed, fixture.table.counts.closed.idle], [true, 2]);
+    golden("idle", fixture.details);
     assertEquals(fixture.table.size, 0);
   },
 );
@@ -165,7 +166,9 @@ Deno.test("ConnectionTable schedules a sweep for the earliest timeout", () => {
   fixture.add("silent");
   fixture.add("established").recordRead(true, 0);
   for (const [count, atMs] of [[1, 5_001], [2, 60_001]] as const) {
-    for (; fixture.closed.length < count; fixture.fireTimer()) fixture.nowMs += fixture.delaysMs.at(-1)!;
+    for (; fixture.table.counts.closed.idle < count; fixture.fireTimer()) {
+      fixture.nowMs += fixture.delaysMs.at(-1)!;
+    }
     assertEquals(fixture.nowMs, atMs);
   }
 });
