@@ -71,12 +71,14 @@ export function listOptions(options: Options): NamedOption[] {
  *
  * @param findHint returns a hint for an unknown option
  * @param helpPage the command that lists the valid options
+ * @param takesData whether an unknown option may be meant as a key or value, as in `put flags -Xmx2g`
  */
 export async function parseArguments<O extends Options>(
   args: readonly string[],
   options: O,
   findHint?: (name: string) => Promise<string | undefined>,
   helpPage = "drafty help",
+  takesData = false,
 ): Promise<{ args: Arguments<O>; words: string[]; wantsHelp: boolean }> {
   const known = listOptions(options);
   const names = known.map(({ name }) => name);
@@ -102,7 +104,10 @@ export async function parseArguments<O extends Options>(
     if (name === "token") throw new UsageError(TOKEN_OPTION_MESSAGE);
     const hint = names.includes(name) ? `did you mean --${name}?` : await findHint?.(name);
     const match = hint === undefined ? await suggestion(name, known, "--") : `; ${hint}`;
-    throw new UsageError(`unknown option ${spelling}${match || `; see ${helpPage}`}`);
+    // A short value often resembles some option, but no option has a single dash.
+    const mayBeData = takesData && hint === undefined && (match === "" || !spelling.startsWith("--"));
+    const escape = mayBeData ? "; if it is a key or value, put -- before it, after any options" : "";
+    throw new UsageError(`unknown option ${spelling}${escape}${match || `; see ${helpPage}`}`);
   }
 
   const given = parsed as Record<string, (string | boolean)[]>;

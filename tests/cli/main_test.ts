@@ -65,6 +65,8 @@ const USAGE_ERRORS = [
   "client lock deploy",
   "client lock deploy ls -la",
   "client get k -x",
+  "put k -Xmx2g",
+  "put k -Xms",
   "client incr k",
   "client put k",
   "client put k v --from f",
