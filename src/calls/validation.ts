@@ -144,8 +144,9 @@ export function checkInteger(name: string, value: number, min: number, max = Num
   throw new RequestError(`${name} must be an integer from ${min} to ${max}, got ${formatValue(value)}`);
 }
 
-/** Quotes strings, to distinguish "1" from 1. */
+/** Formats a value as it is written in code, to distinguish "1" and 1n from 1. */
 export function formatValue(value: unknown): string {
+  if (typeof value === "bigint") return `${value}n`;
   return typeof value === "string" ? JSON.stringify(value) : String(value);
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { type Encoding, hasPlainKeys } from "../../packraft/mod.ts";
-import { encodeJsonAsV8, encodeV8, type Sliced, toSerializable } from "../encodings/mod.ts";
+import { encodeJsonAsV8, encodeU64, encodeV8, isU64, type Sliced, toSerializable } from "../encodings/mod.ts";
 import { Entry } from "./entry.ts";
 import { formatCause, RequestError } from "./errors.ts";
 import { checkedValue, isBytes } from "./inputs.ts";
@@ -21,7 +21,7 @@ export interface EncodedValue {
 
 /**
  * Strings are stored as UTF-8, bytes unchanged, and anything else as JSON. In a database, everything but bytes is
- * V8-serialized, as in Deno KV.
+ * V8-serialized, as in Deno KV. A `KvU64` is stored as a 64-bit counter.
  */
 export type Value = string | Uint8Array | EncodedValue | number | boolean | null | object;
 
@@ -40,6 +40,7 @@ export function defaultEncoding(database: string): DataEncoding {
 export function encodedValue(database: string, value: Value): EncodedValue {
   if (typeof value === "string") return encodeText(defaultEncoding(database), value);
   if (isBytes(value)) return { value: checkedValue(value), encoding: "bytes" };
+  if (isU64(value)) return { value: encodeU64(value.value), encoding: "u64" };
   if (isEncodedValue(value)) {
     // An entry that was read can be written back as a value. In any other object, an extra field is a mistake.
     const extra = Object.keys(value).find((name) => name !== "value" && name !== "encoding");

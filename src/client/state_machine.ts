@@ -10,6 +10,8 @@ import type { EventBatch, QueryResult } from "../calls/mod.ts";
  * Calls to a custom state machine: `client.stateMachine`. Strings are sent as UTF-8. A command or query that
  * is too large or that the state machine rejects throws a `RequestError`.
  *
+ * **Unstable**; see `docs/reference/stability.md`.
+ *
  * @example With a cluster that runs `examples/counter`
  * ```ts ignore
  * const decoder = new TextDecoder();

@@ -21,7 +21,7 @@ export {
   parseKeyText,
 } from "./key_text.ts";
 export { runToEnd, type Sliced } from "./sliced.ts";
-export { decodeU64, encodeU64, MAX_U64 } from "./u64.ts";
+export { decodeU64, encodeU64, isU64, MAX_U64 } from "./u64.ts";
 export { decodeV8Number, encodeV8Number } from "./v8_numbers.ts";
 export {
   decodeV8String,

@@ -8,6 +8,7 @@
  * @module
  */
 import { formatFieldPath } from "./field_path.ts";
+import { isU64 } from "./u64.ts";
 import { ERROR_CLASS_TAGS } from "./v8_tags.ts";
 import { checkDepth, getTypeTag } from "./v8_writer.ts";
 
@@ -157,6 +158,10 @@ class Copier {
     const type = getTypeTag(object);
     const instance = `an instance of ${object.constructor?.name || "a class"}`;
     if (type === "Promise") this.#reject("a Promise; await it");
+    if (isU64(object)) {
+      const replacement = this.#isJson ? "a number or a string" : "a bigint";
+      this.#reject(`a KvU64, which can only be the whole value of put() or set(); pass ${replacement}`);
+    }
     if (this.#isJson) {
       if (type === "Map" || type === "Set") this.#rejectForJson(instance, "an array of its items");
       if (type === "ArrayBuffer" || ArrayBuffer.isView(object)) this.#rejectForJson(instance, "base64 text");

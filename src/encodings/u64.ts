@@ -33,3 +33,8 @@ export function decodeU64(bytes: Uint8Array): bigint | undefined {
   if (bytes.length !== U64_BYTES) return undefined;
   return new DataView(bytes.buffer, bytes.byteOffset, U64_BYTES).getBigUint64(0, true);
 }
+
+/** Whether `value` is a `KvU64` of the client library or of Deno. */
+export function isU64(value: unknown): value is { readonly value: bigint } {
+  return Object.prototype.toString.call(value) === "[object Deno.KvU64]";
+}

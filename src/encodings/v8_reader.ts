@@ -19,6 +19,8 @@ import { viewClass } from "./view_class.ts";
  * Deserializes a V8-encoded value. A crafted value can exhaust CPU or memory, so decode only values from
  * writers that you trust.
  *
+ * **Unstable**; see `docs/reference/stability.md`.
+ *
  * @example
  * ```ts
  * console.log(decodeV8(Uint8Array.fromHex("ff0f22026869"))); // hi

@@ -12,6 +12,8 @@ import { viewClass } from "./view_class.ts";
 /**
  * Serializes a value in V8's structured clone format, as Deno KV stores it.
  *
+ * **Unstable**; see `docs/reference/stability.md`.
+ *
  * @example
  * ```ts
  * console.log(encodeV8("hi").toHex()); // ff0f22026869

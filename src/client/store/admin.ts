@@ -78,7 +78,11 @@ export class Admin {
     });
   }
 
-  /** Sets the time of the last backup, which alerts and the dashboard use. Call it once the backup is durable. */
+  /**
+   * Sets the time of the last backup, which alerts and the dashboard use. Call it once the backup is durable.
+   *
+   * **Unstable**; see `docs/reference/stability.md`.
+   */
   recordBackup(options?: CallOptions): Promise<void> {
     return runAs("admin.recordBackup", async () => {
       validateOptions(options, CALL_OPTIONS);

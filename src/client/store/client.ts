@@ -174,7 +174,11 @@ export class Client implements AsyncDisposable {
   readonly cluster: Cluster;
   /** Backups, and the leases, locks and queues of all databases. */
   readonly admin: Admin;
-  /** Calls to a cluster that runs a custom state machine instead of the key-value store. */
+  /**
+   * Calls to a cluster that runs a custom state machine instead of the key-value store.
+   *
+   * **Unstable**; see `docs/reference/stability.md`.
+   */
   readonly stateMachine: StateMachineClient;
   readonly #calls: RpcCalls;
   #history: DatabaseHistory | undefined;
@@ -423,12 +427,29 @@ export class Client implements AsyncDisposable {
   }
 
   /**
+   * With `text: true`, `change` receives the value as text, or undefined if the key does not exist, and returns the new
+   * text. Conflicts, expiry and errors are as for a JSON value.
+   *
+   * @example
+   * ```ts ignore
+   * await client.put("release", "1.10");
+   * const release = await client.update("release", (name = "0.1") => name.concat("-rc"), { text: true });
+   * console.log(release.text); // 1.10-rc
+   * ```
+   */
+  update(
+    key: Key,
+    change: (text: string | undefined) => string | Promise<string>,
+    options: UpdateOptions & { readonly text: true },
+  ): Promise<Pick<Entry, "value" | "text" | "json" | "version">>;
+  /**
    * Replaces a value with the result of `change`, using compare-and-swap. After a conflict it backs off and calls
    * `change` again, so that function should have no side effects. Like `put()`, it replaces the key's expiry.
    * Resolves to the new value and version, in the form that `get()` uses.
    *
    * `change` receives the parsed JSON, or in a database the JavaScript value, or undefined if the key does not exist.
-   * With `text: true`, it receives and returns text. On a plain key, it can return a string only with `text` or `json`.
+   * Pass the value's type as `T`, which is not checked at runtime; without it, the value is `any`, as from `JSON.parse`.
+   * On a plain key, the function can return a string only with `text` or `json`.
    *
    * @throws {RequestError} with reason "notJson" if the value is of another kind, or if writing it back would change
    * it, as when it contains a 64-bit integer. Nothing is written.
@@ -438,12 +459,15 @@ export class Client implements AsyncDisposable {
    * ```ts ignore
    * const updated = await client.update<string[]>("tags", (tags = []) => [...tags, "new"]);
    * console.log(updated.json().length); // 1
-   *
-   * await client.put("release", "1.10");
-   * const release = await client.update<string>("release", (name) => `${name}-rc`, { text: true });
-   * console.log(release.text); // 1.10-rc
+   * console.log((await client.update("visits", (n = 0) => n + 1)).text); // 1
    * ```
    */
+  // deno-lint-ignore no-explicit-any -- TypeScript cannot infer T from `(n = 0) => n + 1`, and `unknown` would not compile
+  update<T = any>(
+    key: Key,
+    change: (value: T | undefined) => T | Promise<T>,
+    options?: UpdateOptions,
+  ): Promise<Pick<Entry<T>, "value" | "text" | "json" | "version">>;
   update<T>(
     key: Key,
     change: (value: T | undefined) => T | Promise<T>,

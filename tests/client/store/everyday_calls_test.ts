@@ -7,6 +7,7 @@ import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import {
   Client,
   ClientError,
+  KvU64,
   LockBusyError,
   RejectedError,
   RequestError,
@@ -65,6 +66,48 @@ virtualTest("update() works on text only if it is told to", async (client) => {
   await assertRejects(() => client.update("k", () => ({})), RequestError, "is not JSON");
   assertEquals((await client.update("json", () => "dark", { json: true })).text, '"dark"');
 });
+
+type IsAny<T> = 0 extends 1 & T ? true : false;
+
+// `deno task check` verifies the types.
+virtualTest("update() needs no type argument, and types its text as a string", async (client) => {
+  assertEquals((await client.update("n", (n = 0) => n + 1)).json(), 1);
+  assertEquals((await client.update("user", (user) => ({ ...user, admin: true }))).json().admin, true);
+  const shout = await client.update("text", (text = "a") => {
+    false satisfies IsAny<typeof text>;
+    return text.toUpperCase();
+  }, { text: true });
+  assertEquals(shout.text, "A");
+});
+
+virtualTest("an option of the wrong type is shown as it was written", async (client) => {
+  for (
+    const [options, shown] of [
+      [{ ttlMs: "60" }, 'got "60"'],
+      [{ ttlMs: 60n }, "got 60n"],
+      [{ expiresAt: "2030-01-01" }, 'got "2030-01-01"'],
+    ] as const
+  ) {
+    await assertRejects(() => client.put("k", "v", options as object), RequestError, shown);
+  }
+});
+
+virtualTest(
+  "put() stores a KvU64 as a counter, and says what to pass where it cannot be one",
+  async (client) => {
+    for (const store of [client, client.database()]) {
+      await store.put("hits", new KvU64(41n));
+      await store.atomic().sum("hits", 1n).commit();
+      const entry = await store.get("hits");
+      assertEquals([entry?.encoding, entry?.data], ["u64", 42n]);
+      await assertRejects(
+        () => store.put("k", { hits: new KvU64(1n) }),
+        RequestError,
+        "value.hits is a KvU64",
+      );
+    }
+  },
+);
 
 virtualTest("JSON.rawJSON() writes a 64-bit id as JSON, and is rejected in a database", async (client) => {
   const { rawJSON } = JSON as unknown as { rawJSON(text: string): object };
