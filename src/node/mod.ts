@@ -20,6 +20,6 @@ export type {
 } from "./node_options.ts";
 export { type LocalConnection, LocalPort } from "./local_port.ts";
 export { validateNodeOptions } from "./lifecycle/option_validation.ts";
-export { resolveNodeAddresses } from "./lifecycle/node_addresses.ts";
+export { createUnregisteredNotice, resolveNodeAddresses } from "./lifecycle/node_addresses.ts";
 export { Node } from "./node.ts";
 export type { NodeDependencies, ReplicaFactory, Requester } from "./dependencies.ts";

@@ -11,6 +11,15 @@ export function formatMemberAddress({ host, peerPort, clientPort }: MemberAddres
   return `${formatHost(host)}:${peerPort}:${clientPort}`;
 }
 
+/** Adds the HTTP port if there is one, which gives the form in which a member is registered. */
+export function formatFullAddress(address: MemberAddress, httpPort = findHttpPort(address)): string {
+  return formatMemberAddress(address) + (httpPort === undefined ? "" : `:${httpPort}`);
+}
+
+export function findHttpPort(address: MemberAddress | undefined): number | undefined {
+  return address?.endpoints?.find(({ name }) => name === "http")?.port;
+}
+
 /** Whether a node bound to `bindAddress` receives peer traffic sent to `address`. */
 export function isReachableAt(address: MemberAddress, bindAddress: MemberAddress): boolean {
   return address.peerPort === bindAddress.peerPort &&

@@ -4,4 +4,11 @@
  * @module
  */
 export { isWildcardAddress } from "./wildcard_address.ts";
-export { ADDRESS_BOOK, formatMemberAddress, isReachableAt, isSameAddress } from "./member_addresses.ts";
+export {
+  ADDRESS_BOOK,
+  findHttpPort,
+  formatFullAddress,
+  formatMemberAddress,
+  isReachableAt,
+  isSameAddress,
+} from "./member_addresses.ts";

@@ -18,8 +18,8 @@ export type ClusterNotice =
     readonly joinAt: string;
     readonly machine: string | undefined;
   }
-  /** A node is running but is not a member. */
-  | { readonly code: "notMember"; readonly node: number }
+  /** A node is running but is not a member. `address` is HOST:PEER:CLIENT[:HTTP], if known. */
+  | { readonly code: "notMember"; readonly node: number; readonly address: string | undefined }
   /** There is no leader, and members respond at addresses other than their registered ones. */
   | { readonly code: "membersMoved" }
   /** Restored nodes are waiting for members that may be permanently lost. */

@@ -167,5 +167,5 @@ function explainNonMember(view: ClusterView, node: number): string {
     return `node ${node} is in the configuration file but is not a cluster member`;
   }
   return `node ${node} is running (${describeRoleReason(report)}) but is not a cluster member: ` +
-    view.advise({ code: "notMember", node });
+    view.advise({ code: "notMember", node, address: view.findOwnAddress(report) });
 }

@@ -55,6 +55,8 @@ export interface PeerLinkOptions {
    * arrived.
    */
   readonly onLoss: (reason: string, messageCount: number, code?: string) => void;
+  /** In one-shot mode, called when a connection has written its messages and closed. */
+  readonly onOneShot?: ((messageCount: number) => void) | undefined;
 }
 
 export class PeerLink implements StreamHandler {
@@ -70,6 +72,8 @@ export class PeerLink implements StreamHandler {
   #cancelConnect: (() => void) | undefined;
   /** Number of messages in the write in flight. */
   #inFlightCount = 0;
+  /** Number of messages that the current connection has written. */
+  #writtenCount = 0;
   /** When a write last started or made progress. */
   #lastWriteMs = 0;
   /** When the peer last sent a message on any connection, or when this connection opened. */
@@ -178,6 +182,7 @@ export class PeerLink implements StreamHandler {
     if (this.#stream !== undefined && isBusy) return stream.close();
     this.#disconnect();
     this.#stream = stream;
+    this.#writtenCount = 0;
     this.#lastContactMs = this.#openedMs;
     stream.start(this);
     const problem = this.#options.verifyPeer?.(stream);
@@ -207,10 +212,14 @@ export class PeerLink implements StreamHandler {
   onWritten(bytesLeft: number): void {
     this.#lastWriteMs = this.#options.platform.now();
     if (bytesLeft > 0) return;
+    this.#writtenCount += this.#inFlightCount;
     this.#inFlightCount = 0;
     this.#currentWrite = resetWriter(this.#currentWrite);
     if (this.#queuedCount > 0 && this.#stream !== undefined) this.#write(this.#stream);
-    else if (this.#options.lingerMs === 0) this.#disconnect();
+    else if (this.#options.lingerMs === 0) {
+      this.#disconnect();
+      this.#options.onOneShot?.(this.#writtenCount);
+    }
   }
 
   /** A read completes only on EOF or with a rejection. */

@@ -47,6 +47,8 @@ export interface PeerLinksOptions
    */
   readonly verifyPeer: (stream: ByteStream, node?: number) => string | undefined;
   readonly warnings: Pick<ThrottledLog, "warn">;
+  /** In one-shot mode, called when a connection has written its Raft messages and closed. `address` is HOST:PORT. */
+  readonly onOneShot?: (node: number, address: string, messageCount: number) => void;
 }
 
 /** The socket errors that a stopped process causes. */
@@ -187,12 +189,14 @@ export class PeerLinks {
     const known = this.#links.get(node);
     if (known?.address.host === address.host && known.address.peerPort === address.peerPort) return known;
     closeLinks(known);
-    const entry = { address, link: this.#createLink(node, address) };
+    const onOneShot = (messageCount: number) =>
+      this.#options.onOneShot?.(node, `${address.host}:${address.peerPort}`, messageCount);
+    const entry = { address, link: this.#createLink(node, address, onOneShot) };
     this.#links.set(node, entry);
     return entry;
   }
 
-  #createLink(node: number, address: PeerAddress): PeerLink {
+  #createLink(node: number, address: PeerAddress, onOneShot?: PeerLinkOptions["onOneShot"]): PeerLink {
     const { platform, lingerMs, stallMs, maxQueuedBytes, verifyPeer } = this.#options;
     return new PeerLink({
       host: address.host,
@@ -202,6 +206,7 @@ export class PeerLinks {
       stallMs,
       maxQueuedBytes,
       verifyPeer: (stream) => verifyPeer(stream, node),
+      onOneShot,
       onLoss: (reason, messageCount, code) => {
         this.lostMessageCount += messageCount;
         this.#warnOfLoss(node, formatMessageLoss(node, address, reason, messageCount), code);

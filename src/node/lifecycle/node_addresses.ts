@@ -3,13 +3,19 @@
  *
  * @module
  */
-import { formatMemberAddress, isSameAddress, isWildcardAddress } from "../../config/addresses/mod.ts";
+import {
+  findHttpPort,
+  formatFullAddress,
+  formatMemberAddress,
+  isSameAddress,
+  isWildcardAddress,
+} from "../../config/addresses/mod.ts";
 import { MAX_NODE_ID } from "../../config/mod.ts";
 import type { NodeAddresses } from "../../net/mod.ts";
 import type { MemberAddress } from "../../raft/mod.ts";
 import type { FileSystem } from "../../storage/mod.ts";
 import { UnknownNodeError } from "../errors.ts";
-import type { AddressMismatchNotice, NodeOptions } from "../node_options.ts";
+import type { AddressMismatchNotice, NodeOptions, UnregisteredNotice } from "../node_options.ts";
 
 /**
  * Resolves the addresses from the options. Returns undefined if they must be read from the data directory.
@@ -57,6 +63,16 @@ export function formatAddressMismatch(notice: AddressMismatchNotice, advise: Nod
   const { listenAddress, registeredAddress, suggestedAddress } = notice;
   const advice = advise?.(notice) ?? `update the member's address, or listen on ${suggestedAddress}`;
   return `is listening on ${listenAddress} but is registered at ${registeredAddress}: ${advice}`;
+}
+
+/** A node that joins need not know its own address, since it can take the one with which it is added. */
+export function createUnregisteredNotice({ node, address, config }: NodeOptions): UnregisteredNotice {
+  const configured = config.nodes.find(({ id }) => id === node);
+  const own = address ?? configured;
+  if (own === undefined) return { code: "notRegistered", node, address: "HOST:PEER:CLIENT" };
+  const host = isWildcardAddress(own.host) ? configured?.host ?? "HOST" : own.host;
+  const httpPort = findHttpPort(address) ?? configured?.httpPort;
+  return { code: "notRegistered", node, address: formatFullAddress({ ...own, host }, httpPort) };
 }
 
 export function throwUnknownNode({ node, config }: NodeOptions): never {

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { TestCluster } from "../../support/processes/cluster.ts";
+import { runDrafty } from "../../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
 import { assertAllAgree } from "../../support/processes/agreement.ts";
@@ -43,6 +44,30 @@ testOnProcesses(
       await started;
       await cluster.waitUntilFollows(4);
       await assertAllAgree(cluster, []);
+    });
+  },
+);
+
+testOnProcesses(
+  "a node that is only in the configuration file gives the command that adds it, as does explain",
+  async () => {
+    await withUnstartedCluster(async (cluster) => {
+      await cluster.startAll();
+      await cluster.waitForEqualApplied();
+      const address = cluster.freshAddress(4);
+      const fourth = cluster.addNode(address, []);
+      const config = cluster.writeConfig("node-4.toml", [...cluster.config.nodes, address]);
+      const command = `member add 4 ${address.host}:${address.peerPort}:${address.clientPort}`;
+      const started = fourth.start();
+      const advice = { event: "not_registered", text: new RegExp(`drafty ${command}$`) };
+      await eventually("node 4 to log the command", TIMEOUT_MS, () => fourth.countLogged(advice) === 1);
+      assertStringIncludes(
+        (await runDrafty(["explain", "--json", "--config", config])).output,
+        `drafty ${command}.`,
+      );
+      assertEquals((await runDrafty([...command.split(" "), "--config", config])).code, 0);
+      await started;
+      await cluster.waitUntilFollows(4);
     });
   },
 );

@@ -14,7 +14,7 @@ class ConsoleFixture {
     log: () => {},
     iteration: () => "iteration-1",
     nextLuid: () => "",
-    serverMsgs: false,
+    serverMsgs: "off",
     clientMsgs: false,
     isPolite: false,
   });

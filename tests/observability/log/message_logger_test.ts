@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../packraft/mod.ts";
 import { MessageLogger } from "../../../src/observability/log/message_logger.ts";
 import type { Listener, ServerMessages } from "../../../src/observability/log/message_logger.ts";
-import { appendRequest, appendResponse } from "../../support/raft/messages.ts";
+import { appendRequest, appendResponse, noop } from "../../support/raft/messages.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/message_logger.golden" with { type: "text" };
 import { prefixLogText } from "../../../src/runtime/mod.ts";
@@ -22,7 +22,7 @@ class RecordingListener implements Listener {
 }
 
 function createLogger(options: Partial<ConstructorParameters<typeof MessageLogger>[0]> = {}): MessageLogger {
-  return new MessageLogger({ ...STUBS, serverMsgs: false, clientMsgs: false, isPolite: false, ...options });
+  return new MessageLogger({ ...STUBS, serverMsgs: "off", clientMsgs: false, isPolite: false, ...options });
 }
 
 Deno.test("heartbeats and their responses are counted, but logged only at level all", () => {
@@ -38,6 +38,23 @@ Deno.test("heartbeats and their responses are counted, but logged only at level 
   assertEquals([messageLogger.sentCounts.heartbeats, messageLogger.receivedCounts.heartbeats], [1, 1]);
   assertEquals([...messageLogger.receivedCounts], [["AppendEntriesResponse", 1]]);
   assertEquals([some.lines.length, all.lines.length], [1, 3]);
+});
+
+Deno.test("the log omits heartbeats and their one-shot connections, unless it is asked for all messages", () => {
+  const logLevels = (serverMsgs: ServerMessages, isVerbose: boolean, message: PeerMessage) => {
+    const levels: unknown[] = [];
+    const messageLogger = createLogger({ serverMsgs, log: (_text, details) => levels.push(details?.level) });
+    messageLogger.isVerbose = isVerbose;
+    messageLogger.sent(2, message, "peer-message-1");
+    messageLogger.closedOneShot(2, "b:8002", 1);
+    messageLogger.received(2, message, "peer-message-2");
+    return levels.join(" ");
+  };
+  const heartbeat = appendRequest({ term: 1 });
+  assertEquals(logLevels("on", false, appendRequest({ term: 1, entries: [noop(1, 1)] })), "info info info");
+  assertEquals(logLevels("on", false, heartbeat), "");
+  assertEquals(logLevels("on", true, heartbeat), "debug debug debug");
+  assertEquals(logLevels("all", false, heartbeat), "info info info");
 });
 
 Deno.test("client requests are logged to subscribed listeners, except handshakes and status polls", () => {

@@ -78,7 +78,7 @@ export const SERVE_OPTIONS = {
     ),
     destructive: true,
   },
-  serverMsgs: flag("log every peer message"),
+  serverMsgs: flag("log peer messages, except heartbeats"),
   clientMsgs: flag("log every client request and response"),
   polite: flag("use the courteous classroom wording for those messages"),
   console: flag("open the node's console on this terminal, and enable drafty console"),
