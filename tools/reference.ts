@@ -42,7 +42,8 @@ export async function generateCliReference(): Promise<string> {
   const parts = [
     "# CLI reference",
     "`drafty help COMMAND` prints the same text. Options shared by client commands are listed under " +
-    "[drafty client](#drafty-client).",
+    "[drafty client](#drafty-client). Before you use a command in a script, check that it is " +
+    "[stable](stability.md#stable-commands).",
   ];
   const commands = await loadCommands(COMMANDS);
   for (const [title, rows] of Object.entries(OVERVIEW)) {
