@@ -15,7 +15,7 @@ export {
   type ExpiryOptions,
   versionToCheck,
 } from "./atomic_operation.ts";
-export { asPartlyDone, settleWrites } from "./partial_work.ts";
+export { asPartlyDone, NOTHING_CHANGED, settleWrites } from "./partial_work.ts";
 export { decodeData, Entry, type EntryFields, formatAsText, MAX_DATE_MS } from "./entry.ts";
 export {
   ClaimLostError,

@@ -8,8 +8,10 @@
  */
 import { ClientError } from "./errors.ts";
 
-/** How the message of a single request says that it had no effect. */
-const NO_EFFECT_CLAUSE = /[:;] nothing was (written|changed)/;
+/** Says in an error's message that its request had no effect. An operation that stopped partway leaves it out. */
+export const NOTHING_CHANGED = ": nothing was changed";
+/** Like `NOTHING_CHANGED`, for a transaction that the store has rejected. */
+export const NOTHING_WRITTEN = "; nothing was written";
 
 /**
  * The error for an operation that failed after some of its writes had succeeded. It has the class, code and reason of
@@ -19,7 +21,8 @@ const NO_EFFECT_CLAUSE = /[:;] nothing was (written|changed)/;
  */
 export function asPartlyDone(error: unknown, done: string): unknown {
   if (!(error instanceof ClientError) || error.mayHaveTakenEffect) return error;
-  const message = `stopped partway, after ${done}: ${error.detail.replace(NO_EFFECT_CLAUSE, "")}`;
+  const problem = error.detail.replace(NOTHING_CHANGED, "").replace(NOTHING_WRITTEN, "");
+  const message = `stopped partway, after ${done}: ${problem}`;
   // Skips the subclass's constructor, whose parameters vary. Its fields are copied instead.
   const copy: ClientError = Reflect.construct(ClientError, [message], error.constructor);
   return Object.assign(copy, error, {

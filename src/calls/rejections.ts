@@ -12,6 +12,7 @@ import {
   MAX_NON_ADMIN_LEASES,
 } from "../../packraft/mod.ts";
 import { ClientError, RejectedError, SessionLostError } from "./errors.ts";
+import { NOTHING_WRITTEN } from "./partial_work.ts";
 
 export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = {
   none: "the store rejected the write",
@@ -44,7 +45,7 @@ export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], stri
 /** Says which mutation was rejected only if the caller sent several. */
 export function toRejectedError({ rejection, mutation }: AtomicResult, mutationCount = 1): RejectedError {
   const position = mutationCount > 1 ? ` (mutation ${mutation + 1})` : "";
-  return new RejectedError(`${REJECTION_MESSAGES[rejection]}${position}; nothing was written`, rejection);
+  return new RejectedError(`${REJECTION_MESSAGES[rejection]}${position}${NOTHING_WRITTEN}`, rejection);
 }
 
 /** Whether repeating a failed call can succeed. */

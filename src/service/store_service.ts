@@ -23,6 +23,7 @@ import {
   encodeCommand,
   encodeQuery,
   ForbiddenError,
+  NOTHING_CHANGED,
   type QueryResult,
   type ReadOptions,
   RequestError,
@@ -194,7 +195,7 @@ export class StoreService extends StoreCalls {
     }
     return new Promise((resolve, reject) => {
       const expire = () =>
-        reject(new TimeoutError("the write timed out behind earlier ones; nothing was changed"));
+        reject(new TimeoutError(`the write timed out behind earlier ones${NOTHING_CHANGED}`));
       const finish = (sequence: number, outcome: WriteOutcome, isInDoubt: boolean) => {
         window.finish(sequence, outcome.type === "SubmitResponse", sizeBytes);
         if (outcome.type === "SubmitResponse") return resolve(outcome);

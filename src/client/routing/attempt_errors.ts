@@ -10,6 +10,7 @@ import {
   type ClientError,
   NoLeaderError,
   NoSpaceError,
+  NOTHING_CHANGED,
   OutcomeUnknownError,
   TimeoutError,
   UnreachableError,
@@ -117,15 +118,15 @@ export class AttemptErrors {
     if (blocked !== undefined) {
       return new NoSpaceError(
         blocked.reason === undefined
-          ? `disk still full ${after}: nothing was changed; see the leader's log for how to free space`
-          : `the leader still cannot write ${after}: nothing was changed; see its log for the fix`,
+          ? `disk still full ${after}${NOTHING_CHANGED}; see the leader's log for how to free space`
+          : `the leader still cannot write ${after}${NOTHING_CHANGED}; see its log for the fix`,
         blocked.reason,
       );
     }
     // Followers still redirect to a leader that is at its connection limit.
     if (kinds.has("tooManyConnections") && !kinds.has("noLeader")) {
       return new UnreachableError(
-        `too many connections ${after}: nothing was changed; close some clients, or raise the limit`,
+        `too many connections ${after}${NOTHING_CHANGED}; close some clients, or raise the limit`,
         "tooManyConnections",
       );
     }
@@ -162,7 +163,7 @@ export class AttemptErrors {
         `cannot reach the cluster ${after}: start the nodes, or check the addresses`,
       );
     }
-    return new TimeoutError(`timed out ${after}: nothing was changed`);
+    return new TimeoutError(`timed out ${after}${NOTHING_CHANGED}`);
   }
 }
 
