@@ -191,11 +191,21 @@ export class Servers {
     const name = formatServerAddress(server);
     let connection = this.#connections.get(name);
     if (connection === undefined || connection.isClosed) {
-      connection = new Connection(server, this.#options);
+      connection = new Connection(server, { ...this.#options, onSilent: () => this.#closeDormant() });
       this.#connections.set(name, connection);
     }
     this.#last = { server, connection };
     return connection;
+  }
+
+  /**
+   * A NAT or firewall that has dropped one idle connection has usually dropped them all. A call that fails over would
+   * wait a second at each of them, whereas reconnecting takes a few round trips.
+   */
+  #closeDormant(): void {
+    for (const connection of this.#connections.values()) {
+      if (connection.isDormant) connection.close();
+    }
   }
 
   #openOneShot(server: ServerAddress): Connection {

@@ -237,6 +237,51 @@ for (const outcome of ["time out", "are aborted"]) {
   });
 }
 
+Deno.test("connections that were all dropped while idle cost one second together, wherever the leader is", () => {
+  for (const leaders of [[1], [2], [3], [2, 3], [3, 2, 1]]) {
+    const cluster = new FakeCluster();
+    for (const leader of leaders) {
+      cluster.leader = leader;
+      cluster.call(1, GET);
+    }
+    cluster.pass(60_000);
+    cluster.loseConnections();
+    const results = cluster.start(1, GET, { timeoutMs: 2_500 });
+    cluster.pass(1_100);
+    assertEquals(results, ["done"], `after the leaders ${leaders}`);
+  }
+});
+
+Deno.test("a silent node costs no other connection that is in use, and the idle ones only once", () => {
+  const cluster = new FakeCluster();
+  cluster.call(1, GET); // node 1 redirects to node 3
+  cluster.workMs = (node) => node === 1 ? 900 : 0;
+  cluster.frozen = [3];
+  cluster.start(1, GET);
+  cluster.pass(500);
+  const busy = cluster.start(1, GET_STALE);
+  cluster.pass(850);
+  assertEquals(busy, [], "it was retried at a faster node");
+  cluster.pass(100);
+  assertEquals(busy, ["done"]);
+
+  cluster.workMs = undefined;
+  cluster.leader = 1;
+  cluster.pass(5_000);
+  cluster.connectMs = 50;
+  const connect = cluster.connect.bind(cluster);
+  const connected = new Set<number>();
+  cluster.connect = (host, node, callbacks) => {
+    connected.add(node);
+    return connect(host, node, callbacks);
+  };
+  for (let round = 0; round < 3; round++) {
+    cluster.call(1, GET_STALE); // also pings node 3
+    cluster.pass(5_000);
+  }
+  assertEquals([...connected], [3]);
+});
+
 Deno.test("short-timeout calls abandon half-open connections", () => {
   const cluster = new FakeCluster();
   cluster.call(1, GET);
