@@ -53,8 +53,8 @@ export interface ListenOptions<T = unknown> extends StatusOptions {
    */
   readonly signal?: AbortSignal | undefined;
   /**
-   * How long after `signal` to abort unfinished jobs and return them to the front of the queue. Callbacks get 2 s more.
-   * Default: 7,000.
+   * How long after `signal` to abort unfinished jobs and return them to the front of the queue. Callbacks get 2 s more,
+   * and so does a cluster that is unavailable. Default: 7,000.
    */
   readonly shutdownTimeoutMs?: number | undefined;
   /**
@@ -71,11 +71,12 @@ export interface ListenOptions<T = unknown> extends StatusOptions {
 
 const DEFAULT_CONCURRENCY = 5;
 const DEFAULT_CLAIM_TTL_MS = 10_000;
-/** Docker kills a container 10 s after SIGTERM. This leaves 3 s to return the unfinished jobs, even in a failover. */
+/** Docker kills a container 10 s after SIGTERM. With `WIND_DOWN_MS`, this leaves the process a second to exit. */
 const DEFAULT_SHUTDOWN_TIMEOUT_MS = 7_000;
-const LAST_COMMAND_TIMEOUT_MS = 5_000;
-/** How long callbacks may run on after the shutdown timeout. With the default, that still ends within Docker's 10 s. */
-const LAST_CALLBACK_TIMEOUT_MS = 2_000;
+/** How long the last commands and callbacks may take after the shutdown timeout. That is enough for a failover. */
+const WIND_DOWN_MS = 2_000;
+/** A worker without jobs does not spend its whole shutdown timeout, which may be minutes, on an outage. */
+const MAX_LAST_COMMAND_MS = 5_000;
 /** A command that timed out might still claim messages, which would lapse. Its retries are deduplicated instead. */
 const COMMAND_TIMEOUT_MS = 600_000;
 const RENEWALS_PER_TTL = 3;
@@ -177,7 +178,7 @@ export class QueueConsumer<T> {
   #failure: { readonly error: unknown } | undefined;
   readonly #stopping = new AbortController();
   readonly #finished = new AbortController();
-  #shutdownDeadlineMs = -Infinity;
+  #shutdownDeadlineMs: number | undefined;
   #isPastShutdownTimeout = false;
   /** The application's asynchronous callbacks that are still running. These promises never reject. */
   readonly #callbacks = new Set<Promise<unknown>>();
@@ -251,13 +252,19 @@ export class QueueConsumer<T> {
     const done = new AbortController();
     const removeListener = onAbort(closed, () => done.abort());
     void Promise.all(this.#callbacks).then(() => done.abort());
-    const timeoutMs = Math.max(0, this.#shutdownDeadlineMs - platform.now()) + LAST_CALLBACK_TIMEOUT_MS;
-    await pause(platform, Math.min(timeoutMs, MAX_TIMEOUT_MS), done.signal);
+    await pause(platform, this.#remainingWindDownMs(), done.signal);
     removeListener();
     if (done.signal.aborted) return;
     platform.warn?.(
       `drafty: ${this.#reporter.label} has stopped before its callbacks finished; if they need longer, raise shutdownTimeoutMs`,
     );
+  }
+
+  /** Commands and callbacks share one deadline, or an outage would add up their waits. */
+  #remainingWindDownMs(): number {
+    const nowMs = this.#calls.platform.now();
+    const deadlineMs = (this.#shutdownDeadlineMs ?? nowMs) + WIND_DOWN_MS;
+    return Math.min(Math.max(0, deadlineMs - nowMs), MAX_TIMEOUT_MS);
   }
 
   readonly #fail = (error: unknown): void => {
@@ -290,7 +297,7 @@ export class QueueConsumer<T> {
         createTimeoutError("shutdownTimeoutMs", shutdownTimeoutMs, JOB_RETURNS),
       );
     }
-    await pause(platform, LAST_COMMAND_TIMEOUT_MS, signal);
+    await pause(platform, Math.min(this.#remainingWindDownMs(), MAX_LAST_COMMAND_MS), signal);
     this.#finish();
   }
 
