@@ -316,7 +316,8 @@ export class Client implements AsyncDisposable {
         throw new RequestError(`keys must be an array, got ${describeKind(keys)}`);
       }
       const bounds = keys.map((key) => keyBounds(keyBytes(this.databaseName, key)));
-      const { ranges } = await this.#calls.readMany(this.databaseName, bounds, options);
+      const shared = { ...options, ...this.#calls.shareTimeout(options) };
+      const { ranges } = await this.#calls.readMany(this.databaseName, bounds, shared);
       return ranges.map(({ entries: [entry] }) => entry && new Entry<T>(entry, this.databaseName));
     });
   }
@@ -432,7 +433,8 @@ export class Client implements AsyncDisposable {
    *
    * @throws {RequestError} with reason "notJson" if the value is of another kind, or if writing it back would change
    * it, as when it contains a 64-bit integer. Nothing is written.
-   * @throws {TimeoutError} with reason "conflict" if you pass `timeoutMs` and conflicts last that long
+   * @throws {TimeoutError} with reason "conflict" if you pass `timeoutMs` and conflicts last that long. An attempt
+   * that has started by then is completed, and its read and its write each get `timeoutMs`.
    *
    * @example
    * ```ts ignore
@@ -458,7 +460,7 @@ export class Client implements AsyncDisposable {
         throw new RequestError(`expected a function, got ${describeKind(change)}`);
       }
       const { platform } = this.#calls;
-      const startMs = platform.now();
+      const deadlineMs = platform.now() + (options.timeoutMs ?? Infinity);
       for (let conflicts = 0;; conflicts++) {
         const entry = await this.#get<T>(key, pickCallOptions(options));
         const value = await applyChange(this.databaseName, entry, change, options);
@@ -472,13 +474,13 @@ export class Client implements AsyncDisposable {
           const fields = { ...NO_REVISIONS, ...value, key: keyBytes(this.databaseName, key) };
           return new Entry<T>(fields, this.databaseName, parseVersionstamp(result.version));
         }
-        if (platform.now() - startMs >= (options.timeoutMs ?? Infinity)) {
+        await backOff(platform, conflicts, options.signal, deadlineMs);
+        if (platform.now() >= deadlineMs) {
           throw new TimeoutError(
             `conflicted with other writes for ${options.timeoutMs} ms; raise timeoutMs, or use increment() for a counter`,
             "conflict",
           );
         }
-        await backOff(platform, conflicts, options.signal);
       }
     });
   }
@@ -736,7 +738,7 @@ export class Client implements AsyncDisposable {
   lease(options?: LeaseOptions): Promise<Lease> {
     return runAs("lease", async () => {
       validateOptions(options, LEASE_OPTIONS);
-      return await RenewingLease.grant(this.#calls, { operation: "lease" }, options);
+      return await RenewingLease.grant(this.#calls, options);
     });
   }
 
@@ -849,7 +851,8 @@ export class Client implements AsyncDisposable {
 
   /**
    * Closes the client: pending requests fail, and its locks are aborted and released. Releases that an outage has
-   * delayed get one last attempt. Resolves when all are delivered, or after 3 s. Does nothing on a handle from `database()`, which borrows its parent's client.
+   * delayed get one last attempt. Resolves when all are delivered, or after 3 s, and prints those that were not. Does
+   * nothing on a handle from `database()`, which borrows its parent's client.
    *
    * A running `listen()`, `watch()`, `observe()` or `elect()` ends without an error. To let jobs finish or return to
    * their queue, abort the `signal` of `listen()` and await it first.

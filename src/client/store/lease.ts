@@ -69,12 +69,18 @@ export interface Lease extends AsyncDisposable {
   revoke(): Promise<void>;
 }
 
+/** What a lease is for, and the call that asked for it, which names it in the log. */
+interface LeasePurpose {
+  readonly isOfLock: boolean;
+  readonly call: BackgroundCall;
+}
+
 /** Implements {@linkcode Lease}, and lets locks control when its local deadline applies. */
 export class RenewingLease implements Lease {
   readonly id: number;
   readonly ttlMs: number;
   readonly #calls: RpcCalls;
-  /** The call that asked for the lease. */
+  readonly #isOfLock: boolean;
   readonly #call: BackgroundCall;
   /** Aborted when the lease is lost or revoked. */
   readonly #stopped = new AbortController();
@@ -90,10 +96,19 @@ export class RenewingLease implements Lease {
   #renewalFailure: string | undefined;
   #revocation: Promise<void> | undefined;
 
+  /** Grants a lease for the application's keys. */
+  static grant(calls: RpcCalls, options?: LeaseOptions): Promise<RenewingLease> {
+    return RenewingLease.#grant(calls, { isOfLock: false, call: { operation: "lease" } }, options);
+  }
+
   /** The lease of a lock has no local deadline until `enforceDeadline()`. */
-  static async grant(
+  static grantForLock(calls: RpcCalls, call: BackgroundCall, options: LeaseOptions): Promise<RenewingLease> {
+    return RenewingLease.#grant(calls, { isOfLock: true, call }, options);
+  }
+
+  static async #grant(
     calls: RpcCalls,
-    call: BackgroundCall,
+    purpose: LeasePurpose,
     options: LeaseOptions = {},
   ): Promise<RenewingLease> {
     const { ttlMs = DEFAULT_TTL_MS, ...callOptions } = options;
@@ -102,12 +117,13 @@ export class RenewingLease implements Lease {
     const sinceMs = calls.platform.now();
     const { version, result } = await calls.command("grantLease", { ttlMs }, asUrgent(callOptions));
     if (result.status !== "done") throw toRejectedError(result);
-    return new RenewingLease(calls, call, version, ttlMs, sinceMs);
+    return new RenewingLease(calls, purpose, version, ttlMs, sinceMs);
   }
 
-  private constructor(calls: RpcCalls, call: BackgroundCall, id: number, ttlMs: number, sinceMs: number) {
+  private constructor(calls: RpcCalls, purpose: LeasePurpose, id: number, ttlMs: number, sinceMs: number) {
     this.#calls = calls;
-    this.#call = call;
+    this.#isOfLock = purpose.isOfLock;
+    this.#call = purpose.call;
     this.id = id;
     this.ttlMs = ttlMs;
     this.#validUntilMs = sinceMs + ttlMs * SAFE_TTL_FRACTION;
@@ -127,8 +143,9 @@ export class RenewingLease implements Lease {
     return this.signal.reason instanceof LeaseLostError;
   }
 
-  get #isOfLock(): boolean {
-    return this.#call.operation !== "lease";
+  /** Names the revocation in the log. */
+  get #revokeCall(): BackgroundCall {
+    return { operation: this.#isOfLock ? "release" : "revoke", name: this.#call.name };
   }
 
   get isAlive(): boolean {
@@ -158,6 +175,11 @@ export class RenewingLease implements Lease {
     return this.#revoke(REVOKE_WAIT_MS, false);
   }
 
+  /** Has `close()` revoke the lease, which would otherwise keep its place in a lock's queue until it expires. */
+  revokeOnClose(): void {
+    this.#calls.leasesToRevokeOnClose.set(this.id, this.#revokeCall);
+  }
+
   /** Revokes the lease of a lock that the application never got. No write relies on it, so it may overtake them. */
   abandon(): Promise<void> {
     return this.#revoke(ABANDON_WAIT_MS, true);
@@ -173,7 +195,7 @@ export class RenewingLease implements Lease {
       new DOMException(this.#isOfLock ? "the lock was released" : "the lease was revoked", "AbortError"),
     );
     const calls = this.#calls;
-    const call = { operation: this.#isOfLock ? "release" : "revoke", name: this.#call.name };
+    const call = this.#revokeCall;
     return this.#revocation ??= waitAtMost(calls.platform, waitMs, calls.revokeLease(this.id, call, urgent));
   }
 
@@ -233,7 +255,7 @@ export class RenewingLease implements Lease {
       ? "another client may now hold the lock"
       : "it is no longer renewed, so its keys will not last";
     const error = new LeaseLostError(`lease lost: ${reason}; ${consequence}`);
-    if (this.#isStrict && !this.#calls.closed.aborted) this.#calls.reportLoss(this.#call, error);
+    if (this.#isStrict && !this.#calls.closed.aborted) this.#calls.reportLoss(this.#call, error.message);
     this.#stop(error);
   }
 

@@ -16,8 +16,8 @@ import {
   decodeResult,
   encodeCommand,
   encodeQuery,
+  formatCause,
   isTransient,
-  type LeaseLostError,
   type QueryResult,
   type ReadOptions,
   StoreCalls,
@@ -45,8 +45,11 @@ export class RpcCalls extends StoreCalls {
   readonly client: RpcClient;
   /** The clock and random source. */
   readonly platform: ClientPlatform;
-  /** The leases of the locks that this client holds or waits for, and those whose revocation is undelivered. */
-  readonly leasesToRevokeOnClose: Set<number> = new Set();
+  /**
+   * The leases of the locks that this client holds or waits for, and those whose revocation is undelivered. Each has
+   * the name of its revocation in the log.
+   */
+  readonly leasesToRevokeOnClose: Map<number, BackgroundCall> = new Map();
   readonly #closing = new AbortController();
   readonly #failureLogs = new Map<string, FailureLog>();
   readonly #lossLogs = new Map<string, LossLog>();
@@ -82,11 +85,11 @@ export class RpcCalls extends StoreCalls {
     return new RetryReporter({ platform, log, client }, formatCall({ operation, name }), onStatus);
   }
 
-  /** Prints that the application has lost the lease or lock that it got from `call`. */
-  reportLoss(call: BackgroundCall, error: LeaseLostError): void {
+  /** Prints that the application has lost the lease or lock that it got from `call`, or failed to revoke it. */
+  reportLoss(call: BackgroundCall, message: string): void {
     const log = this.#lossLogs.get(call.operation) ?? new LossLog(this.platform);
     this.#lossLogs.set(call.operation, log);
-    log.add(formatCall(call), error);
+    log.add(formatCall(call), message);
   }
 
   /** Closes the client immediately. Resolves when its locks are released, or the attempt has timed out. */
@@ -107,7 +110,7 @@ export class RpcCalls extends StoreCalls {
    * @param urgent whether it may overtake this client's queued writes, because the lease protects none
    */
   async revokeLease(lease: number, call: BackgroundCall, urgent = false): Promise<void> {
-    this.leasesToRevokeOnClose.add(lease);
+    this.leasesToRevokeOnClose.set(lease, call);
     let reporter: RetryReporter | undefined;
     while (!this.closed.aborted) {
       try {
@@ -115,7 +118,11 @@ export class RpcCalls extends StoreCalls {
         reporter?.succeeded();
         break;
       } catch (error) {
-        if (!isTransient(error)) break; // the lease will expire
+        if (this.closed.aborted) break; // `close()` has taken over
+        if (!isTransient(error)) {
+          this.#reportUndelivered(call, error);
+          break;
+        }
         reporter ??= this.createReporter(call.operation, call.name, {});
         reporter.failed(error);
         await pause(this.platform, REVOKE_RETRY_PAUSE_MS, this.closed);
@@ -129,9 +136,15 @@ export class RpcCalls extends StoreCalls {
   async #revokeRemainingLeases(): Promise<void> {
     if (this.leasesToRevokeOnClose.size === 0) return;
     const calls = new RpcCalls(this.client.clone(), this.platform);
-    const revoke = (lease: number) => calls.command("revokeLease", { lease }, { timeoutMs: REVOKE_WAIT_MS });
-    await Promise.allSettled([...this.leasesToRevokeOnClose].map(revoke)); // those that fail will expire
+    const revoke = ([lease, call]: [number, BackgroundCall]) =>
+      calls.command("revokeLease", { lease }, { timeoutMs: REVOKE_WAIT_MS })
+        .catch((error) => calls.#reportUndelivered(call, error));
+    await Promise.all([...this.leasesToRevokeOnClose].map(revoke));
     await calls.close();
+  }
+
+  #reportUndelivered(call: BackgroundCall, error: unknown): void {
+    this.reportLoss(call, `gave up, so the lease is left to expire: ${formatCause(error)}`);
   }
 
   /** Sends a command and returns its encoded result. */

@@ -577,10 +577,16 @@ export function toWatchEvent<T>(change: WatchChange, database: string, version?:
 /** How a connection attempt ended. A rejection by a working node counts as "responded". */
 type AttemptResult = "responded" | "unavailable" | "cancelled";
 
-/** Waits with exponential backoff and jitter. */
-export function backOff(platform: ClientPlatform, failures: number, signal?: AbortSignal): Promise<void> {
+/** Waits with exponential backoff and jitter, but not beyond the deadline. */
+export function backOff(
+  platform: ClientPlatform,
+  failures: number,
+  signal?: AbortSignal,
+  deadlineMs = Infinity,
+): Promise<void> {
   const maxMs = Math.min(FIRST_BACKOFF_MS * 2 ** failures, MAX_BACKOFF_MS);
-  return pause(platform, maxMs * (0.5 + platform.random() / 2), signal);
+  const remainingMs = Math.max(0, deadlineMs - platform.now());
+  return pause(platform, Math.min(maxMs * (0.5 + platform.random() / 2), remainingMs), signal);
 }
 
 /**

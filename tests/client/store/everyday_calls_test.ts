@@ -3,18 +3,20 @@ import { inspect } from "node:util";
 import { serialize } from "node:v8";
 import { encodeV8 } from "../../../src/encodings/mod.ts";
 import { runInNewContext } from "node:vm";
-import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import {
   Client,
   ClientError,
+  CompactedError,
   LockBusyError,
+  OutcomeUnknownError,
   RejectedError,
   RequestError,
   RpcCalls,
   RpcClient,
   TimeoutError,
 } from "../../../src/client/mod.ts";
-import { slowVirtualTest, virtualTest } from "../../support/client/virtual_store.ts";
+import { slowVirtualTest, VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
 import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
 import { createSessions } from "../../../examples/recipes/login_sessions.ts";
 
@@ -182,6 +184,40 @@ virtualTest("concurrent updates are all applied", async (client) => {
   assertEquals([updated.value, updated.version, updated.json()], [read?.value, read?.version, [1]]);
 });
 
+virtualTest(
+  "update() retries conflicts until its own timeout or signal, and starts no attempt after that",
+  async (client, host, store) => {
+    let lastAttemptMs = 0;
+    const conflict = async () => {
+      lastAttemptMs = host.now();
+      await client.increment("n");
+      return 0;
+    };
+    const error = await assertRejects(() => client.update("n", conflict, { timeoutMs: 2_000 }), TimeoutError);
+    assertEquals([error.reason, error.mayHaveTakenEffect], ["conflict", false]);
+    assertAlmostEquals(host.now(), 2_000, 10);
+    assert(lastAttemptMs < 2_000);
+
+    const stop = new AbortController();
+    const updating = assertRejects(() => client.update("n", conflict, { signal: stop.signal }));
+    await store.pass(20_000); // far longer than the client's timeout
+    stop.abort();
+    assertEquals([await updating, host.now() - lastAttemptMs < 1_000], [stop.signal.reason, true]);
+  },
+);
+
+virtualTest(
+  "update() completes an attempt that has started, and gives its write the whole timeout",
+  async (client, host, store) => {
+    const options = { timeoutMs: 300 };
+    assertEquals((await client.update("n", () => store.pass(1_000).then(() => 1), options)).json(), 1);
+    const startMs = host.now();
+    const beforeOutage = () => store.pass(1_000).then(() => store.isDown = true);
+    await assertRejects(() => client.update("n", beforeOutage, options), OutcomeUnknownError);
+    assertAlmostEquals(host.now() - startMs, 1_300, 50);
+  },
+);
+
 virtualTest("increments admit exactly the limit and do not extend the TTL", async (client, host) => {
   const hit = () => client.increment("n", 1, { ttlMs: 500 });
   const counts = await Promise.all(Array.from({ length: 100 }, hit));
@@ -318,6 +354,7 @@ virtualTest("a call's own timeout bounds its requests together", async (client, 
     () => client.dropDatabase("shop", options),
     () => client.history.enable(options),
     () => client.tryLock("a", options),
+    () => client.getMany(Array(1_001).fill("k"), options),
   ];
   for (const call of calls) {
     const startMs = host.now();
@@ -325,6 +362,74 @@ virtualTest("a call's own timeout bounds its requests together", async (client, 
     assert(host.now() - startMs < 350, `${call} took ${host.now() - startMs} ms`);
   }
 });
+
+virtualTest(
+  "a list's timeout applies to each page, and a page is retried through a short outage",
+  async (client, host, store) => {
+    await client.atomic().set("a", 1).set("b", 2).set("c", 3).commit();
+    host.responseDelayMs = 200;
+    assertEquals((await client.list({}, { pageSize: 1, timeoutMs: 300 }).toArray()).length, 3);
+    const keys: string[] = [];
+    for await (const { keyText } of client.list({}, { pageSize: 1 })) {
+      keys.push(keyText);
+      store.isDown = true;
+      void store.pass(2_000).then(() => store.isDown = false);
+    }
+    assertEquals(keys, ["a", "b", "c"]);
+  },
+);
+
+virtualTest(
+  "a membership change with an unknown outcome takes a second timeout to look it up",
+  async (client, host, store) => {
+    const cluster = { leader: 1, term: 1, hasAddresses: true, clusterId: "drafty", clusterUid: "" };
+    store.intercept = ({ type }) => {
+      store.isDown = type === "ChangeMembersRequest";
+      return { type: "MembersResponse", ...cluster, index: 1, members: [] };
+    };
+    await assertRejects(() => client.cluster.removeMember(2, { timeoutMs: 2_000 }), OutcomeUnknownError);
+    assertAlmostEquals(host.now(), 4_000, 50);
+  },
+);
+
+virtualTest(
+  "a watch with initial contents starts in an outage, and continues through the next",
+  async (client, host, store) => {
+    const other = new VirtualHost(store).client;
+    const writeDuringOutage = async (...values: string[]) => {
+      host.partitioned = true;
+      for (const value of values) await other.put("theme", value);
+      await store.pass(30_000);
+      host.partitioned = false;
+    };
+    void writeDuringOutage("light");
+    const seen: string[] = [];
+    for await (const { text } of client.watch({ keys: ["theme"] }, { initial: true })) {
+      seen.push(text);
+      if (text === "light") void writeDuringOutage("grey", "dark");
+      if (text === "dark") break;
+    }
+    assertEquals(seen, ["light", "grey", "dark"]);
+  },
+);
+
+virtualTest(
+  "a restart that empties the watch buffer fails a watch, unless it resynchronizes",
+  async (client, host, store) => {
+    const watchers = [false, undefined].map((resync) =>
+      client.watch({}, { initial: true, resync }).batches()
+    );
+    for (const batches of watchers) await batches.next();
+    host.partitioned = true;
+    const other = new VirtualHost(store).client;
+    for (const value of ["skipped", "latest"]) await other.put("k", value);
+    await store.pass(4_000);
+    store.machine.restore([...store.machine.snapshot()], store.lastIndex);
+    host.partitioned = false;
+    await assertRejects(() => watchers[0]!.next(), CompactedError);
+    assertEquals((await watchers[1]!.next()).value?.events.map(({ text }) => text), ["latest"]);
+  },
+);
 
 virtualTest(
   "the config recipe loads completely, also when empty, and survives a malformed value",

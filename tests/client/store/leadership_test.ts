@@ -1,5 +1,12 @@
 /** How leases, locks and elections begin and end, on virtual time. `tests/stress/mutants/leadership.ts` has bugs for it. */
-import { assert, assertEquals, assertMatch, assertRejects, assertStrictEquals } from "@std/assert";
+import {
+  assert,
+  assertAlmostEquals,
+  assertEquals,
+  assertMatch,
+  assertRejects,
+  assertStrictEquals,
+} from "@std/assert";
 import GUIDE from "../../../docs/guides/client.md" with { type: "text" };
 import { type ClientRequest, STORE_COMMANDS } from "../../../packraft/mod.ts";
 import {
@@ -143,7 +150,102 @@ virtualTest("the end of a waiter's lease is not reported as a loss", async (clie
   assertEquals(host.warnings, []);
 });
 
+virtualTest(
+  "a forced release is noticed at the next renewal, or at 85% of the TTL",
+  async (client, _, store) => {
+    for (const [isCutOff, expectedMs] of [[false, 3_000], [true, 7_650]] as const) {
+      const holder = new VirtualHost(store);
+      const startMs = holder.now();
+      const lock = await holder.client.lock("a", { ttlMs: 9_000 });
+      holder.partitioned = isCutOff;
+      await client.admin.revokeLease((await client.admin.leases())[0]!.id);
+      assertEquals([await client.lockHolder("a"), lock.isHeld], [undefined, true]);
+      await untilAborted(lock);
+      assertAlmostEquals(holder.now() - startMs, expectedMs, 10);
+      assert(lock.signal.reason instanceof LeaseLostError);
+      assertEquals(holder.warnings, [`drafty: lock("a"): ${lock.signal.reason.message}`]);
+    }
+  },
+);
+
+virtualTest(
+  "the keys of a lease that is lost, or whose client is closed, last one TTL",
+  async (client, _, store) => {
+    const [outlasted, closed] = [new VirtualHost(store).client, new VirtualHost(store).client];
+    await outlasted.put("lost", "", { lease: await outlasted.lease() });
+    await closed.put("closed", "", { lease: await closed.lease() });
+    await closed.close();
+    await takeDown(store, 30_000);
+    await store.pass(9_900);
+    assertEquals(await client.count(), 2);
+    await store.pass(200);
+    assertEquals(await client.count(), 0);
+  },
+);
+
+virtualTest(
+  "a lease of 3 s survives an unresponsive node, which can cost a shorter one",
+  async (client, host, store) => {
+    const dropNextResponse = () => {
+      store.onRequest = () => {
+        store.onRequest = undefined;
+        host.partitioned = true;
+        void store.pass(10).then(() => host.partitioned = false);
+      };
+    };
+    dropNextResponse();
+    assertEquals((await client.lease({ ttlMs: 1_000 })).isAlive, false);
+    const lease = await client.lease({ ttlMs: 3_000 });
+    dropNextResponse();
+    await store.pass(5_000);
+    assertEquals(lease.isAlive, true);
+  },
+);
+
 // ----------------------------------------------------------------------------------------- releases
+
+virtualTest(
+  "revoke() is retried through an outage, and keeps the process alive until then",
+  async (client, host, store) => {
+    const lease = await client.lease({ ttlMs: 60_000 });
+    await client.put("k", "", { lease });
+    const outage = takeDown(store, 30_000);
+    await lease.revoke();
+    await outage;
+    assert(host.timers.size > 0);
+    await store.pass(1_500);
+    assertEquals(await client.get("k"), undefined);
+  },
+);
+
+virtualTest("a release that is rejected for good resolves, and is printed", async (client, host, store) => {
+  const lock = await client.lock("report");
+  store.intercept = () => errorResponse("unauthenticated");
+  await lock.release();
+  golden("rejected-release", host.warnings.join("\n"));
+});
+
+virtualTest(
+  "close() prints the releases that it cannot deliver, whose locks then expire",
+  async (client, host, store) => {
+    const lock = await client.lock("released");
+    await Promise.all([client.lock("held"), client.lock("also held")]);
+    const lease = await client.lease();
+    store.isDown = true;
+    await Promise.all([lock.release(), lease.revoke()]);
+    await client.close();
+    golden(
+      "undelivered-releases",
+      host.warnings.map((line) => line.replace(/ \(virtual.*/, " (...)")).join("\n"),
+    );
+    assertEquals(host.timers.size, 0);
+    store.isDown = false;
+    const other = new VirtualHost(store).client;
+    assertEquals((await other.admin.locks()).length, 3);
+    await store.pass(10_000);
+    assertEquals(await other.admin.locks(), []);
+  },
+);
 
 virtualTest(
   "a release resolves after 3 s of an outage, and is delivered after it",
@@ -299,6 +401,58 @@ virtualTest("a candidate that cannot join in a full store tries once a second", 
   store.intercept = undefined;
   assertEquals(await electing, "led");
 });
+
+virtualTest(
+  "a leader that ignores its signal is not run a second time meanwhile",
+  async (client, _, store) => {
+    let runCount = 0;
+    const election = client.elect("a", () => ++runCount === 1 ? store.pass(40_000) : undefined);
+    await store.pass(100);
+    await takeDown(store, 15_000);
+    await store.pass(24_000);
+    assertEquals([runCount, await client.lockHolder("a")], [1, undefined]);
+    await election;
+    assertEquals(runCount, 2);
+  },
+);
+
+virtualTest(
+  "onStatus follows a leader only while it waits, and silences neither losses nor late errors",
+  async (client, host, store) => {
+    const statuses: boolean[] = [];
+    const onStatus = ({ connected }: ConnectionStatus) => void statuses.push(connected);
+    const lead = (lock: Lock) => untilAborted(lock).then(() => Promise.reject(new Error("a bug")));
+    const election = client.elect("a", lead, { onStatus });
+    await store.pass(100);
+    store.isDown = true;
+    await store.pass(8_000);
+    assertEquals(statuses, [true]);
+    await store.pass(15_000);
+    assertEquals(statuses, [true, false]);
+    assertEquals(host.warnings.map((line) => /lease lost|told to stop|release.* retrying/.exec(line)?.[0]), [
+      "lease lost",
+      "told to stop",
+      'release("a") has been retrying',
+    ]);
+    await client.close();
+    await election;
+  },
+);
+
+virtualTest(
+  "observe() reports the leader that was elected while it was cut off",
+  async (client, host, store) => {
+    await using leaders = client.observe("a");
+    assertEquals((await leaders.next()).value, undefined);
+    const next = leaders.next();
+    await store.pass(100);
+    host.partitioned = true;
+    await new VirtualHost(store).client.lock("a", { value: "elsewhere" });
+    await store.pass(60_000); // long enough for its watch to give up, and for a read to fail
+    host.partitioned = false;
+    assertEquals((await next).value?.text, "elsewhere");
+  },
+);
 
 virtualTest("an abort or close() ends the pause between two campaigns", async (_, __, store) => {
   for (const ending of ["abort", "close"]) {
@@ -490,6 +644,26 @@ slowVirtualTest(
   },
 );
 
+virtualTest(
+  "in an outage, a waiter that times out or is aborted takes a second more to leave",
+  async (client, _, store) => {
+    await client.lock("a", { ttlMs: 60_000 });
+    const other = new VirtualHost(store).client;
+    const stop = new AbortController();
+    const startMs = store.events.nowMs;
+    const measure = (call: Promise<unknown>) =>
+      call.catch((error) => [error.name, store.events.nowMs - startMs]);
+    const endings = Promise.all([
+      measure(other.lock("a", { timeoutMs: 2_000 })),
+      measure(other.lock("a", { signal: stop.signal })),
+    ]);
+    await store.pass(500);
+    store.isDown = true;
+    stop.abort();
+    assertEquals(await endings, [["LockBusyError", 3_000], ["AbortError", 1_500]]);
+  },
+);
+
 virtualTest("the timeoutMs of admin.locks() bounds its requests together", async (client, host) => {
   await client.lock("a");
   host.responseDelayMs = 600;
@@ -506,6 +680,9 @@ virtualTest(
     await store.pass(20_000);
     await client.close();
     await waiting;
-    assertEquals(host.warnings.slice(1), ['drafty: lock("a") has stopped retrying']);
+    assertEquals(host.warnings.slice(1).map((line) => line.split(",")[0]), [
+      'drafty: lock("a") has stopped retrying',
+      'drafty: release("a"): gave up',
+    ]);
   },
 );

@@ -45,7 +45,7 @@ export default [
   {
     name: "close() leaves locks to expire",
     ...LOCK,
-    find: "this.#calls.leasesToRevokeOnClose.add(lease.id);",
+    find: "lease.revokeOnClose();",
     replace: "",
   },
   {

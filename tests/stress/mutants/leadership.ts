@@ -12,7 +12,12 @@ const RECIPE = {
 const PARTIAL_WORK = "tests/calls/partial_work_test.ts";
 
 export default [
-  { name: "a loss is silent", ...LEASE, find: "this.#calls.reportLoss(this.#call, error);", replace: ";" },
+  {
+    name: "a loss is silent",
+    ...LEASE,
+    find: "this.#calls.reportLoss(this.#call, error.message);",
+    replace: ";",
+  },
   {
     name: "a waiter's expiry is printed",
     ...LEASE,
@@ -42,13 +47,13 @@ export default [
   {
     name: "a release is forgotten in an outage",
     ...CALLS,
-    find: "if (!isTransient(error)) break;",
-    replace: "break;",
+    find: "if (!isTransient(error)) {",
+    replace: "{",
   },
   {
     name: "close() drops undelivered revocations",
     ...CALLS,
-    find: "this.leasesToRevokeOnClose.add(lease);",
+    find: "this.leasesToRevokeOnClose.set(lease, call);",
     replace: "",
   },
   { name: "close() leaves the timer of pending losses", ...CALLS, find: "log.flush();", replace: ";" },
