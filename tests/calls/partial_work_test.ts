@@ -111,6 +111,28 @@ virtualTest("dropDatabase() and history.enable() admit their first write", async
   assert((await assertRejects(() => client.history.enable(), ForbiddenError)).mayHaveTakenEffect);
 });
 
+virtualTest(
+  "repeating a dropDatabase() or purge() that stopped partway finishes the work",
+  async (client, _, store) => {
+    const shop = client.database("shop");
+    await shop.atomic().set("k", 1).enqueue("mail", 1).commit();
+    await fillQueue(client);
+    const calls = [
+      [forbidAfter(0, "deleteRange"), () => client.dropDatabase("shop"), shop],
+      [forbidAfter(1, "changeMessages"), () => client.queue("mail").purge(), client],
+    ] as const;
+    for (const [intercept, call, database] of calls) {
+      const countJobs = async () => (await database.queue("mail").stats()).ready;
+      store.intercept = intercept;
+      await assertRejects(call, ForbiddenError);
+      store.intercept = undefined;
+      assert(await countJobs() > 0);
+      await call();
+      assertEquals(await countJobs(), 0);
+    }
+  },
+);
+
 Deno.test("the JSON API keeps the code, unless that itself denies an effect", () => {
   const describe = (error: unknown) => {
     const { status, body } = errorReply(error);

@@ -174,3 +174,25 @@ Deno.test({
     assertEquals([...hosts], [follower.address.host]);
   },
 });
+
+Deno.test({
+  name: "a token function is called for each connection, and a failure reuses its last valid result",
+  ignore: !isAllowed,
+  async fn() {
+    await using all = new Servers();
+    const server = all.serve(() => NOT_FOUND);
+    const results = [
+      () => "old",
+      () => Promise.reject(new Error("no such file")),
+      () => "torn\n",
+      () => "new",
+    ];
+    using client = new RpcClient({
+      servers: [server.address],
+      oneShot: true,
+      token: () => results.shift()!(),
+    });
+    while (results.length > 0) await client.get("a", { timeoutMs: 60_000 });
+    assertEquals(server.hellos.flatMap(({ token }) => token ?? []), ["old", "old", "old", "new"]);
+  },
+});

@@ -158,6 +158,15 @@ Deno.test("an idle cluster follows a clock jump and its correction, and reports 
   assertEquals(replica.view().lastLogIndex, before + 2);
 });
 
+Deno.test("a jump is reported from about a minute on", () => {
+  for (const [aheadMs, count] of [[59_000, 0], [61_000, 1], [-61_000, 1]] as const) {
+    const { pass: advance, clock, jumps } = clusterOfOne();
+    clock.aheadMs = aheadMs;
+    advance(5_000);
+    assertEquals(jumps.length, count, `${aheadMs} ms`);
+  }
+});
+
 Deno.test("bootstrap, downtime and slow drift are not clock jumps, and a warning lasts one day", () => {
   const detector = new ClockJumpDetector({ timeMs: 0, elapsedMs: 0 });
   const observe = (term: number, offsetMs: number, elapsedMs: number) =>

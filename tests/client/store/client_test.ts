@@ -9,7 +9,9 @@ import {
   RequestError,
   RpcClient,
   type Selector,
+  TimeoutError,
 } from "../../../src/client/mod.ts";
+import { PAUSE } from "../../../src/state_machine/mod.ts";
 import { SocketTime } from "../../support/client/fake_time.ts";
 import { StoreCluster } from "../../support/client/store_cluster.ts";
 import { goldenFile } from "../../support/golden.ts";
@@ -372,6 +374,39 @@ storeTest("aborting stops a list even if entries are buffered", async (client) =
   controller.abort(new RangeError("enough"));
   await assertRejects(() => entries.next(), RangeError, "enough");
 });
+
+storeTest("a consistent list fails if its connection breaks between pages", async (client, cluster) => {
+  await client.put("a", "x");
+  cluster.intercept = async function* (request) {
+    assert(request.type === "QueryRequest");
+    const results = [...cluster.machine.query(request.query)].filter((result) => result !== PAUSE);
+    yield { type: "QueryResponse", more: true, appliedIndex: 2, isAgeKnown: true, ageMs: 0, results };
+  };
+  const entries = client.list({}, { consistent: true })[Symbol.asyncIterator]();
+  assertEquals((await entries.next()).value?.keyText, "a");
+  cluster.nodes[0]?.breakConnections();
+  assertEquals((await assertRejects(() => entries.next(), TimeoutError)).reason, "interrupted");
+});
+
+storeTest(
+  "delayed jobs run early or late while a slow clock sets the time, and none is lost",
+  async (client, cluster) => {
+    const MINUTE_MS = 60_000;
+    const queue = client.queue();
+    const listReady = () => Array.fromAsync(queue.list("ready"), ({ message }) => message);
+    const stepClock = (minutes: number) => {
+      cluster.timeMs += minutes * MINUTE_MS;
+      cluster.pass(1);
+    };
+    await queue.enqueue("before", { delayMs: MINUTE_MS });
+    stepClock(-10);
+    await queue.enqueue("meanwhile", { delayMs: 5 * MINUTE_MS });
+    cluster.pass(2 * MINUTE_MS);
+    assertEquals(await listReady(), []);
+    stepClock(10);
+    assertEquals((await listReady()).toSorted(), ["before", "meanwhile"]);
+  },
+);
 
 storeTest("close() fails a stream that is waiting for its first page", async (_client, cluster) => {
   const servers = cluster.nodes.map(({ address }) => address);

@@ -7,6 +7,7 @@ import {
   Client,
   ClientClosedError,
   connect,
+  type ConnectionStatus,
   LeaseLostError,
   type Lock,
   LockBusyError,
@@ -17,10 +18,12 @@ import {
   RpcClient,
 } from "../../../src/client/mod.ts";
 import { parseAddresses } from "../../../src/client/store/connect.ts";
+import { HttpCluster } from "../../support/api/http_node.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
 import { SocketTime, TickingTime } from "../../support/client/fake_time.ts";
 import { StoreCluster } from "../../support/client/store_cluster.ts";
 import { goldenFile } from "../../support/golden.ts";
+import { testOnLoopback } from "../../support/loopback.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import expected from "./testdata/lock.golden" with { type: "text" };
 
@@ -101,6 +104,18 @@ lockTest(
     client.close();
   },
 );
+
+lockTest("a holder whose clock has stopped finds out at its next renewal", async (cluster, newClient) => {
+  const time = new SocketTime();
+  await using client = await connect(cluster.addresses, { platform: time });
+  const lock = await client.lock("deploy", { ttlMs: 9_000 });
+  cluster.pass(9_000);
+  await (await newClient()).lock("deploy");
+  assertEquals(lock.isHeld, true);
+  await time.pass(3_000);
+  await eventually("the renewal to fail", WAIT_TIMEOUT_MS, () => lock.signal.aborted);
+  assert(lock.signal.reason instanceof LeaseLostError);
+});
 
 lockTest(
   "contenders hold a lock one at a time, with increasing fencing tokens",
@@ -384,6 +399,40 @@ lockTest("elect() waits until a full store has space, but lock() reports it", as
   await assertRejects(() => client.lock("leader"), QuotaExceededError);
   assertEquals(await client.elect("leader", () => "led"), "led");
 });
+
+testOnLoopback(
+  "a full store lets a holder release, and elect() leads once there is space",
+  async () => {
+    await using cluster = new HttpCluster(1, "[storage]\nquota_bytes = 300000");
+    await cluster.start(1);
+    await using client = await connect({ servers: cluster.servers, timeoutMs: WAIT_TIMEOUT_MS });
+    const lock = await client.lock("held", { ttlMs: 600_000 });
+    let keyCount = 0;
+    for (const length of [50_000, 2_000, 0]) {
+      await assertRejects(async () => {
+        for (;;) await client.put(`${keyCount++}`, "x".repeat(length));
+      }, QuotaExceededError);
+    }
+    const statuses: ConnectionStatus[] = [];
+    const candidate = client.elect("vacant", () => "led", {
+      onStatus: (status) => void statuses.push(status),
+    });
+    await eventually(
+      "a rejected campaign",
+      WAIT_TIMEOUT_MS,
+      () => statuses.at(-1)?.error instanceof QuotaExceededError,
+    );
+
+    await lock.release();
+    await eventually(
+      "the release",
+      WAIT_TIMEOUT_MS,
+      async () => await client.lockHolder("held") === undefined,
+    );
+    await client.delete("0");
+    assertEquals(await candidate, "led");
+  },
+);
 
 lockTest("a signal that outlives elect() does not retain its locks", async (_cluster, newClient) => {
   const client = await newClient();

@@ -472,6 +472,30 @@ Deno.test("an old incarnation's directory cannot help elect a leader, and must r
   assertEquals(three.view.lastLogIndex >= committed, true);
 });
 
+Deno.test("a start without the volume blocks two nodes of three only if the third has seen it", () => {
+  for (const hasNodeTwoSeenIt of [false, true]) {
+    const cluster = settledCluster(3);
+    const three = cluster.server(3);
+    const volume = { ...three.disk, entries: [...three.disk.entries] };
+    const committed = [...cluster.server(1).log];
+    cluster.crash(3);
+    cluster.wait(ELECTION_MAX_MS);
+    if (!hasNodeTwoSeenIt) cluster.crash(2);
+    cluster.wipe(3);
+    cluster.wait(2 * ELECTION_MAX_MS);
+    cluster.crash(2);
+    three.disk = volume;
+    cluster.restart(3);
+    cluster.wait(10 * ELECTION_MAX_MS);
+    assertEquals(cluster.leaders.length, hasNodeTwoSeenIt ? 0 : 1);
+
+    cluster.restart(2);
+    cluster.wait(10 * ELECTION_MAX_MS);
+    assertEquals(cluster.leaders.length, 1);
+    for (const { log } of cluster.alive) assertEquals(log.slice(0, committed.length), committed);
+  }
+});
+
 Deno.test("a follower with a rolled-back disk rejoins even if the leader is idle", () => {
   const cluster = settledCluster(3);
   const three = cluster.server(3);

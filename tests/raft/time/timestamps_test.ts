@@ -90,6 +90,19 @@ Deno.test("an expired clock sample does not count towards the majority", () => {
   assertEquals(loggedTimestamps(leader).at(-1)?.timeMs, trueMs());
 });
 
+Deno.test("the slowest clock of a bare majority sets the time, until a third node responds", () => {
+  const leader = createLeader([1, 2, 3], 1, [], OPTIONS);
+  leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: NOON_MS });
+  const loggedMs = [[3, NOON_MS - 600_000], [2, NOON_MS]].map(([from = 0, wallMs]) => {
+    leader.step({ kind: "message", from, wallMs, message: appendResponse({ term: 1 }) });
+    leader.nowMs += 10;
+    leader.step({ kind: "time", nowMs: leader.nowMs, wallMs: NOON_MS + 20 });
+    propose(leader);
+    return Math.round((loggedTimestamps(leader).at(-1)!.timeMs - NOON_MS) / 1_000);
+  });
+  assertEquals(loggedMs, [-600, 0]);
+});
+
 Deno.test("no wall-clock time is logged without samples from a majority", () => {
   const leader = createLeader([1, 2, 3], 1, [], OPTIONS);
   leader.nowMs += 10;

@@ -1,0 +1,39 @@
+/** `drafty lock` in this process. `lock_wrapper_slow_test.ts` covers signals and the guard. */
+import { assertEquals } from "@std/assert";
+import { RunningProgram } from "../../src/cli/commands/lock/running_program.ts";
+import { EXIT_CODES } from "../../src/cli/errors.ts";
+import { permitted, run } from "../support/cli/capture.ts";
+import { StoreCluster } from "../support/client/store_cluster.ts";
+
+const { isAllowed, named } = await permitted("net", "read", "env", "run");
+
+// The lock is lost at 85% of the TTL, so the program is killed at 95%, before another holder can start.
+Deno.test(named("a program that has lost its lock gets a tenth of the TTL to exit"), {
+  ignore: !isAllowed || Deno.build.os === "windows",
+}, async () => {
+  await using cluster = new StoreCluster();
+  using cleanup = new DisposableStack();
+  const { exitCode, terminate } = RunningProgram.prototype;
+  cleanup.defer(() => void Object.assign(RunningProgram.prototype, { exitCode, terminate }));
+  const gracePeriodsMs: number[] = [];
+  RunningProgram.prototype.exitCode = function (onWaiting) {
+    cluster.pass(1_500); // the program has started, and now its lease expires
+    return exitCode.call(this, onWaiting);
+  };
+  RunningProgram.prototype.terminate = function (graceMs) {
+    gracePeriodsMs.push(graceMs);
+    return terminate.call(this, graceMs);
+  };
+  const result = await run(
+    "lock",
+    "a",
+    "--ttl",
+    "1500ms",
+    "--server",
+    cluster.addresses[0]!,
+    "--",
+    "sleep",
+    "60",
+  );
+  assertEquals([result.exitCode, gracePeriodsMs], [EXIT_CODES.lockLost, [150]], result.err);
+});
