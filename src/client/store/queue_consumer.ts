@@ -287,7 +287,8 @@ export class QueueConsumer<T> {
     const { shutdownTimeoutMs = DEFAULT_SHUTDOWN_TIMEOUT_MS } = this.#options;
     this.#shutdownDeadlineMs = platform.now() + shutdownTimeoutMs;
     this.#wake();
-    if (this.#held.size > 0) await pause(platform, shutdownTimeoutMs, signal);
+    // A finished job counts until the cluster has confirmed its outcome, or it would run again.
+    if (this.#unsettled.length > 0) await pause(platform, shutdownTimeoutMs, signal);
     for (const claim of this.#held) {
       this.#settle(claim, "releaseToFront");
       this.#interrupt(
