@@ -1,7 +1,8 @@
 /** `drafty lock` in this process. `lock_wrapper_slow_test.ts` covers signals and the guard. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { RunningProgram } from "../../src/cli/commands/lock/running_program.ts";
 import { EXIT_CODES } from "../../src/cli/errors.ts";
+import { connect } from "../../src/client/mod.ts";
 import { permitted, run } from "../support/cli/capture.ts";
 import { StoreCluster } from "../support/client/store_cluster.ts";
 
@@ -36,4 +37,24 @@ Deno.test(named("a program that has lost its lock gets a tenth of the TTL to exi
     "60",
   );
   assertEquals([result.exitCode, gracePeriodsMs], [EXIT_CODES.lockLost, [150]], result.err);
+});
+
+Deno.test(named("a holder that has passed no value is called another client"), {
+  ignore: !isAllowed || Deno.build.os === "windows",
+}, async () => {
+  await using cluster = new StoreCluster();
+  await using client = await connect(cluster.addresses);
+  const { fencingToken } = await client.lock("a", { ttlMs: 600_000 });
+  const { err } = await run(
+    "lock",
+    "a",
+    "--max-wait",
+    "10ms",
+    "--server",
+    cluster.addresses[0]!,
+    "--",
+    "true",
+  );
+  assertStringIncludes(err, `held by another client (fencing token ${fencingToken})`);
+  assertStringIncludes(err, "waiting for a: held by another client\n");
 });

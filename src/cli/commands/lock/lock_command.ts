@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Lock, LockBusyError } from "../../../client/mod.ts";
+import { type Lock, LockBusyError, type LockHolder } from "../../../client/mod.ts";
 import { option } from "../../arguments.ts";
 import { type ClientContext, defineClientCommand } from "../../command.ts";
 import { EXIT_CODES, UsageError } from "../../errors.ts";
@@ -80,7 +80,9 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
     });
     if (holder !== undefined && timeoutMs !== 0) {
       io.err(
-        `waiting for ${name}: held by ${printable(holder.text)} (fencing token ${holder.fencingToken})\n`,
+        `waiting for ${name}: held by ${
+          printable(describeHolder(holder))
+        } (fencing token ${holder.fencingToken})\n`,
       );
     }
     const held = await store.lock(name, {
@@ -98,8 +100,8 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
       if (holder !== undefined) {
         throw new LockBusyError(
           timeoutMs === 0
-            ? `${name} is held by ${holder.text}`
-            : `timed out after ${timeoutMs} ms waiting for ${name}: held by ${holder.text}`,
+            ? `${name} is held by ${describeHolder(holder)}`
+            : `timed out after ${timeoutMs} ms waiting for ${name}: held by ${describeHolder(holder)}`,
         );
       }
     }
@@ -107,6 +109,11 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
   } finally {
     signals[Symbol.dispose]();
   }
+}
+
+/** The text is empty unless the holder has passed the `value` option. */
+function describeHolder({ text }: LockHolder): string {
+  return text === "" ? "another client" : text;
 }
 
 async function runWhileHeld(
