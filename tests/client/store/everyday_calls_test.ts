@@ -261,6 +261,21 @@ virtualTest(
   },
 );
 
+virtualTest("an aborted update() waits for its function, and writes nothing", async (client, host, store) => {
+  const stop = new AbortController();
+  const change = async () => {
+    stop.abort();
+    await store.pass(3_000);
+    return 1;
+  };
+  assertEquals(
+    await assertRejects(() => client.update("n", change, { signal: stop.signal })),
+    stop.signal.reason,
+  );
+  assertAlmostEquals(host.now(), 3_000, 10);
+  assertEquals(await client.get("n"), undefined);
+});
+
 virtualTest("increments admit exactly the limit and do not extend the TTL", async (client, host) => {
   const hit = () => client.increment("n", 1, { ttlMs: 500 });
   const counts = await Promise.all(Array.from({ length: 100 }, hit));

@@ -664,6 +664,27 @@ virtualTest(
   },
 );
 
+virtualTest(
+  "an aborted tryLock() first leaves the lock's queue, for a second at most",
+  async (_, __, store) => {
+    for (const [isOutage, waitMs] of [[false, 2], [true, 1_000]] as const) {
+      const stop = new AbortController();
+      let abortedMs = NaN;
+      store.onRequest = (request) => {
+        if (describe(request) !== "acquireLock") return;
+        store.isDown = isOutage;
+        abortedMs = store.events.nowMs;
+        stop.abort();
+      };
+      const { client } = new VirtualHost(store);
+      const error = await assertRejects(() => client.tryLock("a", { signal: stop.signal }));
+      assertStrictEquals(error, stop.signal.reason);
+      assertEquals(store.events.nowMs - abortedMs, waitMs);
+      if (!isOutage) assertEquals(await client.lockHolder("a"), undefined);
+    }
+  },
+);
+
 virtualTest("the timeoutMs of admin.locks() bounds its requests together", async (client, host) => {
   await client.lock("a");
   host.responseDelayMs = 600;

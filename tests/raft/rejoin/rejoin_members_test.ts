@@ -102,6 +102,23 @@ Deno.test("also polls the members of an uncommitted configuration, which may be 
   );
 });
 
+Deno.test("a restored cluster waits for a removed member until the removal is known to be committed", () => {
+  const before = initialConfiguration([1, 2, 3, 4]);
+  const removal = configurationAt(5, 2, [1, 2, 3]);
+  const restore = (configurations: (typeof removal)[]) => {
+    const node = new RejoinFixture("restored", { configuration: before });
+    node.wait(ELECTION_MAX_MS);
+    for (const from of [2, 3]) node.respond(from, 4, "restored", { configurations });
+    return node;
+  };
+  assertEquals(restore([removal]).view.role, "follower");
+
+  const node = restore([before, removal]);
+  assertEquals(node.view.role, "rejoining");
+  node.respond(4, 4, "restored", { configurations: [before] });
+  assertEquals(node.view.role, "follower");
+});
+
 /** Collects notRegistered events while the given peers report members 2, 3 and 4. */
 function collectNotRegistered(node: RejoinFixture, responders: readonly number[]): unknown[] {
   const reported: unknown[] = [];
