@@ -78,19 +78,21 @@ export class RpcClient {
   readonly #writer: Writer;
   readonly readFrom: "leader" | "any";
 
-  /** Connects lazily, on the first request. Throws a `RequestError` if an option is invalid. */
+  /**
+   * Connects lazily, on the first request. Throws a `RequestError` if an option is invalid.
+   *
+   * @param internal settings for the CLI and the HTTP APIs, which an application cannot pass in `options`
+   */
   constructor(
     options: ClientOptions,
-    onWaiting?: CallerOptions["onWaiting"],
-    onRetry?: CallerOptions["onRetry"],
-    prefersFirstServer = false,
+    internal: Pick<CallerOptions, "onWaiting" | "onRetry" | "prefersFirstServer"> = {},
   ) {
     const checked = checkedOptions(options);
     // `checked.cluster` is updated when the client learns the cluster's uid.
     this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
     this.serverCount = checked.servers.length;
     const platform = toEventPlatform(checked.platform);
-    this.#caller = new Caller({ ...checked, platform, onWaiting, onRetry, prefersFirstServer });
+    this.#caller = new Caller({ ...checked, platform, ...internal });
     this.readFrom = checked.readFrom;
     this.#writer = new Writer(this.#caller, options.clientId, platform);
   }

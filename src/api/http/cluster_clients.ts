@@ -43,9 +43,11 @@ export class ClusterClients {
     };
     presence.onHangUp(stopIfGone);
     // A client of its own, so that the retries are those of this change.
-    using client = new RpcClient(this.getOptions(credentials), undefined, (isRedirect) => {
-      isRetrying ||= !isRedirect;
-      stopIfGone();
+    using client = new RpcClient(this.getOptions(credentials), {
+      onRetry: (isRedirect) => {
+        isRetrying ||= !isRedirect;
+        stopIfGone();
+      },
     });
     const close = () => client.close();
     store.closed.addEventListener("abort", close);

@@ -67,7 +67,7 @@ async function runConsole({ args, io, words }: Context<typeof OPTIONS>): Promise
     insecure,
     servers: [target.address],
     timeoutMs: isAttached ? ATTACHED_TIMEOUT_MS : TIMEOUT_MS,
-  }, io.terminal === undefined || words.length > 0 ? createWaitNotice(io) : undefined);
+  }, { onWaiting: io.terminal === undefined || words.length > 0 ? createWaitNotice(io) : undefined });
   const switches = [args.serverMsgs ? "server-msgs on" : [], args.clientMsgs ? "client-msgs on" : []].flat();
   const session = new ConsoleSession(client, switches, io);
   if (words.length > 0) return await runLines(session, [words.join(" ")], io);

@@ -136,11 +136,11 @@ class Bench {
 
   async #waitForLeader(): Promise<void> {
     const { servers, connectTimeoutMs, credentials } = this.#target;
-    using client = new RpcClient(
-      { ...credentials, servers, timeoutMs: connectTimeoutMs },
-      // A temporary cluster is just starting, and `explain` would not find it.
-      this.#options.isJson || this.#target.directory !== undefined ? undefined : createWaitNotice(this.#io),
-    );
+    // A temporary cluster is just starting, and `explain` would not find it.
+    const isQuiet = this.#options.isJson || this.#target.directory !== undefined;
+    using client = new RpcClient({ ...credentials, servers, timeoutMs: connectTimeoutMs }, {
+      onWaiting: isQuiet ? undefined : createWaitNotice(this.#io),
+    });
     await client.get(benchKey(0));
   }
 
