@@ -5,6 +5,7 @@
  * @module
  */
 import type { ClientPlatform } from "../transport/platform.ts";
+import { formatOtherCalls } from "./retry_reporter.ts";
 
 /** With the default TTL, the losses of one outage fall within this time. */
 const INTERVAL_MS = 5_000;
@@ -41,7 +42,7 @@ export class LossLog {
     const { label, message, otherCount, cancelTimer } = this.#pending;
     this.#pending = undefined;
     cancelTimer();
-    this.#print(otherCount === 0 ? label : `${label} (like ${otherCount} more)`, message);
+    this.#print(label + formatOtherCalls(otherCount), message);
   }
 
   #print(subject: string, message: string): void {

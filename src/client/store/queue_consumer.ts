@@ -53,8 +53,8 @@ export interface ListenOptions<T = unknown> extends StatusOptions {
    */
   readonly signal?: AbortSignal | undefined;
   /**
-   * How long after `signal` to abort unfinished jobs and return them to the front of the queue. Callbacks get 2 s more,
-   * and so does a cluster that is unavailable. Default: 7,000.
+   * How long after `signal` to abort unfinished jobs and return them to the front of the queue. The worker then waits up
+   * to 2 s more for your callbacks, and for the cluster to confirm. Default: 7,000.
    */
   readonly shutdownTimeoutMs?: number | undefined;
   /**
@@ -453,7 +453,8 @@ export class QueueConsumer<T> {
       if (this.#resumeDelivery(record, version)) continue;
       const claim = { record, version, isSuspect: suspect !== undefined, receivedMs };
       this.#held.add(claim);
-      // The command was sent before the shutdown began. If an outage has delayed it, that was seconds ago.
+      // A claim that was requested before the shutdown can arrive during it, even seconds later after an outage. Its
+      // job would not get the whole shutdown timeout, so it is returned instead of started.
       if (this.#stopping.signal.aborted) this.#settle(claim, "releaseToFront");
     }
     if (this.#tickMs === undefined) void this.#watchEventLoop();

@@ -212,6 +212,12 @@ class CauseFilter {
   }
 }
 
+/** The note on a line that names one call but stands for several. Empty if there are no others. */
+export function formatOtherCalls(count: number): string {
+  if (count === 0) return "";
+  return ` (along with ${count} other ${count === 1 ? "call" : "calls"})`;
+}
+
 /** Prints the lasting failures of one kind of call. A client's thousand watches fail together, so they share a line. */
 export class FailureLog {
   readonly #platform: ClientPlatform;
@@ -232,7 +238,7 @@ export class FailureLog {
     this.#causes.record(key, nowMs);
     this.#printedLabels.add(call.label);
     const seconds = Math.round((nowMs - sinceMs) / 1_000);
-    const others = this.#failing.size > 1 ? ` (like ${this.#failing.size - 1} more)` : "";
+    const others = formatOtherCalls(this.#failing.size - 1);
     this.#platform.warn?.(
       `drafty: ${call.label} has been retrying for ${seconds} s${others}: ${error.detail}`,
     );

@@ -84,7 +84,7 @@ Deno.test("an old error is not the current cause, and watches recover with the l
   for (const reporter of reporters) reporter.failed(new TimeoutError("connection closed"));
   await host.wait(12);
   for (const reporter of reporters) {
-    assertMatch(host.lines.at(-1) ?? "", /no response yet/);
+    assertMatch(host.lines.at(-1) ?? "", / s \(along with 1 other call\): .*no response yet/);
     reporter.succeeded();
   }
   assertEquals(host.lines.at(-1), "drafty: watch() works again");
