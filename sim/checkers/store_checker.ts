@@ -55,7 +55,10 @@ export class StoreChecker {
   readonly #states: ModelState[] = [INITIAL_STATE];
   #time = { timeMs: 0, elapsedMs: 0 };
   #acknowledgedUpTo = 0;
-  #members: readonly (Member & { readonly quotaBytes: number })[] = [];
+  /** Undefined before the first configuration entry, which follows the entry with the first leader's quota. */
+  #members: readonly Member[] | undefined;
+  /** By node. */
+  readonly #quotaBytes = new Map<number, number>();
 
   /** A request that starts now must observe all entries up to this index. */
   get acknowledgedUpTo(): number {
@@ -91,19 +94,18 @@ export class StoreChecker {
 
   #trackQuotas({ kind, data, headers }: Entry): void {
     const logged = headers && decodeMemberQuotas(headers);
-    if (logged === undefined && kind !== "configuration") return;
-    const members = kind === "configuration" ? decodeMembership(data).members : this.#members;
-    this.#members = members.map((member) => {
-      const latest = logged?.find(({ node }) => node === member.id) ??
-        this.#members.find(({ id }) => id === member.id);
-      return { ...member, quotaBytes: latest?.quotaBytes ?? Infinity };
-    });
+    for (const { node, quotaBytes } of logged ?? []) this.#quotaBytes.set(node, quotaBytes);
+    if (kind === "configuration") this.#members = decodeMembership(data).members;
+    if (this.#members === undefined) return;
+    for (const node of this.#quotaBytes.keys()) {
+      if (!this.#members.some(({ id }) => id === node)) this.#quotaBytes.delete(node);
+    }
   }
 
   #checkResult(entry: Entry, result: Uint8Array): void {
     const { command } = new LoggedCommand(entry);
-    const voters = this.#members.filter(({ role }) => role === "voter");
-    const quotaBytes = Math.min(...voters.map((voter) => voter.quotaBytes));
+    const voters = this.#members?.filter(({ role }) => role === "voter") ?? [];
+    const quotaBytes = Math.min(...voters.map(({ id }) => this.#quotaBytes.get(id) ?? Infinity));
     const expected = this.#model.withinQuota(quotaBytes, () => applyToModel(this.#model, command));
     const isRejected = checkQuotaResult(result) !== undefined;
     if (isRejected !== (expected === "quotaExceeded")) {

@@ -26,11 +26,16 @@ export class MemberQuotas {
 
   /** Records `changes` and forgets the nodes that are not among `members`. */
   update(members: readonly Member[], changes: readonly MemberQuota[] = []): void {
-    for (const { node, quotaBytes } of changes) this.#byNode.set(node, quotaBytes);
+    this.record(changes);
     for (const node of this.#byNode.keys()) {
       if (!members.some(({ id }) => id === node)) this.#byNode.delete(node);
     }
     this.#effectiveBytes = findSmallestQuota(members, (node) => this.get(node));
+  }
+
+  /** Records `changes` while the members are unknown. They take effect with the next `update()`. */
+  record(changes: readonly MemberQuota[]): void {
+    for (const { node, quotaBytes } of changes) this.#byNode.set(node, quotaBytes);
   }
 }
 

@@ -1,7 +1,9 @@
 import { assert, assertEquals } from "@std/assert";
+import { encodeMemberQuotas, encodeMembership, type Member, NO_CONFIGURATION } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/key_value_machine.ts";
 import { checkQuotaResult } from "../../src/kv/mod.ts";
 import { MemberQuotas } from "../../src/state_machine/member_quotas.ts";
+import { ReplicatedState } from "../../src/state_machine/mod.ts";
 import { atomic, encodeStoreCommand, mutation } from "../support/kv/store_commands.ts";
 
 Deno.test("a store above its quota rejects growth, and accepts everything else", () => {
@@ -36,17 +38,19 @@ Deno.test("a store above its quota rejects growth, and accepts everything else",
   assertEquals(machine.usedBytes, 0);
 });
 
+function members(...roles: Member["role"][]): Member[] {
+  return roles.map((role, at) => ({
+    id: at + 1,
+    role,
+    host: "host",
+    peerPort: 7001 + at,
+    clientPort: 9001 + at,
+    incarnation: 0,
+    admission: 0,
+  }));
+}
+
 Deno.test("a member's quota applies only while it is a voter", () => {
-  const members = (...roles: ("voter" | "learner")[]) =>
-    roles.map((role, at) => ({
-      id: at + 1,
-      role,
-      host: "",
-      peerPort: 0,
-      clientPort: 0,
-      incarnation: 0,
-      admission: 0,
-    }));
   const quotas = new MemberQuotas();
   quotas.update(members("voter", "learner"), [{ node: 1, quotaBytes: 9 }, { node: 2, quotaBytes: 5 }]);
   assertEquals(quotas.effectiveBytes, 9);
@@ -54,4 +58,17 @@ Deno.test("a member's quota applies only while it is a voter", () => {
   assertEquals(quotas.effectiveBytes, 5);
   quotas.update(members("voter"));
   assertEquals([quotas.effectiveBytes, quotas.get(2)], [9, undefined]);
+});
+
+Deno.test("a node that joins after the first leader was removed still replays the log with that leader's quota", () => {
+  const founders = { ...NO_CONFIGURATION, members: members("voter", "voter") };
+  const atJoin = { ...NO_CONFIGURATION, index: 100, term: 2, members: members("voter") };
+  const headers = encodeMemberQuotas([{ node: 2, quotaBytes: 900 }]);
+  for (const initial of [founders, atJoin]) {
+    const state = new ReplicatedState(new KeyValueMachine());
+    state.bootstrap(initial);
+    state.apply({ index: 1, term: 1, kind: "noop", headers, data: new Uint8Array() });
+    state.apply({ index: 2, term: 1, kind: "configuration", data: encodeMembership(founders) });
+    assertEquals(state.quotas.effectiveBytes, 900);
+  }
 });
