@@ -4,6 +4,7 @@
  * @module
  */
 import type { Member } from "../../../packraft/mod.ts";
+import { findHttpPort } from "../../config/addresses/mod.ts";
 import { type ClusterConfig, formatHost } from "../../config/mod.ts";
 
 export interface HttpMember extends Member {
@@ -25,9 +26,8 @@ export function withHttpUrls(
 ): HttpMember[] {
   const scheme = getHttpScheme({ tls });
   return members.map((member) => {
-    const { id, host, endpoints } = member;
-    const port = endpoints?.find(({ name }) => name === "http")?.port ??
-      nodes.find((node) => node.id === id && node.host === host)?.httpPort;
+    const { id, host } = member;
+    const port = findHttpPort(member) ?? nodes.find((node) => node.id === id && node.host === host)?.httpPort;
     const httpUrl = port === undefined ? undefined : `${scheme}://${formatHost(host)}:${port}`;
     return { ...member, httpUrl };
   });

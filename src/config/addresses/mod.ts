@@ -3,6 +3,7 @@
  *
  * @module
  */
+export { formatHost } from "./host_normalization.ts";
 export { isWildcardAddress } from "./wildcard_address.ts";
 export {
   ADDRESS_BOOK,

@@ -16,6 +16,7 @@
  *
  * @module
  */
+import { formatHost } from "../../config/addresses/mod.ts";
 import { type Configuration, findMember, type RaftView } from "../../raft/mod.ts";
 import { PeerLink, type PeerLinkOptions } from "./peer_link.ts";
 import type { ByteStream, ThrottledLog } from "../../runtime/mod.ts";
@@ -190,7 +191,7 @@ export class PeerLinks {
     if (known?.address.host === address.host && known.address.peerPort === address.peerPort) return known;
     closeLinks(known);
     const onOneShot = (messageCount: number) =>
-      this.#options.onOneShot?.(node, `${address.host}:${address.peerPort}`, messageCount);
+      this.#options.onOneShot?.(node, `${formatHost(address.host)}:${address.peerPort}`, messageCount);
     const entry = { address, link: this.#createLink(node, address, onOneShot) };
     this.#links.set(node, entry);
     return entry;
@@ -244,6 +245,6 @@ function formatMessageLoss(
   reason: string,
   messageCount: number,
 ): string {
-  return `peer-link-${node} cannot send to node ${node} at ${host}:${peerPort}: ${reason} ` +
+  return `peer-link-${node} cannot send to node ${node} at ${formatHost(host)}:${peerPort}: ${reason} ` +
     `(${messageCount === 1 ? "a message" : `up to ${messageCount} messages`} may be lost)`;
 }

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { formatHost } from "../../config/addresses/mod.ts";
 import type { RaftView, RequestedRole } from "../../raft/mod.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { formatEntries } from "./entries.ts";
@@ -262,7 +263,7 @@ export const CONSOLE_COMMANDS: readonly ConsoleCommand[] = [
       const others = members.filter(({ id }) => id !== self);
       return others.length === 0
         ? ["no peers"]
-        : others.map(({ id, host, peerPort }) => `node ${id} at ${host}:${peerPort}`);
+        : others.map(({ id, host, peerPort }) => `node ${id} at ${formatHost(host)}:${peerPort}`);
     },
   },
 ];

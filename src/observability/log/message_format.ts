@@ -11,6 +11,7 @@ import {
   type MachineField,
   type PeerMessage,
 } from "../../../packraft/mod.ts";
+import { formatHost, formatMemberAddress } from "../../config/addresses/mod.ts";
 import { findCommandType, findQueryType } from "../../kv/mod.ts";
 import { type DiskState, lastIndexOf } from "../../raft/mod.ts";
 import { formatClockJump, type ReplicaEvent } from "../../replica/mod.ts";
@@ -103,10 +104,10 @@ export function formatClientRequest(request: ClientRequest): string {
     case "MembersRequest":
       return "list members";
     case "ChangeMembersRequest": {
-      const { change, id, host, peerPort, clientPort } = request;
+      const { change, id } = request;
       return change === "deregister"
         ? `deregister node ${id}`
-        : `${change} node ${id} at ${host}:${peerPort}:${clientPort}`;
+        : `${change} node ${id} at ${formatMemberAddress(request)}`;
     }
     case "TransferRequest":
       return request.to === 0 ? "transfer leadership" : `transfer leadership to node ${request.to}`;
@@ -213,8 +214,10 @@ export function formatClientResponse(response: ClientResponse): string {
       return "unsubscribed";
     case "SnapshotResponse":
       return `snapshot saved up to entry ${response.index}, ${formatSize(response.totalBytes)}`;
-    case "RedirectResponse":
-      return `redirect to the leader, node ${response.leader} at ${response.host}:${response.clientPort}`;
+    case "RedirectResponse": {
+      const { leader, host, clientPort } = response;
+      return `redirect to the leader, node ${leader} at ${formatHost(host)}:${clientPort}`;
+    }
     case "ErrorResponse":
       return `${response.code}: ${response.message}`;
   }

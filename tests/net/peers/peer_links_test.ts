@@ -1,6 +1,7 @@
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { NO_CONFIGURATION } from "../../../packraft/mod.ts";
 import { PeerLinks, type PeerLinksOptions } from "../../../src/net/peers/peer_links.ts";
+import type { ConnectCallbacks } from "../../../src/runtime/mod.ts";
 import { createLeader, createSettledLeader, TestServer } from "../../support/raft/harness.ts";
 import { appendRequest, noop } from "../../support/raft/messages.ts";
 
@@ -70,4 +71,30 @@ Deno.test("an advertised address is ignored if another entry was committed at it
 Deno.test("a leader that has committed in its term ignores advertised addresses that are not in its log", () => {
   assertEquals(dialedHost(createLeader([1, 2, 3], 2), 9), "advertised");
   assertEquals(dialedHost(createSettledLeader([1, 2, 3], 2), 9), "logged");
+});
+
+Deno.test("the warning about an unreachable peer puts its IPv6 address in brackets", () => {
+  const warnings: string[] = [];
+  let connection: ConnectCallbacks | undefined;
+  const links = new PeerLinks({
+    platform: {
+      now: () => 0,
+      after: () => () => {},
+      connect(_host, _port, callbacks) {
+        connection = callbacks;
+        return () => {};
+      },
+    },
+    lingerMs: 1_000,
+    stallMs: 1_000,
+    maxQueuedBytes: 1_000_000,
+    addressOf: () => ({ host: "fd00::2", peerPort: 8002 }),
+    committed: () => NO_CONFIGURATION,
+    view: () => new TestServer(1, [1, 2]).view,
+    verifyPeer: () => undefined,
+    warnings: { warn: (_key, text) => warnings.push(text) },
+  });
+  links.send(2, Uint8Array.of(1));
+  connection?.onError(new Error("no route to host"));
+  assertStringIncludes(warnings.join(), "at [fd00::2]:8002:");
 });

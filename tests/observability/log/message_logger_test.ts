@@ -1,6 +1,7 @@
 /** Which messages a node logs, and to which listeners. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import type { PeerMessage } from "../../../packraft/mod.ts";
+import { formatClientResponse } from "../../../src/observability/log/message_format.ts";
 import { MessageLogger } from "../../../src/observability/log/message_logger.ts";
 import type { Listener, ServerMessages } from "../../../src/observability/log/message_logger.ts";
 import { appendRequest, appendResponse, noop } from "../../support/raft/messages.ts";
@@ -106,4 +107,14 @@ Deno.test("the classroom preset logs a repeated request twice, then suppresses i
   messageLogger.logEvent("starts an election");
   sendRequest();
   golden("repeated-request", lines);
+});
+
+Deno.test("a logged redirect puts the leader's IPv6 address in brackets", () => {
+  const text = formatClientResponse({
+    type: "RedirectResponse",
+    leader: 2,
+    host: "fd00::2",
+    clientPort: 9002,
+  });
+  assertStringIncludes(text, "[fd00::2]:9002");
 });
