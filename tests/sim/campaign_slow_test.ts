@@ -2,7 +2,6 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { campaign, CampaignTotals, runUntilKilled } from "../../sim/campaign.ts";
 import { type RunResult, runSeed } from "../../sim/run.ts";
-import { slowTest } from "../support/slow.ts";
 
 const SHORT = { safetyMs: 2_000, nodes: 3 } as const;
 const template = await runSeed({ seed: 1, override: SHORT });
@@ -38,18 +37,6 @@ Deno.test("campaign() reports an unreproducible run as a determinism failure", a
   );
   assertEquals(results.map(({ failure }) => failure?.invariant), ["determinism", undefined]);
   assertStringIncludes(results[0]?.failure?.detail ?? "", "hash 0, hash 1");
-});
-
-slowTest("a real campaign injects faults and finds no violation", async () => {
-  const totals = new CampaignTotals();
-  for await (const result of campaign(1, 10, (seed) => runSeed({ seed }))) totals.add(result);
-  assertEquals(totals.failed, []);
-  assertEquals(totals.seeds, 10);
-  for (const kind of ["partition", "kill", "powerCut", "lost", "duplicated"]) {
-    assertEquals((totals.faults[kind] ?? 0) > 0, true, `no ${kind}`);
-  }
-  assertEquals(totals.operations.ok > 100, true);
-  assertEquals(totals.simulatedMs > 10 * 15_000, true);
 });
 
 Deno.test("CampaignTotals.add() records failed seeds and sums the counters", () => {

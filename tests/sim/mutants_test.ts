@@ -1,12 +1,23 @@
-/** Mutation testing: the simulator must detect every known bug. */
+/**
+ * Mutation testing: random seeds must detect every known bug.
+ *
+ * Searching for all of them takes minutes, so `deno task test:all` searches for the classic bugs and one of each topic,
+ * and `deno task stress sim-mutants` for all. `scenario_mutants_test.ts` always runs every bug, in its own scenario.
+ */
 import { assert, assertEquals, assertGreaterOrEqual } from "@std/assert";
 import { runUntilKilled } from "../../sim/campaign.ts";
-import { findMutant, MUTANTS } from "../../sim/mutants/mod.ts";
+import { CLASSIC_BUGS, findMutant, MUTANT_GROUPS, MUTANTS } from "../../sim/mutants/mod.ts";
 import { runMutant } from "../../sim/mutants/run.ts";
 import { runSeed } from "../../sim/run.ts";
+import { environmentVariable } from "../../src/cli/environment.ts";
 import { slowTest } from "../support/slow.ts";
 
 const MAX_SEEDS = 200;
+const FIRST_OF_EACH_TOPIC = Object.values(MUTANT_GROUPS).map(([first]) => first);
+const SAMPLE = MUTANTS.filter((mutant) =>
+  CLASSIC_BUGS.includes(mutant.name) || FIRST_OF_EACH_TOPIC.includes(mutant)
+);
+const SEARCHED = environmentVariable("DRAFTY_ALL_MUTANTS") ? MUTANTS : SAMPLE;
 /**
  * Seeds to try first, for the bugs that take long to find. A change to the simulator can make one stale, which only
  * costs time. `deno task sim --mutants` prints the current ones.
@@ -51,7 +62,7 @@ Deno.test("findMutant() finds a bug by its name", () => {
   assertEquals(findMutant("votes-thrice"), undefined);
 });
 
-for (const mutant of MUTANTS) {
+for (const mutant of SEARCHED) {
   slowTest(`runSeed() detects the bug ${mutant.name}: ${mutant.summary}`, async () => {
     const knownSeed = KILLING_SEEDS[mutant.name];
     if (knownSeed !== undefined && (await runMutant(mutant, knownSeed, false)).failure !== undefined) return;
@@ -66,7 +77,7 @@ for (const mutant of MUTANTS) {
 
 slowTest("runSeed() passes with each mutant's settings when the bug is not injected", async () => {
   // Identical settings produce identical runs.
-  const distinct = new Map(MUTANTS.map((mutant) => [JSON.stringify(mutant.settings), mutant]));
+  const distinct = new Map(SEARCHED.map((mutant) => [JSON.stringify(mutant.settings), mutant]));
   for (const { name, summary, origin, settings } of distinct.values()) {
     if (settings === undefined) continue;
     const { failure } = await runSeed({ seed: 1, mutant: { name, summary, origin, settings } });
