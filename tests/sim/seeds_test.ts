@@ -4,7 +4,7 @@ import { type Captured, permitted } from "../support/cli/capture.ts";
 import { runSim, simCommand } from "./command_line.ts";
 
 const { isAllowed, named } = await permitted("run", "read");
-const DEFAULT_SEEDS = 100;
+const DEFAULT_SEEDS = 150;
 const FIRST_SEED = 1;
 /**
  * Smaller campaigns run in-process, because a new process takes longer to compile the simulator than to run
