@@ -9,7 +9,7 @@ import { simCommand } from "./command_line.ts";
 const { isAllowed, named } = await permitted("run", "read", "write");
 
 slowTest("runSeed() is deterministic", async () => {
-  for (let seed = 1; seed <= 6; seed++) {
+  for (let seed = 1; seed <= 12; seed++) {
     const first = await runSeed({ seed });
     const second = await runSeed({ seed });
     assertEquals(second.traceHash, first.traceHash, `deno task sim --seed ${seed}`);
