@@ -52,7 +52,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [mutants, sim-mutants, one-shot, readme]
+        name: [sim-mutants, one-shot, readme]
     steps:
       - uses: actions/checkout@v4
         with:

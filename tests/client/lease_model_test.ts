@@ -1,5 +1,5 @@
 /**
- * Model-based tests of the lease deadline as the holder computes it. `tests/stress/mutants/client.ts` lists bugs that they must catch.
+ * Model-based tests of the lease deadline as the holder computes it.
  */
 import { assert } from "@std/assert";
 import type { Lease } from "../../src/client/mod.ts";

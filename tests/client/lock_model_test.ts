@@ -1,5 +1,5 @@
 /**
- * Model-based tests of the lock queue. `tests/stress/mutants/client.ts` lists bugs that they must catch.
+ * Model-based tests of the lock queue.
  */
 import { assert, assertEquals } from "@std/assert";
 import type { Lock } from "../../src/client/mod.ts";

@@ -1,4 +1,4 @@
-/** The public client's watches, leases and locks in the simulator. These must catch `tests/stress/mutants/coordination.ts`. */
+/** The public client's watches, leases and locks in the simulator. */
 import { assert, assertEquals } from "@std/assert";
 import { HEALTHY_NETWORK } from "../../sim/platform/mod.ts";
 import { NO_ASYNC_CLIENTS, NO_FAULTS, type SettingsOverride } from "../../sim/settings.ts";

@@ -7,7 +7,7 @@ const LINK = /\]\(([^)\s]+)|^\[[^\]]+\]: (\S+)/gm;
 const REPOSITORY_PATH = new RegExp(`\`((?:${FOLDERS.join("|")})/[\\w./#-]*)\``, "g");
 /** Comments, messages and alerts name pages without backticks. */
 const PAGE_PATH = /\b(docs\/[\w/-]+\.md(?:#[\w-]+)?)/g;
-/** A path such as `tests/stress/mutants/TOPIC.ts`, but not `docs/README.md`. */
+/** A path such as `tests/end_to_end/NAME_test.ts`, but not `docs/README.md`. */
 const PLACEHOLDER = /\b[A-Z]{2,}(?![A-Z]|\.md)/;
 
 function withoutCodeBlocks(markdown: string): string {

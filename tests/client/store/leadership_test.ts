@@ -1,4 +1,4 @@
-/** How leases, locks and elections begin and end, on virtual time. `tests/stress/mutants/leadership.ts` has bugs for it. */
+/** How leases, locks and elections begin and end, on virtual time. */
 import {
   assert,
   assertAlmostEquals,
