@@ -7,7 +7,7 @@ import {
   assertRejects,
   assertStrictEquals,
 } from "@std/assert";
-import GUIDE from "../../../docs/guides/client.md" with { type: "text" };
+import GUIDE from "../../../docs/guides/locks.md" with { type: "text" };
 import { type ClientRequest, STORE_COMMANDS } from "../../../packraft/mod.ts";
 import {
   type Client,
