@@ -187,4 +187,5 @@ export {
 } from "./messages/store_messages.ts";
 export { formatVersionstamp, parseVersionstamp } from "./messages/versionstamps.ts";
 export { PacketReader, type PacketReaderOptions } from "./packet_reader.ts";
-export type { Codec, Schema, Shape } from "./schema.ts";
+export type { Codec } from "./record_codec.ts";
+export type { Schema, Shape } from "./schema.ts";

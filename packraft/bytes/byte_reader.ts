@@ -50,11 +50,6 @@ export class ByteReader {
     return this.#end - this.#offset;
   }
 
-  /** Moves back to an earlier `offset`. */
-  rewind(offset: number): void {
-    this.#offset = offset;
-  }
-
   /** Reads one byte. */
   u8(): number {
     return this.#byteAt(this.#offset++);

@@ -160,7 +160,7 @@ export type StatusResponse = {
 } & ClusterFields;
 
 /** The results of a query, or the events of a subscription. */
-export const RESULTS: Schema<readonly Uint8Array[]> = list(bytes({ max: MAX_QUERY_RESULT_BYTES }), {
+const RESULTS: Schema<readonly Uint8Array[]> = list(bytes({ max: MAX_QUERY_RESULT_BYTES }), {
   max: MAX_RESULTS_PER_MESSAGE,
 });
 

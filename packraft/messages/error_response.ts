@@ -4,7 +4,7 @@
  * @module
  */
 import { MAX_ERROR_REASON_BYTES, MAX_ERROR_TEXT_BYTES } from "../limits.ts";
-import { oneOf, record, type Schema, text, varint } from "../schema.ts";
+import { oneOf, record, type RecordSchema, type Schema, text, varint } from "../schema.ts";
 
 /** The request failed. `outcome` indicates whether it may still have taken effect. */
 export type ErrorResponse = {
@@ -69,4 +69,4 @@ export const ERROR_FIELDS: {
 };
 
 /** Schema for {@linkcode ErrorResponse}. */
-export const ERROR_RESPONSE: Schema<Omit<ErrorResponse, "type">> = record(ERROR_FIELDS);
+export const ERROR_RESPONSE: RecordSchema<Omit<ErrorResponse, "type">> = record(ERROR_FIELDS);

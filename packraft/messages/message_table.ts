@@ -3,17 +3,19 @@
  *
  * @module
  */
-import type { Schema } from "../schema.ts";
+import type { RecordSchema } from "../schema.ts";
 
 /** Maps every message name in the union `Message` to its type number and schema. */
 export type MessageTable<Message extends { readonly type: string }> = {
   readonly [Name in Message["type"]]: {
     /** The `type` byte of its frame. */
     readonly number: number;
-    readonly schema: Schema<Omit<Extract<Message, { readonly type: Name }>, "type">>;
+    readonly schema: RecordSchema<Omit<Extract<Message, { readonly type: Name }>, "type">>;
   };
 };
 
 /** The table of any family. */
-// deno-lint-ignore no-explicit-any
-export type Family = { readonly [name: string]: { readonly number: number; readonly schema: Schema<any> } };
+export type Family = {
+  // deno-lint-ignore no-explicit-any
+  readonly [name: string]: { readonly number: number; readonly schema: RecordSchema<any> };
+};

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import "./no_code_generation.ts";
 import { record } from "./record.ts";
 
 const page = self as unknown as MessagePort;

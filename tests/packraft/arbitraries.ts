@@ -10,6 +10,7 @@ import {
   CLIENT_REQUESTS,
   CLIENT_RESPONSES,
   type Family,
+  int64,
   isEmpty,
   MAX_HEADERS_BYTES,
   type Packet,
@@ -48,6 +49,7 @@ export function arbitraryValues(shape: Shape): fc.Arbitrary<unknown> {
     case "bytes":
       return fc.uint8Array({ minLength: shape.min, maxLength: Math.min(shape.max, MAX_LENGTH), size: "max" });
     case "fixedBytes":
+      if (shape === int64.shape) return fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n);
       return fc.uint8Array({ minLength: shape.count, maxLength: shape.count });
     case "text":
       // A code point takes at most four bytes.
@@ -99,7 +101,7 @@ function arbitraryEnvelopes(shape: Shape): fc.Arbitrary<unknown> {
   );
 }
 
-function kindsOf(family: string, envelope: Family[string]["schema"], messages: Family): KindOfPacket[] {
+function kindsOf(family: string, envelope: { shape: Shape }, messages: Family): KindOfPacket[] {
   return Object.entries(messages).map(([type, { schema }]) => ({
     type,
     packets: fc.record({

@@ -1,0 +1,9 @@
+/**
+ * The page's Content Security Policy forbids code generation. This is a module of its own so that the worker can
+ * import it first: other modules already encode records while they load.
+ *
+ * @module
+ */
+import { disableCodeGeneration } from "../../packraft/mod.ts";
+
+disableCodeGeneration();
