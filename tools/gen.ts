@@ -20,6 +20,10 @@ export const GENERATORS: Subtasks = {
     summary: "The CLI and configuration reference in docs/reference",
     args: ["run", "--allow-write=docs/reference", "tools/reference.ts"],
   },
+  vectors: {
+    summary: "The bytes of the valid vectors in packraft/vectors.json, from their values",
+    args: ["run", "--allow-write=packraft/vectors.json", "tools/vectors.ts"],
+  },
   fixtures: {
     summary: "This version's disk and wire formats, for compatibility tests (only if named)",
     args: ["run", "--allow-all", "tools/fixtures.ts"],

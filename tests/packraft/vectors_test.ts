@@ -11,7 +11,12 @@ import {
 } from "../../packraft/mod.ts";
 import { decodeCommand, encodeCommand } from "../../src/kv/mod.ts";
 import { PageCheck } from "../../src/storage/snapshot/page_check.ts";
-import { COMMAND_VECTORS, INVALID_VECTORS, VALID_VECTORS } from "../support/packraft/vectors.ts";
+import {
+  COMMAND_VECTORS,
+  INVALID_VECTORS,
+  STALE_VECTOR,
+  VALID_VECTORS,
+} from "../support/packraft/vectors.ts";
 import { goldenFile } from "../support/golden.ts";
 import expected from "./testdata/vectors.golden" with { type: "text" };
 import { slowTest } from "../support/slow.ts";
@@ -109,7 +114,7 @@ Deno.test("the complete snapshot in the vectors passes the page check", () => {
 
 for (const { name, packet, frame } of VALID_VECTORS) {
   Deno.test(`encodePacket() and PacketReader agree with the vector: ${name}`, () => {
-    assertEquals(encodePacket(packet).toHex(), frame.toHex());
+    assertEquals(encodePacket(packet).toHex(), frame.toHex(), STALE_VECTOR);
     assertEquals(readAll([frame]), [packet]);
   });
 }
@@ -147,7 +152,7 @@ for (const { name, bytes, error } of INVALID_VECTORS) {
 for (const { name, command, bytes } of COMMAND_VECTORS) {
   Deno.test(`encodeCommand() and decodeCommand() agree with the vector: ${name}`, () => {
     const decoded = decodeCommand(bytes);
-    assertEquals<unknown>(decoded, command);
+    assertEquals<unknown>(decoded, command, STALE_VECTOR);
     assertEquals(encodeCommand(decoded).toHex(), bytes.toHex());
     const longer = new Uint8Array(bytes.length + 1);
     longer.set(bytes);

@@ -17,7 +17,7 @@ import {
   type PackraftErrorCode,
 } from "../../../packraft/mod.ts";
 import { arbitraryValues } from "../arbitraries.ts";
-import { MEMBERSHIP_VECTORS, VALID_VECTORS } from "../../support/packraft/vectors.ts";
+import { MEMBERSHIP_VECTORS, STALE_VECTOR, VALID_VECTORS } from "../../support/packraft/vectors.ts";
 import { goldenFile } from "../../support/golden.ts";
 import expected from "./testdata/member_list.golden" with { type: "text" };
 
@@ -129,7 +129,7 @@ Deno.test("decodeMembership() rejects an unknown role and names the field", () =
 
 for (const { name, membership, bytes } of MEMBERSHIP_VECTORS) {
   Deno.test(`encodeMembership() and decodeMembership() agree with the vector: ${name}`, () => {
-    assertEquals(encodeMembership(membership).toHex(), bytes.toHex());
+    assertEquals(encodeMembership(membership).toHex(), bytes.toHex(), STALE_VECTOR);
     assertEquals(decodeMembership(bytes), membership);
   });
 }

@@ -6,6 +6,9 @@
 import { type Membership, type Packet, type PackraftErrorCode } from "../../../packraft/mod.ts";
 import vectors from "../../../packraft/vectors.json" with { type: "json" };
 
+/** The failure message for a vector whose bytes do not match its value. */
+export const STALE_VECTOR = "if you meant to change the format or this vector, run `deno task gen vectors`";
+
 /** A valid frame and its decoded packet. */
 export interface ValidVector {
   readonly name: string;
@@ -49,7 +52,8 @@ export const MEMBERSHIP_VECTORS: readonly { name: string; membership: Membership
     bytes: Uint8Array.fromHex(hex),
   }));
 
-function withBytes(value: unknown): unknown {
+/** Replaces each `{"hex": …}` with its bytes. */
+export function withBytes(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withBytes);
   if (typeof value !== "object" || value === null) return value;
   if ("hex" in value && typeof value.hex === "string") return Uint8Array.fromHex(value.hex);
