@@ -75,17 +75,30 @@ export function encodeTraceParent({ traceId, spanId }: TraceParent): Uint8Array 
   return Uint8Array.of(
     TRACE,
     TRACE_ID_BYTES + SPAN_ID_BYTES,
-    ...Uint8Array.fromHex(traceId),
-    ...Uint8Array.fromHex(spanId),
+    ...parseHex(traceId),
+    ...parseHex(spanId),
   );
 }
 
 /** The trace parent in the headers of an envelope, if there is one. */
 export function decodeTraceParent(headers: Uint8Array): TraceParent | undefined {
   return readField(headers, TRACE, (reader) => ({
-    traceId: reader.raw(TRACE_ID_BYTES).toHex(),
-    spanId: reader.raw(SPAN_ID_BYTES).toHex(),
+    traceId: formatHex(reader.raw(TRACE_ID_BYTES)),
+    spanId: formatHex(reader.raw(SPAN_ID_BYTES)),
   }));
+}
+
+/** Like `Uint8Array.fromHex`, which Node 20 lacks. */
+function parseHex(digits: string): number[] {
+  if (!/^([0-9a-f]{2})*$/i.test(digits)) {
+    throw new SyntaxError(`expected pairs of hex digits, got "${digits}"`);
+  }
+  return Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+}
+
+/** Like `bytes.toHex()`, which Node 20 lacks. */
+function formatHex(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
 
 /** Encodes the name of the sender's state machine as envelope headers. */

@@ -71,7 +71,7 @@ async function findProgram(): Promise<[deno: string, ...args: string[]]> {
     const flags = url.startsWith("file:") ? [] : ["--no-lock"];
     return [Deno.execPath(), ...flags, new URL("../node/deno/test_node.ts", url).href];
   }
-  const { createRequire } = await import("node:module");
+  const { Module: { createRequire } } = await import("node:module");
   try {
     const script = createRequire(url ?? `${globalThis.process.cwd()}/package.json`)
       .resolve("@drafty/server/test_node.js");

@@ -151,7 +151,7 @@ function spawnOnDeno({ program, args, env, hasInput }: Launch): Child {
     pid: child.pid,
     stdout: child.stdout,
     stderr: child.stderr,
-    exited: child.status.then(async ({ code, signal }) => {
+    exited: child.status.then(async ({ code, signal }: Deno.CommandStatus) => {
       await input?.close().catch(() => {});
       return { code, reason: signal ?? `code ${code}` };
     }),

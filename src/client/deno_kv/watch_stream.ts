@@ -54,7 +54,7 @@ export function watchEntries(
   });
   // A stream's own iterator cancels only after the pending read has settled.
   const values = stream.values.bind(stream);
-  stream.values = stream[Symbol.asyncIterator] = (options) =>
+  stream.values = stream[Symbol.asyncIterator] = (options?: { preventCancel?: boolean }) =>
     options?.preventCancel ? values(options) : interruptible(values(options), () => cancellation.abort());
   return stream;
 }
