@@ -104,8 +104,17 @@ class Client:
 
     def start_session(self):
         self.client_id, self.sequence, self.has_session = secrets.token_bytes(16), 0, False
+        self.pid = os.getpid()
+
+    def detect_fork(self):
+        """A child of fork() inherits its parent's client id and socket, and needs its own. With a shared id, the
+        cluster would drop a write as a duplicate. With a shared socket, one process would read another's response."""
+        if self.pid != os.getpid():
+            self.close()
+            self.start_session()
 
     def next_write(self):
+        self.detect_fork()
         self.sequence += 1
         acknowledged_up_to = self.sequence - 1 if self.has_session else 0
         return {"clientId": self.client_id, "sequence": self.sequence, "acknowledgedUpTo": acknowledged_up_to}
@@ -113,6 +122,7 @@ class Client:
     # The retry policy from docs/reference/protocol.md.
 
     def call(self, request, fields):
+        self.detect_fork()
         is_write = "sequence" in fields
         deadline = time.monotonic() + self.timeout
         tried = set()  # since the last backoff

@@ -123,11 +123,11 @@ export class Writer {
   readonly caller: Caller;
   readonly hasFixedId: boolean;
   readonly barriers = new WriteBarriers();
-  window: WriteWindow;
   /** When a write was last acknowledged. */
   acknowledgedMs = -Infinity;
   /** When the oldest pending write was last acknowledged. */
   progressMs = -Infinity;
+  #window: WriteWindow | undefined;
   #extendedLimits: CallLimits | undefined;
   readonly #platform: WriterPlatform;
 
@@ -135,10 +135,16 @@ export class Writer {
     this.caller = caller;
     this.hasFixedId = clientId !== undefined;
     this.#platform = platform;
-    this.window = new WriteWindow(
-      new Uint8Array(clientId ?? platform.randomBytes(CLIENT_ID_BYTES)),
-      platform,
-    );
+    if (clientId !== undefined) this.#window = new WriteWindow(new Uint8Array(clientId), platform);
+  }
+
+  /**
+   * The current session. Its client id is chosen at the first write, because a process may create its client
+   * and then be copied, as from a memory snapshot. If the copies shared an id, the cluster would drop one
+   * copy's write as a duplicate of another's.
+   */
+  get window(): WriteWindow {
+    return this.#window ??= new WriteWindow(this.#platform.randomBytes(CLIENT_ID_BYTES), this.#platform);
   }
 
   /** Calls `send` once the current barriers are released. The write's timeout keeps running. */
@@ -177,7 +183,7 @@ export class Writer {
 
   /** Later writes get a new client id. */
   startSession(): void {
-    this.window = new WriteWindow(this.#platform.randomBytes(CLIENT_ID_BYTES), this.#platform);
+    this.#window = undefined;
   }
 }
 
