@@ -8,6 +8,7 @@
  */
 import { ClaimLostError, ClientError, LeaseLostError } from "../calls/mod.ts";
 import { interruptible } from "./interruptible.ts";
+import type { TimeSlice } from "./store/time_slice.ts";
 
 /** Adds the operation to a client error, and returns the error. A `put()` that fails inside `elect()` keeps its name. */
 export function nameError(operation: string, error: unknown): unknown {
@@ -50,15 +51,23 @@ export function runSyncAs<Result>(operation: string, body: () => Result): Result
   }
 }
 
-/** Runs the body of a method that returns a generator, and names that generator's errors too. */
+/**
+ * Runs the body of a method that returns a generator, and names that generator's errors too. The result pauses
+ * whenever the time slice is over, and passes each item through `convert`.
+ */
 export function iterateAs<Item>(
   operation: string,
+  timeSlice: TimeSlice,
   body: () => AsyncGenerator<Item, void>,
+  convert: (item: Item) => Item = (item) => item,
 ): AsyncGenerator<Item, void> {
   const items = runSyncAs(operation, body);
   async function* iterate() {
     try {
-      yield* items;
+      for await (const item of items) {
+        yield convert(item);
+        if (timeSlice.isOver) await timeSlice.pause();
+      }
     } catch (error) {
       throw nameError(operation, error);
     }

@@ -5,6 +5,9 @@
  */
 import type { QueryOptions, StateMachineCallOptions } from "./options.ts";
 import type { EventBatch, QueryResult } from "../calls/mod.ts";
+import { iterateAs, runAs } from "./operation_names.ts";
+import type { RpcClient } from "./rpc_client.ts";
+import type { TimeSlice } from "./store/time_slice.ts";
 
 /**
  * Calls to a custom state machine: `client.stateMachine`. Strings are sent as UTF-8. A command or query that
@@ -42,4 +45,33 @@ export interface StateMachineClient {
    * `SlowConsumerError` if more than 256 batches are unconsumed.
    */
   subscribe(query: Uint8Array | string, options?: StateMachineCallOptions): AsyncGenerator<EventBatch, void>;
+}
+
+/** The results of `rpc` are views of buffers that hold other responses, so the application gets copies. */
+export function createStateMachineClient(rpc: RpcClient, timeSlice: TimeSlice): StateMachineClient {
+  return {
+    submit: (command, options) =>
+      runAs("stateMachine.submit", async () => {
+        const { result, index } = await rpc.submit(command, options);
+        return { result: copyBytes(result), index };
+      }),
+    query: (query, options) =>
+      runAs("stateMachine.query", async () => copyResults(await rpc.query(query, options))),
+    queryStream: (query, options) =>
+      iterateAs("stateMachine.queryStream", timeSlice, () => rpc.queryStream(query, options), copyResults),
+    subscribe: (query, options) =>
+      iterateAs("stateMachine.subscribe", timeSlice, () => rpc.subscribe(query, options), copyEvents),
+  };
+}
+
+function copyResults(page: QueryResult): QueryResult {
+  return { ...page, results: page.results.map(copyBytes) };
+}
+
+function copyEvents(batch: EventBatch): EventBatch {
+  return { ...batch, events: batch.events.map(copyBytes) };
+}
+
+function copyBytes(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes);
 }

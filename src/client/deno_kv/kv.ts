@@ -118,6 +118,7 @@ export class Kv implements Disposable {
   list<T = unknown>(selector: KvListSelector, options: KvListOptions = {}): KvListIterator<T> {
     validateKvOptions("list()", options, ["limit", "cursor", "reverse", "consistency", "batchSize"]);
     return new KvListIterator<T>(
+      this.#calls.timeSlice,
       async (bounds, limit, reverse) => {
         const range = { ...bounds, limit, reverse, select: "entries" } as const;
         const { ranges } = await this.#read("kv.list", [range], options.consistency);

@@ -4,6 +4,7 @@
  * @module
  */
 import type { KeyRange, StoredEntry } from "../../../packraft/mod.ts";
+import type { TimeSlice } from "../store/time_slice.ts";
 import { toListedEntry } from "./entries.ts";
 import { checkedSelector, Selection } from "./selector.ts";
 import type { KvEntry, KvListOptions, KvListSelector } from "./types.ts";
@@ -30,6 +31,7 @@ export type ReadBatch = (
  * ```
  */
 export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
+  readonly #timeSlice: TimeSlice;
   readonly #readBatch: ReadBatch;
   readonly #parts: ReturnType<typeof checkedSelector>;
   readonly #limit: number;
@@ -43,10 +45,11 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
   #count = 0;
 
   /** @ignore Use `kv.list()`. */
-  constructor(readBatch: ReadBatch, selector: KvListSelector, options: KvListOptions) {
+  constructor(timeSlice: TimeSlice, readBatch: ReadBatch, selector: KvListSelector, options: KvListOptions) {
     const { limit, cursor, reverse } = options;
     checkPositive("Limit", limit);
     checkPositive("batchSize", options.batchSize ?? undefined);
+    this.#timeSlice = timeSlice;
     this.#readBatch = readBatch;
     this.#parts = checkedSelector(selector);
     this.#limit = limit ?? Infinity;
@@ -67,6 +70,7 @@ export class KvListIterator<T> implements AsyncIterableIterator<KvEntry<T>> {
 
   /** Returns the next entry, fetching another batch if necessary. */
   async next(): Promise<IteratorResult<KvEntry<T>, undefined>> {
+    if (this.#timeSlice.isOver) await this.#timeSlice.pause();
     if (this.#count >= this.#limit) return { done: true, value: undefined };
     this.#selection ??= new Selection(this.#parts);
     if (this.#batch.length === 0 && !this.#isLastBatch) {

@@ -64,7 +64,7 @@ export class Admin {
   ): Promise<{ readonly version: string; readonly ageMs: number | undefined }> {
     return runAs("admin.backup", async () => {
       validateOptions(options, { stale: "boolean", ...CALL_OPTIONS });
-      const { client, platform } = this.#calls;
+      const { client, platform, timeSlice } = this.#calls;
       platform.expectMany?.(); // loads the native CRC-32
       const request = { type: "BackupRequest", mode: options?.stale ? "stale" : "any" } as const;
       let version = "";
@@ -72,7 +72,10 @@ export class Admin {
       for await (const page of client.stream(request, "QueryResponse", pickCallOptions(options))) {
         version ||= formatVersionstamp(page.appliedIndex);
         ageMs = readAge(page).ageMs;
-        for (const chunk of page.results) await write(chunk);
+        for (const chunk of page.results) {
+          await write(new Uint8Array(chunk)); // a copy, since `write` may transfer the chunk's buffer
+          if (timeSlice.isOver) await timeSlice.pause();
+        }
       }
       return { version, ageMs };
     });

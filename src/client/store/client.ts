@@ -14,7 +14,7 @@ import {
   type Range,
 } from "../../../packraft/mod.ts";
 import { Cluster } from "../cluster.ts";
-import type { StateMachineClient } from "../state_machine.ts";
+import { createStateMachineClient, type StateMachineClient } from "../state_machine.ts";
 import {
   asPartlyDone,
   AtomicOperation,
@@ -190,13 +190,7 @@ export class Client implements AsyncDisposable {
     this.databaseName = databaseName;
     this.cluster = new Cluster(rpc);
     this.admin = new Admin(calls);
-    this.stateMachine = {
-      submit: (command, options) => runAs("stateMachine.submit", () => rpc.submit(command, options)),
-      query: (query, options) => runAs("stateMachine.query", () => rpc.query(query, options)),
-      queryStream: (query, options) =>
-        iterateAs("stateMachine.queryStream", () => rpc.queryStream(query, options)),
-      subscribe: (query, options) => iterateAs("stateMachine.subscribe", () => rpc.subscribe(query, options)),
-    };
+    this.stateMachine = createStateMachineClient(rpc, calls.timeSlice);
   }
 
   /** Enables, inspects and compacts the history of this handle's keys. */
@@ -867,7 +861,7 @@ export class Client implements AsyncDisposable {
     name: string,
     options?: Pick<CallOptions, "signal"> & StatusOptions,
   ): AsyncGenerator<LockHolder | undefined, void> {
-    return iterateAs("observe", () => {
+    return iterateAs("observe", this.#calls.timeSlice, () => {
       validateOptions(options, { signal: "AbortSignal", onStatus: "function" });
       return this.#reportingLocks("observe", name, options).observe(name, options?.signal);
     });

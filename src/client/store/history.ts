@@ -193,6 +193,7 @@ export class DatabaseHistory {
     try {
       validateOptions(options, { limit: "any", ...CALL_OPTIONS });
       const call = pickCallOptions(options);
+      const { timeSlice } = this.#calls;
       let revision: number | undefined;
       for (const limit of splitIntoPages(options.limit)) {
         const page = await this.#client.keyHistory(
@@ -206,6 +207,7 @@ export class DatabaseHistory {
             this.#database,
           );
           yield Object.assign(change, { time: page.times[i], leased: entry.leased });
+          if (timeSlice.isOver) await timeSlice.pause();
         }
         if (!page.more) return;
       }

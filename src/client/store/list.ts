@@ -90,12 +90,14 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
       reverse,
       select: keysOnly ? "keys" : "entries",
     };
+    const { timeSlice } = this.#calls;
     this.#version = Infinity;
     try {
       for await (const entries of consistent && !this.#at ? this.#stream(range) : this.#pages(range)) {
         for (const entry of entries) {
           this.#options.signal?.throwIfAborted();
           yield new Entry(entry, this.#database);
+          if (timeSlice.isOver) await timeSlice.pause();
         }
       }
     } catch (error) {
@@ -138,7 +140,7 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
       // Keep the oldest version, or a watch would miss changes to earlier pages. A stale page can be older
       // than the first.
       this.#version = Math.min(this.#version, version);
-      const lastKey = entries.at(-1)?.key.slice(); // the consumer may modify the key
+      const lastKey = entries.at(-1)?.key;
       yield entries;
       left -= entries.length;
       if (!hasMore || left <= 0 || lastKey === undefined) return;

@@ -22,6 +22,7 @@ import { MAX_TIMEOUT_MS } from "../options.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
 import { pause } from "./pause.ts";
+import { TIME_SLICE_MS } from "./time_slice.ts";
 import { ResumableWatch } from "./watch.ts";
 import { type RetryReporter, type StatusOptions } from "./retry_reporter.ts";
 
@@ -80,8 +81,6 @@ const MAX_LAST_COMMAND_MS = 5_000;
 /** A command that timed out might still claim messages, which would lapse. Its retries are deduplicated instead. */
 const COMMAND_TIMEOUT_MS = 600_000;
 const RENEWALS_PER_TTL = 3;
-/** How long handlers may block the event loop before acknowledgements and renewals get their turn. */
-const TIME_SLICE_MS = 50;
 /** How often the event loop is checked while claims are held, and the gap that shows that handlers saturate it. */
 const TICK_MS = 100;
 const LAG_MS = 300;
@@ -478,7 +477,7 @@ export class QueueConsumer<T> {
 
   /** Starts handlers for one time slice. */
   async #startHandlers(): Promise<void> {
-    const { platform } = this.#calls;
+    const { platform, timeSlice } = this.#calls;
     const endMs = platform.now() + Math.min(TIME_SLICE_MS, this.#ttlMs / RENEWALS_PER_TTL);
     let count = 0;
     for (const claim of this.#unstarted) {
@@ -489,7 +488,7 @@ export class QueueConsumer<T> {
       this.#lastStartMs = platform.now();
       if (this.#lastStartMs < endMs) continue;
       this.#batchSize = count;
-      return await pause(platform, 0, this.#finished.signal);
+      return await timeSlice.pause();
     }
     if (count === 0) return;
     this.#detectStall();

@@ -34,6 +34,7 @@ import { type BackgroundCall, formatCall } from "../operation_names.ts";
 import { LossLog } from "./loss_log.ts";
 import { pause } from "./pause.ts";
 import { FailureLog, RetryReporter, type StatusOptions } from "./retry_reporter.ts";
+import { getTimeSlice, type TimeSlice } from "./time_slice.ts";
 
 /** How long a caller waits for a revocation: long enough to try another node if the leader does not respond. */
 export const REVOKE_WAIT_MS = 3_000;
@@ -45,6 +46,8 @@ export class RpcCalls extends StoreCalls {
   readonly client: RpcClient;
   /** The clock and random source. */
   readonly platform: ClientPlatform;
+  /** Tells a loop over results when to let timers run. */
+  readonly timeSlice: TimeSlice;
   /**
    * The leases of the locks that this client holds or waits for, and those whose revocation is undelivered. Each has
    * the name of its revocation in the log.
@@ -60,6 +63,7 @@ export class RpcCalls extends StoreCalls {
     super();
     this.client = client;
     this.platform = platform;
+    this.timeSlice = getTimeSlice(platform);
   }
 
   /** The number of configured servers. */

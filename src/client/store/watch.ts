@@ -22,6 +22,7 @@ import { interruptible } from "../interruptible.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
 import { pause } from "./pause.ts";
+import { getTimeSlice, type TimeSlice } from "./time_slice.ts";
 import type { WatchedContents } from "./watched_contents.ts";
 import { type RetryReporter, type StatusOptions } from "./retry_reporter.ts";
 import { nameError } from "../operation_names.ts";
@@ -152,6 +153,10 @@ export class ResumableWatch {
     this.reporter = reporter;
     this.#reconnector = reconnectors.get(calls.client) ?? new Reconnector(calls.platform);
     reconnectors.set(calls.client, this.#reconnector);
+  }
+
+  get timeSlice(): TimeSlice {
+    return getTimeSlice(this.#calls.platform);
   }
 
   get connected(): boolean {
@@ -506,6 +511,7 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
     finish: () => void,
     take: (part: WatchPart) => Item | undefined,
   ): AsyncGenerator<Item, void> {
+    const { timeSlice } = this.#source;
     try {
       while (this.#iterators.has(iterator) && !this.#isClosed && !this.#source.isAborted) {
         const item = this.#part && take(this.#part);
@@ -516,8 +522,13 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
         if (failure !== undefined) throw failure.error;
         // Prefetch, so that the watch reconnects and reports its status while the application is busy.
         if (this.#part === undefined && !this.#isFetching) void this.#fetch();
-        if (item !== undefined) yield item;
-        else await new Promise<void>((resolve) => iterator.wake = resolve);
+        if (item !== undefined) {
+          yield item;
+          // Pause before taking the next item, which would be lost if the loop were left during the pause.
+          if (timeSlice.isOver) await timeSlice.pause();
+        } else {
+          await new Promise<void>((resolve) => iterator.wake = resolve);
+        }
       }
     } finally {
       finish();

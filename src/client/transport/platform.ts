@@ -70,6 +70,11 @@ export interface ClientPlatform {
    * `PermissionError`, only if retrying cannot help.
    */
   connect(address: ServerAddress, signal: AbortSignal, tls?: ServerCheck): Promise<ByteStream>;
+  /**
+   * Resolves after the event loop has run its due timers and read its sockets. Without it, a loop over results
+   * never pauses, which suits a simulated clock.
+   */
+  yieldToEventLoop?(): Promise<void>;
   /** A hint that the client is busy, so that optimizations with a high startup cost are worth loading. */
   expectMany?(): void;
   /** Prints a line about a lasting failure in the background. Without it, nothing is printed. */
@@ -86,6 +91,7 @@ export function withConnect(platform: ClientPlatform, connect: ClientPlatform["c
     now: () => platform.now(),
     random: () => platform.random(),
     after: (delayMs, run) => platform.after(delayMs, run),
+    yieldToEventLoop: async () => await platform.yieldToEventLoop?.(),
     expectMany: () => platform.expectMany?.(),
     warn: (line) => platform.warn?.(line),
     describeProcess: () => platform.describeProcess?.(),

@@ -27,7 +27,9 @@ export class VirtualStore {
   /** While the cluster is down, it loses all messages and its time stops. */
   isDown = false;
   /** Overrides the response to a request, which is then not applied, unless it returns undefined. */
-  intercept: ((request: ClientRequest) => ClientResponse | undefined) | undefined;
+  intercept:
+    | ((request: ClientRequest) => ClientResponse | AsyncIterable<ClientResponse> | undefined)
+    | undefined;
 
   /** See {@linkcode StoreCluster.attachesClaim}. */
   set attachesClaim(decide: () => boolean) {
@@ -95,6 +97,7 @@ export class VirtualHost implements ClientPlatform {
 
   now = () => this.#store.events.nowMs * this.#clockRate;
   random = () => 0.5;
+  yieldToEventLoop = () => new Promise<void>((resolve) => this.after(0, resolve));
   warn = (line: string) => void this.warnings.push(line);
 
   /** Includes the instant of resuming, in which overdue timers run. */
