@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { register } from "../../examples/recipes/service_discovery.ts";
+import { keepRegistered } from "../../src/recipes/registration.ts";
 import { NO_REVISIONS } from "../../packraft/mod.ts";
 import {
   type Client,
@@ -310,13 +310,12 @@ export class CoordinationClient {
   }
 
   async #register(client: Client): Promise<void> {
-    await register(client, {
+    await keepRegistered(client, {
       ...this.#registration,
       ttlMs: this.#randomTtlMs(),
       signal: new AbortController().signal,
       log: (line) => this.#log(`logs: ${line}`),
-      sleep: (ms, signal) => pause(this.platform, ms, signal),
-    });
+    }, { sleep: (ms, signal) => pause(this.platform, ms, signal) });
     throw new Violation("no-crash", `the registration of client ${this.#id} has ended`);
   }
 

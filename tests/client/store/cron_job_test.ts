@@ -1,36 +1,22 @@
 /** The cron recipe in outages, on virtual time. `tests/end_to_end/packaging/recipes_test.ts` runs it on real nodes. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { Cron } from "croner";
-import SOURCE from "../../../examples/recipes/cron_job.ts" with { type: "text" };
-import { ClientClosedError, pause, QuotaExceededError } from "../../../src/client/mod.ts";
+import { runSchedule } from "../../../src/recipes/cron_scheduler.ts";
+import { pause, QuotaExceededError } from "../../../src/client/mod.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
 import { type VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
 
-/** The recipe uses the global clock, so it is wrapped in a function whose parameters replace that and its imports. */
-const body = SOURCE.split("\nif (import.meta.main")[0]!.replaceAll(/^import .*|^export /gm, "");
-const wrapped = `export default (Date, sleep, Cron, ClientClosedError) => { ${body}; return runCron; }`;
-const { default: createRunCron } = await import(`data:application/typescript,${encodeURIComponent(wrapped)}`);
-
 /** Starts a schedule with a run every 10 s. The host's clock starts at the Unix epoch. */
 function startSchedule(host: VirtualHost, graceMs: number) {
-  class VirtualDate extends Date {
-    static override now = host.now;
-
-    constructor(time: number | string = host.now()) {
-      super(time);
-    }
-  }
-  const sleep = (ms: number, _value: unknown, { signal }: { signal: AbortSignal }) => pause(host, ms, signal);
   const controller = new AbortController();
   const errors: Error[] = [];
-  const running = createRunCron(VirtualDate, sleep, Cron, ClientClosedError)(host.client, {
+  const running = runSchedule(host.client, {
     name: "report",
     pattern: "*/10 * * * * *",
     timeZone: "UTC",
     graceMs,
     signal: controller.signal,
     onError: (error: Error) => errors.push(error),
-  });
+  }, { now: host.now, sleep: (ms, signal) => pause(host, ms, signal) });
   /** Resolves to the due times of the jobs, in seconds and in the queue's order. */
   const stop = async () => {
     controller.abort();

@@ -1,6 +1,7 @@
 /** The service discovery recipe, on virtual time. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { discover, register } from "../../../examples/recipes/service_discovery.ts";
+import { discover } from "../../../src/recipes/discovery.ts";
+import { keepRegistered } from "../../../src/recipes/registration.ts";
 import { ForbiddenError, pause } from "../../../src/client/mod.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
 import { VirtualHost, type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
@@ -14,13 +15,12 @@ async function startService(host: VirtualHost, store: VirtualStore) {
     for await (const values of discover(new VirtualHost(store).client, "api/")) seen.push(values.join());
   })();
   await store.pass(100);
-  const running = register(host.client, {
+  const running = keepRegistered(host.client, {
     key: "api/1",
     value: "up",
     signal: controller.signal,
     log: (line) => lines.push(line),
-    sleep: (ms, signal) => pause(host, ms, signal),
-  });
+  }, { sleep: (ms, signal) => pause(host, ms, signal) });
   await store.pass(100);
   const stop = async () => {
     controller.abort();

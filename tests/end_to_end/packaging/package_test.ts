@@ -34,9 +34,11 @@ testOnProcesses("the package can be published and excludes tests and tools", asy
 testOnProcesses("every export is documented", async () => {
   const { exports } = JSON.parse(await Deno.readTextFile(new URL("deno.json", ROOT)));
   // Lint entry points separately, or one could supply a type that another fails to export. The exception is
-  // the client that nodes and test clusters return.
+  // the client, which nodes and test clusters return and which the recipes take.
   for (const path of Object.values<string>(exports)) {
-    const client = [exports["./node"], exports["./testing"]].includes(path) ? [exports["./client"]] : [];
+    const client = [exports["./node"], exports["./testing"]].includes(path) || path.includes("/recipes/")
+      ? [exports["./client"]]
+      : [];
     const { success, output } = await deno("doc", "--lint", path, ...client);
     assertEquals([path, success, output.match(/^error.*\n.*/gm)], [path, true, null], output);
   }

@@ -1,11 +1,11 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import GUIDE from "../../../docs/guides/recipes.md" with { type: "text" };
 import { watchConfig } from "../../../examples/recipes/config_watcher.ts";
-import { runCron, type Schedule } from "../../../examples/recipes/cron_job.ts";
+import { runCron, type Schedule } from "../../../src/recipes/cron.ts";
 import { serve } from "../../../examples/recipes/graceful_shutdown.ts";
 import { createSessions } from "../../../examples/recipes/login_sessions.ts";
 import { admit } from "../../../examples/recipes/rate_limiter.ts";
-import { discover, register } from "../../../examples/recipes/service_discovery.ts";
+import { discover, register } from "../../../src/recipes/discovery.ts";
 import { submit, work } from "../../../examples/recipes/work_queue.ts";
 import { QuotaExceededError } from "../../../src/client/mod.ts";
 import CLIENT_GUIDE from "../../../docs/guides/client.md" with { type: "text" };

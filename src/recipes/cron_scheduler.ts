@@ -1,7 +1,15 @@
-import { setTimeout as sleep } from "node:timers/promises";
+/**
+ * The loop behind `runCron()`. A key holds the time of the last run. When the next run is due, every process
+ * tries one transaction: a compare-and-swap of that key, together with the enqueue of the job. Only the first
+ * process succeeds.
+ *
+ * @module
+ */
 import { Cron } from "croner";
-import { type Client, ClientClosedError, connect } from "@drafty/drafty/client";
+import { type Client, ClientClosedError } from "../client/public.ts";
+import type { Clock } from "./clock.ts";
 
+/** The options of `runCron()`. */
 export interface Schedule {
   /** Identifies the schedule, and names the queue that gets a `{ dueAt }` job for each run. */
   name: string;
@@ -11,12 +19,13 @@ export interface Schedule {
   timeZone: string;
   /** How late a run may be enqueued, as after a restart or an outage: up to a week. Default: a minute. */
   graceMs?: number;
+  /** Abort it to stop scheduling in this process. */
   signal?: AbortSignal;
+  /** Receives failed attempts and missed runs. Default: `console.error`. */
   onError?: (error: Error) => void;
 }
 
-/** Enqueues each run at most once, however many processes call this, until `signal` is aborted. */
-export async function runCron(client: Client, schedule: Schedule) {
+export async function runSchedule(client: Client, schedule: Schedule, clock: Clock): Promise<void> {
   const { name, pattern, timeZone, graceMs = 60_000, signal, onError = console.error } = schedule;
   if (!name || !timeZone) throw new Error('a schedule needs a name and a timeZone, such as "UTC"');
   if (!(Number.isInteger(graceMs) && graceMs > 0 && graceMs <= 604_800_000)) {
@@ -26,8 +35,7 @@ export async function runCron(client: Client, schedule: Schedule) {
   if (cron.nextRun() === null) throw new Error(`cron ${name}: "${pattern}" matches no future time`);
   const sinceKey = `cron/${name}/since/${timeZone} ${pattern}`; // when this pattern was first deployed
   const lastKey = `cron/${name}/last`; // runs up to this time have been enqueued or reported
-  const startedAt = new Date().toISOString();
-  const wait = (ms: number) => sleep(ms, undefined, { signal }).catch(() => {}); // rejects when aborted
+  const startedAt = new Date(clock.now()).toISOString();
 
   /** Waits for the next run, and enqueues or reports it. Returns false if there is none. */
   async function handleNextRun() {
@@ -37,18 +45,18 @@ export async function runCron(client: Client, schedule: Schedule) {
       return true;
     }
     const after = new Date(last !== undefined && last.text > since.text ? last.text : since.text);
-    if (after.getTime() > Date.now() + graceMs) {
+    if (after.getTime() > clock.now() + graceMs) {
       throw new Error(`its keys have the future time ${after.toISOString()}; check the hosts' clocks`);
     }
     const due = cron.nextRun(after);
     if (due === null) return false;
     // In steps, because a timer cannot wait for a month, and does not notice when the clock is set.
-    while (Date.now() < due.getTime() && !signal?.aborted) {
-      await wait(Math.min(due.getTime() - Date.now(), 10_000));
+    while (clock.now() < due.getTime() && !signal?.aborted) {
+      await clock.sleep(Math.min(due.getTime() - clock.now(), 10_000), signal);
     }
     signal?.throwIfAborted();
     const dueAt = due.toISOString();
-    const cutoff = new Date(Date.now() - graceMs);
+    const cutoff = new Date(clock.now() - graceMs);
     const transaction = client.atomic().check(lastKey, last?.version ?? null); // fails if another process was first
     if (due > cutoff) {
       // Ends with the grace period, but after 10 s at most, so that an outage is reported while it lasts.
@@ -67,15 +75,7 @@ export async function runCron(client: Client, schedule: Schedule) {
       if (signal?.aborted) return;
       onError(new Error(`cron ${name}: could not schedule the next run`, { cause }));
       if (cause instanceof ClientClosedError) return;
-      await wait(Math.min(graceMs / 10, 10_000));
+      await clock.sleep(Math.min(graceMs / 10, 10_000), signal);
     }
   }
-}
-
-if (import.meta.main) {
-  const client = await connect(Deno.args);
-  await Promise.all([
-    runCron(client, { name: "tick", pattern: "*/2 * * * * *", timeZone: "UTC" }),
-    client.queue<{ dueAt: string }>("tick").listen(({ dueAt }) => console.log("run of", dueAt)),
-  ]);
 }

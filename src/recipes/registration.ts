@@ -1,5 +1,16 @@
-import { type Client, ClientClosedError, ClientError, connect, type Lease } from "@drafty/drafty/client";
+/**
+ * The loop behind `register()`. A key on a lease disappears when its process crashes, as it should. But a lease
+ * is also lost for good in a long outage, a partition or a freeze. So the loop checks once a second that the
+ * key is on a live lease, and otherwise puts it on a new one.
+ *
+ * @module
+ */
+import { type Client, ClientClosedError, ClientError, type Lease } from "../client/public.ts";
+import type { Clock } from "./clock.ts";
 
+const CHECK_INTERVAL_MS = 1_000;
+
+/** The options of `register()`. */
 export interface Registration {
   /** Unique to this process, such as `services/api/${crypto.randomUUID()}`. */
   key: string;
@@ -9,14 +20,16 @@ export interface Registration {
   signal: AbortSignal;
   /** How long the key outlives a crashed process. Default: 10 seconds. */
   ttlMs?: number;
+  /** Receives a line when the key is written, and when it cannot be checked. Default: `console.error`. */
   log?: (line: string) => void;
-  /** For tests that run on virtual time. */
-  sleep?: (ms: number, signal: AbortSignal) => Promise<void>;
 }
 
-/** Keeps a key in the store until `signal` is aborted, and then removes it. */
-export async function register(client: Client, registration: Registration) {
-  const { key, value, signal, ttlMs, log = console.error, sleep = sleepUnlessAborted } = registration;
+export async function keepRegistered(
+  client: Client,
+  registration: Registration,
+  clock: Pick<Clock, "sleep">,
+): Promise<void> {
+  const { key, value, signal, ttlMs, log = console.error } = registration;
   let lease: Lease | undefined;
   // A lost lease may still hold the key, so revoking it right away would make the key flicker.
   const lostLeases: Lease[] = [];
@@ -44,23 +57,10 @@ export async function register(client: Client, registration: Registration) {
         if (!problems.has(error.code)) log(`cannot confirm ${key}, retrying: ${error.message}`);
         problems.add(error.code);
       }
-      await sleep(1_000, signal);
+      await clock.sleep(CHECK_INTERVAL_MS, signal);
     }
   } finally {
     await Promise.all([lease, ...lostLeases].map((each) => each?.revoke()));
-  }
-}
-
-/** Yields the values of all registered processes once they have loaded, and again after each change. */
-export async function* discover(client: Client, prefix: string, signal?: AbortSignal) {
-  const values = new Map<string, string>();
-  using watcher = client.watch({ prefix }, { initial: true, signal });
-  for await (const { events } of watcher.batches()) {
-    for (const { kind, keyText, text } of events) {
-      if (kind === "set") values.set(keyText, text);
-      else values.delete(keyText);
-    }
-    yield [...values.values()];
   }
 }
 
@@ -69,28 +69,4 @@ function canRetry(error: unknown): error is ClientError {
   if (!(error instanceof ClientError)) return false;
   const isOutage = error.fault === "cluster" || error.fault === "machine" || error.code === "sessionLost";
   return isOutage || error.code === "quotaExceeded" || error.reason === "noSuchLease";
-}
-
-function sleepUnlessAborted(ms: number, signal: AbortSignal) {
-  return new Promise<void>((resolve) => {
-    const end = () => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = setTimeout(end, signal.aborted ? 0 : ms);
-    signal.addEventListener("abort", end);
-  });
-}
-
-if (import.meta.main) {
-  await using client = await connect(Deno.args);
-  const stop = new AbortController();
-  const { signal } = stop;
-  Deno.addSignalListener("SIGINT", () => stop.abort());
-  const key = `services/api/${crypto.randomUUID()}`;
-  const follow = async () => {
-    for await (const instances of discover(client, "services/api/", signal)) console.log(instances);
-  };
-  await Promise.all([register(client, { key, value: `pid ${Deno.pid}`, signal }), follow()]);
 }

@@ -1,0 +1,37 @@
+/**
+ * Cron jobs: every instance of an application runs the same schedule, and each run is enqueued only once.
+ * It needs the npm package `croner`.
+ *
+ * **Unstable**; see `docs/reference/stability.md`.
+ *
+ * @example
+ * ```ts ignore
+ * import { runCron } from "@drafty/drafty/recipes/cron";
+ *
+ * const stop = new AbortController();
+ * const { signal } = stop;
+ * await Promise.all([
+ *   runCron(client, { name: "tick", pattern: "* * * * * *", timeZone: "UTC", signal }),
+ *   client.queue("tick").listen(() => stop.abort(), { signal }),
+ * ]);
+ * ```
+ *
+ * @module
+ */
+import type { Client } from "../client/public.ts";
+import { SYSTEM_CLOCK } from "./clock.ts";
+import { runSchedule, type Schedule } from "./cron_scheduler.ts";
+
+export type { Schedule };
+
+/**
+ * Enqueues a `{ dueAt }` job in the queue `name` whenever the pattern is due: at most once, however many
+ * processes call this. `dueAt` is an ISO 8601 time. Failures go to `onError`, and are retried.
+ *
+ * Resolves when `signal` is aborted, the client is closed or the pattern has no more runs.
+ *
+ * @throws {Error} if the schedule is invalid
+ */
+export function runCron(client: Client, schedule: Schedule): Promise<void> {
+  return runSchedule(client, schedule, SYSTEM_CLOCK);
+}
