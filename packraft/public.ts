@@ -163,6 +163,7 @@ export {
   DATABASE_REPORT,
   type DatabaseReport,
   type ExpiryFields,
+  type Fence,
   type KeyMetadata,
   LEASE_REPORT,
   type LeaseReport,

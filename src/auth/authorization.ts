@@ -117,5 +117,6 @@ function createKeyAccess(identity: Identity, fields: object): KeyAccess {
     range: (range) => coversRange(identity, database, range),
     allKeys: () => coversRange(identity, database, ALL_KEYS),
     anyKey: () => scopes === "everywhere" || scopes.some((scope) => scope.database === database),
+    lock: (lock) => coversKey(identity, lock.database, lock.name),
   };
 }

@@ -11,6 +11,7 @@ export {
   commitIncrement,
   type CommitResult,
   commitTouch,
+  commitUpdate,
   EXPIRY_OPTIONS,
   type ExpiryOptions,
   versionToCheck,
@@ -114,7 +115,7 @@ export {
   JOB_ENCODING,
   type Value,
 } from "./values.ts";
-export { decodeContender, decodeLockKey } from "./lock_entries.ts";
+export { decodeContender, decodeLockKey, encodeLockName } from "./lock_entries.ts";
 export {
   checkedDelayMs,
   checkedIntervalMs,
@@ -158,13 +159,17 @@ export {
   describeKind,
   describeType,
   formatValue,
+  isFenced,
   isRecord,
   isSignal,
   type OptionSchema,
   pickCallOptions,
   pickReadOptions,
+  pickWriteOptions,
   type ReadOptions,
   suggestOption,
   validateOptions,
+  WRITE_OPTIONS,
+  type WriteOptions,
 } from "./validation.ts";
 export * from "./inventory.ts";

@@ -38,12 +38,16 @@ export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], stri
   futureRevision: "the revision does not exist yet",
   keyNotFound: "the key does not exist, so it has no value or lease to keep",
   leaseExists: "a lease with this id already exists",
+  lockNotHeld: "the lock that fences this write is not held; stop the work that it protects",
   tooExpensive:
     `a transaction can compare the keys of a large range ${MAX_COMPARISONS_PER_KEY} times, and keep a key's value once; remove the repetitions`,
 };
 
 /** Says which mutation was rejected only if the caller sent several. */
-export function toRejectedError({ rejection, mutation }: AtomicResult, mutationCount = 1): RejectedError {
+export function toRejectedError(
+  { rejection, mutation }: Pick<AtomicResult, "rejection" | "mutation">,
+  mutationCount = 1,
+): RejectedError {
   const position = mutationCount > 1 ? ` (mutation ${mutation + 1})` : "";
   return new RejectedError(`${REJECTION_MESSAGES[rejection]}${position}${NOTHING_WRITTEN}`, rejection);
 }

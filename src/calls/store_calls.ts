@@ -33,7 +33,7 @@ import {
 } from "../../packraft/mod.ts";
 import { ProtocolError, RequestError } from "./errors.ts";
 import { toRejectedError } from "./rejections.ts";
-import type { CallOptions, ReadOptions } from "./validation.ts";
+import type { CallOptions, ReadOptions, WriteOptions } from "./validation.ts";
 import type { QueryResult } from "./read_results.ts";
 
 /** One page of a read. */
@@ -109,8 +109,10 @@ export abstract class StoreCalls {
     options?: ReadOptions,
   ): AsyncGenerator<QueryResult, void>;
 
-  /** Commits a transaction exactly once. */
-  write(atomic: Atomic, options?: CallOptions): Promise<WriteResult> {
+  /**
+   * Commits a transaction exactly once. Only a client has locks, so `RpcCalls` handles the `fence` option.
+   */
+  write(atomic: Atomic, options?: SubmitOptions & WriteOptions): Promise<WriteResult> {
     return this.command("atomic", atomic, options);
   }
 

@@ -22,6 +22,7 @@ const SYNONYMS: readonly (readonly [pattern: RegExp, options: readonly string[]]
   [/^(before|to|lt)$/, ["end"]],
   [/^(since|version)/, ["after", "at", "ifVersion"]],
   [/^(nx|ifnotexists)$/, ["ifAbsent"]],
+  [/^(lock|fencing)/, ["fence"]],
   [/^(deadline|wait)/, ["timeoutMs"]],
   [/^(ssl|secure|ca)$/, ["tls"]],
 ];
@@ -65,6 +66,10 @@ export function suggestOption(name: string, known: readonly string[]): string | 
     return option
       ? `use { ${option}: { revision } }`
       : "only get(), list(), count() and watch() take a revision";
+  }
+  if (name === "fence") {
+    return "only a Client's put(), delete(), deleteRange(), update(), increment(), touch(), " +
+      "queue().enqueue() and atomic().commit() take a fence";
   }
   const synonyms = SYNONYMS.flatMap(([pattern, options]) => pattern.test(given) ? options : []);
   // A guess must never advise turning off a safeguard.
@@ -120,6 +125,22 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** The options of a write. */
+export interface WriteOptions extends CallOptions {
+  /**
+   * A `Lock` that this client has acquired. The cluster applies the write only while that lock is held, so a
+   * former holder cannot overwrite its successor's data. Otherwise the lock's `signal` is aborted, and the
+   * call throws a `RejectedError` with the reason "lockNotHeld". `undefined` is a `RequestError`.
+   *
+   * @example
+   * ```ts ignore
+   * await using lock = await client.lock("report");
+   * await client.put("report/status", "running", { fence: lock });
+   * ```
+   */
+  readonly fence?: { readonly fencingToken: string; readonly isHeld: boolean; release(): unknown };
+}
+
 /** The options of a read. */
 export interface ReadOptions extends CallOptions {
   /** Reads a node's local state, which works without a quorum but may miss recent writes. */
@@ -129,10 +150,21 @@ export interface ReadOptions extends CallOptions {
 }
 
 export const CALL_OPTIONS: OptionSchema<CallOptions> = { timeoutMs: "any", signal: "AbortSignal" };
+export const WRITE_OPTIONS: OptionSchema<WriteOptions> = { ...CALL_OPTIONS, fence: "any" };
+
+/** Also true for `fence: undefined`, so that a failed `tryLock()` cannot turn into an unfenced write. */
+export function isFenced(options: WriteOptions | undefined): options is WriteOptions {
+  return options !== undefined && "fence" in options;
+}
 
 /** Drops a call's own options, so that the rest can be passed to the layer below. */
 export function pickCallOptions({ timeoutMs, signal }: CallOptions = {}): CallOptions {
   return { timeoutMs, signal };
+}
+
+export function pickWriteOptions(options: WriteOptions | undefined): WriteOptions {
+  const picked = pickCallOptions(options);
+  return isFenced(options) ? { ...picked, fence: options.fence } : picked;
 }
 
 export function pickReadOptions({ timeoutMs, signal, stale, onAge }: ReadOptions): ReadOptions {

@@ -7,10 +7,13 @@ import { type Atomic, type Check, isSingleKey, type Mutation, type Transaction }
 
 export type FormatBytes = (bytes: Uint8Array) => string;
 
-export function formatAtomic({ checks, mutations }: Atomic, format: FormatBytes): string {
-  const conditions = checks.map(({ key, version }: Check) =>
-    version === 0 ? `${format(key)} does not exist` : `${format(key)} has version ${version}`
-  );
+export function formatAtomic({ fences = [], checks, mutations }: Atomic, format: FormatBytes): string {
+  const conditions = [
+    ...fences.map(({ name, fencingToken }) => `lock ${format(name)} is held with token ${fencingToken}`),
+    ...checks.map(({ key, version }: Check) =>
+      version === 0 ? `${format(key)} does not exist` : `${format(key)} has version ${version}`
+    ),
+  ];
   const condition = conditions.length === 0 ? "" : `if ${conditions.join(" and ")}: `;
   const actions = mutations.map((mutation) => formatMutation(mutation, format));
   return `${condition}${actions.length === 0 ? "nothing" : actions.join("; ")}`;
@@ -38,6 +41,7 @@ function formatMutation({ kind, key, before, value }: Mutation, format: FormatBy
     case "setVersionstamped":
       return `set ${format(key)} + versionstamp = ${format(value)}`;
     case "set":
+    case "update":
     case "sum":
     case "min":
     case "max":

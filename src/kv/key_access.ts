@@ -6,6 +6,7 @@
 import {
   type Atomic,
   decodeQueueMessage,
+  type Fence,
   type Mutation,
   type Range,
   type Transaction,
@@ -18,6 +19,8 @@ export interface KeyAccess {
   allKeys(): boolean;
   /** Access to any key of a database reveals its revision. */
   anyKey(): boolean;
+  /** A lock, which may belong to another database. */
+  lock(lock: Pick<Fence, "database" | "name">): boolean;
 }
 
 /** The database that a command or query concerns. Without such a field it is the native one. */
@@ -25,8 +28,8 @@ export function findDatabase(fields: object): string {
   return "database" in fields ? fields.database as string : "";
 }
 
-export function coversAtomic({ checks, mutations }: Atomic, may: KeyAccess): boolean {
-  return checks.every(({ key }) => may.key(key)) &&
+export function coversAtomic({ fences = [], checks, mutations }: Atomic, may: KeyAccess): boolean {
+  return fences.every(may.lock) && checks.every(({ key }) => may.key(key)) &&
     mutations.every((mutation) => coversMutation(mutation, may));
 }
 
@@ -37,6 +40,7 @@ function coversMutation({ kind, key, before, value }: Mutation, may: KeyAccess):
     case "enqueue":
       return may.key(key) && findDeadLetterKeys(value).every(may.key);
     case "set":
+    case "update":
     case "setVersionstamped":
     case "delete":
     case "touch":

@@ -188,6 +188,9 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
   },
   delete: (fields) => submit(encodeStoreCommand("delete", { key: fields.key() })),
   atomic(fields) {
+    const fences = fields.pick([false, true])
+      ? [{ database: fields.database(), name: fields.key(), fencingToken: 1 }]
+      : [];
     const database = fields.database();
     const checks = fields.list(() => ({ key: fields.key(), version: fields.pick([0, 1]) }));
     const mutations = fields.list(() => {
@@ -202,7 +205,7 @@ const WRITES: Builders<keyof StoreCommands | "put" | "PutRequest" | "PutManyRequ
       const { from, before } = fields.range();
       return { ...MUTATION_DEFAULTS, kind, key: from, before };
     });
-    return submit(atomic(mutations, { database, checks }));
+    return submit(atomic(mutations, { database, checks, fences }));
   },
   deleteRange(fields) {
     const database = fields.database();

@@ -1,15 +1,16 @@
-/** The `acquireLock` command. */
+/** The `acquireLock` command, and transactions that are fenced by a lock. */
 import { assertEquals } from "@std/assert";
 import {
   type AcquireLock,
   ATOMIC_RESULT,
   ByteReader,
+  type Fence,
   LOCK_DATABASE,
   LOCK_RESULT,
 } from "../../packraft/mod.ts";
 import { KeyValueMachine } from "../../src/kv/mod.ts";
 import { bytes } from "../support/kv/commands.ts";
-import { encodeStoreCommand } from "../support/kv/store_commands.ts";
+import { atomic, encodeStoreCommand } from "../support/kv/store_commands.ts";
 
 class LockStore {
   readonly machine = new KeyValueMachine();
@@ -27,6 +28,20 @@ class LockStore {
     const reader = new ByteReader(this.#apply(encodeStoreCommand("acquireLock", command), "shop"));
     const { status, rejection } = ATOMIC_RESULT.read(reader);
     return status === "done" ? LOCK_RESULT.read(reader).outcome : rejection;
+  }
+
+  /** Joins a queue with a new lease, and returns the fencing token. */
+  join(ttlMs: number): number {
+    this.acquire(this.grant(ttlMs));
+    return this.#index;
+  }
+
+  /** Sends a transaction whose check fails, so "checkFailed" means that its fence has passed. */
+  fence(fencingToken: number, lock: Partial<Fence> = {}): string {
+    const fences = [{ database: "", name: bytes("a"), fencingToken, ...lock }];
+    const command = atomic([], { fences, checks: [{ key: bytes("absent"), version: 1 }] });
+    const { status, rejection } = ATOMIC_RESULT.read(new ByteReader(this.#apply(command, "shop")));
+    return status === "rejected" ? rejection : status;
   }
 
   #apply(command: Uint8Array, name: string): Uint8Array {
@@ -64,4 +79,20 @@ Deno.test("a contender needs a live lease of its own, and a database that is not
   ];
   assertEquals(outcomes, ["invalidCommand", "noSuchLease", "notLeaseOwner", "invalidCommand"]);
   assertEquals(store.machine.leaseCounts.locks, 0);
+});
+
+Deno.test("only the first unexpired contender passes a fence, which comes before the checks", () => {
+  const store = new LockStore();
+  assertEquals(store.fence(0), "lockNotHeld");
+  // More than the store removes at a time.
+  const expiring = Array.from({ length: 1_000 }, () => store.join(1_000));
+  const tokens = [expiring[0]!, expiring.at(-1)!, store.join(2_000), store.join(2_000)];
+  const findPassing = (lock?: Partial<Fence>) =>
+    tokens.filter((token) => store.fence(token, lock) === "checkFailed");
+  assertEquals(findPassing(), [tokens[0]]);
+  assertEquals([findPassing({ name: bytes("b") }), findPassing({ database: "db" })], [[], []]);
+  store.elapsedMs = 1_000;
+  assertEquals(findPassing(), [tokens[2]]);
+  store.elapsedMs = 2_000;
+  assertEquals(findPassing(), []);
 });

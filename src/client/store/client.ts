@@ -27,6 +27,7 @@ import {
   commitIncrement,
   type CommitResult,
   commitTouch,
+  commitUpdate,
   defaultEncoding,
   type DeleteSelector,
   describeKind,
@@ -36,6 +37,7 @@ import {
   EXPIRY_OPTIONS,
   type ExpiryOptions,
   type GetOptions,
+  isFenced,
   isRecord,
   type Key,
   keyBounds,
@@ -44,6 +46,7 @@ import {
   parsePoint,
   pickCallOptions,
   pickReadOptions,
+  pickWriteOptions,
   type PointInTime,
   readAge,
   type ReadOptions,
@@ -56,6 +59,8 @@ import {
   toRejectedError,
   validateOptions,
   type Value,
+  WRITE_OPTIONS,
+  type WriteOptions,
 } from "../../calls/mod.ts";
 import type { RpcCalls } from "./rpc_calls.ts";
 import { Admin } from "./admin.ts";
@@ -73,15 +78,15 @@ import { type StatusOptions } from "./retry_reporter.ts";
 
 const READ_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", onAge: "function", ...CALL_OPTIONS };
 const GET_OPTIONS: OptionSchema<GetOptions> = { at: "any", ...READ_OPTIONS };
-const WRITE_OPTIONS: OptionSchema<ExpiryOptions & CallOptions> = { ...EXPIRY_OPTIONS, ...CALL_OPTIONS };
+const SET_OPTIONS: OptionSchema<ExpiryOptions & WriteOptions> = { ...EXPIRY_OPTIONS, ...WRITE_OPTIONS };
 const CONDITIONS: OptionSchema<WriteCondition> = { ifAbsent: "boolean", ifVersion: "any" };
 const PUT_OPTIONS: OptionSchema<PutOptions & WriteCondition> = {
-  ...WRITE_OPTIONS,
+  ...SET_OPTIONS,
   ...CONDITIONS,
   json: "boolean",
 };
-const UPDATE_OPTIONS: OptionSchema<UpdateOptions> = { ...WRITE_OPTIONS, json: "boolean", text: "boolean" };
-const DELETE_OPTIONS: OptionSchema<CallOptions & WriteCondition> = { ...CALL_OPTIONS, ...CONDITIONS };
+const UPDATE_OPTIONS: OptionSchema<UpdateOptions> = { ...SET_OPTIONS, json: "boolean", text: "boolean" };
+const DELETE_OPTIONS: OptionSchema<WriteOptions & WriteCondition> = { ...WRITE_OPTIONS, ...CONDITIONS };
 const LIST_OPTIONS: OptionSchema<ListOptions> = {
   limit: "any",
   reverse: "boolean",
@@ -112,7 +117,7 @@ export interface WriteCondition {
 }
 
 /** Options for `client.put()`. */
-export interface PutOptions extends ExpiryOptions, CallOptions {
+export interface PutOptions extends ExpiryOptions, WriteOptions {
   /** Stores even a string as JSON, so that `json()` can read it. */
   readonly json?: boolean | undefined;
 }
@@ -324,7 +329,7 @@ export class Client implements AsyncDisposable {
    * Sets a key, and resolves to the write's version once it is committed.
    *
    * @throws {RequestError} if the key is empty, or the key or value is too large
-   * @throws {RejectedError} if `lease` has expired or was revoked
+   * @throws {RejectedError} if `lease` has expired or was revoked, or the lock in `fence` is not held
    * @throws {NoSpaceError} if the leader's disk is full
    * @throws {QuotaExceededError} if the store is full
    *
@@ -358,7 +363,7 @@ export class Client implements AsyncDisposable {
       validateOptions(options, PUT_OPTIONS);
       const expected = parseCondition(options);
       const isPlain = options?.ttlMs === undefined && options?.expiresAt === undefined &&
-        options?.lease === undefined && expected === undefined;
+        options?.lease === undefined && expected === undefined && !isFenced(options);
       const { value: bytes, encoding } = options?.json
         ? encodeData(defaultEncoding(this.databaseName), value)
         : encodedValue(this.databaseName, value);
@@ -374,7 +379,7 @@ export class Client implements AsyncDisposable {
       const { ttlMs, expiresAt, lease } = options ?? {};
       const expiry = { ttlMs, expiresAt, lease };
       return await this.#atomicIf(key, expected).set(key, { value: bytes, encoding }, expiry).commit(
-        pickCallOptions(options),
+        pickWriteOptions(options),
       );
     });
   }
@@ -391,7 +396,7 @@ export class Client implements AsyncDisposable {
    */
   delete(
     key: Key,
-    options?: CallOptions & { ifAbsent?: never; ifVersion?: never },
+    options?: WriteOptions & { ifAbsent?: never; ifVersion?: never },
   ): Promise<{ readonly version: string; readonly found: boolean }>;
   /**
    * Deletes a key if the condition holds, and otherwise resolves to `{ ok: false }`.
@@ -404,20 +409,20 @@ export class Client implements AsyncDisposable {
    */
   delete(
     key: Key,
-    options: CallOptions & WriteCondition,
+    options: WriteOptions & WriteCondition,
   ): Promise<CommitResult & { readonly found: boolean }>;
   delete(
     key: Key,
-    options?: CallOptions & WriteCondition,
+    options?: WriteOptions & WriteCondition,
   ): Promise<(CommitResult | { version: string }) & { found: boolean }> {
     return runAs("delete", async () => {
       validateOptions(options, DELETE_OPTIONS);
       const expected = parseCondition(options);
-      if (expected === undefined && this.databaseName === "") {
+      if (expected === undefined && this.databaseName === "" && !isFenced(options)) {
         const { found, index } = await this.#calls.client.delete(keyBytes("", key), pickCallOptions(options));
         return { ok: true, version: formatVersionstamp(index), sums: [], found };
       }
-      return await commitDelete(this.#calls, this.databaseName, key, expected, pickCallOptions(options));
+      return await commitDelete(this.#calls, this.databaseName, key, expected, pickWriteOptions(options));
     });
   }
 
@@ -439,8 +444,11 @@ export class Client implements AsyncDisposable {
   ): Promise<Pick<Entry, "value" | "text" | "json" | "version">>;
   /**
    * Replaces a value with the result of `change`, using compare-and-swap. After a conflict it backs off and calls
-   * `change` again, so that function should have no side effects. Like `put()`, it replaces the key's expiry.
-   * Resolves to the new value and version, in the form that `get()` uses.
+   * `change` again, so that function should have no side effects. Resolves to the new value and version, in
+   * the form that `get()` uses.
+   *
+   * Unlike `put()`, it keeps the key's TTL, deadline or lease, unless you pass a new one. A key that has
+   * expired is created again, and then has no expiry unless you pass one.
    *
    * `change` receives the parsed JSON, or in a database the JavaScript value, or undefined if the key does not exist.
    * Pass the value's type as `T`, which is not checked at runtime; without it, the value is `any`, as from `JSON.parse`.
@@ -477,17 +485,14 @@ export class Client implements AsyncDisposable {
       if (typeof change !== "function") {
         throw new RequestError(`expected a function, got ${describeKind(change)}`);
       }
+      this.#calls.fences.check(options); // before the read, so that a former holder sends nothing
       const { platform } = this.#calls;
       const deadlineMs = platform.now() + (options.timeoutMs ?? Infinity);
       for (let conflicts = 0;; conflicts++) {
         const entry = await this.#get<T>(key, pickCallOptions(options));
         const value = await applyChange(this.databaseName, entry, change, options);
-        const { ttlMs, expiresAt, lease } = options;
-        const result = await this.#atomicIf(key, entry?.version ?? null).set(key, value, {
-          ttlMs,
-          expiresAt,
-          lease,
-        }).commit(pickCallOptions(options));
+        const expected = entry?.version ?? null;
+        const result = await commitUpdate(this.#calls, this.databaseName, key, expected, value, options);
         if (result.ok) {
           const fields = { ...NO_REVISIONS, ...value, key: keyBytes(this.databaseName, key) };
           return new Entry<T>(fields, this.databaseName, parseVersionstamp(result.version));
@@ -516,16 +521,16 @@ export class Client implements AsyncDisposable {
    * console.log(await client.increment("hits", -3)); // -2
    * ```
    */
-  increment(key: Key, by?: number, options?: ExpiryOptions & CallOptions): Promise<number>;
+  increment(key: Key, by?: number, options?: ExpiryOptions & WriteOptions): Promise<number>;
   /** With a bigint, the counter has the range of a signed 64-bit integer. */
-  increment(key: Key, by: bigint, options?: ExpiryOptions & CallOptions): Promise<bigint>;
+  increment(key: Key, by: bigint, options?: ExpiryOptions & WriteOptions): Promise<bigint>;
   increment(
     key: Key,
     by: number | bigint = 1,
-    options: ExpiryOptions & CallOptions = {},
+    options: ExpiryOptions & WriteOptions = {},
   ): Promise<number | bigint> {
     return runAs("increment", async () => {
-      validateOptions(options, WRITE_OPTIONS);
+      validateOptions(options, SET_OPTIONS);
       return (await commitIncrement(this.#calls, this.databaseName, key, by, options)).value;
     });
   }
@@ -544,10 +549,10 @@ export class Client implements AsyncDisposable {
    */
   touch(
     key: Key,
-    options: ExpiryOptions & CallOptions & { readonly ifVersion?: string },
+    options: ExpiryOptions & WriteOptions & { readonly ifVersion?: string },
   ): Promise<CommitResult> {
     return runAs("touch", async () => {
-      validateOptions(options, { ...WRITE_OPTIONS, ifVersion: "any" });
+      validateOptions(options, { ...SET_OPTIONS, ifVersion: "any" });
       return await commitTouch(this.#calls, this.databaseName, key, parseCondition(options), options);
     });
   }
@@ -562,9 +567,9 @@ export class Client implements AsyncDisposable {
    * console.log(await client.deleteRange({ prefix: "cache/" })); // 2
    * ```
    */
-  deleteRange(selector: DeleteSelector, options?: CallOptions): Promise<number> {
+  deleteRange(selector: DeleteSelector, options?: WriteOptions): Promise<number> {
     return runAs("deleteRange", async () => {
-      validateOptions(options, CALL_OPTIONS);
+      validateOptions(options, WRITE_OPTIONS);
       const range = { database: this.databaseName, ...boundsToDelete(this.databaseName, selector) };
       return await commitDeleteRange(this.#calls, range, options);
     });
@@ -769,7 +774,7 @@ export class Client implements AsyncDisposable {
    * @example
    * ```ts ignore
    * await using lock = await client.lock("migration", { timeoutMs: 30_000 });
-   * await client.put("schema", "2", { signal: lock.signal });
+   * await client.put("schema", "2", { fence: lock });
    * ```
    */
   lock(name: string, options?: LockOptions): Promise<Lock> {
@@ -803,15 +808,16 @@ export class Client implements AsyncDisposable {
    * - If `lead` returns while leading, `elect` resolves to its result.
    * - If it throws drafty's error for an outage or a full store, even as a `cause`, `elect` campaigns again after 1 s.
    * - If it throws anything else while leading, `elect` rejects.
-   * - If the lock is lost, `elect` waits for `lead`, ignores its outcome and campaigns again.
+   * - If the lock is lost, `elect` waits for `lead`, ignores its outcome and campaigns again. A write that
+   *   is rejected because of `fence: lock` counts as that loss.
    * - If `signal` is aborted or the client is closed, `elect` waits for `lead` and resolves to undefined.
    *
    * @throws {LockBusyError} if a wait for the lock exceeds `timeoutMs`
    *
    * @example
    * ```ts ignore
-   * const result = await client.elect("scheduler", async ({ signal }) => {
-   *   await client.put("jobs/1", "scheduled", { signal });
+   * const result = await client.elect("scheduler", async (lock) => {
+   *   await client.put("jobs/1", "scheduled", { fence: lock });
    *   return "done";
    * });
    * console.log(result); // done
@@ -940,7 +946,7 @@ class Transaction extends AtomicOperation {
     return runSyncAs("max", () => super.max(...args));
   }
 
-  override commit(options?: CallOptions): Promise<CommitResult> {
+  override commit(options?: WriteOptions): Promise<CommitResult> {
     return runAs("commit", () => super.commit(options));
   }
 }

@@ -129,7 +129,7 @@ export class RenewingLease implements Lease {
     this.#validUntilMs = sinceMs + ttlMs * SAFE_TTL_FRACTION;
     this.#isStrict = !this.#isOfLock;
     this.#resetExpiryTimer();
-    const removeListener = onAbort(calls.closed, () => this.#markLost("the client was closed"));
+    const removeListener = onAbort(calls.closed, () => this.markLost("the client was closed"));
     this.#stopped.signal.addEventListener("abort", removeListener);
     void this.#renew(sinceMs);
   }
@@ -218,7 +218,7 @@ export class RenewingLease implements Lease {
       const timeoutMs = this.#isStrict ? this.ttlMs * SAFE_TTL_FRACTION : undefined;
       const renewal = this.#renewOnce({ signal, timeoutMs }).catch((error) => {
         // Other errors may be transient. If they persist, the expiry timer fires.
-        if (error instanceof RejectedError) this.#markLost("it expired or was revoked");
+        if (error instanceof RejectedError) this.markLost("it expired or was revoked");
         else this.#renewalFailure = formatCause(error);
       });
       // A holder's renewals overlap. Otherwise two slow ones in a row would have to fit into one TTL.
@@ -244,11 +244,11 @@ export class RenewingLease implements Lease {
 
   #expire(): void {
     const cause = this.#renewalFailure === undefined ? "" : ` (${this.#renewalFailure})`;
-    this.#markLost(`it could not be renewed within its TTL of ${this.ttlMs} ms${cause}`);
+    this.markLost(`it could not be renewed within its TTL of ${this.ttlMs} ms${cause}`);
   }
 
   /** Does not revoke the lease, because its holder needs the rest of the TTL to stop. */
-  #markLost(reason: string): void {
+  markLost(reason: string): void {
     if (this.signal.aborted) return;
     this.#calls.leasesToRevokeOnClose.delete(this.id);
     const consequence = this.#isOfLock

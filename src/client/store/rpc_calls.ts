@@ -4,6 +4,7 @@
  * @module
  */
 import {
+  type Atomic,
   KEY_VALUE_NAME,
   type StoreCommands,
   type StoreQueries,
@@ -18,12 +19,15 @@ import {
   encodeQuery,
   formatCause,
   isTransient,
+  pickCallOptions,
   type QueryResult,
   type ReadOptions,
   StoreCalls,
   type SubmitOptions,
   type SubmitResult,
   type WatchResponse,
+  type WriteOptions,
+  type WriteResult,
 } from "../../calls/mod.ts";
 import type { RpcClient } from "../rpc_client.ts";
 import type { StateMachineCallOptions } from "../options.ts";
@@ -31,6 +35,7 @@ import { shareTimeout } from "../routing/call_limits.ts";
 import type { ResponseStream, StreamOptions } from "../routing/page_stream.ts";
 import type { ClientPlatform } from "../transport/platform.ts";
 import { type BackgroundCall, formatCall } from "../operation_names.ts";
+import { Fences, type Grant, lockNotHeld } from "./fences.ts";
 import { LossLog } from "./loss_log.ts";
 import { pause } from "./pause.ts";
 import { FailureLog, RetryReporter, type StatusOptions } from "./retry_reporter.ts";
@@ -53,6 +58,8 @@ export class RpcCalls extends StoreCalls {
    * the name of its revocation in the log.
    */
   readonly leasesToRevokeOnClose: Map<number, BackgroundCall> = new Map();
+  /** The locks that this client has acquired, in any database. */
+  readonly fences: Fences = new Fences();
   readonly #closing = new AbortController();
   readonly #failureLogs = new Map<string, FailureLog>();
   readonly #lossLogs = new Map<string, LossLog>();
@@ -149,6 +156,22 @@ export class RpcCalls extends StoreCalls {
 
   #reportUndelivered(call: BackgroundCall, error: unknown): void {
     this.reportLoss(call, `gave up, so the lease is left to expire: ${formatCause(error)}`);
+  }
+
+  /** Commits a transaction exactly once, and with `fence` only while that lock is held. */
+  override write(atomic: Atomic, options?: WriteOptions): Promise<WriteResult> {
+    const grant = this.fences.check(options);
+    return grant === undefined ? super.write(atomic, options) : this.#writeFenced(atomic, grant, options);
+  }
+
+  /**
+   * Keeps retrying even if the lock ends meanwhile: only the cluster knows whether an attempt was applied.
+   */
+  async #writeFenced(atomic: Atomic, grant: Grant, options?: WriteOptions): Promise<WriteResult> {
+    const written = await super.write({ ...atomic, fences: [grant.fence] }, pickCallOptions(options));
+    if (written.result.rejection !== "lockNotHeld") return written;
+    grant.lease.markLost("the cluster rejected a fenced write");
+    throw lockNotHeld(grant);
   }
 
   /** Sends a command and returns its encoded result. */

@@ -1,6 +1,6 @@
 /** The guarantees and limits of the JSON API, on real nodes. */
 import { assert, assertEquals } from "@std/assert";
-import { connect, encodeV8 } from "../../../src/client/mod.ts";
+import { connect, encodeV8, type Lock } from "../../../src/client/mod.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { readToEnd, testOnLoopback } from "../../support/loopback.ts";
 import { HttpCluster } from "../../support/api/http_node.ts";
@@ -56,6 +56,24 @@ slowTest(
     assertEquals((await sell(1, "admin")).sums, ["2"]);
   },
 );
+
+slowTest("a fenced transaction needs the lock's holder, and the right to read that lock", async () => {
+  await using cluster = await ApiCluster.start();
+  await using client = await connect({ servers: cluster.servers, token: "admin-token" });
+  const [own, foreign] = [await client.lock("shop/leader"), await client.lock("leader")];
+  const sell = ({ name, fencingToken }: Lock, idempotencyKey: string) =>
+    cluster.json("POST /v1/txn", {
+      as: "shop",
+      headers: { "idempotency-key": idempotencyKey },
+      json: { fence: { lock: name, fencing_token: fencingToken }, writes: [{ sum: "shop/sold", u64: 1 }] },
+    });
+  const first = await sell(own, "a");
+  await own.release();
+  assertEquals([first.sums, await sell(own, "a")], [["1"], first]);
+  const { code, reason, outcome } = await sell(own, "b");
+  assertEquals([code, reason, outcome], ["rejected", "lockNotHeld", "not_done"]);
+  assertEquals((await sell(foreign, "c")).code, "forbidden");
+});
 
 slowTest("a watch resumes inside a transaction on another node, and ends at shutdown", async () => {
   await using cluster = await ApiCluster.start(2);

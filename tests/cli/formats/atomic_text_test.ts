@@ -1,5 +1,5 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { parseSteps } from "../../../src/cli/formats/atomic_text.ts";
+import { parseTransaction } from "../../../src/cli/formats/atomic_text.ts";
 import { UsageError } from "../../../src/cli/errors.ts";
 import { runWith } from "../../support/cli/capture.ts";
 import { goldenFile } from "../../support/golden.ts";
@@ -27,13 +27,13 @@ const JSON_TEXT = `{
 }`;
 
 async function assertInvalid(text: string, options = NO_OPTIONS): Promise<void> {
-  const { message } = await assertRejects(() => parseSteps(text, options), UsageError);
+  const { message } = await assertRejects(() => parseTransaction(text, options), UsageError);
   golden(text.replaceAll("\n", "; "), message);
 }
 
 Deno.test("the line and JSON syntaxes parse to the same atomic operation", async () => {
-  const steps = await parseSteps(TEXT, NO_OPTIONS);
-  assertEquals(steps.map(({ kind }) => kind), [
+  const transaction = await parseTransaction(TEXT, NO_OPTIONS);
+  assertEquals(transaction.steps.map(({ kind }) => kind), [
     "check",
     "check",
     "set",
@@ -42,11 +42,22 @@ Deno.test("the line and JSON syntaxes parse to the same atomic operation", async
     "deletePrefix",
     "sum",
   ]);
-  assertEquals(await parseSteps(JSON_TEXT, NO_OPTIONS), steps);
+  assertEquals(await parseTransaction(JSON_TEXT, NO_OPTIONS), transaction);
+});
+
+Deno.test("a fence names a lock of the transaction's database, and is never ignored", async () => {
+  const fence = { lock: "a", fencing_token: "00000000000000070000" };
+  const text = JSON.stringify({ fence, writes: [{ delete: ["k"] }] });
+  assertEquals((await parseTransaction(text, NO_OPTIONS)).fences, [
+    { database: "default", name: Uint8Array.fromHex("026100"), fencingToken: 7 },
+  ]);
+  for (const invalid of [null, { lock: "a" }, { ...fence, fencing_token: "" }, { ...fence, ttl: 1 }]) {
+    await assertInvalid(JSON.stringify({ fence: invalid }));
+  }
 });
 
 Deno.test("--ttl accepts days", async () => {
-  const [step] = await parseSteps("set session ada --ttl 30d", NO_OPTIONS);
+  const { steps: [step] } = await parseTransaction("set session ada --ttl 30d", NO_OPTIONS);
   assertEquals(step?.kind === "set" && step.expiry, { ttlMs: 30 * 86_400_000 });
 });
 
@@ -85,12 +96,12 @@ Deno.test("JSON with ignored, conflicting or imprecise fields is rejected", asyn
   await assertInvalid('{"writes":[{"delete_prefix":""}]}', inShop);
   await assertInvalid("delete --prefix []");
   assertEquals(
-    await parseSteps('{"writes":[{"delete_all":true},{"delete":"a/b"}]}', inShop),
-    await parseSteps(`delete --all\ndelete ["a","b"]`, inShop),
+    await parseTransaction('{"writes":[{"delete_all":true},{"delete":"a/b"}]}', inShop),
+    await parseTransaction(`delete --all\ndelete ["a","b"]`, inShop),
   );
   assertEquals(
-    await parseSteps('{"writes":[{"sum":["a"],"u64":7}]}', inShop),
-    await parseSteps('sum ["a"] 7', inShop),
+    await parseTransaction('{"writes":[{"sum":["a"],"u64":7}]}', inShop),
+    await parseTransaction('sum ["a"] 7', inShop),
   );
 });
 

@@ -143,6 +143,12 @@ kvTest("expireIn becomes a wall-clock deadline at commit, as in Deno.openKv", as
   assertEquals([entry?.ttlMs, (await kv.get(["b"])).value], [undefined, 1]);
 });
 
+kvTest("a fence is rejected, although other unknown options are ignored", async (kv) => {
+  const options = { fence: {} } as never;
+  await assertRejects(() => kv.set(["a"], 1, options), TypeError, "fence");
+  await assertRejects(() => kv.atomic().set(["a"], 1).commit(options), TypeError, "fence");
+});
+
 kvTest("expireIn applies only to set, as in Deno KV", async (kv, cluster) => {
   const sum = { type: "sum", key: ["a"], value: new KvU64(1n), expireIn: 3_600_000 } as const;
   await kv.atomic().mutate(sum).commit();

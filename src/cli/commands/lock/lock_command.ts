@@ -61,7 +61,7 @@ daemonizes. To detach from a terminal, use setsid rather than nohup.
 
 A paused program cannot notice that it has lost the lock. DRAFTY_FENCING_TOKEN therefore holds a fencing
 token, which increases with each holder. The protected resource should reject a token lower than one it
-has seen.`,
+has seen. For keys in drafty, pass it as the fence of drafty atomic.`,
   examples: ["drafty lock deploy -- ./deploy.sh", "drafty lock nightly --max-wait 0s -- make backup"],
   run: lock,
 })];
