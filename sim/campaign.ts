@@ -23,7 +23,7 @@ export interface FailedSeed {
 /** The parts of a run's result that a campaign uses. */
 export type Outcome = Pick<
   RunResult,
-  "seed" | "failure" | "simulatedMs" | "events" | "faults" | "operations"
+  "seed" | "failure" | "simulatedMs" | "events" | "faults" | "operations" | "fencedWrites"
 >;
 
 export class CampaignTotals {
@@ -33,8 +33,9 @@ export class CampaignTotals {
   readonly failed: FailedSeed[] = [];
   readonly faults: Record<string, number> = {};
   readonly operations = { ok: 0, unknown: 0, retries: 0 };
+  readonly fencedWrites = { accepted: 0, rejected: 0 };
 
-  add({ seed, failure, simulatedMs, events, faults, operations }: Outcome): void {
+  add({ seed, failure, simulatedMs, events, faults, operations, fencedWrites }: Outcome): void {
     this.seeds++;
     this.simulatedMs += simulatedMs;
     this.events += events;
@@ -45,6 +46,8 @@ export class CampaignTotals {
     this.operations.ok += operations.ok;
     this.operations.unknown += operations.unknown;
     this.operations.retries += operations.retries;
+    this.fencedWrites.accepted += fencedWrites.accepted;
+    this.fencedWrites.rejected += fencedWrites.rejected;
   }
 }
 

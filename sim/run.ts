@@ -73,6 +73,8 @@ export interface RunResult {
   readonly events: number;
   readonly faults: Readonly<Record<string, number>>;
   readonly operations: { readonly ok: number; readonly unknown: number; readonly retries: number };
+  /** The fenced writes in the committed log. Those that a client rejected by itself are not included. */
+  readonly fencedWrites: { readonly accepted: number; readonly rejected: number };
 }
 
 /** Runs one seed deterministically. */
@@ -185,6 +187,7 @@ function buildResult(
     events: world.events,
     faults: countFaults(world),
     operations: countOperations(world, asyncClients),
+    fencedWrites: world.checker.store.fencedWrites,
   };
 }
 

@@ -6,15 +6,18 @@
 import { formatVersionstamp, LOCK_DATABASE } from "../../packraft/mod.ts";
 import type { Lease, Lock } from "../../src/client/mod.ts";
 import { decodeLockKey } from "../../src/calls/mod.ts";
-import type { StoreModel } from "./store_model.ts";
+import type { ModelChange, StoreModel } from "./store_model.ts";
 import { Violation } from "./violation.ts";
 
-type Claim = Pick<Lease, "id" | "isAlive"> | Pick<Lock, "name" | "fencingToken" | "isHeld">;
+type LockClaim = Pick<Lock, "name" | "fencingToken" | "isHeld">;
+type Claim = Pick<Lease, "id" | "isAlive"> | LockClaim;
 
 export class LeaseChecker {
   readonly #model: StoreModel;
   /** With the id of each claim's client. */
   readonly #claims = new Map<Claim, number>();
+  /** The locks that have fenced a write, by the value that was written, in hex. */
+  readonly #fences = new Map<string, LockClaim>();
 
   constructor(model: StoreModel) {
     this.#model = model;
@@ -30,13 +33,28 @@ export class LeaseChecker {
   check(): void {
     for (const [claim, client] of this.#claims) {
       if ("isHeld" in claim) {
-        if (claim.isHeld) this.#checkHolder(client, claim);
+        if (claim.isHeld) this.#checkHolder(`client ${client} holds the lock`, claim);
       } else if (claim.isAlive && !this.#model.leases.has(claim.id)) {
         throw new Violation(
           "lease-safety",
           `client ${client} relies on lease ${claim.id}, which no longer exists`,
         );
       }
+    }
+  }
+
+  /** Returns a value that must reach the store only while `lock` is held, however it is sent. */
+  createFencedValue(lock: LockClaim): string {
+    const value = `led with ${lock.fencingToken}`;
+    this.#fences.set(new TextEncoder().encode(value).toHex(), lock);
+    return value;
+  }
+
+  /** Called with the changes of each log entry. */
+  checkWrites(changes: readonly ModelChange[]): void {
+    for (const { value } of changes) {
+      const lock = this.#fences.get(value);
+      if (lock !== undefined) this.#checkHolder("a leader has written under the lock", lock);
     }
   }
 
@@ -48,7 +66,7 @@ export class LeaseChecker {
   }
 
   /** The queue is ordered by version, so this implies a single holder and increasing fencing tokens. */
-  #checkHolder(client: number, { name, fencingToken }: Pick<Lock, "name" | "fencingToken">): void {
+  #checkHolder(event: string, { name, fencingToken }: LockClaim): void {
     const first = this.#model.entries.find(({ database, key }) =>
       database === LOCK_DATABASE && decodeLockKey(Uint8Array.fromHex(key)).name === name
     );
@@ -56,7 +74,7 @@ export class LeaseChecker {
     if (fencingToken === expected) return;
     throw new Violation(
       "mutual-exclusion",
-      `client ${client} holds the lock with fencing token ${fencingToken}, but ` +
+      `${event} with fencing token ${fencingToken}, but ` +
         (expected === undefined ? "the lock is free" : `it belongs to ${expected}`),
     );
   }

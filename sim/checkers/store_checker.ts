@@ -51,6 +51,7 @@ const INITIAL_STATE: ModelState = { entries: [], changes: [], result: undefined 
 export class StoreChecker {
   readonly #model = new StoreModel();
   readonly leases: LeaseChecker = new LeaseChecker(this.#model);
+  readonly fencedWrites: StoreModel["fencedWrites"] = this.#model.fencedWrites;
   /** By index. */
   readonly #states: ModelState[] = [INITIAL_STATE];
   #time = { timeMs: 0, elapsedMs: 0 };
@@ -80,12 +81,10 @@ export class StoreChecker {
     this.#trackQuotas(entry);
     const done = result?.kind === "done" && result.index === entry.index ? result.result : undefined;
     if (done !== undefined) this.#checkResult(entry, done);
-    this.#states[entry.index] = {
-      entries: this.#model.entries,
-      changes: this.#model.takeChanges(),
-      result: done,
-    };
+    const changes = this.#model.takeChanges();
+    this.#states[entry.index] = { entries: this.#model.entries, changes, result: done };
     this.leases.check();
+    this.leases.checkWrites(changes);
   }
 
   entriesAt(index: number): readonly ModelEntry[] {

@@ -47,6 +47,8 @@ export class StoreModel {
   /** Sorted by key. Copy-on-write, so a retained array is a point-in-time view. */
   entries: readonly ModelEntry[] = [];
   readonly leases = new Map<number, { ttlMs: number; deadlineMs: number }>();
+  /** How many fences have passed and failed, to show that a run has exercised both. */
+  readonly fencedWrites = { accepted: 0, rejected: 0 };
   #changes: ModelChange[] = [];
   #now: EntryContext = { index: 0, timeMs: 0, elapsedMs: 0 };
 
@@ -117,7 +119,12 @@ export class StoreModel {
     this.#set({ database, key, value, version, encoding: "bytes", expiresAtMs: 0, deadlineMs: 0, lease: 0 });
   }
 
-  atomic({ database, checks, mutations }: Atomic): Outcome {
+  atomic({ database, fences = [], checks, mutations }: Atomic): Outcome {
+    if (fences.some((fence) => this.#findHolder(fence)?.version !== fence.fencingToken)) {
+      this.fencedWrites.rejected++;
+      return { rejected: "lockNotHeld", mutation: 0 };
+    }
+    this.fencedWrites.accepted += fences.length;
     const failed = checks.flatMap(({ key, version }, at) =>
       (this.get(database, key.toHex())?.version ?? 0) === version ? [] : [at]
     );
@@ -148,14 +155,17 @@ export class StoreModel {
 
   acquireLock({ database, name, value, lease, wait }: AcquireLock): Outcome {
     const key = encodeTupleKey([database, name]);
-    const isHeld = this.entries.some((entry) =>
-      entry.database === LOCK_DATABASE && entry.key.startsWith(`${key.toHex()}02`)
-    );
+    const isHeld = this.#findHolder({ database, name }) !== undefined;
     if (isHeld && !wait) return { lock: "busy" };
     const append = { ...MUTATION_DEFAULTS, kind: "setVersionstamped", key, value, lease } as const;
     const rejection = this.#mutate(LOCK_DATABASE, append);
     if (rejection !== undefined) return { rejected: rejection, mutation: 0 };
     return { lock: isHeld ? "queued" : "acquired" };
+  }
+
+  #findHolder({ database, name }: Pick<AcquireLock, "database" | "name">): ModelEntry | undefined {
+    const prefix = `${encodeTupleKey([database, name]).toHex()}02`;
+    return this.entries.find((entry) => entry.database === LOCK_DATABASE && entry.key.startsWith(prefix));
   }
 
   /** Returns the reason if the mutation is rejected. */
@@ -188,15 +198,16 @@ export class StoreModel {
       return this.#set({ ...entry, key: `${key}02${stamp.toHex()}00` });
     }
     if (kind === "increment" || kind === "touch") throw new Error(`the model has no ${kind} mutation`);
-    if (encoding !== "u64") return "operandNotU64";
+    if (kind !== "update" && encoding !== "u64") return "operandNotU64";
     const old = this.get(database, key);
     if (old === undefined) return this.#set(entry);
-    if (old.encoding !== "u64") return "notU64";
     const hasOwnExpiry = expiresAtMs + ttlMs + lease > 0;
     const { expiresAtMs: oldExpiresAtMs, deadlineMs: oldDeadlineMs, lease: oldLease } = old;
     const expiry = hasOwnExpiry
       ? {}
       : { expiresAtMs: oldExpiresAtMs, deadlineMs: oldDeadlineMs, lease: oldLease };
+    if (kind === "update") return this.#set({ ...entry, ...expiry });
+    if (old.encoding !== "u64") return "notU64";
     return this.#set({ ...entry, ...expiry, value: applyArithmetic(kind, old.value, value) });
   }
 

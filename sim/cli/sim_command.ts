@@ -142,10 +142,12 @@ async function printEachSeed({ firstSeed, seeds }: SimOptions, run: Runner, io: 
   const maybeYield = createYielder();
   let exitCode = 0;
   for await (const result of campaign(firstSeed, seeds, run)) {
-    const { seed, failure, simulatedMs, events, faults, operations } = result;
+    const { seed, failure, simulatedMs, events, faults, operations, fencedWrites } = result;
     if (failure !== undefined) exitCode = EXIT_FAILED;
     // A child process exits when its parent stops reading.
-    if (!tryPrint(jsonLine({ seed, failure, simulatedMs, events, faults, operations }), io)) break;
+    if (!tryPrint(jsonLine({ seed, failure, simulatedMs, events, faults, operations, fencedWrites }), io)) {
+      break;
+    }
     await maybeYield();
   }
   return exitCode;

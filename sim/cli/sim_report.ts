@@ -19,6 +19,7 @@ export function tallyToJson(tally: CampaignTotals, wallMs: number): string {
     wall_ms: Math.round(wallMs),
     faults: faultsJson(tally),
     operations: ok + unknown,
+    fenced_writes: tally.fencedWrites,
   }) + "\n";
 }
 
@@ -36,6 +37,7 @@ function faultsJson({ faults }: CampaignTotals): unknown {
 
 export function formatSummary(tally: CampaignTotals, wallMs: number, screen: Screen): string {
   const { ok, unknown, retries } = tally.operations;
+  const { accepted, rejected } = tally.fencedWrites;
   const wallSeconds = Math.max(wallMs, 1) / 1_000;
   const rows = [
     ["seeds", `${formatInteger(tally.seeds)}, ${formatInteger(tally.failed.length)} failed`],
@@ -51,6 +53,10 @@ export function formatSummary(tally: CampaignTotals, wallMs: number, screen: Scr
       `${formatInteger(ok)} completed, ${formatInteger(unknown)} with an unknown outcome, ${
         formatInteger(retries)
       } retries`,
+    ],
+    [
+      "fencing",
+      `${formatInteger(accepted)} writes accepted, ${formatInteger(rejected)} rejected by the cluster`,
     ],
   ];
   const text = rows.map(([name = "", value]) => `${name.padEnd(12)}${value}\n`).join("");

@@ -173,6 +173,7 @@ export function runScenario(
       ok: operations.ok + context.requests.doneCount,
       unknown: operations.unknown + context.requests.pendingCount,
     },
+    fencedWrites: world.checker.store.fencedWrites,
   };
 }
 

@@ -146,6 +146,7 @@ export const KNOWN_BUGS: Readonly<Record<string, KnownBug>> = {
   "flushes-before-input": { scenario: "input-before-output", violates: "requests-get-responses" },
   "atomic-without-checks": { scenario: "lost-update", violates: "strict-serializability" },
   "atomic-partly-applied": { scenario: "rejected-atomic", violates: "strict-serializability" },
+  "fence-ignored": { scenario: "deposed-lock-holder", violates: "strict-serializability" },
   "quota-from-local-setting": { scenario: "storage-quota", violates: "strict-serializability" },
   "ttl-cut-short": { scenario: "time-to-live", violates: "strict-serializability" },
   "renewal-ignored": { scenario: "renewed-lease", violates: "strict-serializability" },

@@ -81,6 +81,13 @@ export const STORE_MUTANTS: readonly Mutant[] = [
     settings: STORE_CLIENTS,
   },
   {
+    name: "fence-ignored",
+    summary: "a fenced write is applied although its lock has a new holder",
+    origin: "a lock that only its holder checks",
+    hooks: () => ({ createStore: rewriteAtomics((atomic) => ({ ...atomic, fences: [] })) }),
+    settings: { coordinationClients: 3 },
+  },
+  {
     name: "quota-from-local-setting",
     summary: "each node enforces its own storage quota instead of the logged one",
     origin: "configuration that leaks into a replicated state machine",

@@ -101,6 +101,34 @@ export const STORE_SCENARIOS = [
     c.store.read();
   }),
 
+  scenario("deposed-lock-holder", {
+    nodes: 3,
+    description: "a write that is fenced by a lock is rejected once the lock has a new holder",
+    source: "Kleppmann, How to do distributed locking",
+  }, (c) => {
+    c.elect(1);
+    const lock = { database: "", name: new TextEncoder().encode("leader") };
+    const join = (ttlMs: number) => {
+      const lease = c.store.submit(`grant a lease of ${ttlMs} ms`, "grantLease", { ttlMs });
+      const contender = { ...lock, value: new Uint8Array(), lease, wait: true };
+      return c.store.submit(`join the lock's queue with lease ${lease}`, "acquireLock", contender);
+    };
+    const write = (fencingToken: number) =>
+      c.store.submit(`set "x" = "${fencingToken}" with fencing token ${fencingToken}`, "atomic", {
+        database: "",
+        fences: [{ ...lock, fencingToken }],
+        checks: [],
+        mutations: [setMutation("x", `${fencingToken}`)],
+      });
+    const first = join(2_000);
+    const second = join(60_000);
+    write(first);
+    c.advance(3_000);
+    write(second);
+    write(first);
+    c.store.read();
+  }),
+
   scenario("watch-resumes", {
     nodes: 3,
     description: "a resumed watch starts with the very next change",

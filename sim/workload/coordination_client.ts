@@ -128,14 +128,7 @@ export class CoordinationClient {
     const forMs = this.#random.below(MAX_FAULT_MS);
     const roll = this.#random.next();
     if (roll < 0.2) return this.#restart();
-    if (roll < 0.5) {
-      this.#log(`goes offline for ${forMs} ms`);
-      this.#offlineUntilMs = queue.nowMs + forMs;
-      for (const stream of this.#streams.splice(0)) {
-        stream.process.handle(() => stream.fail(new Error("offline")));
-      }
-      return;
-    }
+    if (roll < 0.5) return this.#goOffline(forMs);
     if (roll < 0.85) {
       this.#log(`pauses for ${forMs} ms`);
       return this.platform.process.pause(forMs);
@@ -144,6 +137,14 @@ export class CoordinationClient {
     const node = this.#world.leader() || this.#random.pick(nodes);
     this.#log(`receives nothing from node ${node} for ${forMs} ms`);
     network.clog(node, 0, queue.nowMs + forMs);
+  }
+
+  #goOffline(forMs: number): void {
+    this.#log(`goes offline for ${forMs} ms`);
+    this.#offlineUntilMs = this.#world.queue.nowMs + forMs;
+    for (const stream of this.#streams.splice(0)) {
+      stream.process.handle(() => stream.fail(new Error("offline")));
+    }
   }
 
   /** The promises of the killed process never settle. */
@@ -285,6 +286,7 @@ export class CoordinationClient {
     return client.elect(name, async (lock) => {
       try {
         await this.#holdLock(lock, ttlMs);
+        if (!this.#isStopping && this.#random.chance(0.3)) await this.#writeWhileOffline(client, lock, ttlMs);
         return await lead(lock);
       } catch (error) {
         if (error instanceof Violation) this.#fail(error); // `elect()` would ignore it after a loss
@@ -297,16 +299,27 @@ export class CoordinationClient {
   }
 
   /** Fails as applications do: with drafty's error, with that as a `cause`, or with a library's own abort error. */
-  async #writeAsLeader(client: Client, { signal }: Lock): Promise<void> {
+  async #writeAsLeader(client: Client, lock: Lock): Promise<void> {
+    const value = this.#world.checker.store.leases.createFencedValue(lock);
+    // Without the signal, the client still retries after the lock is lost, and the cluster must reject that.
+    const signal = this.#random.chance(0.5) ? lock.signal : undefined;
     // With the default settings, a write in an outage times out before the lease is lost.
     const timeoutMs = this.#random.chance(0.5) ? TTL_MS.min / 2 : undefined;
     try {
-      await client.put(this.#randomKey(), "led", { signal, timeoutMs });
+      await client.put(this.#randomKey(), value, { fence: lock, signal, timeoutMs });
       this.counts.ok++;
     } catch (cause) {
+      if (cause instanceof ClientError && cause.reason === "lockNotHeld") this.#requireAborted(lock);
       if (this.#random.chance(0.3)) throw cause;
-      throw signal.aborted ? new Error("canceled") : new Error("could not save", { cause });
+      throw signal?.aborted ? new Error("canceled") : new Error("could not save", { cause });
     }
+  }
+
+  /** Delays a write until about when its lock expires. Random faults rarely hit a leader in mid-write. */
+  async #writeWhileOffline(client: Client, lock: Lock, ttlMs: number): Promise<void> {
+    this.#goOffline(Math.ceil(this.#random.between(0.5, 1.5) * ttlMs));
+    const value = this.#world.checker.store.leases.createFencedValue(lock);
+    await client.put(this.#randomKey(), value, { fence: lock, timeoutMs: 3 * MAX_FAULT_MS });
   }
 
   async #register(client: Client): Promise<void> {

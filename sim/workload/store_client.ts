@@ -146,7 +146,7 @@ export class StoreClient {
     }
     if (roll < 0.2) return { ...MUTATION_DEFAULTS, kind: "setVersionstamped", key, ttlMs: 1_000 };
     const value = Uint8Array.of(this.#random.below(256), 0, 0, 0, 0, 0, 0, 0);
-    const kind = this.#random.pick(["set", "set", "sum", "max"] as const);
+    const kind = this.#random.pick(["set", "set", "update", "sum", "max"] as const);
     // Occasionally set a non-numeric value, so that a later sum or max rejects its whole transaction.
     const encoding = kind !== "set" || this.#random.chance(0.9) ? "u64" : "bytes";
     return { ...MUTATION_DEFAULTS, kind, key, value, encoding, ...this.#randomExpiry() };

@@ -23,9 +23,12 @@ const SETTINGS: SettingsOverride = {
 };
 
 slowTest("watches, leases and locks keep their guarantees while nodes and clients fail", async () => {
+  let rejectedCount = 0;
   for (let seed = 1; seed <= 6; seed++) {
-    const { failure, operations } = await runSeed({ seed, override: SETTINGS });
+    const { failure, operations, fencedWrites } = await runSeed({ seed, override: SETTINGS });
     assertEquals(failure, undefined, `seed ${seed}`);
     assert(operations.ok > 20, `seed ${seed}: only ${operations.ok} operations`);
+    rejectedCount += fencedWrites.rejected;
   }
+  assert(rejectedCount > 0, "the cluster rejected no fenced write");
 });

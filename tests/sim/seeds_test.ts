@@ -65,6 +65,7 @@ interface Report {
   /** Counts by kind, with disk-level faults nested under `disk`. */
   readonly faults: { readonly disk: Readonly<Record<string, number>> } & Readonly<Record<string, unknown>>;
   readonly operations: number;
+  readonly fenced_writes: { readonly accepted: number; readonly rejected: number };
 }
 
 const seeds = await seedCount();
@@ -95,6 +96,7 @@ Deno.test({
     assertEquals(failures, []);
     assertEquals(report.seeds, seeds);
     if (seeds >= DEFAULT_SEEDS) assertEquals(FAULT_KINDS.filter((kind) => !faults[kind]), []);
+    if (seeds >= DEFAULT_SEEDS) assert(report.fenced_writes.rejected > 0, "no fenced write was rejected");
     assert(report.operations > seeds);
   },
 });

@@ -35,7 +35,7 @@ Deno.test("deno task sim --json prints exactly one object with the totals", asyn
   const report = JSON.parse(out);
   assertEquals(
     Object.keys(report).sort(),
-    ["failed", "failures", "faults", "operations", "seeds", "simulated_ms", "wall_ms"],
+    ["failed", "failures", "faults", "fenced_writes", "operations", "seeds", "simulated_ms", "wall_ms"],
   );
   assertEquals([report.seeds, report.failed, report.failures], [3, 0, []]);
   assert(report.simulated_ms > 3 * 15_000 && report.wall_ms > 0 && report.operations > 0);

@@ -15,6 +15,8 @@ const GRANT_TIMEOUT_MS = 60_000;
 
 export class Contenders implements AsyncDisposable {
   readonly unexpectedExits: string[] = [];
+  /** The fenced writes that the cluster has rejected, as the clients report them. */
+  rejectedWrites = 0;
   readonly #resource: FencedResource;
   readonly #server: Deno.HttpServer<Deno.NetAddr>;
   readonly #servers: string;
@@ -26,6 +28,7 @@ export class Contenders implements AsyncDisposable {
     this.#resource = resource;
     this.#server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, ({ url }) => {
       const { searchParams: query } = new URL(url);
+      if (query.get("isRejected") === "true") this.rejectedWrites++;
       const greatest = resource.use({
         client: Number(query.get("client")),
         token: query.get("token") ?? "",

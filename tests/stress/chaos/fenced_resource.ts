@@ -8,6 +8,9 @@
  * @module
  */
 
+/** Under this prefix, the holders append their fencing tokens with fenced writes. */
+export const FENCED_PREFIX = "fenced/";
+
 export interface ResourceAccess {
   /** The client's PID. */
   readonly client: number;
@@ -22,6 +25,8 @@ export class FencedResource {
   grants = 0;
   readonly violations: string[] = [];
   readonly #rejected = new Set<string>();
+  /** The tokens of the holders that were released by force. Such a holder learns of that only afterwards. */
+  readonly revokedTokens = new Set<string>();
   readonly #now: () => number;
   #greatest = "";
   #client = 0;
@@ -37,7 +42,7 @@ export class FencedResource {
    * Returns the highest token accepted so far. If that is not the client's token, the access was rejected.
    */
   use({ client, token, known, isHeld }: ResourceAccess): string {
-    if (isHeld && token < known) {
+    if (isHeld && token < known && !this.revokedTokens.has(token)) {
       this.violations.push(`process ${client} held the lock with ${token}, though ${known} had been granted`);
     }
     if (token === this.#greatest && client !== this.#client) {

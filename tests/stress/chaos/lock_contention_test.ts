@@ -14,7 +14,7 @@ const DURATION_MS = 20_000;
 
 testOnProcesses("a lock stays mutually exclusive while processes are killed and paused", async () => {
   await withCluster({}, async (cluster) => {
-    const { grants, faults, violations } = await runLockContention({
+    const { grants, appliedWrites, faults, violations } = await runLockContention({
       cluster,
       seed: SEED,
       durationMs: DURATION_MS,
@@ -22,6 +22,7 @@ testOnProcesses("a lock stays mutually exclusive while processes are killed and 
     assertEquals(violations.join("\n"), "");
     // Guard against a vacuous pass.
     assertGreater(grants, 10);
+    assertGreater(appliedWrites, 10);
     assertGreater([...faults.values()].reduce((sum, count) => sum + count, 0), 4);
   });
 });

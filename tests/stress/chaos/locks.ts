@@ -1,5 +1,6 @@
 /**
- * Lock soak test: sixteen processes contend for one lock while nodes and lock holders are killed and paused.
+ * Lock soak test: sixteen processes contend for one lock while nodes and lock holders are killed and paused,
+ * and holders are released by force.
  *
  * ```sh
  * deno task stress locks --minutes 10 [--seed S] [--nodes 1|3|5|7]
@@ -42,10 +43,12 @@ function progressLine(
 }
 
 function formatSummary(
-  { grants, rejectedTokens, longestGapMs, faults, violations }: LockContentionResult,
+  { grants, rejectedTokens, appliedWrites, rejectedWrites, longestGapMs, faults, violations }:
+    LockContentionResult,
 ): string {
   const rows: Cell[][] = [];
   rows.push(["grants", grants], ["stale fencing tokens rejected", rejectedTokens]);
+  rows.push(["fenced writes applied", appliedWrites], ["fenced writes rejected", rejectedWrites]);
   rows.push(["longest gap between grants", seconds(longestGapMs)]);
   for (const [name, count] of [...faults].sort(([a], [b]) => a < b ? -1 : 1)) {
     rows.push([`fault: ${name}`, count]);
