@@ -84,6 +84,7 @@ export class Host {
   #process: Process | undefined;
   #node: Node | undefined;
   #replica: InstrumentedReplica | undefined;
+  #storage: InstrumentedStorage | undefined;
   #isStopping = false;
   /** Set if the host was healed during a graceful shutdown. It restarts as soon as the shutdown completes. */
   #isStartDue = false;
@@ -286,7 +287,7 @@ export class Host {
     const replica = this.#replica = new InstrumentedReplica(
       {
         ...replicaOptions({ ...options, raft }, settings, mutant, this.#startCount),
-        storage: new InstrumentedStorage(
+        storage: this.#storage = new InstrumentedStorage(
           this.id,
           storage,
           altered ?? found,
@@ -309,6 +310,7 @@ export class Host {
         onEvent: (event) => this.#onEvent(event),
       },
     );
+    this.#storage.onInstallStep = () => this.#world.onInstallStep(this.id);
     this.#hooks.afterStart?.(replica, recovered);
     return replica;
   }
@@ -531,9 +533,15 @@ export class Host {
 
   #die(): void {
     if (this.isSyncing) this.disk.counts.interruptedSync++;
+    const step = this.#storage?.installStep;
+    if (step !== undefined) this.#world.countFault(`crash${step}`);
     this.#process?.kill();
     this.#process = undefined;
-    this.#node = this.#replica = this.service = undefined;
+    this.#node =
+      this.#replica =
+      this.#storage =
+      this.service =
+        undefined;
     this.#isStopping = this.#isStartDue = false;
     this.diskFaults.cutAfter = 0;
     if (this.#status === "up") this.#status = "down";

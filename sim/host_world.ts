@@ -36,5 +36,8 @@ export interface HostWorld {
   ): void;
   /** Adds a host lifecycle event to the trace. `kind` identifies it in the trace hash. */
   traceHost(node: NodeId, kind: number, text: () => string, error?: unknown): void;
+  /** Called when a node starts a step of installing a peer's snapshot. */
+  onInstallStep(node: NodeId): void;
+  countFault(kind: string): void;
   onEvent(node: NodeId, event: ReplicaEvent): void;
 }

@@ -67,6 +67,9 @@ const STATUS_REQUESTS = [{ type: "StatusRequest", includeActivity: false }, { ty
   includeActivity: true,
 }] as const;
 
+/** The fraction of a snapshot installation's steps in which the power is cut. */
+const INSTALL_CUT_RATIO = 0.15;
+
 export class World implements HostWorld, ClientWorld, MembershipWorld, DiskIntegrityWorld, DirectoriesWorld {
   readonly queue = new EventQueue();
   readonly history = new OperationRecorder();
@@ -94,6 +97,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
   beforeStep: (() => void) | undefined;
   readonly #seed: number;
   readonly #leaderIsolation: LeaderIsolation;
+  readonly #installCuts: Random;
   readonly #restartRandom: Random;
   readonly #rawClient: RawClient;
   readonly #processRandom: Random;
@@ -120,6 +124,7 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
       (client) => this.process(client === 0 ? "an operator" : `client ${client}`),
     );
     this.#leaderIsolation = new LeaderIsolation(this, new Random(seed, "ambush"));
+    this.#installCuts = new Random(seed, "install cuts");
     this.#restartRandom = new Random(seed, "restarts");
     // With fewer than three nodes, one faulty clock would leave no correct majority.
     const faultyClockNode = settings.nodes < 3
@@ -511,6 +516,16 @@ export class World implements HostWorld, ClientWorld, MembershipWorld, DiskInteg
     this.trace.mix(this.queue.nowMs, node, 77, kind);
     this.trace.log(this.queue.nowMs, () => `node ${node} ${text()}`, "lifecycle", { error });
   };
+
+  /**
+   * An installation takes milliseconds, so scheduled power cuts almost never hit one. A run that has such
+   * cuts therefore also aims some at the disk operations of an installation.
+   */
+  onInstallStep(node: NodeId): void {
+    if (!this.#restarts || this.settings.faults.cutInOperation === 0) return;
+    if (!this.#installCuts.chance(INSTALL_CUT_RATIO)) return;
+    this.force({ kind: "cutInOperation", node, operations: 1 + this.#installCuts.below(3) });
+  }
 
   onEvent(node: NodeId, event: ReplicaEvent): void {
     this.trace.mix(this.queue.nowMs, node, 55, event.kind.length);

@@ -4,12 +4,25 @@
  * @module
  */
 import type { LogPosition, NodeId, Persist, Recovered } from "../../src/raft/mod.ts";
-import type { DiskTask, DurableStorage, EntriesRead, SnapshotWriter } from "../../src/storage/mod.ts";
+import type {
+  DiskTask,
+  DurableStorage,
+  EntriesRead,
+  SnapshotInfo,
+  SnapshotReceiver,
+  SnapshotWriter,
+} from "../../src/storage/mod.ts";
 import type { Checker } from "./checker.ts";
 import type { MutantHooks } from "../mutant.ts";
 import { ForwardingStorage } from "./forwarding_storage.ts";
 
+/** The steps of installing a peer's snapshot that wait for the disk. */
+export type InstallStep = "VerifyingSnapshot" | "PublishingSnapshot" | "CompactingLog";
+
 export class InstrumentedStorage extends ForwardingStorage {
+  /** The step in progress, if any. */
+  installStep: InstallStep | undefined;
+  onInstallStep = () => {};
   readonly #node: NodeId;
   readonly #recovered: Recovered;
   readonly #checker: Checker;
@@ -57,6 +70,32 @@ export class InstrumentedStorage extends ForwardingStorage {
     const read = yield* super.readEntries(after, upTo);
     const { readBack } = this.#hooks;
     return "entries" in read && readBack !== undefined ? { entries: readBack(read.entries) } : read;
+  }
+
+  override *beginReceiving(info: SnapshotInfo): DiskTask<SnapshotReceiver> {
+    const receiver = yield* super.beginReceiving(info);
+    return {
+      info,
+      get receivedBytes() {
+        return receiver.receivedBytes;
+      },
+      write: (data) => receiver.write(data),
+      verify: () => this.#track("VerifyingSnapshot", receiver.verify()),
+      restore: (state) => receiver.restore(state),
+      publish: () => this.#track("PublishingSnapshot", receiver.publish()),
+      compactLog: (keepsLog) => this.#track("CompactingLog", receiver.compactLog(keepsLog)),
+      abort: () => receiver.abort(),
+    };
+  }
+
+  *#track(step: InstallStep, task: DiskTask): DiskTask {
+    this.installStep = step;
+    this.onInstallStep();
+    try {
+      yield* task;
+    } finally {
+      this.installStep = undefined;
+    }
   }
 
   override *beginSnapshot(position: LogPosition): DiskTask<SnapshotWriter> {

@@ -58,6 +58,8 @@ export class Impostor {
       onResponse: () => {},
       traceHost: (id, kind, text) => traceHost(id, kind, () => `(foreign) ${text()}`),
       onEvent: () => {},
+      onInstallStep: () => {},
+      countFault: () => {},
     };
     const wall = new WallClock(queue, new Random(node, "wall clock of another cluster"), false);
     this.#host = new Host(node, foreignWorld, random, random, new LocalClock(queue, wall));

@@ -4,6 +4,7 @@
  * @module
  */
 import { Violation } from "../checkers/violation.ts";
+import { initialConfiguration } from "../bootstrap.ts";
 import { scenario } from "../dsl/scenario.ts";
 import { setMutation } from "../dsl/store_steps.ts";
 import { SERVICE_SCENARIOS } from "../etcd/scenarios.ts";
@@ -74,6 +75,33 @@ export const STORE_SCENARIOS = [
     waitForQuota(3, 2_000);
     c.put("v", "1");
     c.store.read();
+  }),
+
+  scenario("quota-after-resync", {
+    nodes: 1,
+    description: "a node whose file lists only later members replays the log with the first leader's quota",
+    source: "drafty: a replaced node served a write that the others had rejected",
+    settings: { spares: 3, quotaBytes: [200, 3_000, 3_000, 3_000] },
+  }, (c) => {
+    c.elect(1);
+    c.put("x", "1");
+    c.put("y", "1");
+    const put = c.startPut("z", "1", { at: 1 });
+    c.until("the put gets a response", () => put.response !== undefined);
+    c.expect(
+      "the put is rejected",
+      typeof put.response === "object" && put.response.type === "ErrorResponse",
+    );
+    for (const node of [2, 3, 4]) c.members.add(node);
+    c.members.untilVoters(1, [1, 2, 3, 4]);
+    c.members.remove(1);
+    c.members.untilVoters(2, [2, 3, 4]);
+    c.settle();
+    c.wipe(4);
+    const file = initialConfiguration(4);
+    c.members.startWith(4, { ...file, members: file.members.slice(1) });
+    c.until("node 4 has caught up", () => c.hasCaughtUp(4));
+    c.expectEqual("the state of node 4", c.digest(4), c.digest(c.leader));
   }),
 
   scenario("time-to-live", {

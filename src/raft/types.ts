@@ -210,6 +210,8 @@ export type Input =
     readonly lastIncludedIndex: number;
     readonly nextOffset: number;
   }
+  /** The state machine was restored from a peer's snapshot. Nothing is applied until `snapshotInstalled`. */
+  | { readonly kind: "snapshotLoaded" }
   /** The snapshot that `from` sent is durable, and the state machine was restored from it. */
   | {
     readonly kind: "snapshotInstalled";

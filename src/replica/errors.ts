@@ -4,9 +4,9 @@
  * @module
  */
 import { DraftyError } from "../../packraft/mod.ts";
-import type { RaftEvent } from "../raft/mod.ts";
+import type { NodeId, RaftEvent } from "../raft/mod.ts";
 
-export type ReplicaErrorCode = Divergence["kind"] | "memberMismatch";
+export type ReplicaErrorCode = Divergence["kind"] | "snapshotRefused";
 
 /**
  * This replica's state differs from the majority's or the leader's, or it is the leader and the voters are
@@ -39,21 +39,19 @@ function formatDivergence(event: Divergence): string {
   }
 }
 
-/** The configured members differ from those in the cluster's snapshot. */
-export class MembersError extends DraftyError {
-  override readonly name = "MembersError";
-  override readonly code = "memberMismatch";
-  override readonly fault = "operator";
-  readonly members: readonly number[];
-  readonly configured: readonly number[];
+/** A peer's snapshot arrived intact but did not load. The attempt destroyed the state in memory only. */
+export class SnapshotRefusedError extends DraftyError {
+  override readonly name = "SnapshotRefusedError";
+  override readonly code = "snapshotRefused";
+  override readonly fault = "cluster";
+  /** The node that sent the snapshot. */
+  readonly sender: NodeId;
 
-  constructor(members: readonly number[], configured: readonly number[]) {
-    super(
-      `member mismatch: the configuration has nodes ${configured.join(", ")}, but the snapshot has nodes ` +
-        `${members.join(", ")}; start every node with the cluster's initial configuration`,
-    );
-    this.members = members;
-    this.configured = configured;
+  constructor(sender: NodeId, cause: Error) {
+    super(`refused the snapshot from node ${sender} and kept this node's own data: ${cause.message}`, {
+      cause,
+    });
+    this.sender = sender;
   }
 }
 

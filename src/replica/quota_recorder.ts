@@ -38,7 +38,9 @@ export class QuotaRecorder {
   /** Entry headers with the quotas that differ from the applied ones, if any do. */
   encodeChanges(): Uint8Array | undefined {
     const changes: MemberQuota[] = [];
-    for (const { id: node } of this.#store.configuration?.members ?? []) {
+    // A cluster's first entry precedes its first configuration, and records only the leader's quota.
+    const nodes = this.#store.configuration?.members.map(({ id }) => id) ?? [this.#own.node];
+    for (const node of nodes) {
       const quotaBytes = this.#getLatest(node);
       if (quotaBytes !== undefined && quotaBytes !== this.#store.quotas.get(node)) {
         changes.push({ node, quotaBytes });

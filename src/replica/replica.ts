@@ -48,7 +48,7 @@ import { AppendLoader } from "./append_loader.ts";
 import { DiskHealth, STUCK_MS } from "./disk_health.ts";
 import { TimeoutChanges } from "./timeout_changes.ts";
 import { describeSlowDisk, isLeaderDiskSlow, isReplayDelayingClients, StepDownPolicy } from "./step_down.ts";
-import { checkInitialMembers, ReplicaState } from "./state.ts";
+import { ReplicaState } from "./state.ts";
 
 /** With the default timeouts, a leader that is both overloaded and partitioned still steps down after about a second. */
 const MAX_INPUT_DELAY_MS = 800;
@@ -114,7 +114,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#snapshots = new SnapshotBuilder(state);
     this.#loader = new AppendLoader(state, this.#snapshots);
     this.#sender = new SnapshotSender(state, this.#snapshots);
-    this.#installer = new SnapshotInstaller(state, this.#snapshots, this.#onInstalled);
+    this.#installer = new SnapshotInstaller(state, this.#snapshots, {
+      onLoaded: this.#onLoaded,
+      onInstalled: this.#onInstalled,
+    });
     this.#requests = new Requests(state);
   }
 
@@ -543,11 +546,14 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   // --------------------------------------------------------------------------------------- snapshots
 
-  readonly #onInstalled = (from: NodeId, position: LogPosition, keepsLog: boolean): void => {
+  readonly #onLoaded = (): void => {
     this.#applying = undefined; // the snapshot includes it
-    const { configuration } = this.#store;
-    if (configuration === undefined) throw new Error("snapshot has no configuration");
-    checkInitialMembers(configuration, this.#state.options.raft.configuration);
+    this.#raft.step({ kind: "snapshotLoaded" });
+  };
+
+  readonly #onInstalled = (from: NodeId, position: LogPosition, keepsLog: boolean): void => {
+    // A snapshot of the cluster's very first entry has no configuration yet.
+    const configuration = this.#store.configuration ?? this.#raft.committedConfiguration;
     this.#updateClusterUid();
     if (!keepsLog) this.#batches.dropEntries();
     this.#raft.step({ kind: "snapshotInstalled", from, position, configuration });

@@ -10,7 +10,6 @@ import type { DurableStorage } from "../storage/mod.ts";
 import { ApplyThrottle } from "./apply_throttle.ts";
 import { ServingCheck } from "./disk_health.ts";
 import { DiskTasks } from "./disk_tasks.ts";
-import { MembersError } from "./errors.ts";
 import type { ReplicaEvent } from "./events.ts";
 import type { ReplicaObserver, ReplicaOptions, ReplicaOutput } from "./options.ts";
 import { QuotaRecorder } from "./quota_recorder.ts";
@@ -87,18 +86,6 @@ export class ReplicaState<Requester = never> {
  */
 function startupConfiguration(given: Configuration, store: ReplicatedState): Configuration {
   const stored = store.configuration;
-  if (stored === undefined || stored.members.length === 0) {
-    store.bootstrap(given);
-    return given;
-  }
-  if (given.index > stored.index) return given;
-  checkInitialMembers(stored, given);
-  return stored.index > 0 ? withAddresses(stored, given) : given;
-}
-
-/** Nodes that bootstrap with different members could form disjoint quorums. */
-export function checkInitialMembers(stored: Configuration, given: Configuration): void {
-  if (stored.index > 0 || given.index > 0) return;
-  const ids = ({ members }: Configuration) => members.map(({ id }) => id);
-  if (ids(stored).join() !== ids(given).join()) throw new MembersError(ids(stored), ids(given));
+  if (stored === undefined || given.index > stored.index) return given;
+  return withAddresses(stored, given);
 }

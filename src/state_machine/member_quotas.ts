@@ -24,18 +24,19 @@ export class MemberQuotas {
     return [...this.#byNode].sort(([a], [b]) => a - b).map(([node, quotaBytes]) => ({ node, quotaBytes }));
   }
 
-  /** Records `changes` and forgets the nodes that are not among `members`. */
-  update(members: readonly Member[], changes: readonly MemberQuota[] = []): void {
-    this.record(changes);
+  /**
+   * Records `changes` and forgets the nodes that are not among `members`.
+   *
+   * @param members undefined before the log's first configuration. The entry before that configuration has
+   * the first leader's quota, which is kept and takes effect once the members are known.
+   */
+  update(members: readonly Member[] | undefined, changes: readonly MemberQuota[] = []): void {
+    for (const { node, quotaBytes } of changes) this.#byNode.set(node, quotaBytes);
+    if (members === undefined) return;
     for (const node of this.#byNode.keys()) {
       if (!members.some(({ id }) => id === node)) this.#byNode.delete(node);
     }
     this.#effectiveBytes = findSmallestQuota(members, (node) => this.get(node));
-  }
-
-  /** Records `changes` while the members are unknown. They take effect with the next `update()`. */
-  record(changes: readonly MemberQuota[]): void {
-    for (const { node, quotaBytes } of changes) this.#byNode.set(node, quotaBytes);
   }
 }
 

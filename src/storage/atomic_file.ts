@@ -36,7 +36,8 @@ export class AtomicFile {
   readonly #context: DirectoryContext;
   readonly #finalPath: string;
   readonly #file: AppendFile;
-  readonly path: string;
+  /** The temporary name. */
+  path: string;
   #isOpen = true;
   #unsyncedBytes = 0;
   #blockedError: StorageBlockedError | undefined;
@@ -74,17 +75,30 @@ export class AtomicFile {
     this.#unsyncedBytes = 0;
   }
 
+  /**
+   * Fsyncs and closes the file, and gives it a second temporary name. That rename shows that the directory can
+   * still be changed, to a caller that could not recover if `publish` were blocked.
+   */
+  *prepare(suffix: string): DiskTask {
+    yield* this.#renameTo(this.#finalPath + suffix);
+    this.path = this.#finalPath + suffix;
+  }
+
   /** Fsyncs the file, renames it, and fsyncs the directory. Returns the final path. */
   *publish(): DiskTask<string> {
     const { fileSystem, guard, directory } = this.#context;
-    yield* this.sync();
+    yield* this.#renameTo(this.#finalPath);
+    yield* guard.attempt(io(fileSystem, "syncDirectory", directory));
+    return this.#finalPath;
+  }
+
+  *#renameTo(path: string): DiskTask {
+    if (this.#isOpen) yield* this.sync();
     // If a backup has replaced the directory, publishing would overwrite its files or get them
     // garbage-collected.
     yield* requireOwnLock(this.#context);
     this.#close();
-    yield* this.#attempt(io(fileSystem, "rename", this.path, this.#finalPath));
-    yield* guard.attempt(io(fileSystem, "syncDirectory", directory));
-    return this.#finalPath;
+    yield* this.#attempt(io(this.#context.fileSystem, "rename", this.path, path));
   }
 
   /** Removes the file unless it was published. After a disk failure, leaves it for the next startup. */

@@ -19,7 +19,7 @@ import { decodeSnapshotHeader, type SnapshotHeader, snapshotIndex } from "./snap
 
 export const CHECKPOINT_FILE_NAME = "checkpoint";
 const OTHER_KNOWN_NAMES = [LOCK_FILE_NAME, CHECKPOINT_FILE_NAME, "lost+found"];
-const TEMPORARY_NAME = /^(checkpoint|log-\d{16}\.pack|snapshot-\d{16}\.pack(\.received)?)\.tmp$/;
+const TEMPORARY_NAME = /^(checkpoint|log-\d{16}\.pack|snapshot-\d{16}\.pack(\.received|\.verified)?)\.tmp$/;
 
 /**
  * The directory may be intact without that file. Restoring a backup, the usual advice for damage, would lose

@@ -70,13 +70,20 @@ export interface SnapshotReceiver {
   /** Appends the next chunk. Throws BadSnapshotError if it is invalid. */
   write(data: Uint8Array): DiskTask;
   /**
-   * Verifies the snapshot and durably publishes it. Exclusive; the next exclusive task must be `compactLog`.
+   * Checks the complete file and fsyncs it, under its temporary name. Exclusive.
    *
-   * @throws BadSnapshotError if verification fails; nothing has changed
+   * @throws BadSnapshotError or StorageBlockedError; nothing has changed
+   */
+  verify(): DiskTask;
+  /** Restores `state` from the verified file. Blocks, because a state machine restores synchronously. */
+  restore(state: RestorableState): void;
+  /**
+   * Durably replaces the node's snapshot with the one that `restore` has loaded. Exclusive; the next
+   * exclusive task must be `compactLog`.
+   *
+   * @throws StorageIoError
    */
   publish(): DiskTask;
-  /** Restores `state` from the published snapshot. Blocks, because a state machine restores synchronously. */
-  restore(state: RestorableState): void;
   /**
    * Removes the entries that the published snapshot replaces. Exclusive.
    *

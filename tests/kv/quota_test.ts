@@ -60,15 +60,15 @@ Deno.test("a member's quota applies only while it is a voter", () => {
   assertEquals([quotas.effectiveBytes, quotas.get(2)], [9, undefined]);
 });
 
-Deno.test("a node that joins after the first leader was removed still replays the log with that leader's quota", () => {
+Deno.test("the first leader's quota precedes the first configuration, and survives a snapshot between them", () => {
   const founders = { ...NO_CONFIGURATION, members: members("voter", "voter") };
-  const atJoin = { ...NO_CONFIGURATION, index: 100, term: 2, members: members("voter") };
   const headers = encodeMemberQuotas([{ node: 2, quotaBytes: 900 }]);
-  for (const initial of [founders, atJoin]) {
-    const state = new ReplicatedState(new KeyValueMachine());
-    state.bootstrap(initial);
-    state.apply({ index: 1, term: 1, kind: "noop", headers, data: new Uint8Array() });
-    state.apply({ index: 2, term: 1, kind: "configuration", data: encodeMembership(founders) });
-    assertEquals(state.quotas.effectiveBytes, 900);
+  const state = new ReplicatedState(new KeyValueMachine());
+  state.apply({ index: 1, term: 1, kind: "noop", headers, data: new Uint8Array() });
+  const restored = new ReplicatedState(new KeyValueMachine());
+  restored.restore(state.snapshotPages());
+  for (const each of [state, restored]) {
+    each.apply({ index: 2, term: 1, kind: "configuration", data: encodeMembership(founders) });
+    assertEquals(each.quotas.effectiveBytes, 900);
   }
 });

@@ -115,8 +115,7 @@ Deno.test("the session eviction order survives a snapshot", () => {
 Deno.test("an empty store round-trips, and restoring no pages empties a store", () => {
   const store = new Store();
   assertEquals(stateOf(restored(pagesOf(store))), stateOf(store));
-  store.bootstrap(MEMBERS);
-  assertEquals(restored(pagesOf(store)).configuration, MEMBERS);
+  assertEquals(restored(pagesOf(store)).configuration, undefined);
   const full = new Store();
   apply(full, put(1, 1, "k", "v"));
   full.restore([]);
@@ -129,7 +128,6 @@ Deno.test("a snapshot has the configuration as of its last entry, despite later 
     return { index, term: 2, kind: "configuration", data: encodeMembership({ ...MEMBERS, members }) };
   };
   const store = new Store();
-  store.bootstrap(MEMBERS);
   store.apply(membersEntry(1, 5));
   const snapshot = store.snapshotPages();
   store.apply(membersEntry(2, 6));

@@ -195,13 +195,10 @@ function membersEntry(index: number, ...ids: number[]): Entry {
   };
 }
 
-Deno.test("the state holds the bootstrap configuration, then the last one applied", () => {
+Deno.test("the state holds no configuration at first, then the last one applied", () => {
   const store = new Store();
-  assertEquals(store.configuration, undefined);
-  const initial = { index: 0, term: 0, ...decodeMembership(membersEntry(1, 1, 2).data) };
-  store.bootstrap(initial);
   store.apply(createEntry(1, put(1, 1, "a", "x")));
-  assertEquals(store.configuration, initial);
+  assertEquals(store.configuration, undefined);
   assertEquals(store.apply(membersEntry(2, 1, 2, 3)), undefined);
   assertEquals([store.configuration?.index, store.configuration?.term], [2, 3]);
   assertEquals(store.configuration?.members.map(({ id }) => id), [1, 2, 3]);

@@ -398,6 +398,7 @@ Deno.test("DataDirectory.open() removes temporary files", () => {
     `${FIRST_SEGMENT}.tmp`,
     `${snapshotName(7)}.tmp`,
     `${snapshotName(7)}.received.tmp`,
+    `${snapshotName(7)}.verified.tmp`,
     "checkpoint.tmp",
   ];
   const disk = diskWith(names[0] ?? "", new Uint8Array(100));

@@ -44,7 +44,7 @@ export function handleSnapshotTaken(state: ServerState, index: number): void {
 
 /** Compacts unreadable entries that the snapshot covers, so that followers get the snapshot instead. */
 export function handleEntriesUnreadable(state: ServerState, upTo: number): void {
-  if (upTo > state.applyingIndex) state.appliesFromMs = state.nowMs + state.options.heartbeatMs;
+  if (upTo > state.applyingIndex) state.pauseApplying(state.options.heartbeatMs);
   state.log.compact(Math.min(upTo, state.snapshot.index));
   state.configurations.compact(state.log.base.index);
 }
@@ -235,7 +235,7 @@ export function handleChunkStored(
   const isApplied = lastIncludedIndex <= state.lastApplied;
   // Pause applying. Working off a backlog slows the transfer severalfold, and writes may be waiting for it.
   if (lastIncludedIndex > state.log.lastIndex && nextOffset > 0) {
-    state.appliesFromMs = state.nowMs + state.options.electionTimeoutMs.min;
+    state.pauseApplying(state.options.electionTimeoutMs.min);
   }
   respond(state, from, state.currentTerm, lastIncludedIndex, nextOffset, isApplied);
 }

@@ -44,12 +44,14 @@ export function respondToBackup(
   readMetadata: () => ReadFreshness,
 ): Iterable<ClientResponse> {
   return resultPages(function* () {
-    const { id: node, log } = raft.view();
+    const { id: node, log, lastApplied, currentTerm } = raft.view();
     const { lastApplied: index, machineName } = store;
+    // While a peer's snapshot is being published, the log lacks its entry. A restore only needs an upper bound.
+    const term = index > lastApplied ? currentTerm : log.termAt(index) ?? 0;
     const source = { clusterId, clusterUid: raft.committedConfiguration.clusterUid, machineName, node };
     const pages = store.snapshotPages();
     try {
-      yield* encodeBackup(source, { index, term: log.termAt(index) ?? 0 }, pages);
+      yield* encodeBackup(source, { index, term }, pages);
     } finally {
       pages.return(undefined);
     }

@@ -250,8 +250,9 @@ export class SnapshotBuilder<Requester = never> {
   }
 
   #start(): void {
-    if (this.#state.store.slicer.isPaused) return; // `maybeStart` tries again after every flush
     const index = this.#state.store.lastApplied;
+    const isInstalling = index > this.#state.raft.view().lastApplied; // a peer's snapshot is not durable yet
+    if (this.#state.store.slicer.isPaused || isInstalling) return; // `maybeStart` tries again after every flush
     const term = this.#state.raft.view().log.termAt(index);
     if (term === undefined) throw new Error(`applied entry ${index} is not in the log`);
     const job = this.#job = {

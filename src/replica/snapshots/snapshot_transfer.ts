@@ -5,10 +5,11 @@
  * @module
  */
 import { type InstallSnapshotRequest, PackraftError } from "../../../packraft/mod.ts";
-import { decodeLastApplied } from "../../state_machine/mod.ts";
+import { decodeLastApplied, SnapshotMismatchError, StateMachineError } from "../../state_machine/mod.ts";
 import type { ChunkToSend, ChunkToStore, LogPosition, NodeId, RaftView } from "../../raft/mod.ts";
 import {
   BadSnapshotError,
+  DataDirectoryError,
   type DiskTask,
   PAGE_HEADER_BYTES,
   SnapshotDamage,
@@ -19,6 +20,7 @@ import {
 } from "../../storage/mod.ts";
 import type { SnapshotBuilder } from "./snapshot_builder.ts";
 import type { DiskQueue } from "../disk_tasks.ts";
+import { SnapshotRefusedError } from "../errors.ts";
 import type { ReplicaState } from "../state.ts";
 
 /** A prefix of this length contains the snapshot's last included index. */
@@ -120,8 +122,15 @@ export class SnapshotSender {
   }
 }
 
-/** Called after the state was restored. `keepsLog` is whether the log contains the snapshot's last entry. */
-type OnInstalled = (from: NodeId, position: LogPosition, keepsLog: boolean) => void;
+interface InstallListener {
+  /** The state was replaced by the snapshot, which is not durable yet. */
+  onLoaded(): void;
+  /** The snapshot is durable too. `keepsLog` is whether the log contains the snapshot's last entry. */
+  onInstalled(from: NodeId, position: LogPosition, keepsLog: boolean): void;
+}
+
+/** These suggest a faulty sender, unlike a disk error or a feature level that this build lacks. */
+const LOAD_ERRORS = [SnapshotMismatchError, StateMachineError, DataDirectoryError];
 
 /** The snapshot is invalid or could not be stored, so the transfer must restart. */
 type Rejection = BadSnapshotError | StorageBlockedError;
@@ -130,7 +139,7 @@ type Rejection = BadSnapshotError | StorageBlockedError;
 export class SnapshotInstaller {
   readonly #state: ReplicaState;
   readonly #local: LocalSnapshots;
-  readonly #onInstalled: OnInstalled;
+  readonly #listener: InstallListener;
   readonly #queue: DiskQueue;
   #queuedCount = 0;
   /** Set from the last chunk until the log is compacted. */
@@ -144,8 +153,8 @@ export class SnapshotInstaller {
   /** The last rejection, reported until the state reaches that index. */
   #rejected: { readonly index: number; readonly reason: string } | undefined;
 
-  constructor(state: ReplicaState, local: LocalSnapshots, onInstalled: OnInstalled) {
-    this.#onInstalled = onInstalled;
+  constructor(state: ReplicaState, local: LocalSnapshots, listener: InstallListener) {
+    this.#listener = listener;
     this.#state = state;
     this.#local = local;
     this.#queue = state.disk.createQueue();
@@ -211,48 +220,72 @@ export class SnapshotInstaller {
     }
   }
 
+  /**
+   * A faulty leader can send a snapshot whose checksums are right but whose content does not load. So the
+   * node's own snapshot and log are replaced last, and a crash or a refusal before that leaves them intact:
+   *
+   * 1. Verify and fsync the received file, under its temporary name.
+   * 2. Load it into the state machine.
+   * 3. Publish it. Only now does the Raft core acknowledge it.
+   * 4. Compact the log.
+   */
   #install(chunk: ChunkToStore, receiver: SnapshotReceiver): void {
     const { raft, disk } = this.#state;
+    const { from } = chunk;
     const { index, term, totalBytes } = receiver.info;
     this.#receiver = undefined;
     this.#isInstalling = true;
-    // Both tasks are queued now, so that no entry is written between them.
+    let isLoaded = false;
     let keepsLog: boolean | undefined;
-    disk.exclusive(this.#publish(receiver), (rejection) => {
-      if (index <= raft.view().lastApplied) {
-        if (rejection === undefined) raft.step({ kind: "snapshotTaken", index });
-        return raft.step({
-          kind: "chunkStored",
-          from: chunk.from,
-          lastIncludedIndex: index,
-          nextOffset: totalBytes,
-        });
+    function* publishOrDiscard(): DiskTask {
+      try {
+        if (isLoaded) yield* receiver.publish();
+      } finally {
+        yield* receiver.abort();
       }
-      if (rejection !== undefined) return this.#reject(chunk, rejection);
-      this.#rejected = undefined;
-      receiver.restore(this.#local);
-      keepsLog = raft.view().log.termAt(index) === term;
-      this.#onInstalled(chunk.from, { index, term }, keepsLog);
-    });
+    }
     function* compactLog(): DiskTask {
       if (keepsLog !== undefined) yield* receiver.compactLog(keepsLog);
     }
+    // All tasks are queued now, so that no entry is written between them.
+    disk.exclusive(this.#verify(receiver), (rejection) => {
+      if (index <= raft.view().lastApplied) {
+        return raft.step({ kind: "chunkStored", from, lastIncludedIndex: index, nextOffset: totalBytes });
+      }
+      rejection ??= this.#findConflict(receiver.info);
+      if (rejection !== undefined) return this.#reject(chunk, rejection);
+      this.#load(from, receiver);
+      isLoaded = true;
+    });
+    disk.exclusive(publishOrDiscard(), () => {
+      if (!isLoaded) return;
+      keepsLog = raft.view().log.termAt(index) === term;
+      this.#listener.onInstalled(from, { index, term }, keepsLog);
+    });
     disk.exclusive(compactLog(), () => {
       this.#isInstalling = false;
       this.#local.onInstalled();
     });
   }
 
-  *#publish(receiver: SnapshotReceiver): DiskTask<Rejection | undefined> {
+  *#verify(receiver: SnapshotReceiver): DiskTask<Rejection | undefined> {
     try {
-      const conflict = this.#findConflict(receiver.info);
-      if (conflict === undefined) yield* receiver.publish();
-      return conflict;
+      yield* receiver.verify();
     } catch (error) {
       return toRejection(error);
-    } finally {
-      yield* receiver.abort();
     }
+  }
+
+  /** Any error is fatal, because the previous state is no longer in memory. */
+  #load(sender: NodeId, receiver: SnapshotReceiver): void {
+    try {
+      receiver.restore(this.#local);
+    } catch (error) {
+      const isRefused = LOAD_ERRORS.some((Kind) => error instanceof Kind);
+      throw isRefused ? new SnapshotRefusedError(sender, error as Error) : error;
+    }
+    this.#rejected = undefined;
+    this.#listener.onLoaded();
   }
 
   #findConflict({ index, term }: LogPosition): Rejection | undefined {

@@ -88,8 +88,9 @@ export class SnapshotFiles {
     }
     this.#isReceiving = true;
     return new SnapshotFileReceiver(file, info, {
+      verify: () => this.#verifyReceived(info, file),
+      restore: (state) => this.#restore(file.path, state),
       publish: () => this.#publishReceived(info, file),
-      restore: (state) => this.#restore(this.#pathOf(info), state),
       compactLog: (keepsLog) => keepsLog ? this.#log.dropUpTo(index) : this.#log.resetAfter({ index, term }),
     }, () => this.#isReceiving = false);
   }
@@ -106,13 +107,22 @@ export class SnapshotFiles {
     return info;
   }
 
-  *#publishReceived(info: SnapshotInfo, file: AtomicFile): DiskTask {
+  *#verifyReceived(info: SnapshotInfo, file: AtomicFile): DiskTask {
     if (this.#newest !== undefined && this.#newest.index >= info.index) {
       throw new BadSnapshotError(
         `snapshot at entry ${info.index} is not newer than the current one at entry ${this.#newest.index}`,
       );
     }
-    yield* this.#publish(info, file);
+    yield* file.prepare(".verified.tmp");
+  }
+
+  /** Even a blocked rename is fatal here, because the state in memory is already ahead of the log. */
+  *#publishReceived(info: SnapshotInfo, file: AtomicFile): DiskTask {
+    try {
+      yield* this.#publish(info, file);
+    } catch (error) {
+      throw this.#settings.guard.fail(error instanceof StorageBlockedError ? error.cause : error);
+    }
   }
 
   *#publish(info: SnapshotInfo, file: AtomicFile): DiskTask {
@@ -126,7 +136,7 @@ export class SnapshotFiles {
     }
   }
 
-  /** Any failure here is fatal, because the snapshot is already published. */
+  /** Any failure here is fatal, because `state` has lost its previous content. */
   #restore(path: string, state: RestorableState): void {
     const { fileSystem, guard } = this.#settings;
     let file: ReadFile | undefined;

@@ -10,7 +10,7 @@ import type { AtomicFile } from "../atomic_file.ts";
 import type { DiskTask } from "../disk_task.ts";
 
 /** The steps that install the received file as the newest snapshot. */
-type Installation = Pick<SnapshotReceiver, "publish" | "restore" | "compactLog">;
+type Installation = Pick<SnapshotReceiver, "verify" | "restore" | "publish" | "compactLog">;
 
 export class SnapshotFileReceiver implements SnapshotReceiver {
   readonly info: SnapshotInfo;
@@ -19,6 +19,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   readonly #onClose: () => void;
   readonly #check = new PageCheck();
   #isOpen = true;
+  #isLoaded = false;
 
   /** @param file contains the header */
   constructor(file: AtomicFile, info: SnapshotInfo, installation: Installation, onClose: () => void) {
@@ -44,7 +45,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
     yield* this.#file.append(data);
   }
 
-  *publish(): DiskTask {
+  *verify(): DiskTask {
     this.#requireOpen();
     const { totalBytes, checksum } = this.info;
     if (!this.#check.isComplete || this.receivedBytes !== totalBytes) {
@@ -55,12 +56,18 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
         `snapshot checksum mismatch: expected ${checksum}, got ${this.#check.checksum}`,
       );
     }
-    yield* this.#installation.publish();
-    this.#close();
+    yield* this.#installation.verify();
   }
 
   restore(state: RestorableState): void {
     this.#installation.restore(state);
+    this.#isLoaded = true;
+  }
+
+  *publish(): DiskTask {
+    if (!this.#isLoaded) throw new Error(`${this.#file.path}: the snapshot has not been loaded`);
+    yield* this.#installation.publish();
+    this.#close();
   }
 
   compactLog(keepsLog: boolean): DiskTask {

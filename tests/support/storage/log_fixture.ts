@@ -228,8 +228,9 @@ export function install(
   state: RestorableState,
   keepsLog: boolean,
 ): void {
-  receiver.publish();
+  receiver.verify();
   receiver.restore(state);
+  receiver.publish();
   receiver.compactLog(keepsLog);
 }
 
