@@ -2,7 +2,9 @@
 #
 #     prometheus --config.file deploy/prometheus.yml
 #
-# If authentication is on, create a token with the "read" role and set credentials_file.
+# If authentication is on, create a token that can read every metric and no data, and set credentials_file:
+#
+#     drafty token add prometheus --role monitor > /etc/prometheus/drafty.token
 scrape_configs:
   - job_name: drafty
     scrape_interval: 15s

@@ -21,11 +21,11 @@ import { ALL_KEYS, coversKey, coversRange, hasRole, type Identity, type Role } f
 
 /** The minimum role per request. Any authenticated identity may read status and membership. */
 const REQUIRED_ROLES: Readonly<Record<ClientRequest["type"], Role>> = {
-  HelloRequest: "read",
-  ForwardRequest: "read",
-  PingRequest: "read",
-  StatusRequest: "read",
-  MembersRequest: "read",
+  HelloRequest: "monitor",
+  ForwardRequest: "monitor",
+  PingRequest: "monitor",
+  StatusRequest: "monitor",
+  MembersRequest: "monitor",
   UnsubscribeRequest: "read",
   GetRequest: "read",
   QueryRequest: "read",

@@ -15,5 +15,13 @@ export {
   toPrincipal,
 } from "./access_policy.ts";
 export { getRequiredRole } from "./authorization.ts";
-export { findScopeEnd, hasRole, type Identity, listCoveredRanges, type Role, ROLES } from "./identity.ts";
+export {
+  canBeScoped,
+  findScopeEnd,
+  hasRole,
+  type Identity,
+  listCoveredRanges,
+  type Role,
+  ROLES,
+} from "./identity.ts";
 export { formatExpiry, formatTokenTable, parseTokenFile, type ScopeConfig } from "./token_file.ts";

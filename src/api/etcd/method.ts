@@ -31,6 +31,8 @@ export interface Signature<Input = DescMessage, Output = DescMessage> {
   readonly name: string;
   /** The JSON gateway's paths, after `/v3/`. */
   readonly paths: readonly string[];
+  /** Opens it to the `monitor` role. By default it needs `read`, and the service checks the rest. */
+  readonly role?: "monitor";
   readonly input: Input;
   readonly output: Output;
 }

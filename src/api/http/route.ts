@@ -3,10 +3,11 @@
  *
  * @module
  */
+import type { Role } from "../../auth/mod.ts";
 import type { HttpHandler } from "../../net/http/mod.ts";
 
 /** The minimum role for a route. "none" allows unauthenticated access. */
-export type RequiredRole = "none" | "read" | "write" | "admin";
+export type RequiredRole = "none" | Role;
 
 export interface Route {
   /** An exact path, or a prefix followed by `/*`. */

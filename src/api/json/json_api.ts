@@ -23,7 +23,7 @@ import { createOpenApiDocument, formatIndex, OPENAPI_PATH } from "./openapi.ts";
 import { jsonReply, jsonTextReply, type Operation, type Reply } from "./operation.ts";
 import { createQueueOperations } from "./queues.ts";
 import { ApiRequest, type RequestParts } from "./request.ts";
-import { forbidden, hasRole, type Identity } from "../../auth/mod.ts";
+import { type HttpCaller, requireRole } from "../http/gateway/callers.ts";
 import { mayBeForged } from "../http/authenticator.ts";
 import { WATCH_OPERATIONS } from "./watch.ts";
 
@@ -97,7 +97,7 @@ export class JsonApi implements Gateway {
       const { operation, pathParameters } = findOperation(this.#operations, method, path);
       action = `${method} ${operation.path}`;
       const caller = resources.callers.authenticate(request);
-      checkRequest(operation, caller.identity, header);
+      checkRequest(operation, caller, header);
       if (operation.role === "admin" && method !== "GET") {
         audit.onAdminAction(request, action);
       }
@@ -199,10 +199,9 @@ function matchPath(template: string, path: string): string[] | undefined {
   return others && [path.slice(start, end), ...others];
 }
 
-/** The service checks the scopes. */
 function checkRequest(
   { method, role, parameters }: Operation,
-  identity: Identity,
+  caller: HttpCaller,
   header: Header,
 ): void {
   if (mayBeForged(header)) {
@@ -211,9 +210,7 @@ function checkRequest(
       'possible cross-site request; add a bearer token or the header "X-Requested-With: drafty"',
     );
   }
-  if (!hasRole(identity, role)) {
-    throw new HttpError("forbidden", forbidden(identity, { kind: "role", needed: role }).message);
-  }
+  requireRole(caller, role);
   const unsupported = SAFETY_HEADERS.find((name) =>
     header(name.toLowerCase()) !== undefined && !parameters?.includes(name)
   );

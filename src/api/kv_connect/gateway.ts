@@ -9,7 +9,7 @@
 import { DEFAULT_DATABASE, MAX_TOKEN_BYTES } from "../../../packraft/mod.ts";
 import { parseBearerToken } from "../../auth/mod.ts";
 import type { HttpAudit } from "../http/audit.ts";
-import type { HttpCaller, HttpCallersOptions } from "../http/gateway/callers.ts";
+import { type HttpCaller, type HttpCallersOptions, requireRole } from "../http/gateway/callers.ts";
 import { GatewayResources } from "../http/gateway/resources.ts";
 import type { ChargeBytes } from "../http/limits/body_reader.ts";
 import {
@@ -31,7 +31,9 @@ import { handleWrite } from "./writes.ts";
 
 const NAME = "[A-Za-z0-9._-]{1,64}";
 const ROUTE = new RegExp(`^(?:/|/db/(${NAME}))$`);
-const DATA_ROUTE = new RegExp(`^(?:/db/(${NAME}))?/kv/(snapshot_read|atomic_write|watch)$`);
+/** The calls of the data path, at `kv/CALL` under a database's URL. */
+export const DATA_CALLS = ["snapshot_read", "atomic_write", "watch"] as const;
+const DATA_ROUTE = new RegExp(`^(?:/db/(${NAME}))?/kv/(${DATA_CALLS.join("|")})$`);
 
 const DATA_VERSIONS = ["2", "3"];
 const MESSAGE_HEADERS = Object.freeze({ "content-type": "application/x-protobuf" });
@@ -127,6 +129,7 @@ export class KvConnectGateway implements Gateway {
       );
     }
     const caller = this.#authenticate(request);
+    requireRole(caller, "read");
     if (route.call !== "metadata") this.#checkDatabase(request.headers);
     return this.#resources.bodies.withBody(
       request,
@@ -209,7 +212,7 @@ function requestToken({ headers }: HttpRequest): string {
 
 interface Route {
   readonly database: string;
-  readonly call: "metadata" | "snapshot_read" | "atomic_write" | "watch";
+  readonly call: "metadata" | typeof DATA_CALLS[number];
 }
 
 /**

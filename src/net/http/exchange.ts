@@ -184,9 +184,9 @@ export class Exchange implements HttpRequest {
     this.#hangUpListener?.();
   }
 
-  abort(reason: string): void {
+  abort(reason?: string): void {
     if (this.isClosed) return;
-    this.connection.warn("stalled", `response cancelled, ${reason}`);
+    if (reason !== undefined) this.connection.warn("stalled", `response cancelled, ${reason}`);
     // etcd's clients resume a stream after an internal error, but not after a cancellation.
     this.#session.reset(this, this.isLongLived && this.trailers ? "internalError" : "cancel");
   }

@@ -16,7 +16,13 @@ import {
   type TrustConfig,
 } from "../mod.ts";
 import { HttpError } from "./http_error.ts";
-import { type HttpHandler, type HttpRequest, type HttpResponse, textResponse } from "./message.ts";
+import {
+  type HttpHandler,
+  type HttpRequest,
+  type HttpResponse,
+  isOpenEnded,
+  textResponse,
+} from "./message.ts";
 import { Admission } from "./admission.ts";
 import { type HttpHost, HttpSession } from "./session.ts";
 import { type Exchange, MAX_OVERDRAFT_RATIO, WRITE_BYTES } from "./exchange.ts";
@@ -28,6 +34,8 @@ const FLUSH_MS = 500;
 const REQUEST_COST_BYTES = 12 * 1024;
 /** Requests allowed per connection even if the pool is overdrawn, so that a few clients cannot lock out the rest. */
 const RESERVED_REQUESTS = 4;
+/** A gRPC client opens one health watch per connection, and needs no token for it. */
+const MAX_UNAUTHENTICATED_STREAMS = 4;
 
 /** Handles the listener's requests. */
 export interface HttpService {
@@ -44,6 +52,13 @@ export interface HttpListenerOptions extends ListenerContext {
   readonly trust: TrustConfig;
   /** Decides whose limits apply. Handlers must still authenticate every request. */
   readonly identify: (request: HttpRequest) => Identity | undefined;
+  /**
+   * Counts an open-ended response against its token's limit, and ends it when that token is revoked. Called
+   * for every such response whose handler has not done so itself.
+   *
+   * @throws {HttpError} to reject the request
+   */
+  readonly openStream: (request: HttpRequest) => void;
 }
 
 export class HttpListener {
@@ -169,7 +184,7 @@ export class HttpListener {
 
   #respond(session: HttpSession, exchange: Exchange, response: HttpResponse): void {
     try {
-      exchange.respond(response);
+      exchange.respond(this.#admitStream(session, exchange, response) ?? response);
     } catch (error) {
       exchange.respond(this.#toErrorResponse(error));
     }
@@ -177,6 +192,27 @@ export class HttpListener {
     const counter = exchange.isOpenEnded ? "streamingCount" : "responseCount";
     session[counter]++;
     exchange.onClose(() => session[counter]--);
+  }
+
+  /**
+   * An open-ended response holds memory for as long as its client likes, so each one counts against a limit:
+   * its token's, or else its connection's. Returns the rejection, if that limit has been reached.
+   */
+  #admitStream(session: HttpSession, exchange: Exchange, response: HttpResponse): HttpResponse | undefined {
+    if (!isOpenEnded(response) || exchange.isLongLived || exchange.isClosed) return undefined;
+    try {
+      if (exchange.holder !== undefined) return void this.#options.openStream(exchange);
+      if (session.unauthenticatedStreamCount === MAX_UNAUTHENTICATED_STREAMS) {
+        const limit = `a connection can have at most ${MAX_UNAUTHENTICATED_STREAMS} streams without a token`;
+        throw new HttpError("overloaded", `${limit}; close one, or send a token`);
+      }
+      session.unauthenticatedStreamCount++;
+      exchange.onClose(() => session.unauthenticatedStreamCount--);
+    } catch (error) {
+      if (!(error instanceof HttpError)) throw error;
+      this.#listener.warn("overloaded", `http port: request rejected: ${error.message}`);
+      return this.#service.reject?.(exchange, error) ?? this.#toErrorResponse(error);
+    }
   }
 
   #toErrorResponse(error: unknown): HttpResponse {

@@ -79,8 +79,8 @@ export interface HttpRequest extends RequestHead {
    * itself.
    */
   onProgress: (() => void) | undefined;
-  /** Cancels a response that the client does not read, and logs the reason. Other HTTP/2 streams are unaffected. */
-  abort(reason: string): void;
+  /** Cancels the response, and logs the reason if there is one. Other HTTP/2 streams are unaffected. */
+  abort(reason?: string): void;
 }
 
 /** Tells whether a request's client is still there. */
@@ -109,6 +109,11 @@ export interface HttpResponse {
   readonly isFinite?: boolean;
   /** Read after the body has ended, so a stream may fill them in late. HTTP/1.1 sends them only after a stream. */
   readonly trailers?: Fields;
+}
+
+/** Whether a response lasts until its client or its handler ends it, like a watch. */
+export function isOpenEnded({ body, isFinite }: HttpResponse): boolean {
+  return typeof body === "object" && Symbol.asyncIterator in body && !isFinite;
 }
 
 /** A thrown `HttpError` becomes its response. Any other error is logged and becomes a 500. */

@@ -36,6 +36,8 @@ export class HttpSession implements Session, SessionHost {
   handlerCount = 0;
   responseCount = 0;
   streamingCount = 0;
+  /** The open-ended responses to requests without a token. */
+  unauthenticatedStreamCount = 0;
   readonly #host: HttpHost;
   #framing: Framing | undefined;
   /** How much of `HTTP2_PREFIX` has arrived. */

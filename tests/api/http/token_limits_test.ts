@@ -1,5 +1,5 @@
 /** Per-token limits and lease administration on a real node. */
-import { assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { encodePacket, PacketReader } from "../../../packraft/mod.ts";
 import {
   Client,
@@ -205,3 +205,31 @@ slowTest("an admin lists locks, force-releases one and clears a removed token's 
   assertEquals(await json("lease", "revoke", "--owner", "guest"), { ok: true, revoked: 1 });
   assertEquals(await node.metrics("leases", "locks", "lock_waiters"), [1, 1, 0]);
 });
+
+testOnProcesses(
+  "health watches count against their token or else their connection, and end with the token",
+  async () => {
+    await using node = await startNode(`memory_bytes = ${MIN_MEMORY_BYTES}\ntoken_percent = 1`);
+    using etcd = new EtcdClient(`http://127.0.0.1:${node.cluster.address(1).httpPort}`);
+    const openUntilRejected = async (headers: object) => {
+      const watches = [];
+      while (watches.length < 100) {
+        const watch = etcd.open("Watch", headers);
+        watch.send({});
+        watch.end();
+        if ((await watch.next()).status !== "SERVING") break;
+        watches.push(watch);
+      }
+      return watches;
+    };
+    const ofGuest = await openUntilRejected({ token: GUEST.token });
+    assert(ofGuest.length > 4 && ofGuest.length < 100, `${ofGuest.length} watches`);
+    assertEquals((await openUntilRejected({})).length, 4);
+
+    await writeTokens(node.tokensFile, [ADMIN]);
+    let endedCount = 0;
+    // The node resets each stream.
+    for (const watch of ofGuest) watch.next().catch(() => {}).then(() => endedCount++);
+    await eventually("the watches to end", WAIT_TIMEOUT_MS, () => endedCount === ofGuest.length);
+  },
+);

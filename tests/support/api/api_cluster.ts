@@ -19,6 +19,7 @@ export interface Call {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: BodyInit;
   readonly json?: unknown;
+  readonly signal?: AbortSignal;
 }
 
 export class ApiCluster extends HttpCluster {
@@ -39,12 +40,13 @@ export class ApiCluster extends HttpCluster {
   /** @param line such as "GET /v1/kv/a" */
   send(
     line: string,
-    { node = 1, as = "admin", headers, json, body = JSON.stringify(json) }: Call = {},
+    { node = 1, as = "admin", headers, signal, json, body = JSON.stringify(json) }: Call = {},
   ): Promise<Response> {
     const [method, path = ""] = line.split(" ");
     return this.fetch(node, path, {
       method,
       body,
+      signal,
       headers: { authorization: `Bearer ${as}-token`, ...headers },
     });
   }

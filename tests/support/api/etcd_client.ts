@@ -6,15 +6,10 @@
 import { fromBinary, fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
 import { concat } from "@std/bytes";
 import { connect, type SecureClientSessionOptions } from "node:http2";
-import { AUTH_METHODS } from "../../../src/api/etcd/auth.ts";
-import { MAINTENANCE_METHODS, MEMBER_LIST } from "../../../src/api/etcd/cluster.ts";
-import { ELECTION_METHODS } from "../../../src/api/etcd/elections.ts";
 import * as pb from "../../../src/api/etcd/etcd_pb.ts";
+import { ETCD_METHODS } from "../../../src/api/etcd/gateway.ts";
 import { GRPC } from "../../../src/api/etcd/grpc.ts";
-import { KV_METHODS } from "../../../src/api/etcd/kv.ts";
-import { LEASE_METHODS } from "../../../src/api/etcd/lease.ts";
 import { toGrpcPath } from "../../../src/api/etcd/method.ts";
-import { WATCH } from "../../../src/api/etcd/watch.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../waiting.ts";
 
 /** A response, or an error's `code` and `message`. */
@@ -27,16 +22,7 @@ const HEALTH_METHODS = ["Check", "Watch"].map((name) => ({
   input: pb.HealthCheckRequestSchema,
   output: pb.HealthCheckResponseSchema,
 }));
-const METHODS = [
-  ...AUTH_METHODS,
-  ...ELECTION_METHODS,
-  ...HEALTH_METHODS,
-  ...KV_METHODS,
-  ...LEASE_METHODS,
-  ...MAINTENANCE_METHODS,
-  MEMBER_LIST,
-  WATCH,
-];
+const METHODS = [...ETCD_METHODS, ...HEALTH_METHODS];
 export const ALL_KEYS = { key: btoa("\0"), range_end: btoa("\0") };
 
 export class EtcdClient implements Disposable {

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { formatTokenTable } from "../../../src/auth/mod.ts";
+import { formatTokenTable, type Role } from "../../../src/auth/mod.ts";
 
 export interface Token {
   readonly name: string;
-  readonly role: "read" | "write" | "admin";
+  readonly role: Role;
   readonly token: string;
   readonly database?: string;
   /** Key prefix. Without it or `database`, the token is unscoped. */

@@ -29,7 +29,7 @@ const VIEWS = [
   { path: "#/queues", name: "Queues", View: Queues },
 ];
 const TITLE_SYMBOLS = { healthy: "✓ ", degraded: "⚠ ", down: "✕ ", unknown: "" };
-const ROLE_NAMES = { read: "read-only", write: "read and write", admin: "admin" };
+const ROLE_NAMES = { monitor: "monitoring only", read: "read-only", write: "read and write", admin: "admin" };
 
 function Dashboard() {
   const [attempt, setAttempt] = useState(0);
@@ -39,7 +39,7 @@ function Dashboard() {
         request("whoami", { signal }),
         request("", { signal }),
       ]);
-      return { identity, hasStore: "GET /v1/kv" in operations };
+      return { identity, hasStore: "GET /v1/kv" in operations && identity.role !== "monitor" };
     },
   });
   const authenticate = () => setAttempt(attempt + 1);

@@ -4,7 +4,7 @@
  * @module
  */
 import { ClientClosedError } from "../../../calls/mod.ts";
-import type { Credentials, Identity } from "../../../auth/mod.ts";
+import { type Credentials, forbidden, hasRole, type Identity, type Role } from "../../../auth/mod.ts";
 import type { Capacity, Clock } from "../../../runtime/mod.ts";
 import type { StoreService } from "../../../service/mod.ts";
 import { type AuthRequest, getCredentials, type HttpAuthenticator } from "../authenticator.ts";
@@ -17,6 +17,12 @@ export interface HttpCaller {
   readonly credentials: Credentials;
   readonly store: StoreService;
   readonly streams: Streams;
+}
+
+/** The service checks the scopes. @throws {HttpError} if the caller's role is too low */
+export function requireRole({ identity }: HttpCaller, needed: Role): void {
+  if (hasRole(identity, needed)) return;
+  throw new HttpError("forbidden", forbidden(identity, { kind: "role", needed }).message);
 }
 
 export interface HttpCallersOptions {

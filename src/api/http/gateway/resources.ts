@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { HttpRequest } from "../../../net/http/mod.ts";
 import { BodyReader } from "../limits/body_reader.ts";
 import { Outputs } from "../limits/output.ts";
 import { HttpCallers, type HttpCallersOptions } from "./callers.ts";
@@ -17,6 +18,11 @@ export class GatewayResources {
     this.bodies = new BodyReader(clock, requests, reads);
     this.outputs = new Outputs(clock, responses);
     this.callers = new HttpCallers(options);
+  }
+
+  /** Counts a stream whose handler has no way to end it gracefully. See `HttpListenerOptions.openStream`. */
+  openStream(request: HttpRequest): void {
+    this.callers.authenticate(request).streams.open(request, undefined, () => request.abort());
   }
 
   /** Closes all watches gracefully and rejects new ones. */

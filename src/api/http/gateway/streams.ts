@@ -17,8 +17,8 @@ const STREAM_BYTES = 6 * 1024;
 export class Streams {
   readonly #watches: Share;
   readonly #idleTimeoutMs: number;
-  /** Each with its `end`. Includes streams that have ended but whose last frame is unsent. */
-  readonly #open = new Map<Output, (reason: ClientError) => void>();
+  /** Includes streams that have ended but whose last frame is unsent. */
+  readonly #open = new Set<{ readonly output: Output | undefined; end(reason: ClientError): void }>();
   #closeReason: ClientError | undefined;
 
   constructor(holder: ShareHolder, { watches, limits }: Capacity) {
@@ -29,18 +29,25 @@ export class Streams {
   /**
    * Charges a stream until its request closes.
    *
+   * @param output undefined if `end` discards what is unsent
    * @param end called if the node shuts down or the token is revoked
    * @param retainedBytes its keys, and whatever else depends on the request
    * @throws {HttpError} if it exceeds the token's share
    */
-  open(request: HttpRequest, output: Output, end: (reason: ClientError) => void, retainedBytes = 0): Account {
+  open(
+    request: HttpRequest,
+    output: Output | undefined,
+    end: (reason: ClientError) => void,
+    retainedBytes = 0,
+  ): Account {
     if (this.#closeReason !== undefined) throw new HttpError("notDone", this.#closeReason.message);
     const account = new Account(this.#watches);
     reserveWatch(account, STREAM_BYTES + retainedBytes);
     request.keepOpen(this.#watches);
-    this.#open.set(output, end);
+    const stream = { output, end };
+    this.#open.add(stream);
     request.onClose(() => {
-      this.#open.delete(output);
+      this.#open.delete(stream);
       account.close();
     });
     return account;
@@ -49,13 +56,13 @@ export class Streams {
   /** Ends all streams and rejects new ones. */
   close(reason: ClientError = new ClientClosedError("this node is shutting down; use another one")): void {
     this.#closeReason = reason;
-    for (const end of this.#open.values()) end(reason);
+    for (const { end } of this.#open) end(reason);
   }
 
   /** Ends all streams because their token was revoked. A client that never drains them would hold memory forever. */
   revoke(reason: ClientError): void {
     this.close(reason);
-    for (const output of this.#open.keys()) output.limitStall(this.#idleTimeoutMs);
+    for (const { output } of this.#open) output?.limitStall(this.#idleTimeoutMs);
   }
 }
 
