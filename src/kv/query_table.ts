@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Schema, STORE_QUERIES, type StoreQueries } from "../../packraft/mod.ts";
+import { ETCD_DATABASE, type Schema, STORE_QUERIES, type StoreQueries } from "../../packraft/mod.ts";
 import { OPCODE_MARKER, readFields } from "./command.ts";
 import {
   findRevisionAt,
@@ -63,7 +63,11 @@ const QUERIES: { readonly [Name in keyof StoreQueries]: Row<StoreQueries[Name]> 
   aliasedLeases: {
     role: "read",
     keys: (query, may) => query.alias === 0n ? may.allKeys() : may.anyKey() && query.ranges.every(may.range),
-    run: listAliasedLeases,
+    run(query, getState) {
+      // The list of leases is global, so the scopes must have been checked against the database `etcd`.
+      if (query.database === ETCD_DATABASE) return listAliasedLeases(query, getState);
+      throw new RangeError(`invalid query: only the database ${ETCD_DATABASE} has leases with aliases`);
+    },
   },
 };
 

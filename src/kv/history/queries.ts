@@ -22,7 +22,7 @@ import type { EntryView } from "../engine/entry_store.ts";
 import { encodeHistoryResult, encodeRecord, encodeRejection, INVALID_COMMAND } from "../results.ts";
 import type { KeyValueState } from "../state.ts";
 import type { History } from "./history.ts";
-import { compareRanges, TransactionPlan } from "./transaction.ts";
+import { compareRanges, isValidTransaction, TransactionPlan } from "./transaction.ts";
 
 const KEYS_PER_REPORT = 256;
 /** The keys of a larger lease are found by a scan, which unlike a sort can pause. */
@@ -53,9 +53,8 @@ export function* queryTransaction(
   transaction: Transaction,
   getState: () => KeyValueState,
 ): Generator<Uint8Array> {
-  if (transaction.operations.some(({ kind }) => kind === "put" || kind === "delete")) {
-    return yield INVALID_COMMAND;
-  }
+  const hasWrites = transaction.operations.some(({ kind }) => kind === "put" || kind === "delete");
+  if (hasWrites || !isValidTransaction(transaction)) return yield INVALID_COMMAND;
   const findHistory = () => getState().histories.get(transaction.database);
   const readEnd = (history = findHistory()) =>
     history && { position: history.log.end, revision: history.revision };

@@ -32,7 +32,7 @@ const FIELDS: StoreCommands = {
   setHistory: { database: "db", enabled: true, retention: DEFAULT_RETENTION },
   transaction: putTransaction("db", "k"),
   compact: { database: "db", revision: 1 },
-  aliasedLease: { database: "db", action: "grant", alias: -1n, ttlMs: 1 },
+  aliasedLease: { database: "etcd", action: "grant", alias: -1n, ttlMs: 1 },
 };
 
 const KINDS = MUTATION.shape.kind === "record" ? MUTATION.shape.fields.kind : undefined;
