@@ -114,7 +114,8 @@ export const SLICED_SCENARIOS: readonly Scenario[] = [
     c.snapshot(1);
     c.heal();
     c.until("node 3 stops deleting", () => !c.store.isApplying(3));
-    c.expect("a snapshot has interrupted node 3", c.snapshotIndex(3) > 0);
+    c.expect("a snapshot has interrupted node 3", c.digest(3) === c.digest(1));
+    c.until("node 3 has published that snapshot", () => c.snapshotIndex(3) > 0);
     expectSameStates(c);
     expectCounts(1);
   }),

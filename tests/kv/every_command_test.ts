@@ -26,7 +26,10 @@ Deno.test("a token may send each command for its own keys, and for no others (sr
     ) !==
       undefined;
   };
-  const own = isDeniedFor([{ database: "", prefix: bytes("k") }, { database: "db", prefix: bytes("") }]);
+  const own = isDeniedFor([
+    { database: "", prefix: bytes("k") },
+    ...["db", "etcd"].map((database) => ({ database, prefix: bytes("") })),
+  ]);
   const other = isDeniedFor([{ database: "", prefix: bytes("z") }]);
   assertEquals(namesWhere(own), ["advanceVersion", "recordBackup"]);
   // Lease commands name no key. The store checks their owner (tests/auth/ownership_test.ts).

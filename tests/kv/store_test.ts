@@ -1,6 +1,6 @@
 import { assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import fc from "../support/fast_check.ts";
-import { decodeMembership, encodeMembership, type Entry, type Member } from "../../packraft/mod.ts";
+import { encodeMembership, type Entry, type Member } from "../../packraft/mod.ts";
 import { Store } from "../../src/kv/mod.ts";
 import type { Command } from "../../src/kv/mod.ts";
 import { bytes, createEntry, put, remove, summarizeResult } from "../support/kv/commands.ts";

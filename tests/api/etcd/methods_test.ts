@@ -20,7 +20,7 @@ function createNode() {
     createHeader: (revision: number) => revision,
     report: { configuration: { members: [] } },
   };
-  const context = { etcd, member, caller: { store }, protocol: GRPC };
+  const context = { etcd, member, caller: { store, identity: store.identity }, protocol: GRPC };
   const call = async (name: string): Promise<Init> => {
     const method = [...MAINTENANCE_METHODS, ...LEASE_METHODS].find((each) =>
       each.name === name

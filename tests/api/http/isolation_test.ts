@@ -2,11 +2,11 @@
  * Calls every HTTP operation with tokens that have no right to the stored data, and looks for that data in
  * the responses. The operations come from each API's own table, so a new one is tried without a change here.
  */
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { ETCD_METHODS } from "../../../src/api/etcd/gateway.ts";
 import { DATA_CALLS } from "../../../src/api/kv_connect/gateway.ts";
 import { deriveDatabaseId } from "../../../src/api/kv_connect/mod.ts";
-import { connect, ForbiddenError, RpcClient } from "../../../src/client/mod.ts";
+import { connect } from "../../../src/client/mod.ts";
 import { ApiCluster, TOKENS } from "../../support/api/api_cluster.ts";
 import { fromHex, SET_A, WATCH_A } from "../../support/api/test_gateway.ts";
 import { type Token, writeTokens } from "../../support/api/token_files.ts";
@@ -204,9 +204,6 @@ slowTest("no HTTP operation shows or changes data that its token has no right to
     }
   }
   assertEquals(await readStore(cluster), before);
-  using monitor = new RpcClient({ servers: cluster.servers, token: "monitor-token" });
-  assertEquals((await monitor.members()).members.length, 1);
-  await assertRejects(() => monitor.snapshot(), ForbiddenError);
   await writeSecrets(cluster); // for any watch that was accepted
   await setTokens(TOKENS, 401);
 

@@ -316,6 +316,7 @@ browserTest(
       ...TOKENS.filter(({ name }) => name !== "shop"),
       { name: "users", role: "write", token: "users-token", prefix: ["users"] },
       { name: "tuples", role: "write", token: "tuples-token", prefix: [] },
+      { name: "monitor", role: "monitor", token: "monitor-token" },
     ]);
     await page.locator(".sign-in").getByRole("alert").waitFor();
 
@@ -331,6 +332,10 @@ browserTest(
       assertEquals((await client.database("default").get(["users", name]))?.data, { age: 36 });
       await press(page, "Sign out");
     }
+
+    await signIn(page, "monitor-token");
+    await page.getByText("monitoring only").waitFor();
+    assertEquals(await page.getByRole("navigation", { name: "Views" }).count(), 0);
   },
 );
 

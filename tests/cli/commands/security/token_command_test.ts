@@ -95,7 +95,9 @@ tokenTest(
       (await run("token", ...words, "--config", config)).exitCode;
     assertEquals(await runForExitCode("add", "a"), 2);
     assertEquals(await runForExitCode("add", "a", "--role", "root"), 2);
-    assertEquals(await runForExitCode("add", "a", "--role", "admin", "--db", "db"), 2);
+    for (const role of ["admin", "monitor"]) {
+      assertEquals(await runForExitCode("add", "a", "--role", role, "--db", "db"), 2);
+    }
     assertEquals(await runForExitCode("add", "a", "--role", "read", "--db", "db", "--prefix", "[text"), 2);
     assertEquals(await runForExitCode("add", "a", "--role", "read", "--prefix", "[oops"), 2);
     assertEquals(await runForExitCode("add", "a", "--role", "read", "--prefix", "[9007199254740993]"), 2);
