@@ -24,7 +24,7 @@ const SEARCHED = environmentVariable("DRAFTY_ALL_MUTANTS") ? MUTANTS : SAMPLE;
  */
 const KILLING_SEEDS: Readonly<Record<string, number>> = {
   "acknowledgement-kept": 8,
-  "atomic-partly-applied": 3,
+  "atomic-partly-applied": 6,
   "batch-split-in-transit": 3,
   "candidate-ignores-leader": 4,
   "changes-before-own-commit": 3,
