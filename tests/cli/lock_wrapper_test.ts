@@ -1,12 +1,24 @@
 /** `drafty lock` in this process. `lock_wrapper_slow_test.ts` covers signals and the guard. */
-import { assertEquals, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { RunningProgram } from "../../src/cli/commands/lock/running_program.ts";
 import { EXIT_CODES } from "../../src/cli/errors.ts";
 import { connect } from "../../src/client/mod.ts";
 import { permitted, run } from "../support/cli/capture.ts";
+import { errorResponse } from "../support/client/fake_server.ts";
+import { slowTest } from "../support/slow.ts";
 import { StoreCluster } from "../support/client/store_cluster.ts";
 
 const { isAllowed, named } = await permitted("net", "read", "env", "run");
+
+/** Calls `act` once the lock is held and its program has started. */
+function whenProgramRuns(act: () => void): Disposable {
+  const { exitCode } = RunningProgram.prototype;
+  RunningProgram.prototype.exitCode = function (onWaiting) {
+    act();
+    return exitCode.call(this, onWaiting);
+  };
+  return { [Symbol.dispose]: () => RunningProgram.prototype.exitCode = exitCode };
+}
 
 // The lock is lost at 85% of the TTL, so the program is killed at 95%, before another holder can start.
 Deno.test(named("a program that has lost its lock gets a tenth of the TTL to exit"), {
@@ -14,13 +26,10 @@ Deno.test(named("a program that has lost its lock gets a tenth of the TTL to exi
 }, async () => {
   await using cluster = new StoreCluster();
   using cleanup = new DisposableStack();
-  const { exitCode, terminate } = RunningProgram.prototype;
-  cleanup.defer(() => void Object.assign(RunningProgram.prototype, { exitCode, terminate }));
+  const { terminate } = RunningProgram.prototype;
+  cleanup.defer(() => void Object.assign(RunningProgram.prototype, { terminate }));
   const gracePeriodsMs: number[] = [];
-  RunningProgram.prototype.exitCode = function (onWaiting) {
-    cluster.pass(1_500); // the program has started, and now its lease expires
-    return exitCode.call(this, onWaiting);
-  };
+  cleanup.use(whenProgramRuns(() => cluster.pass(1_500))); // the lease expires
   RunningProgram.prototype.terminate = function (graceMs) {
     gracePeriodsMs.push(graceMs);
     return terminate.call(this, graceMs);
@@ -57,4 +66,40 @@ Deno.test(named("a holder that has passed no value is called another client"), {
   );
   assertStringIncludes(err, `held by another client (fencing token ${fencingToken})`);
   assertStringIncludes(err, "waiting for a: held by another client\n");
+});
+
+Deno.test(named("a program that may not be signalled is reported as running on"), {
+  ignore: !isAllowed || Deno.build.os === "windows",
+}, async () => {
+  await using cluster = new StoreCluster();
+  using cleanup = new DisposableStack();
+  cleanup.adopt(Deno.kill, (kill) => Object.assign(Deno, { kill }));
+  Object.assign(Deno, {
+    kill() {
+      throw new Deno.errors.PermissionDenied();
+    },
+  });
+  cleanup.use(whenProgramRuns(() => cluster.pass(1_500))); // the lease expires
+  const { err } = await run(
+    "lock",
+    "a",
+    "--ttl",
+    "1500ms",
+    "--server",
+    cluster.addresses[0]!,
+    "--",
+    "sleep",
+    "60",
+  );
+  assertMatch(err, /not permitted to send SIGTERM to pid \d+, so sleep runs on without the lock/);
+});
+
+slowTest(named("a release that is given up is reported"), async () => {
+  for (const code of ["forbidden", "noLeader"] as const) {
+    await using cluster = new StoreCluster();
+    using _ = whenProgramRuns(() => cluster.intercept = () => errorResponse(code));
+    const result = await run("lock", "a", "--server", cluster.addresses[0]!, "--", "true");
+    assertEquals(result.exitCode, 0, result.err);
+    assertMatch(result.err, /^drafty: .*gave up.* left to expire/m);
+  }
 });

@@ -91,7 +91,8 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
       timeoutMs,
       ttlMs,
     });
-    await using _released = held;
+    await using cleanup = new AsyncDisposableStack();
+    cleanup.defer(() => release(context, held));
     return await runWhileHeld(context, { held, graceMs: ttlMs * GRACE_FRACTION }, { program, args }, signals);
   } catch (error) {
     if (signals.exitCode !== undefined) return signals.exitCode;
@@ -111,6 +112,18 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
   }
 }
 
+/** Says why the lock stays taken if it cannot be released, since the next holder then has to wait. */
+async function release({ io, calls, showClientWarnings }: ClientContext, held: Lock): Promise<void> {
+  showClientWarnings((line) => io.err(`${line}\n`)); // the client reports a release that the cluster rejects
+  await held.release();
+  // In an outage the client would keep trying, but this process is about to exit.
+  if (calls.leasesToRevokeOnClose.size > 0) {
+    io.err(
+      `drafty: gave up releasing ${held.name}: the cluster is unavailable, so the lock is left to expire\n`,
+    );
+  }
+}
+
 /** The text is empty unless the holder has passed the `value` option. */
 function describeHolder({ text }: LockHolder): string {
   return text === "" ? "another client" : text;
@@ -123,7 +136,14 @@ async function runWhileHeld(
   signals: SignalRelay,
 ): Promise<number> {
   const guard = startGuard();
-  const running = new RunningProgram(start({ program, args }, held.fencingToken, guard), guard);
+  const child = start({ program, args }, held.fencingToken, guard);
+  const running = new RunningProgram(child, guard, (signal, pids) => {
+    const outcome = held.signal.aborted ? "runs on without the lock" : "runs on";
+    io.err(
+      `drafty: not permitted to send ${signal} to pid ${pids.join(", ")}, so ${program} ${outcome}; ` +
+        "run drafty lock as the same user as its program\n",
+    );
+  });
   signals.forwardTo((signal) => running.forward(signal));
   let termination: Promise<void> | undefined;
   const terminate = () => {

@@ -74,12 +74,16 @@ export async function findLiveProcesses(pids: readonly number[], marker?: string
   }
 }
 
-export function killAll(pids: readonly number[], signal: Deno.Signal): void {
+/** Returns the processes that this user may not signal, such as those that `sudo` has started. */
+export function killAll(pids: readonly number[], signal: Deno.Signal): number[] {
+  const denied = [];
   for (const pid of pids) {
     try {
       Deno.kill(pid, signal);
-    } catch {
-      // Already exited.
+    } catch (error) {
+      // Any other error means that the process has already exited.
+      if (error instanceof Deno.errors.PermissionDenied) denied.push(pid);
     }
   }
+  return denied;
 }

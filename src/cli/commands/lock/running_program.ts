@@ -14,9 +14,13 @@ const QUIET_POLLS = 10;
 /** An older list of pids is not carried over to the next signal: the pids may have been reused. */
 const MAX_PID_AGE_MS = 5_000;
 
+/** Receives the processes that this user was not permitted to signal. They keep running. */
+type DeniedListener = (signal: Deno.Signal, pids: readonly number[]) => void;
+
 export class RunningProgram {
   readonly #child: Deno.ChildProcess;
   readonly #guard: ProcessGuard;
+  readonly #onDenied: DeniedListener;
   /** The processes to signal: the program or, after it dies, its orphans. */
   #roots: readonly number[];
   /** The signals forwarded so far. `#knownPids` holds the process tree from just before they were sent. */
@@ -27,7 +31,8 @@ export class RunningProgram {
   #terminating: readonly number[] = [];
   #forwarding = Promise.resolve();
 
-  constructor(child: Deno.ChildProcess, guard: ProcessGuard) {
+  constructor(child: Deno.ChildProcess, guard: ProcessGuard, onDenied: DeniedListener) {
+    this.#onDenied = onDenied;
     this.#guard = guard;
     this.#child = child;
     this.#roots = [child.pid];
@@ -41,7 +46,7 @@ export class RunningProgram {
       this.#knownAtMs = performance.now();
       this.#knownPids = await findLiveProcesses([...this.#roots, ...this.#knownPids]);
       this.#forwarded.add(signal);
-      killAll(this.#roots, signal);
+      this.#signal(this.#roots, signal);
     });
   }
 
@@ -60,7 +65,7 @@ export class RunningProgram {
       this.#forwarded.has(signal) ? this.#knownPids : [],
       this.#guard.marker,
     );
-    killAll(this.#roots, "SIGTERM"); // the background jobs of a shell ignore SIGINT
+    this.#signal(this.#roots, "SIGTERM"); // the background jobs of a shell ignore SIGINT
     for (let polls = 1; this.#roots.length > 0; polls++) {
       this.#updateGuard();
       if (polls === QUIET_POLLS) onWaiting(this.#roots);
@@ -75,12 +80,17 @@ export class RunningProgram {
     const deadline = new Promise((resolve) => setTimeout(resolve, graceMs));
     this.#terminating = await processTree(...this.#roots);
     this.#updateGuard();
-    killAll(this.#terminating, "SIGTERM");
+    this.#signal(this.#terminating, "SIGTERM");
     await deadline;
     const known = [...this.#terminating, ...this.#roots];
     killAll(known, "SIGSTOP"); // prevents forks while new descendants are listed
     await this.#guard.kill();
     killAll(await processTree(...known), "SIGKILL"); // in case the guard itself was killed
+  }
+
+  #signal(pids: readonly number[], signal: Deno.Signal): void {
+    const denied = killAll(pids, signal);
+    if (denied.length > 0) this.#onDenied(signal, denied);
   }
 
   #updateGuard(): void {
