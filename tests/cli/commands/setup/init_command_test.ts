@@ -16,6 +16,7 @@ directoryTest("init gives a host only its own secrets, and never overwrites them
   golden("configuration", read("node-2/cluster.toml"));
   assertEquals(list("node-2"), ["cluster.toml", "node", "tls", "tokens.toml"]);
   assertEquals(list("node-2/tls"), ["ca.pem", "node-2.key", "node-2.pem"]);
+  assert(read(".gitignore").endsWith("\n*\n"));
   const token = read("admin/admin.token");
   assert(!read("node-2/tokens.toml").includes(token.trim()));
   assertEquals((Deno.statSync(`${directory}/admin/admin.token`).mode ?? 0) & 0o777, 0o600);
