@@ -167,6 +167,7 @@ export {
   pickReadOptions,
   pickWriteOptions,
   type ReadOptions,
+  roundUp,
   suggestOption,
   validateOptions,
   WRITE_OPTIONS,

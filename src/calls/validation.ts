@@ -176,6 +176,11 @@ export function checkInteger(name: string, value: number, min: number, max = Num
   throw new RequestError(`${name} must be an integer from ${min} to ${max}, got ${formatValue(value)}`);
 }
 
+/** A TTL with jitter is rarely an integer. A value that is not a number is returned for its check to reject. */
+export function roundUp(value: number): number {
+  return typeof value === "number" ? Math.ceil(value) : value;
+}
+
 /** Formats a value as it is written in code, to distinguish "1" and 1n from 1. */
 export function formatValue(value: unknown): string {
   if (typeof value === "bigint") return `${value}n`;

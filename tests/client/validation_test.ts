@@ -241,3 +241,16 @@ Deno.test("every public method names itself in its errors, once", async () => {
 Deno.test("missing addresses are blamed on the environment variable that they usually come from", async () => {
   await assertRejects(() => connect(undefined as never), RequestError, "environment variable");
 });
+
+Deno.test("common mistakes in a transaction are explained", async () => {
+  const entry = { key: ["k"], versionstamp: null } as never;
+  for (const handle of [store, store.database()]) {
+    assertThrows(() => handle.atomic().check(entry, undefined as never), RequestError, "check(entry.key,");
+  }
+  assertThrows(() => store.database().atomic().delete(entry), RequestError, "got an object");
+  const [writes, checks] = [store.atomic(), store.atomic()];
+  for (let i = 0; i < 1_001; i++) writes.delete("k");
+  for (let i = 0; i < 101; i++) checks.check("k", null);
+  await assertRejects(() => writes.commit(), RequestError, "at most 1000 writes, got 1001; split it");
+  await assertRejects(() => checks.commit(), RequestError, "at most 100 checks, got 101; split it");
+});

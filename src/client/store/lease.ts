@@ -10,6 +10,7 @@ import {
   formatCause,
   LeaseLostError,
   RejectedError,
+  roundUp,
   toRejectedError,
 } from "../../calls/mod.ts";
 import { MAX_TIMEOUT_MS } from "../options.ts";
@@ -111,7 +112,8 @@ export class RenewingLease implements Lease {
     purpose: LeasePurpose,
     options: LeaseOptions = {},
   ): Promise<RenewingLease> {
-    const { ttlMs = DEFAULT_TTL_MS, ...callOptions } = options;
+    const { ttlMs: requestedTtlMs = DEFAULT_TTL_MS, ...callOptions } = options;
+    const ttlMs = roundUp(requestedTtlMs);
     checkInteger("ttlMs", ttlMs, MIN_TTL_MS, MAX_TIMEOUT_MS);
     // Measure from before the request, because the cluster starts the TTL before the response arrives.
     const sinceMs = calls.platform.now();

@@ -546,3 +546,12 @@ virtualTest(
     }
   },
 );
+
+virtualTest("a TTL with a fraction is rounded up", async (client) => {
+  await client.put("k", "v", { ttlMs: 60_000.25 });
+  assertAlmostEquals((await client.get("k"))!.ttlMs!, 60_000, 10);
+  assertEquals((await client.lease({ ttlMs: 5_000.25 })).ttlMs, 5_001);
+  for (const ttlMs of [0, -0.5, NaN, "1" as never]) {
+    await assertRejects(() => client.put("k", "v", { ttlMs }), RequestError, "ttlMs");
+  }
+});
