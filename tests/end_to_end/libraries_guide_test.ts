@@ -1,11 +1,11 @@
-/** Runs the programs of docs/guides/recipes.md with the versions that it installs. */
+/** Runs the Keyv and unstorage programs of docs/guides/recipes.md with the versions that it installs. */
 import { assertEquals } from "@std/assert";
 import { programProblem, testOnProcesses } from "../support/registration.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
 import { installNpmClient, run } from "../support/api/kv_clients.ts";
 import { readCodeBlocks } from "../support/processes/sandbox.ts";
 
-/** The clock is frozen, so that no window or TTL ends by accident. */
+/** The clock is frozen, so that no TTL ends by accident. */
 const PRELUDE = `import assert from "node:assert/strict";
   let nowMs = Date.now();
   Date.now = () => nowMs;`;
@@ -35,22 +35,12 @@ const CHECKS = {
     assert.deepEqual(await storage.getKeys(), ["user:1"]);
     await storage.clear();
     assert.deepEqual([await storage.getKeys(), (await kv.get(["other", "user"])).value], [[], 1]);`,
-  "rate-limiter-flexible": `
-    const admitted = await Promise.all(Array(30).fill("bob").map(admit));
-    assert.equal(admitted.filter(Boolean).length, 2);
-    const pastKey = windowEnd() + ":ada";
-    nowMs += 120_000;
-    await assert.rejects(limiter.consume(pastKey), RateLimiterRes, "the adapter now resets its counters");
-    assert(await admit("ada"));
-    await etcd.put("rate:api:1:ada").value("another limiter's");
-    await prune();
-    assert.deepEqual(await etcd.getAll().prefix("rate:").keys(), ["rate:api:1:ada", "rate:login:" + windowEnd() + ":ada"]);`,
 };
 
 const readBlock = (heading: string, language: string) =>
   readCodeBlocks("guides/recipes", heading, language)[0]!;
 
-testOnProcesses("Keyv, unstorage and rate-limiter-flexible work as the guide shows", async () => {
+testOnProcesses("Keyv and unstorage work as the guide shows", async () => {
   await using cluster = new HttpCluster(1);
   await cluster.start(1);
   const packages = Object.keys(CHECKS).flatMap((heading) =>

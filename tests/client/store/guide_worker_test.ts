@@ -1,6 +1,6 @@
-/** Runs the client guide's "worker in a container" through a shutdown, on virtual time. */
+/** Runs the application guide's "worker in a container" through a shutdown, on virtual time. */
 import { assertAlmostEquals, assertEquals } from "@std/assert";
-import GUIDE from "../../../docs/guides/client.md" with { type: "text" };
+import GUIDE from "../../../docs/guides/applications.md" with { type: "text" };
 import { VirtualHost, type VirtualStore, virtualTest } from "../../support/client/virtual_store.ts";
 
 /** Starts the worker as a process of its own. Its `fetch` never settles, and ignores its signal. */

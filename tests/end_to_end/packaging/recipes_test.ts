@@ -8,7 +8,6 @@ import { admit } from "../../../examples/recipes/rate_limiter.ts";
 import { discover, register } from "../../../src/recipes/discovery.ts";
 import { submit, work } from "../../../examples/recipes/work_queue.ts";
 import { QuotaExceededError } from "../../../src/client/mod.ts";
-import CLIENT_GUIDE from "../../../docs/guides/client.md" with { type: "text" };
 import { type Client, connect, createClient } from "../../../mod.ts";
 import { startTestCluster } from "../../../testing.ts";
 import { HttpCluster } from "../../support/api/http_node.ts";
@@ -331,7 +330,7 @@ async function checkConfigs(client: Client): Promise<void> {
 }
 
 async function checkUniqueJobs(client: Client): Promise<void> {
-  const source = /^async function enqueueOnce[^]*?^}/m.exec(CLIENT_GUIDE)?.[0];
+  const source = /^async function enqueueOnce[^]*?^}/m.exec(GUIDE)?.[0];
   const enqueueOnce = new Function("client", `return ${source}`)(client);
   const calls = [["digests", "ada", 600_000], ["invoices", "ada", 600_000], ["digests", "ada", 300_000]];
   assertEquals(await Array.fromAsync(calls, (args) => enqueueOnce(...args)), [true, true, false]);
