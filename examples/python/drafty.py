@@ -107,8 +107,9 @@ class Client:
         self.pid = os.getpid()
 
     def detect_fork(self):
-        """A child of fork() inherits its parent's client id and socket, and needs its own. With a shared id, the
-        cluster would drop a write as a duplicate. With a shared socket, one process would read another's response."""
+        """A child of fork() inherits its parent's client id and socket, and needs its own. With a shared id,
+        the cluster would drop a write as a duplicate. With a shared socket, one process would read another's
+        response."""
         if self.pid != os.getpid():
             self.close()
             self.start_session()

@@ -176,7 +176,7 @@ export function checkInteger(name: string, value: number, min: number, max = Num
   throw new RequestError(`${name} must be an integer from ${min} to ${max}, got ${formatValue(value)}`);
 }
 
-/** A TTL with jitter is rarely an integer. A value that is not a number is returned for its check to reject. */
+/** A TTL with jitter is rarely an integer. Anything but a number is returned unchanged, to be rejected. */
 export function roundUp(value: number): number {
   return typeof value === "number" ? Math.ceil(value) : value;
 }

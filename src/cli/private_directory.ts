@@ -5,7 +5,7 @@
  * @module
  */
 
-/** Creates a directory that only its owner can read, and that git ignores. An existing one is left as it is. */
+/** Creates a directory that only its owner can read, and that git ignores. Does nothing if it exists. */
 export function createPrivateDirectory(path: string): void {
   if (exists(path)) return;
   Deno.mkdirSync(path, { recursive: true, mode: 0o700 });

@@ -52,8 +52,8 @@ export function runSyncAs<Result>(operation: string, body: () => Result): Result
 }
 
 /**
- * Runs the body of a method that returns a generator, and names that generator's errors too. The result pauses
- * whenever the time slice is over, and passes each item through `convert`.
+ * Runs the body of a method that returns a generator, and names that generator's errors too. The result
+ * pauses whenever the time slice is over, and passes each item through `convert`.
  */
 export function iterateAs<Item>(
   operation: string,

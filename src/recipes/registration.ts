@@ -1,7 +1,7 @@
 /**
- * The loop behind `register()`. A key on a lease disappears when its process crashes, as it should. But a lease
- * is also lost for good in a long outage, a partition or a freeze. So the loop checks once a second that the
- * key is on a live lease, and otherwise puts it on a new one.
+ * The loop behind `register()`. A key on a lease disappears when its process crashes, as it should. But a
+ * lease is also lost for good in a long outage, a partition or a freeze. So the loop checks once a second
+ * that the key is on a live lease, and otherwise puts it on a new one.
  *
  * @module
  */

@@ -71,8 +71,8 @@ export interface ClientPlatform {
    */
   connect(address: ServerAddress, signal: AbortSignal, tls?: ServerCheck): Promise<ByteStream>;
   /**
-   * Resolves after the event loop has run its due timers and read its sockets. Without it, a loop over results
-   * never pauses, which suits a simulated clock.
+   * Resolves after the event loop has run its due timers and read its sockets. Without it, a loop over
+   * results never pauses, which suits a simulated clock.
    */
   yieldToEventLoop?(): Promise<void>;
   /** A hint that the client is busy, so that optimizations with a high startup cost are worth loading. */
