@@ -112,8 +112,10 @@ for (
       }
       assertEquals(cluster.appendUnder(2, "under an old leader"), "unknownCommand");
       assertEquals(cluster.appendUnder(1, "under a new leader"), "levelTooLow");
-      cluster.startWith(2, NEW);
       const { world } = cluster;
+      // The network duplicates requests. A late copy of a rejected one would succeed after the upgrade.
+      world.advance(world.settings.network.replayUpToMs + world.settings.network.straggleUpToMs);
+      cluster.startWith(2, NEW);
       assert(world.advanceUntil(() => cluster.raisedOn === 3, 30_000), "the level is not raised");
       assertEquals(cluster.appendUnder(2, "a"), "done");
       cluster.startWith(1, NEW); // replays its log
