@@ -76,8 +76,8 @@ export class AtomicFile {
   }
 
   /**
-   * Fsyncs and closes the file, and gives it a second temporary name. That rename shows that the directory can
-   * still be changed, to a caller that could not recover if `publish` were blocked.
+   * Fsyncs and closes the file, and gives it a second temporary name. A caller that could not recover from a
+   * blocked `publish` learns from this rename whether the directory can still be changed.
    */
   *prepare(suffix: string): DiskTask {
     yield* this.#renameTo(this.#finalPath + suffix);

@@ -46,7 +46,8 @@ export function respondToBackup(
   return resultPages(function* () {
     const { id: node, log, lastApplied, currentTerm } = raft.view();
     const { lastApplied: index, machineName } = store;
-    // While a peer's snapshot is being published, the log lacks its entry. A restore only needs an upper bound.
+    // While a peer's snapshot is being published, the log lacks its last entry. Restoring a backup only
+    // needs an upper bound for the term.
     const term = index > lastApplied ? currentTerm : log.termAt(index) ?? 0;
     const source = { clusterId, clusterUid: raft.committedConfiguration.clusterUid, machineName, node };
     const pages = store.snapshotPages();

@@ -12,7 +12,7 @@ import { ApiError } from "./api.js";
 /**
  * @typedef {object} App what every view receives
  * @property {Identity} identity
- * @property {boolean} hasStore false with a custom state machine, and for a monitor, which may not read the store
+ * @property {boolean} hasStore false with a custom state machine, and for a monitor, which may not read keys
  * @property {Overview} overview
  * @property {URLSearchParams} query the view's parameters in the URL
  * @property {boolean} paused whether the store cannot be read, for lack of a leader
