@@ -4,6 +4,7 @@
  * The real runtime (denort) would have to be downloaded. Any executable can replace it, since the binary is
  * only inspected.
  */
+import { writeScript } from "../../../tools/build.ts";
 import { VARIABLES } from "../../../tools/permissions.ts";
 import { assertEquals, assertGreater, assertMatch, assertStringIncludes } from "@std/assert";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
@@ -71,10 +72,25 @@ testOnProcesses("the build falls back to a script if the compiled program is not
   }
 }, processProblem ?? (await exists(STAND_IN) ? undefined : `needs ${STAND_IN}`));
 
+testOnProcesses(
+  "the launcher leaves a user's variable alone, for the programs that drafty runs",
+  async () => {
+    const script = await Deno.makeTempFile({ prefix: "drafty-launcher-" });
+    try {
+      await writeScript(script, 'new Deno.Command("printenv", { args: ["D"] }).spawn();', Deno.execPath());
+      const { stdout } = await new Deno.Command(script, { env: { D: "mine" } }).output();
+      assertEquals(new TextDecoder().decode(stdout), "mine\n");
+    } finally {
+      await Deno.remove(script);
+    }
+  },
+);
+
 /** Launcher failures must not use Deno's exit code 1, which drafty uses for "key not found". */
 async function assertLauncherFailures(folder: string): Promise<void> {
   const inDeletedDirectory = `mkdir gone && cd gone && rmdir ../gone && ../drafty client get k`;
-  const withoutDeno = `sed "2s|D='[^']*'|D=/nowhere/deno|" drafty > moved; PATH=/usr/bin:/bin sh moved help`;
+  const withoutDeno =
+    `sed "2s|_deno='[^']*'|_deno=/nowhere/deno|" drafty > moved; PATH=/usr/bin:/bin sh moved help`;
   for (const script of [inDeletedDirectory, withoutDeno]) {
     const { code, stderr } = await new Deno.Command("sh", { args: ["-c", script], cwd: folder }).output();
     const message = new TextDecoder().decode(stderr);
