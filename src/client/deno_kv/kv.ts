@@ -137,7 +137,8 @@ export class Kv implements Disposable {
    * await kv.atomic().set(["users", 1], "Ada").sum(["userCount"], 1n).commit();
    * ```
    */
-  atomic(): AtomicOperation {
+  atomic(options?: never): AtomicOperation {
+    validateKvOptions("atomic()", options, []);
     return this.#atomic("kv.commit");
   }
 

@@ -54,6 +54,7 @@ Deno.test("a fence names a lock of the transaction's database, and is never igno
   for (const invalid of [null, { lock: "a" }, { ...fence, fencing_token: "" }, { ...fence, ttl: 1 }]) {
     await assertInvalid(JSON.stringify({ fence: invalid }));
   }
+  await assertInvalid(JSON.stringify({ checks: [{ key: "k", version: null, fence }] }));
 });
 
 Deno.test("--ttl accepts days", async () => {

@@ -147,6 +147,10 @@ kvTest("a fence is rejected, although other unknown options are ignored", async 
   const options = { fence: {} } as never;
   await assertRejects(() => kv.set(["a"], 1, options), TypeError, "fence");
   await assertRejects(() => kv.atomic().set(["a"], 1).commit(options), TypeError, "fence");
+  assertThrows(() => kv.atomic(options), TypeError, "fence");
+  for (const method of ["sum", "min", "max"] as const) {
+    assertThrows(() => kv.atomic()[method](["a"], 1n, options), TypeError, "fence");
+  }
 });
 
 kvTest("expireIn applies only to set, as in Deno KV", async (kv, cluster) => {
