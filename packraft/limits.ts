@@ -100,7 +100,7 @@ export const MAX_VERSION_BYTES = 64;
 
 /** Maximum size of a database name. */
 export const MAX_DATABASE_NAME_BYTES = 64;
-/** Maximum number of non-empty databases. */
+/** Maximum number of non-empty databases, besides those of queues, locks and etcd. */
 export const MAX_DATABASES = 1_000;
 /** Maximum number of checks in a transaction. */
 export const MAX_CHECKS = 100;

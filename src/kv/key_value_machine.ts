@@ -51,7 +51,7 @@ import { INVALID_COMMAND } from "./results.ts";
 import { KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES, MAX_BACKLOG_BYTES } from "./watch/change_log.ts";
 import { WatchSubscription } from "./watch/subscription.ts";
-import { Watches } from "./watch/watches.ts";
+import { checkWatchable, Watches } from "./watch/watches.ts";
 import { andThen, type CommandWork } from "./work.ts";
 import { assessQueues, type QueueMetrics, reportQueues } from "./queue_monitoring.ts";
 import { readSmallClaim } from "./queue_reads.ts";
@@ -379,6 +379,7 @@ export class KeyValueMachine implements StateMachine {
     const { watch } = STORE_QUERIES;
     if (query[0] === OPCODE_MARKER && query[1] === watch.number) {
       let fields = readFields(watch.schema, query);
+      checkWatchable(fields);
       const version = this.#uncheckedState.now.index;
       // A watch from now on must not get the second half of a command.
       if (this.slicer.isPaused && fields.afterVersion === 0 && !fields.minRevision) {

@@ -37,5 +37,6 @@ export {
   computeEntryBytes,
   DATABASE_OVERHEAD_BYTES,
   LEASE_OVERHEAD_BYTES,
+  SPARED_HISTORY_FRACTION,
 } from "./quota.ts";
 export { Heap } from "./expiry/heap.ts";

@@ -24,6 +24,8 @@ export const LEASE_OVERHEAD_BYTES = 512;
 export const DATABASE_OVERHEAD_BYTES = 48 * 1024;
 /** How far history may exceed the quota after deletes, whose undo records are larger than what they free. */
 export const MAX_HISTORY_EXCESS_FRACTION = 0.25;
+/** An undo log below this part of the quota is evicted only once no larger one is left. */
+export const SPARED_HISTORY_FRACTION = 0.01;
 
 /** No other result starts with this byte. */
 const QUOTA_MARKER = 0xff;

@@ -157,7 +157,7 @@ export class QueueConsumer<T> {
   #relistAtMs = Infinity;
   /** The claims whose handler is running or about to start. */
   readonly #held = new Set<Claim<T>>();
-  /** The outcomes that the cluster has yet to confirm. */
+  /** The outcomes that the cluster has yet to confirm, and the renewals that the last command deferred. */
   readonly #outcomes: Update<T>[] = [];
   /** The last command, if its messages are not among the held claims yet. */
   #unread: QueueCommandResult | undefined;
@@ -367,8 +367,8 @@ export class QueueConsumer<T> {
     const sentMs = this.#calls.platform.now();
     const renews = this.#held.size === 0 || sentMs >= this.#renewAtMs;
     const outcomeCount = this.#outcomes.length;
-    const updates = [...this.#outcomes];
-    if (renews) { for (const claim of this.#held) updates.push(createUpdate(claim, "extend")); }
+    const renewals = renews ? Array.from(this.#held, (claim) => createUpdate(claim, "extend")) : [];
+    const { updates, deferred } = deferRepeatedMessages([...this.#outcomes, ...renewals]);
     // Urgent, or claims could lapse while the command waits behind this client's bulk writes.
     const options = { urgent: true, timeoutMs: COMMAND_TIMEOUT_MS, signal: this.#finished.signal };
     const idle = { consumer: this.#id, idleMs: IDLE_MS, idleVersion: this.#idleVersion };
@@ -377,7 +377,7 @@ export class QueueConsumer<T> {
     );
     this.#idleVersion = result.count < wanted.limit ? result.version : 0;
     this.#relistAtMs = sentMs + IDLE_MS / 2;
-    this.#outcomes.splice(0, outcomeCount);
+    this.#outcomes.splice(0, outcomeCount, ...deferred);
     if (renews) this.#renewAtMs = sentMs + this.#ttlMs / RENEWALS_PER_TTL;
     if (result.hasReady) this.#readyVersion = Math.max(this.#readyVersion, result.version);
     else this.#emptyVersion = result.version;
@@ -624,6 +624,21 @@ function createUpdate<T>(
   details?: UpdateDetails,
 ): Update<T> {
   return { action, id: source.record.id, claim: source.version, error: "", source, ...details };
+}
+
+/**
+ * A command may name a message only once, but a consumer can have both a lapsed and a new claim on it. Each
+ * message's first update is sent now, and its others are deferred to the following commands.
+ */
+function deferRepeatedMessages<T>(all: Update<T>[]): { updates: Update<T>[]; deferred: Update<T>[] } {
+  const firsts = new Map<string, Update<T>>();
+  const deferred: Update<T>[] = [];
+  for (const update of all) {
+    const id = `${update.id.version}/${update.id.position}`;
+    if (firsts.has(id)) deferred.push(update);
+    else firsts.set(id, update);
+  }
+  return { updates: [...firsts.values()], deferred };
 }
 
 /** A release leaves the job as it was, so there is nothing to report if it is refused. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { MAX_DATABASES, QUEUE_DATABASE } from "../../../packraft/mod.ts";
+import { ETCD_DATABASE, LOCK_DATABASE, MAX_DATABASES, QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import { hashBytes } from "../../state_machine/mod.ts";
 import type { ExpiryCutoff, Lease } from "../expiry/leases.ts";
 import type { RetainedData } from "./retained_data.ts";
@@ -17,6 +17,11 @@ import type { Watches } from "../watch/watches.ts";
  * recreate one.
  */
 const MAX_EMPTY_BYTES = 64 * 1024;
+/**
+ * These do not count towards the limit of databases. Every application relies on them, and an empty one would
+ * lose its slot. A transaction also opens the queue database when it is too late to fail.
+ */
+const BUILT_IN_DATABASES = [QUEUE_DATABASE, LOCK_DATABASE, ETCD_DATABASE];
 
 export interface Database {
   readonly name: string;
@@ -120,7 +125,7 @@ export class Databases {
   open(name: string): Database | undefined {
     const known = this.get(name);
     if (known !== undefined) return known;
-    if (name !== QUEUE_DATABASE && this.#isFull) {
+    if (!BUILT_IN_DATABASES.includes(name) && this.#isFull) {
       for (const database of this.#named.values()) if (database.entries.size === 0) this.#discard(database);
       if (this.#isFull) return undefined;
     }
@@ -140,9 +145,9 @@ export class Databases {
     return database;
   }
 
-  /** The queue database does not count, so that opening it cannot fail halfway through a transaction. */
   get #isFull(): boolean {
-    return this.#named.size - Number(this.#named.has(QUEUE_DATABASE)) >= MAX_DATABASES;
+    const builtInCount = BUILT_IN_DATABASES.filter((name) => this.#named.has(name)).length;
+    return this.#named.size - builtInCount >= MAX_DATABASES;
   }
 
   /** Drops a named database at version `index` and returns its key count. */

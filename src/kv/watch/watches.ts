@@ -3,13 +3,14 @@
  *
  * @module
  */
-import { ByteReader, type Watch } from "../../../packraft/mod.ts";
+import { ByteReader, QUEUE_DATABASE, type Watch } from "../../../packraft/mod.ts";
+import { QueueKeys } from "../../encodings/mod.ts";
 import type { KeyExpiry } from "../expiry/key_expiry.ts";
 import type { StoreTime } from "../expiry/leases.ts";
 import { type Change, ChangeLog, DROPPED, EXPIRED, SET } from "./change_log.ts";
 import { KeyFilter, WatchIndex } from "./watch_index.ts";
 import { WatchedKeys } from "./watched_keys.ts";
-import { ENCODINGS } from "../engine/entry_records.ts";
+import { ENCODINGS, entryKey } from "../engine/entry_records.ts";
 import {
   type ChangeSource,
   EVENT_KINDS,
@@ -25,6 +26,16 @@ const KEY_BYTES = 192;
 const RANGE_BYTES = 1_024;
 /** Above this count, progress notifications drop from four to two per turnover of the change log. */
 const MANY_WATCHERS = 1_000;
+
+/** Rejects a watch that would silently miss changes, because `DatabaseChanges` does not record them. */
+export function checkWatchable({ database, keys, ranges }: Watch): void {
+  if (database !== QUEUE_DATABASE) return;
+  if (ranges.length === 0 && keys.length > 0 && keys.every(QueueKeys.isWatchable)) return;
+  throw new RangeError(
+    `in the database ${QUEUE_DATABASE}, only a queue's marker and wake keys can be watched; ` +
+      "to follow a queue, poll its stats",
+  );
+}
 
 /** Records the changes of one database and notifies its watchers. */
 export class DatabaseChanges {
@@ -50,6 +61,9 @@ export class DatabaseChanges {
     entry: Uint8Array,
     revisions?: Uint8Array,
   ): void {
+    // Every move of a message and every renewal of its claim rewrites the payload. A few large jobs would
+    // push everybody's changes out of the buffer, so only the keys that wake consumers are recorded.
+    if (this.name === QUEUE_DATABASE && !QueueKeys.isWatchable(entryKey(entry))) return;
     const position = this.#watches.log.add(kind, encoding, this.#nameBytes, hash, version, entry, revisions);
     if (this.#generation !== this.#watches.generation) this.#findIndex();
     if (this.#index !== undefined) this.#index.notify(hash, entry, position);

@@ -41,13 +41,13 @@ testOnLoopback(
       token: "admin-token",
       timeoutMs: WAIT_TIMEOUT_MS,
     });
-    using listings = client.database("drafty.queues").watch();
-    await listings.ready;
+    const countListings = () => client.database("drafty.queues").count();
+    await eventually("the poll's listing", WAIT_TIMEOUT_MS, async () => await countListings() === 1);
     gone.abort();
     await abandoned;
-    // The poll is delisted; its listing does not merely expire.
-    assertEquals((await listings.batches().next()).value?.events[0]?.kind, "deleted");
-    listings.close();
+    // The poll is delisted before its listing would expire, which takes 20 s.
+    await eventually("the delisting", 15_000, async () => await countListings() === 0);
+    assertEquals((await cluster.send("GET /v1/watch?db=drafty.queues")).status, 400);
     await cluster.json("POST /v1/queues/shop/mail/messages", { json: { json: "not for the departed" } });
     assertEquals((await claim({ ttl_ms: 600_000 })).message.attempt, 1);
     await waitForPolls(cluster, 0);

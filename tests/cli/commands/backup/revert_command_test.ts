@@ -170,6 +170,21 @@ testOnLoopback("a revert that evicts its own history continues from the backup t
   assertEquals(await Array.fromAsync(client.list({}), ({ text }) => text), Array(12).fill(value));
 });
 
+testOnLoopback(
+  "a revert saves a backup if it fits only by evicting the histories that are spared",
+  async () => {
+    await using cluster = new Cluster(1, "[storage]\nquota_bytes = 2000000");
+    await using client = await cluster.open();
+    await client.put("filler", new Uint8Array(1_450_000));
+    await client.history.enable();
+    const { revision } = (await client.history.status())!;
+    const atomic = client.atomic();
+    for (let i = 0; i < 101; i++) atomic.set(`k${i}`, "");
+    await atomic.commit();
+    assertMatch((await cluster.run(`revert --prefix k --to ${revision} --yes`)).err, /selects a saved copy/);
+  },
+);
+
 testOnLoopback("a revert from an etcd snapshot changes only its range of the database etcd", async () => {
   await using cluster = new Cluster(1);
   await using client = await cluster.open();
