@@ -17,7 +17,8 @@ import type {
   TxnResponse,
 } from "../../service/mod.ts";
 import type { HttpRequest } from "../../net/http/mod.ts";
-import { etcdError, GrpcError } from "./errors.ts";
+import { requireRole } from "../http/gateway/callers.ts";
+import { etcdError, GrpcError, toGrpcError } from "./errors.ts";
 import * as pb from "./etcd_pb.ts";
 import type { LocalMember } from "./local_member.ts";
 import { defineMethod } from "./method.ts";
@@ -47,8 +48,19 @@ export const KV_METHODS = [
     input: pb.RangeRequestSchema,
     output: pb.RangeResponseSchema,
     readOnly: true,
-    handle: async (request, { etcd, member }, options) =>
-      toRangeResponse(await etcd.range(parseRange(request), options), member),
+    role: "monitor", // the handler rejects a monitor
+    async handle(request, { caller, etcd, member }, options) {
+      try {
+        requireRole(caller, "read");
+        return toRangeResponse(await etcd.range(parseRange(request), options), member);
+      } catch (error) {
+        // `etcdctl endpoint health` reads a key and takes "permission denied" for healthy. Only a node that
+        // can reach a quorum may therefore deny a linearizable read.
+        const isDenied = toGrpcError(error).status === "PermissionDenied";
+        if (isDenied && !request.serializable) await member.confirmQuorum(options.timeoutMs);
+        throw error;
+      }
+    },
   }),
   defineMethod({
     name: "KV/Put",

@@ -1,5 +1,12 @@
 /** What the comparison with etcd does not cover: authentication, limits, backpressure and failures. */
-import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertMatch } from "@std/assert";
+import {
+  assert,
+  assertEquals,
+  assertGreaterOrEqual,
+  assertLess,
+  assertMatch,
+  assertNotEquals,
+} from "@std/assert";
 import { concat } from "@std/bytes";
 import { MIN_MEMORY_BYTES } from "../../../src/config/limits.ts";
 import { etcdError } from "../../../src/api/etcd/errors.ts";
@@ -7,6 +14,7 @@ import { PutRequestSchema } from "../../../src/api/etcd/etcd_pb.ts";
 import { GRPC } from "../../../src/api/etcd/grpc.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
+import { ApiCluster, TOKENS } from "../../support/api/api_cluster.ts";
 import { HttpCluster } from "../../support/api/http_node.ts";
 import { writeTokens } from "../../support/api/token_files.ts";
 import { ALL_KEYS, EtcdClient, type Json } from "../../support/api/etcd_client.ts";
@@ -393,3 +401,21 @@ slowTest(
     assertEquals((await client.grpc("kv/range", { key })).header.revision, "161");
   },
 );
+
+slowTest("without a quorum, a read is not denied, which etcdctl would take for healthy", async () => {
+  await using cluster = await ApiCluster.start(2);
+  await writeTokens(cluster.tokensFile, [...TOKENS, {
+    name: "monitor",
+    role: "monitor",
+    token: "monitor-token",
+  }]);
+  const readHealth = async (as: string, timeout = "20S") => {
+    const call = { as, json: { key: btoa("health") }, headers: { "grpc-timeout": timeout } };
+    return (await cluster.json("POST /v3/kv/range", call)).code;
+  };
+  const denied = etcdError("forbidden").code;
+  await eventually("the new token", WAIT_TIMEOUT_MS, async () => await readHealth("monitor") === denied);
+  assertEquals(await readHealth("shop"), denied);
+  await cluster.stop(2);
+  for (const as of ["monitor", "shop"]) assertNotEquals(await readHealth(as, "200m"), denied, as);
+});
