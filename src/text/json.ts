@@ -37,6 +37,19 @@ const ENUM_FIELDS: ReadonlySet<string> = new Set([
 /** Node ids and log indexes for which 0 means none. */
 const NONE_AT_ZERO: ReadonlySet<string> = new Set(["leader", "votedFor", "transferTo", "oldestWriteIndex"]);
 
+type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
+  ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
+  : Name;
+
+/** The type that `toJsonValue` returns for a `T`. */
+export type Json<T> = T extends readonly (infer Item)[] ? Json<Item>[]
+  : T extends object
+    ? { [Name in keyof T as Name extends "id" ? "node" : SnakeCase<Name>]: JsonField<Name, T[Name]> }
+  : T;
+type JsonField<Name, T> = Name extends "leader" ? T | null
+  : Name extends "role" | "kind" ? SnakeCase<T>
+  : Json<T>;
+
 /** Applies the conventions recursively to an internal value. */
 export function toJsonValue(value: unknown): unknown {
   if (value instanceof Uint8Array) return bytesToJson(value);

@@ -230,5 +230,5 @@ testOnProcesses("key counts leave out the records of queues and locks", async ()
   await client.queue().enqueue("job");
   await using _lock = await client.lock("report");
   assertMatch((await cluster.get(1, "/metrics")).text, /^drafty_keys 2$/m);
-  assertEquals(JSON.parse((await cluster.get(1, "/v1/overview")).text).nodes[0].report.key_count, 2);
+  assertEquals(JSON.parse((await cluster.get(1, "/v1/overview")).text).nodes[0].report.keys, 2);
 });

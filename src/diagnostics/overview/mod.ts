@@ -9,7 +9,6 @@ export type {
   BrokenLink,
   Health,
   LoadSample,
-  LogOverview,
   NodeDetails,
   NodeOverview,
   Overview,

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { FollowerReport, RoleName, TrafficReport, WriteBlock } from "../../../packraft/mod.ts";
+import type { FollowerReport, TrafficReport } from "../../../packraft/mod.ts";
+import type { ReportedStatus } from "../explain/node_status.ts";
 import type { Slowness } from "../explain/slowness.ts";
 import type { Rejection } from "../explain/unreachable_reason.ts";
 
@@ -60,29 +61,21 @@ export interface NodeOverview {
   readonly report: NodeDetails | null;
 }
 
-/** A node's self-reported state. */
-export interface NodeDetails {
-  readonly role: RoleName;
+/** A node's status, and what only the dashboard shows. */
+export interface NodeDetails extends ReportedStatus {
   /** Why the node has this role, as a clause, and for how long. */
   readonly roleReason: string;
   readonly roleMs: number;
-  readonly term: number;
-  readonly leader: number;
-  readonly version: string;
-  readonly uptimeMs: number;
-  readonly log: LogOverview;
+  /** The first entry that has not been compacted. */
+  readonly firstLogIndex: number;
+  readonly snapshotIndex: number;
+  readonly durableIndex: number;
   /** How far it is behind the leader's log as of the previous poll. */
   readonly lagEntries: number;
   /** An upper bound on the staleness of its state; null if unknown. */
   readonly ageMs: number | null;
   /** Whether `ageMs` is abnormally high. */
   readonly isStale: boolean;
-  /** Null if the state machine does not count keys. */
-  readonly keyCount: number | null;
-  readonly dataBytes: number;
-  /** Free disk space; null if unknown. */
-  readonly freeBytes: number | null;
-  readonly writeBlock: WriteBlock;
   /** The duration of recent log writes. */
   readonly diskLatencyMs: number;
   /** The round trip to the leader; null on the leader and without contact. */
@@ -98,17 +91,6 @@ export interface NodeDetails {
   readonly traffic: readonly TrafficReport[];
   /** Replication progress, if it is the leader. */
   readonly followers: readonly FollowerReport[];
-}
-
-/** Log positions, as entry indexes. */
-export interface LogOverview {
-  /** The first entry that has not been compacted. */
-  readonly first: number;
-  readonly snapshot: number;
-  readonly applied: number;
-  readonly committed: number;
-  readonly durable: number;
-  readonly last: number;
 }
 
 export interface BrokenLink {

@@ -8,7 +8,6 @@ import { count, duration, pluralize } from "./format.js";
 
 /**
  * @typedef {import("../api_types.ts").Overview} Overview
- * @typedef {import("../api_types.ts").LogOverview} LogOverview
  * @typedef {import("../api_types.ts").NodeDetails} NodeDetails
  * @typedef {{ first: number, last: number }} IndexRange
  */
@@ -20,9 +19,9 @@ const HEIGHT = 26;
 
 /** The tail of the log, back to the slowest node. @param {Overview} overview @returns {IndexRange} */
 export function visibleRange({ nodes }) {
-  const logs = nodes.flatMap(({ report }) => report === null ? [] : [report.log]);
-  const last = Math.max(1, ...logs.map((log) => log.last));
-  const behind = Math.min(last, ...logs.map(({ applied, durable }) => Math.min(applied, durable)));
+  const reports = nodes.flatMap(({ report }) => report ?? []);
+  const last = Math.max(1, ...reports.map((report) => report.last_log_index));
+  const behind = Math.min(last, ...reports.flatMap((report) => [report.last_applied, report.durable_index]));
   const needed = Math.max(MAX_CELLS, (last - behind) * 1.25);
   // Steps of 1, 2 and 5, so that the scale does not change with every entry.
   const power = 10 ** Math.floor(Math.log10(needed));
@@ -32,8 +31,8 @@ export function visibleRange({ nodes }) {
   return { first: Math.max(1, last - length + 1), last: Math.max(last, Math.min(length, MAX_CELLS)) };
 }
 
-/** @param {LogOverview} log @param {IndexRange} range */
-export function strip(log, range) {
+/** @param {NodeDetails} report @param {IndexRange} range */
+export function strip(report, range) {
   const entries = range.last - range.first + 1;
   const unit = WIDTH / entries;
   /** The right edge of an entry. @param {number} index */
@@ -48,13 +47,13 @@ export function strip(log, range) {
   return h(
     "svg",
     { class: "strip", viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img" },
-    h("title", null, describeLog(log)),
+    h("title", null, describeLog(report)),
     h("rect", { key: "ground", class: "ground", x: 0, y: 3, width: WIDTH, height: HEIGHT - 6, rx: 2 }),
-    bar("last", 0, log.last),
-    bar("durable", 0, log.durable),
-    bar("committed", 0, log.committed),
-    bar("applied", 0, log.applied),
-    bar("snapshot", 0, log.snapshot),
+    bar("last", 0, report.last_log_index),
+    bar("durable", 0, report.durable_index),
+    bar("committed", 0, report.commit_index),
+    bar("applied", 0, report.last_applied),
+    bar("snapshot", 0, report.snapshot_index),
     entries <= MAX_CELLS && h(
       "path",
       {
@@ -82,10 +81,11 @@ export function lag(report) {
   return isBehind(report) ? `last in sync ${duration(age_ms)} ago` : "in sync";
 }
 
-/** For the tooltip and screen readers. @param {LogOverview} log */
-function describeLog({ snapshot, applied, committed, durable, last }) {
-  const kept = snapshot === 0 ? "no snapshot" : `snapshot up to ${snapshot}`;
-  return `last entry ${last}, durable ${durable}, committed ${committed}, applied ${applied}, ${kept}`;
+/** For the tooltip and screen readers. @param {NodeDetails} report */
+function describeLog({ snapshot_index, last_applied, commit_index, durable_index, last_log_index }) {
+  const kept = snapshot_index === 0 ? "no snapshot" : `snapshot up to ${snapshot_index}`;
+  return `last entry ${last_log_index}, durable ${durable_index}, committed ${commit_index}, ` +
+    `applied ${last_applied}, ${kept}`;
 }
 
 /** @param {IndexRange} range */

@@ -27,18 +27,16 @@ export function nodeTable(app) {
     Role: (node) => h("span", { class: `badge ${displayRole(node)}` }, displayRole(node)),
     Log: ({ report, unreachable_reason }) =>
       report === null ? h("span", { class: "error" }, unreachable_reason) : [
-        strip(report.log, range),
+        strip(report, range),
         h(
           "small",
           { class: isBehind(report) ? "error" : "" },
-          `Applied ${count(report.log.applied)} · ${lag(report)}`,
+          `Applied ${count(report.last_applied)} · ${lag(report)}`,
         ),
       ],
     Storage: ({ report }) =>
       report && detailed(
-        report.write_block === "none"
-          ? size(report.data_bytes)
-          : h("b", { class: "error" }, "Writes blocked"),
+        report.write_block === "none" ? size(report.bytes) : h("b", { class: "error" }, "Writes blocked"),
         report.free_bytes !== null && `${size(report.free_bytes)} free`,
       ),
     Latency: ({ report }) => report && latency(report),

@@ -90,9 +90,9 @@ function dataTile({ nodes, leader }) {
   const report = nodes.find(({ node }) => node === leader)?.report ??
     nodes.find(({ report }) => report)?.report;
   if (!report) return tile("Data", "", "–", "No node has reported its size");
-  const { key_count: keys, data_bytes: bytes, log } = report;
+  const { keys, bytes, commit_index } = report;
   const value = keys === null ? size(bytes) : pluralize(keys, "key", "keys");
-  return tile("Data", "", value, `Commit index ${count(log.committed)}`);
+  return tile("Data", "", value, `Commit index ${count(commit_index)}`);
 }
 
 /** @param {Overview} overview */
