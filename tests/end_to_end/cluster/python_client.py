@@ -14,6 +14,16 @@ def emit(**fields):
     print(json.dumps(fields), flush=True)
 
 
+def with_empty_fields(kind, value):
+    """Adds the fields that a vector omits because they are empty. An empty field is encoded as a zero byte."""
+    if isinstance(kind, list):
+        return [with_empty_fields(kind[0], item) for item in value]
+    if not isinstance(kind, dict):
+        return value
+    empty = {name: drafty.read(field, io.BytesIO(b"\0")) for name, field in kind.items() if name not in value}
+    return {**empty, **{name: with_empty_fields(kind[name], field) for name, field in value.items()}}
+
+
 def vectors(path):
     """Runs the vectors through the codec. Reports the number of supported frames and any mismatches."""
     with open(path, encoding="utf-8") as file:
@@ -26,21 +36,7 @@ def vectors(path):
         known += 1
         fields = {key: with_bytes(value) for key, value in vector["message"].items()}
         envelope = {key: with_bytes(value) for key, value in envelope.items()}
-        if name.startswith("Hello"):
-            fields.setdefault("levels", [])
-        if name == "GetRequest":
-            fields.setdefault("database", "")
-        if name == "HelloRequest":
-            fields.setdefault("token", "")
-        if name == "ForwardRequest":
-            fields = {"token": "", "clientHost": "", "certificateName": "", **fields}
-        if name == "StatusResponse":
-            fields = {"machine": "", "machineVersion": "", "usedBytes": 0, "quotaBytes": 0, "warnings": [], **fields}
-            for optional in ("lastBackupMs", "fullestQueuePercent", "failedMessages"):
-                fields.setdefault(optional, 0)
-            fields["configuration"].setdefault("levels", [])
-            for member in fields["configuration"]["members"]:
-                member.setdefault("endpoints", [])
+        fields = with_empty_fields(drafty.MESSAGES[name][1], fields)
         if drafty.encode(name, envelope, fields) != frame:
             problems.append(f"{name}, {vector['name']}: encoding mismatch")
         if drafty.decode(io.BytesIO(frame)) != (name, envelope, fields):
