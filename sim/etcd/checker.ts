@@ -140,7 +140,8 @@ export class EtcdChecker {
     invocation.isAborted = !error.mayHaveTakenEffect;
     checkAborted(invocation);
     const isHeld = this.model.now.elapsedMs < invocation.observed.now.elapsedMs + HOLD_MS;
-    if (isHeld && error.reason === "responseLost" && error.message.includes("compacted")) {
+    const cause = error.reason === "responseLost" ? error.cause as ClientError : undefined;
+    if (isHeld && (cause?.code === "compacted" || cause?.reason === "compacted")) {
       fail(`${describe(invocation)} lost its response to a compaction within ${HOLD_MS} ms`);
     }
   }

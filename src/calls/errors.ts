@@ -30,6 +30,35 @@ export type ClientErrorCode =
   | "slowConsumer";
 
 /**
+ * The facts that a message is built from. Not part of the stable API.
+ *
+ * An error keeps them apart so that another message can be built from them. For example, an operation that
+ * stopped partway reports the problem of its last write, but must not say that nothing was changed.
+ */
+export interface MessageParts {
+  /** What had already taken effect, such as "deleting 250 messages". */
+  readonly done?: string;
+  /** What went wrong. */
+  readonly problem: string;
+  /** Says that the request had no effect. It is left out if `done` is set. */
+  readonly denial?: "nothingChanged" | "nothingWritten";
+  /** What to do about the problem. */
+  readonly advice?: string;
+}
+
+const DENIALS = { nothingChanged: ": nothing was changed", nothingWritten: "; nothing was written" };
+
+function formatMessage({ done, problem, denial, advice }: MessageParts): string {
+  const ending = advice === undefined ? "" : `; ${advice}`;
+  if (done !== undefined) return `stopped partway, after ${done}: ${problem}${ending}`;
+  return problem + (denial === undefined ? "" : DENIALS[denial]) + ending;
+}
+
+function toParts(message: string | MessageParts): MessageParts {
+  return typeof message === "string" ? { problem: message } : message;
+}
+
+/**
  * The base class of all request errors. Check `mayHaveTakenEffect` before repeating a write that is not
  * idempotent.
  *
@@ -52,23 +81,30 @@ export abstract class ClientError extends DraftyError {
    * Whether the write may have been applied despite the error. If false, it never will be. It is true, whatever the
    * class, if an operation of several writes has stopped partway.
    */
-  readonly mayHaveTakenEffect: boolean = false;
+  readonly mayHaveTakenEffect: boolean;
   /** A stable refinement of `code`, such as "alreadyMember". Empty if there is none. */
   readonly reason: string;
   /** The method that failed, such as "put" or "queue.enqueue". Undefined for the abort reason of a lease or job. */
   operation: string | undefined;
-  readonly #detail: string;
+  readonly #parts: MessageParts;
 
   /** `message` must be a single line. */
-  constructor(message: string, reason: string = "") {
-    super(message);
+  constructor(message: string | MessageParts, reason: string = "") {
+    const parts = toParts(message);
+    super(formatMessage(parts));
+    this.mayHaveTakenEffect = parts.done !== undefined;
     this.reason = reason;
-    this.#detail = message;
+    this.#parts = parts;
+  }
+
+  /** The facts that the message was built from. Not part of the stable API. */
+  get parts(): MessageParts {
+    return this.#parts;
   }
 
   /** The message without the operation that was put before it, for a program whose users do not know its code. */
   get detail(): string {
-    return this.#detail;
+    return formatMessage(this.#parts);
   }
 }
 
@@ -184,13 +220,13 @@ export class FailedPreconditionError extends ClientError {
   override readonly code = "failedPrecondition";
   /** Who is responsible for the error. */
   override readonly fault = "cluster";
-  /** True only for a leadership transfer whose target was instructed to campaign and may still win. */
-  override readonly mayHaveTakenEffect: boolean;
+  /** Also true for a leadership transfer whose target was instructed to campaign and may still win. */
+  declare readonly mayHaveTakenEffect: boolean;
 
   /** `message` must be a single line. */
-  constructor(message: string, reason: string = "", mayHaveTakenEffect: boolean = false) {
+  constructor(message: string | MessageParts, reason: string = "", mayHaveTakenEffect: boolean = false) {
     super(message, reason);
-    this.mayHaveTakenEffect = mayHaveTakenEffect;
+    this.mayHaveTakenEffect ||= mayHaveTakenEffect;
   }
 }
 
@@ -314,16 +350,17 @@ export class CompactedError extends ClientError {
   readonly revision: number | undefined;
 
   /** `point` becomes `version` or `revision`. `problem` replaces the first half of the message. */
-  constructor(point: string | number, problem?: string) {
-    super(
-      typeof point === "number"
-        ? `${
-          problem ?? `the history before revision ${point} has been compacted`
-        }; read that revision or a later one`
-        : `${
-          problem ?? `the changes up to version ${point} have been compacted`
-        }; re-read the keys and watch from the version of that read`,
-    );
+  constructor(point: string | number, problem?: string | MessageParts) {
+    const defaults = typeof point === "number"
+      ? {
+        problem: `the history before revision ${point} has been compacted`,
+        advice: "read that revision or a later one",
+      }
+      : {
+        problem: `the changes up to version ${point} have been compacted`,
+        advice: "re-read the keys and watch from the version of that read",
+      };
+    super(problem === undefined ? defaults : { ...defaults, ...toParts(problem) });
     if (typeof point === "number") this.revision = point;
     else this.version = point;
   }

@@ -16,7 +16,7 @@ export {
   type ExpiryOptions,
   versionToCheck,
 } from "./atomic_operation.ts";
-export { asPartlyDone, NOTHING_CHANGED, settleWrites } from "./partial_work.ts";
+export { asPartlyDone, settleWrites } from "./partial_work.ts";
 export { decodeData, Entry, type EntryFields, formatAsText, MAX_DATE_MS } from "./entry.ts";
 export {
   ClaimLostError,
@@ -31,6 +31,7 @@ export {
   formatCause,
   LeaseLostError,
   LockBusyError,
+  type MessageParts,
   NoLeaderError,
   NonRetryableError,
   NoSpaceError,

@@ -6,12 +6,9 @@
  *
  * @module
  */
-import { ClientError } from "./errors.ts";
+import { ClientError, CompactedError, type MessageParts } from "./errors.ts";
 
-/** Says in an error's message that its request had no effect. An operation that stopped partway leaves it out. */
-export const NOTHING_CHANGED = ": nothing was changed";
-/** Like `NOTHING_CHANGED`, for a transaction that the store has rejected. */
-export const NOTHING_WRITTEN = "; nothing was written";
+type ErrorClass = new (message: MessageParts, reason: string) => ClientError;
 
 /**
  * The error for an operation that failed after some of its writes had succeeded. It has the class, code and reason of
@@ -21,16 +18,12 @@ export const NOTHING_WRITTEN = "; nothing was written";
  */
 export function asPartlyDone(error: unknown, done: string): unknown {
   if (!(error instanceof ClientError) || error.mayHaveTakenEffect) return error;
-  const problem = error.detail.replace(NOTHING_CHANGED, "").replace(NOTHING_WRITTEN, "");
-  const message = `stopped partway, after ${done}: ${problem}`;
-  // Skips the subclass's constructor, whose parameters vary. Its fields are copied instead.
-  const copy: ClientError = Reflect.construct(ClientError, [message], error.constructor);
-  return Object.assign(copy, error, {
-    message,
-    operation: undefined,
-    mayHaveTakenEffect: true,
-    cause: error,
-  });
+  const parts = { ...error.parts, done };
+  const partial = error instanceof CompactedError
+    ? new CompactedError(error.revision ?? error.version!, parts)
+    : new (error.constructor as ErrorClass)(parts, error.reason);
+  partial.cause = error;
+  return partial;
 }
 
 /**

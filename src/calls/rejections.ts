@@ -12,7 +12,6 @@ import {
   MAX_NON_ADMIN_LEASES,
 } from "../../packraft/mod.ts";
 import { ClientError, RejectedError, SessionLostError } from "./errors.ts";
-import { NOTHING_WRITTEN } from "./partial_work.ts";
 
 export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], string>> = {
   none: "the store rejected the write",
@@ -49,7 +48,8 @@ export function toRejectedError(
   mutationCount = 1,
 ): RejectedError {
   const position = mutationCount > 1 ? ` (mutation ${mutation + 1})` : "";
-  return new RejectedError(`${REJECTION_MESSAGES[rejection]}${position}${NOTHING_WRITTEN}`, rejection);
+  const problem = REJECTION_MESSAGES[rejection] + position;
+  return new RejectedError({ problem, denial: "nothingWritten" }, rejection);
 }
 
 /** Whether repeating a failed call can succeed. */

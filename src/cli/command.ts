@@ -21,6 +21,8 @@ export interface CommandText<O extends Options = Options> {
   readonly summary: string;
   /** The arguments of the command. `[X]` is optional, and `X...` takes all words that follow. */
   readonly parameters?: readonly string[];
+  /** Whether an argument is a key, value or message. Such data may start with a dash, like an option. */
+  readonly takesData?: boolean;
   /** Overrides the generated usage lines. Omits the leading `drafty`. */
   readonly usage?: readonly string[];
   readonly options: O;

@@ -23,7 +23,6 @@ import {
   encodeCommand,
   encodeQuery,
   ForbiddenError,
-  NOTHING_CHANGED,
   type QueryResult,
   type ReadOptions,
   RequestError,
@@ -195,7 +194,9 @@ export class StoreService extends StoreCalls {
     }
     return new Promise((resolve, reject) => {
       const expire = () =>
-        reject(new TimeoutError(`the write timed out behind earlier ones${NOTHING_CHANGED}`));
+        reject(
+          new TimeoutError({ problem: "the write timed out behind earlier ones", denial: "nothingChanged" }),
+        );
       const finish = (sequence: number, outcome: WriteOutcome, isInDoubt: boolean) => {
         window.finish(sequence, outcome.type === "SubmitResponse", sizeBytes);
         if (outcome.type === "SubmitResponse") return resolve(outcome);

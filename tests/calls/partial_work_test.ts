@@ -8,6 +8,7 @@ import {
   ClientError,
   CompactedError,
   connect,
+  FailedPreconditionError,
   ForbiddenError,
   NoLeaderError,
   NonRetryableError,
@@ -48,7 +49,8 @@ async function fillQueue(client: Client): Promise<void> {
 }
 
 Deno.test("the error keeps its class and fields, drops its denial, and leaves the original alone", () => {
-  const original = new TimeoutError("timed out after 5 s: nothing was changed", "slow");
+  const original = new TimeoutError({ problem: "timed out after 5 s", denial: "nothingChanged" }, "slow");
+  assertEquals(original.message, "timed out after 5 s: nothing was changed");
   const error = asPartlyDone(original, "deleting 2 keys");
   assert(error instanceof TimeoutError);
   assertEquals(
@@ -57,6 +59,7 @@ Deno.test("the error keeps its class and fields, drops its denial, and leaves th
   );
   assertStrictEquals(error.cause, original);
   assertEquals((asPartlyDone(new CompactedError(7), "a write") as CompactedError).revision, 7);
+  assert((asPartlyDone(new FailedPreconditionError("not yet"), "a write") as ClientError).mayHaveTakenEffect);
 });
 
 Deno.test("of concurrent writes, one with an unknown outcome speaks for all", async () => {

@@ -217,7 +217,7 @@ Deno.test("a token with a trailing newline is reported as such, not as having th
 Deno.test("every public method names itself in its errors, once", async () => {
   const prefixes = {
     Client: "",
-    Transaction: "",
+    AtomicOperation: "",
     Admin: "admin.",
     Cluster: "cluster.",
     DatabaseHistory: "history.",

@@ -10,7 +10,6 @@ import {
   type ClientError,
   NoLeaderError,
   NoSpaceError,
-  NOTHING_CHANGED,
   OutcomeUnknownError,
   TimeoutError,
   UnreachableError,
@@ -35,7 +34,7 @@ interface AttemptError {
     | "noSpace"
     | "rejected";
   readonly text: string;
-  /** The `reason` of the node's error response, if any. */
+  /** The `reason` of the node's error response, if any. For a rejection without one, its code. */
   readonly reason?: string;
   /** Whether the server sent nothing in time. */
   readonly isSilent?: boolean;
@@ -47,7 +46,7 @@ interface AttemptError {
 export interface FailureSummary {
   /** For people, with addresses. */
   readonly description: string;
-  /** Each server's failure, without its address. */
+  /** Identifies each server's failure, so that a change of cause can be noticed. */
   readonly causes: readonly string[];
 }
 
@@ -86,8 +85,7 @@ export class AttemptErrors {
     const recent = new Map([...this.#byServer].filter(([, { atMs }]) => atMs >= sinceMs));
     if (recent.size === 0) return undefined;
     const failures = [...recent.values()];
-    // A dead host first leaves a request without a response, and then a connection attempt. That is one cause.
-    const causes = failures.map(({ isSilent, text }) => isSilent ? "silence" : text);
+    const causes = failures.map(identifyCause);
     // Until their election timeout, followers redirect to a dead leader and fail to forward to it. Say so just once.
     const leader = failures.findLast(({ kind }) => kind === "redirected" || kind === "noLeader")?.leader;
     const atLeader = leader && recent.get(leader.address);
@@ -114,19 +112,28 @@ export class AttemptErrors {
         `timed out ${after}, outcome unknown: the write may have taken effect; check before retrying`,
       );
     }
+    const denial = "nothingChanged";
     const blocked = attemptErrors.findLast(([, { kind }]) => kind === "noSpace")?.[1];
     if (blocked !== undefined) {
       return new NoSpaceError(
         blocked.reason === undefined
-          ? `disk still full ${after}${NOTHING_CHANGED}; see the leader's log for how to free space`
-          : `the leader still cannot write ${after}${NOTHING_CHANGED}; see its log for the fix`,
+          ? {
+            problem: `disk still full ${after}`,
+            denial,
+            advice: "see the leader's log for how to free space",
+          }
+          : { problem: `the leader still cannot write ${after}`, denial, advice: "see its log for the fix" },
         blocked.reason,
       );
     }
     // Followers still redirect to a leader that is at its connection limit.
     if (kinds.has("tooManyConnections") && !kinds.has("noLeader")) {
       return new UnreachableError(
-        `too many connections ${after}${NOTHING_CHANGED}; close some clients, or raise the limit`,
+        {
+          problem: `too many connections ${after}`,
+          denial,
+          advice: "close some clients, or raise the limit",
+        },
         "tooManyConnections",
       );
     }
@@ -163,8 +170,17 @@ export class AttemptErrors {
         `cannot reach the cluster ${after}: start the nodes, or check the addresses`,
       );
     }
-    return new TimeoutError(`timed out ${after}${NOTHING_CHANGED}`);
+    return new TimeoutError({ problem: `timed out ${after}`, denial });
   }
+}
+
+/** Returns the same string for failures with the same cause, even if their durations or node ids differ. */
+function identifyCause({ kind, text, reason = "", isSilent }: AttemptError): string {
+  // A dead host first leaves a request without a response, and then a connection attempt. That is one cause.
+  if (isSilent) return "silence";
+  if (kind !== "unreachable") return `${kind} ${reason}`;
+  // Only the runtime's wording tells a refused connection from a dropped one. Its numbers may vary.
+  return text.replaceAll(/[\d.]+/g, "");
 }
 
 /** " (127.0.0.1:9001: connection refused, 127.0.0.1:9002: no leader)" */
@@ -195,7 +211,7 @@ function toAttemptError(attempt: Attempt, atMs: number): AttemptError | undefine
   if (response.type !== "ErrorResponse") return undefined;
   const { code, message, reason } = response;
   if (code === "noLeader") return { kind: "noLeader", text: ": no leader", reason, atMs };
-  if (code !== "noSpace") return { kind: "rejected", text: `: ${message}`, atMs };
+  if (code !== "noSpace") return { kind: "rejected", text: `: ${message}`, reason: reason || code, atMs };
   return reason === ""
     ? { kind: "noSpace", text: ": disk full", atMs }
     : { kind: "noSpace", text: `: ${message}`, reason, atMs };

@@ -73,7 +73,7 @@ import { Queue } from "./queue.ts";
 import { applyChange } from "./update.ts";
 import { WatchedContents } from "./watched_contents.ts";
 import { backOff, ResumableWatch, Watcher, type WatchOptions } from "./watch.ts";
-import { iterateAs, runAs, runSyncAs } from "../operation_names.ts";
+import { iterateAs, nameError, runAs, runSyncAs } from "../operation_names.ts";
 import { type StatusOptions } from "./retry_reporter.ts";
 
 const READ_OPTIONS: OptionSchema<ReadOptions> = { stale: "boolean", onAge: "function", ...CALL_OPTIONS };
@@ -591,7 +591,7 @@ export class Client implements AsyncDisposable {
   atomic(options?: never): AtomicOperation {
     return runSyncAs("atomic", () => {
       validateOptions(options, {});
-      return new Transaction(this.#calls, this.databaseName);
+      return new AtomicOperation(this.#calls, this.databaseName, nameError);
     });
   }
 
@@ -902,52 +902,10 @@ export class Client implements AsyncDisposable {
     return readPast(this.#calls, this.databaseName, range, parsePoint("at", at), pickReadOptions(options));
   }
 
+  /** Does not name its errors, so that they get the name of the method that uses it, such as `put()`. */
   #atomicIf(key: Key, expected: string | null | undefined): AtomicOperation {
     const operation = new AtomicOperation(this.#calls, this.databaseName);
     return expected === undefined ? operation : operation.check(key, expected);
-  }
-}
-
-/** An application's own transaction. Those inside `put()` or `lock()` fail under the names of those methods. */
-class Transaction extends AtomicOperation {
-  override check(...args: Parameters<AtomicOperation["check"]>): this {
-    return runSyncAs("check", () => super.check(...args));
-  }
-
-  override set(...args: Parameters<AtomicOperation["set"]>): this {
-    return runSyncAs("set", () => super.set(...args));
-  }
-
-  override setVersionstamped(...args: Parameters<AtomicOperation["setVersionstamped"]>): this {
-    return runSyncAs("setVersionstamped", () => super.setVersionstamped(...args));
-  }
-
-  override enqueue(...args: Parameters<AtomicOperation["enqueue"]>): this {
-    return runSyncAs("enqueue", () => super.enqueue(...args));
-  }
-
-  override delete(...args: Parameters<AtomicOperation["delete"]>): this {
-    return runSyncAs("delete", () => super.delete(...args));
-  }
-
-  override deleteRange(...args: Parameters<AtomicOperation["deleteRange"]>): this {
-    return runSyncAs("deleteRange", () => super.deleteRange(...args));
-  }
-
-  override sum(...args: Parameters<AtomicOperation["sum"]>): this {
-    return runSyncAs("sum", () => super.sum(...args));
-  }
-
-  override min(...args: Parameters<AtomicOperation["min"]>): this {
-    return runSyncAs("min", () => super.min(...args));
-  }
-
-  override max(...args: Parameters<AtomicOperation["max"]>): this {
-    return runSyncAs("max", () => super.max(...args));
-  }
-
-  override commit(options?: WriteOptions): Promise<CommitResult> {
-    return runAs("commit", () => super.commit(options));
   }
 }
 

@@ -154,9 +154,11 @@ export class RetryReporter {
     const recentMs = platform.now() - LASTING_MS;
     const attempts = client.recentFailures(Math.max(sinceMs, recentMs));
     if (attempts !== undefined) return createCause(attempts.causes, waitingError(attempts.description));
-    const isRecent = failure !== undefined && failure.atMs >= recentMs;
-    const error = isRecent ? failure.error : waitingError(client.describeWait(sinceMs));
-    return createCause([error.detail], error);
+    if (failure === undefined || failure.atMs < recentMs) {
+      return createCause(["waiting"], waitingError(client.describeWait(sinceMs)));
+    }
+    const { error } = failure;
+    return createCause([`${error.code} ${error.reason}`], error);
   }
 
   #reportFailure({ key, error }: Cause): void {
@@ -179,9 +181,8 @@ function waitingError(description: string): ClientError {
   return new TimeoutError(`waiting for the cluster (${description})`);
 }
 
-function createCause(reasons: readonly string[], error: ClientError): Cause {
-  const distinct = new Set(reasons.map((reason) => reason.replaceAll(/[\d.]+/g, "")));
-  return { key: [...distinct].sort().join("\n"), error };
+function createCause(causes: readonly string[], error: ClientError): Cause {
+  return { key: [...new Set(causes)].sort().join("\n"), error };
 }
 
 /**

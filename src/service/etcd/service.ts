@@ -125,10 +125,12 @@ export class EtcdService<Kv> {
       ? builder.response
       : await this.#fill(builder, options).catch((error) => {
         if (!(error instanceof ClientError)) throw error;
-        throw new OutcomeUnknownError(
+        const lost = new OutcomeUnknownError(
           `the transaction was applied at revision ${builder.response.revision}, but reading its response failed: ${error.message}`,
           "responseLost",
         );
+        lost.cause = error;
+        throw lost;
       });
   }
 

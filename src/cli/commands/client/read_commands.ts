@@ -38,6 +38,7 @@ const get = defineClientCommand({
   name: "get",
   summary: "print the value of a key, or several keys with their values",
   parameters: ["K..."],
+  takesData: true,
   options: GET_OPTIONS,
   exclusive: [["raw", "out", "printVersion"], ["raw", "printVersion", "json"]],
   details:
@@ -61,6 +62,7 @@ const list = defineClientCommand({
   name: "list",
   summary: "list keys and values by prefix or range",
   parameters: ["[PREFIX]"],
+  takesData: true,
   longRunning: true,
   aliases: ["ls", "data", "show"],
   options: {

@@ -18,6 +18,7 @@ export default [defineClientCommand({
   name: "watch",
   summary: "stream changes to keys",
   parameters: ["[K...]"],
+  takesData: true,
   longRunning: true,
   options: {
     prefix: option("P", "watch all keys with this prefix"),

@@ -41,6 +41,7 @@ const put = defineClientCommand({
   name: "put",
   summary: "set the value of a key",
   parameters: ["K", "[V]"],
+  takesData: true,
   options: { from: option("FILE", "read the value from a file"), ...PUT_OPTIONS },
   exclusive: [["ifAbsent", "ifVersion"]],
   details:
@@ -72,6 +73,7 @@ const set = defineClientCommand({
   name: "set",
   summary: "like put, but join the remaining arguments into the value",
   parameters: ["K", "V..."],
+  takesData: true,
   options: WRITE_OPTIONS,
   details:
     `A shell removes quotes, and the arguments are then joined with single spaces. In the REPL, a value of
@@ -103,6 +105,7 @@ const remove = defineClientCommand({
   destructive: true,
   summary: "delete a key, or all keys with a prefix",
   parameters: ["[K]"],
+  takesData: true,
   options: {
     ifVersion: IF_VERSION,
     prefix: option("P", "delete all keys with this prefix, atomically"),
@@ -135,6 +138,7 @@ const increment = defineClientCommand({
   name: "increment",
   summary: "add to a counter and print its new value",
   parameters: ["K", "[AMOUNT]"],
+  takesData: true,
   options: { ttl: TTL, ...WRITE_OPTIONS },
   details:
     `AMOUNT defaults to 1 and may be negative. A missing key counts as 0. --ttl applies only if the key has no
@@ -157,6 +161,7 @@ const touch = defineClientCommand({
   name: "touch",
   summary: "give a key a new TTL without resending its value",
   parameters: ["K"],
+  takesData: true,
   options: { ttl: { ...TTL, required: true }, ifVersion: IF_VERSION, ...WRITE_OPTIONS },
   details:
     `The TTL counts from now, and replaces any expiry or lease. The key gets a new version. Exits with code 1 if it does
