@@ -16,8 +16,13 @@ export class ResponseBuffers {
   readonly #free: ByteWriter[] = [];
   #freeBytes = 0;
 
-  acquire(): ByteWriter {
-    const writer = this.#free.pop() ?? new ByteWriter(INITIAL_BYTES);
+  /** @param isMemoryLow avoids a buffer that has grown, all of which a stalled reader would hold */
+  acquire(isMemoryLow = false): ByteWriter {
+    const writer = this.#free.at(-1);
+    if (writer === undefined || (isMemoryLow && writer.capacity > INITIAL_BYTES)) {
+      return new ByteWriter(INITIAL_BYTES);
+    }
+    this.#free.pop();
     this.#freeBytes -= writer.capacity;
     return writer;
   }

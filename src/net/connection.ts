@@ -118,6 +118,8 @@ export class Connection implements StreamHandler {
   #hasInputEnded = false;
   #nextWrite: ByteWriter | undefined;
   #currentWrite: ByteWriter | undefined;
+  /** The number of the last write that has watch events, as `writeCount` counts it. */
+  #lastEventWrite = -1;
   #lastWriteBytes = 0;
   #chargedOutputBytes = 0;
   #isFlushDue = false;
@@ -149,12 +151,24 @@ export class Connection implements StreamHandler {
 
   /** The bytes of the next write. */
   get output(): ByteWriter {
-    return this.#nextWrite ??= this.host.writeBuffers.acquire();
+    if (this.#nextWrite !== undefined) return this.#nextWrite;
+    const { share } = this.outputAccount;
+    const isMemoryLow = !share.isHalfFree || share.maxEventBytes < Infinity;
+    return this.#nextWrite = this.host.writeBuffers.acquire(isMemoryLow);
   }
 
   /** Includes the write in flight. */
   get unsentBytes(): number {
     return (this.#nextWrite?.length ?? 0) + (this.#currentWrite?.length ?? 0);
+  }
+
+  get hasUnsentEvents(): boolean {
+    return this.#lastEventWrite >= this.writeCount + (this.#currentWrite === undefined ? 1 : 0);
+  }
+
+  /** Call before adding watch events to `output`. All output counts as events until those have been sent. */
+  startEvents(): void {
+    this.#lastEventWrite = this.writeCount + 1;
   }
 
   get isFlushDue(): boolean {
@@ -286,6 +300,7 @@ export class Connection implements StreamHandler {
     const deltaBytes = bytes - this.#chargedOutputBytes;
     this.#chargedOutputBytes = bytes;
     this.outputAccount.charge(deltaBytes);
+    this.outputAccount.eventBytes = this.hasUnsentEvents ? bytes : 0;
   }
 
   // Keepalive

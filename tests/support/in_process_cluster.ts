@@ -35,7 +35,7 @@ export class InProcessCluster implements AsyncDisposable {
   readonly directory = Deno.makeTempDirSync({ prefix: "drafty-cluster-" });
   readonly #running = new Map<number, StartedNode>();
   /** Of every node that has run. Disposal checks them for leaks. */
-  readonly #capacities: Capacity[] = [];
+  readonly capacities: Capacity[] = [];
 
   /** Configures the cluster without starting any node. */
   constructor(
@@ -59,7 +59,7 @@ export class InProcessCluster implements AsyncDisposable {
 
   async start(node: number, options: Partial<StartOptions> = {}): Promise<StartedNode> {
     const dataDirectory = `${this.directory}/${node}`;
-    const hooks = { onCapacity: (capacity: Capacity) => this.#capacities.push(capacity) };
+    const hooks = { onCapacity: (capacity: Capacity) => this.capacities.push(capacity) };
     const running = await startNode({
       config: this.config,
       node,
@@ -88,6 +88,6 @@ export class InProcessCluster implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([...this.#running.keys()].map((node) => this.stop(node)));
     await Deno.remove(this.directory, { recursive: true });
-    for (const capacity of this.#capacities) await assertBalanced(capacity);
+    for (const capacity of this.capacities) await assertBalanced(capacity);
   }
 }

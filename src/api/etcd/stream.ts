@@ -166,11 +166,15 @@ export class MessageStream<Input extends DescMessage> {
 
   async #fill(): Promise<void> {
     while (this.#unsent.length === 0 && !this.#isEnded) {
-      this.tryCharge(-this.#sendingBytes);
-      this.#sendingBytes = 0;
+      this.#releaseSent();
       if (!this.#isAwake) await new Promise<void>((wake) => this.#waiters.push(wake));
       await this.#options.schedule(this.#takeSome).catch((error) => this.end(error));
     }
+  }
+
+  #releaseSent(): void {
+    this.tryCharge(-this.#sendingBytes);
+    this.#sendingBytes = 0;
   }
 
   readonly #takeSome = (): void => {
@@ -184,6 +188,7 @@ export class MessageStream<Input extends DescMessage> {
       this.#sendingBytes += outgoing.chargedBytes;
       responses.push(...outgoing.responses);
       leftBytes -= outgoing.isStreamed ? Infinity : ENVELOPE_BYTES + outgoing.chargedBytes;
+      if (this.output.shouldFlush) break;
     }
     for (const part of protocol.encode(output, responses, !this.#options.isUnary).pieces) {
       this.#unsent.push(part);
@@ -219,7 +224,9 @@ export class MessageStream<Input extends DescMessage> {
   async #readDeferred(items: Deferred): Promise<Uint8Array | undefined> {
     try {
       if (!this.#isReserved && items.bufferBytes > FREE_BYTES) {
-        await this.output.reserve(items.bufferBytes).catch(() => Promise.reject(etcdError("timeout")));
+        // The earlier responses have been sent. If they stayed charged, this wait would count as a stall.
+        this.#releaseSent();
+        await this.output.acquireEvents(items.bufferBytes).catch(() => Promise.reject(etcdError("timeout")));
         this.#isReserved = true;
       }
       const bytes = await items.next();

@@ -27,6 +27,7 @@ export const WATCH = defineMethod({
       measure: (event) => protocol.measureItems(EVENTS, [toEvent(event)]),
       wake: stream.wake,
       tryCharge: stream.tryCharge,
+      shouldFlush: () => stream.output.shouldFlush,
     });
     stream.onEnd = () => session.close();
     let last: { revision: number; header: Encoded } | undefined;

@@ -110,7 +110,7 @@ class WatchBody implements WatchEncoder<Uint8Array | number> {
       try {
         const frame = await this.#watch.next();
         if (typeof frame !== "number") return frame;
-        await this.output.acquire(frame);
+        await this.output.acquireEvents(frame);
         this.#watch.markReady();
       } catch (error) {
         // A slow client needs only the current state.

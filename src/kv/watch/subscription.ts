@@ -17,6 +17,8 @@ const message = new ByteWriter(1_024);
 const arena = new ByteArena();
 
 export class WatchSubscription implements Subscription {
+  /** The size of the change that the last `next` left unread because of its `maxBytes`, or 0. */
+  deferredBytes = 0;
   /** The version whose last message announced more, or 0. If nothing else matches, an empty message ends it. */
   #openVersion = 0;
   #hasSentPrevious = false;
@@ -32,8 +34,9 @@ export class WatchSubscription implements Subscription {
     return this.cursor.source.sizeBytes;
   }
 
-  next(): Uint8Array | undefined {
+  next(maxBytes = Infinity): Uint8Array | undefined {
     const { cursor } = this;
+    this.deferredBytes = 0;
     if (cursor.isClosed) return undefined;
     const change = cursor.peek();
     if (change === "paused") return PAUSE;
@@ -49,16 +52,28 @@ export class WatchSubscription implements Subscription {
       return encodeWithoutChanges(version);
     }
     if (change === "idle") return undefined;
+    const sizeBytes = maxBytes < Infinity ? this.#measure(change) : 0;
+    if (sizeBytes > maxBytes) {
+      this.deferredBytes = sizeBytes;
+      return PAUSE;
+    }
     changes.reset();
-    return isBuffered(change) ? this.#encodeBuffered(change) : this.#encodeFromHistory(change);
+    if (!isBuffered(change)) return this.#encodeFromHistory(change);
+    return this.#encodeBuffered(change, Math.min(maxBytes, MESSAGE_BYTES));
   }
 
   close(): void {
     this.cursor.close();
   }
 
+  /** The previous value does not add to the size, because it has a message of its own. */
+  #measure(change: LoggedChange): number {
+    const { kv, prevKv } = this.cursor.source.readEvent(change);
+    return kv.key.length + Math.max(kv.value.length, prevKv?.value.length ?? 0);
+  }
+
   /** Copies the changes of one version, or as many as fit, in their stored format. */
-  #encodeBuffered(first: Change): Uint8Array {
+  #encodeBuffered(first: Change, maxBytes: number): Uint8Array {
     for (let change = first, count = 1;; count++) {
       changes.u8(change.kind);
       changes.raw(change.entry);
@@ -68,7 +83,7 @@ export class WatchSubscription implements Subscription {
       const hasMore = this.cursor.advance(change);
       // Not `peek`, which would use up a pause.
       const next = hasMore ? this.cursor.source.scan(this.cursor) : "idle";
-      if (!isBuffered(next) || changes.length + next.entry.length > MESSAGE_BYTES) {
+      if (!isBuffered(next) || changes.length + next.entry.length > maxBytes) {
         return this.#finish(first.version, count, hasMore);
       }
       change = next;

@@ -25,6 +25,8 @@ export const MAX_OVERDRAFT_RATIO = 2;
 const RESERVED_BYTES = 128 * 1024;
 /** Target size of one write. */
 export const WRITE_BYTES = 64 * 1024;
+/** Fits the smallest write buffer. See `maxWriteBytes`. */
+const SMALL_WRITE_BYTES = 4_000;
 const NO_BYTES = new Uint8Array();
 /** Its blocks are small, because a pending request retains its whole block. */
 const arena = new ByteArena(8 * 1024);
@@ -249,6 +251,14 @@ export class Exchange implements HttpRequest {
     this.#session.sendHead(this, response, hasContent && isComplete ? content.length : undefined);
     this.connection.wake();
     if (this.isStreaming) void this.#pull();
+  }
+
+  /**
+   * How large a write of this response may be. A watcher that has vanished leaves its last write in the
+   * connection's buffer, even if its stream is cancelled. Hundreds of them must not fill the transport pool.
+   */
+  get maxWriteBytes(): number {
+    return this.isOpenEnded && !this.connection.account.share.isHalfFree ? SMALL_WRITE_BYTES : WRITE_BYTES;
   }
 
   /** Moves the start of `unsent` to the output. */

@@ -4,7 +4,7 @@
  * @module
  */
 import { type Fields, type HttpResponse, type RequestHead, textResponse } from "./message.ts";
-import { Exchange, type Framing, type SessionHost, WRITE_BYTES } from "./exchange.ts";
+import { Exchange, type Framing, type SessionHost } from "./exchange.ts";
 import { writeLatin1 } from "./fields.ts";
 import { ParseFailure, RequestParser } from "./http1_parser.ts";
 
@@ -134,7 +134,7 @@ export class Http1Session implements Framing {
     const exchange = this.#exchange;
     if (exchange === undefined) return;
     const isChunked = exchange.isStreaming && !this.#isHttp10;
-    const byteCount = Math.min(exchange.unsent.length, WRITE_BYTES);
+    const byteCount = Math.min(exchange.unsent.length, exchange.maxWriteBytes);
     if (byteCount > 0) {
       if (isChunked) this.#write(`${byteCount.toString(16)}\r\n`);
       exchange.sendBody(byteCount);

@@ -24,6 +24,12 @@ const RESPONSE_BYTES = 64 * 1024;
 
 type WatchableMachine = StateMachine & Required<Pick<StateMachine, "subscribe">>;
 
+/** The key-value store's subscriptions can leave an event unread. Those of other state machines ignore this. */
+interface DeferringSubscription extends Subscription {
+  next(maxBytes?: number): Uint8Array | undefined;
+  readonly deferredBytes?: number;
+}
+
 /** Returns the stream, or an error response. */
 export function openWatchStream(
   state: ReplicatedState,
@@ -50,7 +56,7 @@ export class WatchStream {
   /** The approximate memory that the state machine holds for this subscription, excluding the query. */
   readonly sizeBytes: number;
   readonly #state: ReplicatedState;
-  readonly subscription: Subscription;
+  readonly subscription: DeferringSubscription;
   readonly #isOutOfSync: () => boolean;
   #hasEvents = true;
   #isClosed = false;
@@ -68,6 +74,11 @@ export class WatchStream {
     return this.#hasEvents;
   }
 
+  /** The size of the event that did not fit into the last `take`, or 0. */
+  get deferredBytes(): number {
+    return this.subscription.deferredBytes ?? 0;
+  }
+
   get isClosed(): boolean {
     return this.#isClosed;
   }
@@ -76,10 +87,10 @@ export class WatchStream {
    * Returns the pending events, or a progress notification if there are none. A state machine exception fails
    * only this subscription: no state depends on it, and the caller may be outside an event loop iteration.
    */
-  take(): ClientResponse {
+  take(maxBytes = Infinity): ClientResponse {
     const events: Uint8Array[] = [];
     try {
-      if (this.#failure === undefined) return this.#takeInto(events);
+      if (this.#failure === undefined) return this.#takeInto(events, maxBytes);
     } catch (error) {
       this.#failure = formatThrown(error);
       this.#hasEvents = true;
@@ -92,12 +103,12 @@ export class WatchStream {
     );
   }
 
-  #takeInto(events: Uint8Array[]): ClientResponse {
+  #takeInto(events: Uint8Array[], maxBytes: number): ClientResponse {
     this.#state.slicer.assertReadable();
     let sizeBytes = 0;
     let isDrained = false;
-    while (sizeBytes < RESPONSE_BYTES && events.length < MAX_PAGE_ITEMS && !isDrained) {
-      const next = this.subscription.next();
+    while (sizeBytes < Math.min(maxBytes, RESPONSE_BYTES) && events.length < MAX_PAGE_ITEMS && !isDrained) {
+      const next = this.subscription.next(maxBytes - sizeBytes);
       if (next === undefined) isDrained = true;
       else if (checkedLength(next, "it") === 0) break; // yield during a long scan
       else {

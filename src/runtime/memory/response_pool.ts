@@ -1,9 +1,14 @@
 /**
  * The memory of unsent responses and events, for every API, and the only place that evicts slow readers.
  *
- * Large output is produced only while half of its token's share is free, which leaves the rest to small responses and
- * events. A reader that holds memory and reads nothing is evicted after the frame timeout if it makes others wait, and
- * after its own `maxStallMs` otherwise.
+ * A reader that holds memory and reads nothing is evicted after the frame timeout if it makes others wait,
+ * and after its own `maxStallMs` otherwise. That alone is too slow when 600 watchers vanish together: each
+ * sweep evicts a few dozen, and the next few dozen take their memory. So a token's share is divided:
+ *
+ * - Large responses are produced only while half of it is free, not counting most events.
+ * - Large events are produced only while events hold at most a quarter. Beyond that they wait in one queue,
+ *   whatever their API, and each stream may have only one small message unsent.
+ * - The rest is for those small messages, and for small responses.
  *
  * @module
  */
@@ -71,13 +76,15 @@ export class ResponsePool extends Pool {
   #evictStalled(share: Share): void {
     // Decided first: an eviction wakes the waiters, who would then wait again behind the remaining slow readers.
     const isBlocking = share.hasWaiters || !share.hasCapacity;
+    const areEventsLimited = !share.events.canStart(1);
     // The timeout must be exceeded, because the first sweep may run just after a chunk was read.
     const stalled = [...share.accounts].filter((account) =>
       (account.stalledMs += SWEEP_MS) > this.#timeoutMs
     );
-    for (const { owner, stalledMs, maxStallMs } of stalled.sort((a, b) => b.bytes - a.bytes)) {
+    for (const { owner, stalledMs, maxStallMs, eventBytes } of stalled.sort((a, b) => b.bytes - a.bytes)) {
+      const limitsEvents = areEventsLimited && eventBytes > 0;
       if (stalledMs > maxStallMs) owner?.evict(`unread for ${maxStallMs / 1_000} s`);
-      else if ((isBlocking && share.used > share.limit / 4) || owner?.isBlocking?.()) {
+      else if (limitsEvents || (isBlocking && share.used > share.limit / 4) || owner?.isBlocking?.()) {
         owner?.evict(`unread for ${this.#timeoutMs / 1_000} s, and ${share.describeLimit()}`);
       }
     }

@@ -86,7 +86,8 @@ export class Semaphore {
     return weight <= this.available;
   }
 
-  protected wakeWaiters(): void {
+  /** Call this if something other than a release may have made room. */
+  wakeWaiters(): void {
     while (this.hasWaiters) {
       const queue = this.#urgentWaiters.size > 0 ? this.#urgentWaiters : this.#waiters;
       const first = queue.values().next().value!;

@@ -42,6 +42,8 @@ export interface WatchSink<Event extends { readonly length: number }> extends Ev
   readonly wake: () => void;
   /** Accounts for unsent events, or for watches. Returns false, and charges nothing, if an increase does not fit. */
   tryCharge(eventBytes: number, watchBytes?: number): boolean;
+  /** Whether memory is so low that a response should end with its current revision. */
+  shouldFlush?(): boolean;
 }
 
 interface CreateRequest extends WatchRequest {
@@ -204,7 +206,9 @@ class EtcdWatch<Event extends { readonly length: number }> extends Watch<WatchMe
         return this.#finishBatch("idle", maxRevision, isProgressDue);
       }
       const batch = this.#batch ??= new EventBatch(session.store, session.sink, cursor.source, this.#request);
-      if (change.revision > batch.lastRevision && batch.sizeBytes >= RESPONSE_BYTES) {
+      const isFull = batch.sizeBytes >= RESPONSE_BYTES ||
+        (batch.sizeBytes > 0 && session.sink.shouldFlush?.());
+      if (change.revision > batch.lastRevision && isFull) {
         return this.#finishBatch("ready", batch.lastRevision, isProgressDue);
       }
       sliceBytes += batch.add(change);

@@ -3,9 +3,11 @@ import { assertEquals, assertLess, assertLessOrEqual } from "@std/assert";
 import { Counter } from "../../../examples/counter/counter.ts";
 import type { ClientResponse } from "../../../packraft/mod.ts";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
+import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { respondToQuery } from "../../../src/replica/requests/query_responses.ts";
 import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
 import { ReplicatedState } from "../../../src/state_machine/mod.ts";
+import { atomic, encodeStoreQuery, mutation } from "../../support/kv/store_commands.ts";
 import { ClientPort, createResponse, encodeRequests } from "../../support/listeners.ts";
 import type { ManualStream } from "../../support/manual_stream.ts";
 
@@ -205,6 +207,27 @@ Deno.test("events overtake the pages that wait for their half of the pool", () =
   share.adjust(-share.capacity / 2);
   port.drain(client);
   assertEquals(generated.count, PAGE_COUNT);
+});
+
+Deno.test("vanished watchers hold a quarter of the pool, and are evicted in turn until a large event is sent", () => {
+  const port = new ClientPort({ pools: { responseBytes: 2_000_000 } });
+  const machine = new KeyValueMachine();
+  const state = new ReplicatedState(machine);
+  const query = encodeStoreQuery("watch", { database: "", keys: [], ranges: [], afterVersion: 1 });
+  const put = atomic([mutation("set", "k", "x".repeat(60_000))]);
+  machine.apply(put, { index: 2, digest: 0, timeMs: 0, elapsedMs: 0 });
+  const watchers = Array.from({ length: 21 }, () => port.connect());
+  for (const client of watchers) port.clients.subscribe(port.request(client)!, new WatchStream(state, query));
+  const healthy = watchers.pop()!;
+  for (let second = 0; second < 30; second++) {
+    port.drain(healthy);
+    assertLess(port.clients.capacity.responses.used, 750_000);
+    port.advanceSeconds(1);
+  }
+  const events = healthy.takePackets().flatMap(({ message }) =>
+    message.type === "SubscribeResponse" ? message.events : []
+  );
+  assertEquals([events.length, healthy.isClosed, watchers[0]!.isClosed], [1, false, true]);
 });
 
 Deno.test("clients that pipeline and never read are evicted once they throttle the others", () => {

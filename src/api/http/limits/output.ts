@@ -21,7 +21,7 @@
  *
  * - If the size is known in advance, `acquire(size)` charges it when its turn comes, and passes the turn on at once.
  * - A response of up to 16 KiB takes no turn. The transport accounts for it.
- * - Small watch events take no turn either. `tryCharge` charges them to the half of the share that is kept free.
+ * - Watch events take no turn either. They have their own part of the share, for which `acquireEvents` waits.
  *
  * `Outputs` has a `ResponseQueue` for each token, and opens an `Output` for each request. `ResponsePool` decides on
  * evictions. On HTTP/2, one cancels only its stream: clients would resend the writes on a closed connection.
@@ -40,6 +40,8 @@ const MAX_RESPONSE_FRACTION = 1 / 4;
 const FREE_EVENT_BYTES = 1024;
 /** Events are charged in these units, so that most do not touch the pool. */
 const BLOCK_BYTES = 4 * 1024;
+/** With more than this unsent, a stream may have no room left for another event of 4 KiB. */
+const FLUSH_EVENT_BYTES = 512;
 const CANCELLED = new HttpError("notDone", "the request was cancelled");
 
 type Recipient = Pick<HttpRequest, "connection" | "holder" | "isClosed" | "onClose" | "onProgress" | "abort">;
@@ -143,15 +145,41 @@ export class Output implements ResponsePermit {
   #expectedBytes = 0;
   /** The size of the unsent small events, which are charged in whole blocks. */
   #eventBytes = 0;
+  #isEventStream = false;
+  #cancelEventWait: (() => void) | undefined;
 
   constructor(readonly request: Recipient, queue: ResponseQueue) {
     this.#queue = queue;
   }
 
-  /** How much of a stream may be produced without a call to `acquire`. */
+  /** How much of a stream may be produced without a call to `acquireEvents`. */
   get allowedBytes(): number {
     if (this.#largeBytes > 0) return this.#expectedBytes + SMALL_RESPONSE_BYTES;
-    return this.#queue.share.hasCapacity ? SMALL_RESPONSE_BYTES : FREE_EVENT_BYTES;
+    return Math.max(FREE_EVENT_BYTES, Math.min(this.#queue.share.maxEventBytes, SMALL_RESPONSE_BYTES));
+  }
+
+  /** Whether to send the events so far before adding more, since together they would have to wait. */
+  get shouldFlush(): boolean {
+    return this.#eventBytes > FLUSH_EVENT_BYTES && this.#queue.share.maxEventBytes < Infinity;
+  }
+
+  /** Waits for the memory for a large event, and charges it until `release`. A watch has no deadline. */
+  acquireEvents(sizeBytes: number): Promise<void> {
+    if (this.request.isClosed) return Promise.reject(CANCELLED);
+    this.release(); // or it could wait for itself
+    this.#isEventStream = true;
+    this.#getAccount();
+    return new Promise((resolve, reject) => {
+      const cancel = this.#queue.share.whenEventFits(() => {
+        this.#expectedBytes = sizeBytes;
+        this.#chargeLarge(sizeBytes);
+        resolve();
+      });
+      this.#cancelEventWait = () => {
+        cancel();
+        reject(CANCELLED);
+      };
+    });
   }
 
   /** Waits for its turn to build something large. Rejects with an `HttpError` if that takes too long. */
@@ -203,12 +231,13 @@ export class Output implements ResponsePermit {
   /** For events. Returns false, and charges nothing, if an increase must wait. */
   tryCharge(deltaBytes: number): boolean {
     const fits = countBlockBytes(this.#eventBytes + deltaBytes) <= countBlockBytes(this.#eventBytes) ||
-      this.#queue.share.hasCapacity;
+      this.#eventBytes + deltaBytes <= this.#queue.share.maxEventBytes;
     if (fits) this.charge(deltaBytes);
     return fits;
   }
 
   charge(deltaBytes: number): void {
+    this.#isEventStream = true;
     const before = countBlockBytes(this.#eventBytes);
     this.#chargeAccount(countBlockBytes(this.#eventBytes += deltaBytes) - before);
   }
@@ -273,6 +302,7 @@ export class Output implements ResponsePermit {
     const account = this.#getAccount();
     this.request.onProgress ??= () => account.stalledMs = 0;
     account.charge(deltaBytes);
+    if (this.#isEventStream) account.eventBytes = account.bytes;
   }
 
   /** Created on demand, since most responses are small. */
@@ -281,6 +311,7 @@ export class Output implements ResponsePermit {
     const account = this.#account = new Account(this.#queue.share, this);
     this.request.onClose(() => {
       this.#queue.waiters.get(this)?.(CANCELLED);
+      this.#cancelEventWait?.();
       this.release();
       account.close();
     });

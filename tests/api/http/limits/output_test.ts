@@ -175,7 +175,7 @@ Deno.test("a greedy token's events are limited, and its stalled streams yield to
     waiting.tryCharge(100),
     waiting.tryCharge(10_000),
   ], [true, true, true, false]);
-  await Promise.all([waiting.reserve(10_000), fixture.advanceSeconds(6, [slow.request as Read])]);
+  await Promise.all([waiting.acquireEvents(10_000), fixture.advanceSeconds(6, [slow.request as Read])]);
   assertEquals([stalled, slow, normal].map(({ request }) => request.isClosed), [true, false, false]);
 });
 

@@ -2,7 +2,7 @@
  * Readers of large responses while memory is short, from the socket to the response pool. Both mistakes are easy to miss:
  * a node that evicts a slow reader looks fine on a fast network, and one that keeps a stalled reader still responds.
  */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertLess } from "@std/assert";
 import { concat } from "@std/bytes";
 import { Outputs } from "../../../../src/api/http/limits/output.ts";
 import type { HttpRequest, HttpResponse } from "../../../../src/net/http/mod.ts";
@@ -42,7 +42,7 @@ const BODIES: Record<string, (outputs: Outputs, request: HttpRequest) => Body | 
     const output = outputs.open(request);
     const chunks = [new Uint8Array(BODY_BYTES)];
     return output.stream(async () => {
-      if (chunks.length > 0) await output.acquire(BODY_BYTES);
+      if (chunks.length > 0) await output.acquireEvents(BODY_BYTES);
       return chunks.pop();
     });
   },
@@ -80,3 +80,17 @@ for (const [protocolName, protocol] of Object.entries(PROTOCOLS)) {
     });
   }
 }
+
+Deno.test("the last writes to vanished watchers do not fill the transport pool", async () => {
+  const grantWindow = concat([windowFrame(BODY_BYTES), windowFrame(BODY_BYTES, 0)]);
+  for (const request of [[`GET / ${HEAD}\r\n`], [PREFACE, requestFrames(0, "/", TOKEN), grantWindow]]) {
+    const events = async function* () {
+      yield new Uint8Array(BODY_BYTES);
+    };
+    const pools = { transportBytes: 2 * BODY_BYTES };
+    const server = new VirtualServer(() => Promise.resolve({ status: 200, body: events() }), { pools });
+    for (let count = 0; count < 40; count++) await server.connect({ reads: false }).send(...request);
+    await server.run(1_000);
+    assertLess(server.capacity.transport.used, pools.transportBytes);
+  }
+});
