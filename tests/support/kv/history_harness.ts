@@ -11,6 +11,8 @@ import { pickCallOptions, type StoreCalls } from "../../../src/calls/mod.ts";
 
 export const ALL = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 const EMPTY = new Uint8Array();
+/** The harness has no timers, so a loop over results never has to pause for them. */
+const ENDLESS_SLICE = { isOver: false };
 
 export class Harness {
   readonly node = new FakeNode();
@@ -20,7 +22,10 @@ export class Harness {
   readonly etcd = new EtcdService(this.calls, copyEntries);
   /** Only for calls that need no connection of their own. */
   readonly client = new Client(
-    Object.assign(this.calls, { shareTimeout: pickCallOptions }) as StoreCalls as RpcCalls,
+    Object.assign(this.calls, {
+      shareTimeout: pickCallOptions,
+      timeSlice: ENDLESS_SLICE,
+    }) as StoreCalls as RpcCalls,
   );
   index = 1;
   elapsedMs = 1;
