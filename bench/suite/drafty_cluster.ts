@@ -5,7 +5,7 @@
  */
 import { benchKey, LoadClients, preload, runLoad } from "../../src/cli/commands/bench/load/mod.ts";
 import { type Client, connect, createClient } from "../../src/client/mod.ts";
-import { TestCluster, type TestClusterOptions } from "../../tests/support/processes/cluster.ts";
+import { NodeCluster, type NodeClusterOptions } from "../../tests/support/processes/cluster.ts";
 import { sleep } from "../../tests/support/waiting.ts";
 import { runGoLoad, timeFirstGoPutsMs } from "./etcd_cluster.ts";
 import { readCpuMs, waitForSnapshots } from "./host.ts";
@@ -22,11 +22,11 @@ import {
   VALUE,
 } from "./measurement.ts";
 
-export class DraftyCluster extends TestCluster implements Cluster {
+export class DraftyCluster extends NodeCluster implements Cluster {
   readonly #keys: number;
   readonly #writer = createClient({ servers: this.servers, timeoutMs: TIMEOUT_MS });
 
-  constructor({ programs, keys }: Settings, options: TestClusterOptions = {}) {
+  constructor({ programs, keys }: Settings, options: NodeClusterOptions = {}) {
     super({ hasHttp: true, ...options });
     this.#keys = keys;
     for (const node of this.nodes) node.executable = programs.drafty;

@@ -5,7 +5,7 @@
  * @module
  */
 import { readLines } from "../../src/cli/terminal/lines.ts";
-import { TestCluster } from "../../tests/support/processes/cluster.ts";
+import { NodeCluster } from "../../tests/support/processes/cluster.ts";
 import { buildSlowFsync, Disk } from "../../tests/support/processes/slow_disk.ts";
 import { readMemoryBytes } from "../../tests/support/processes/process_usage.ts";
 import { TlsFiles } from "../../tests/support/tls_files.ts";
@@ -173,7 +173,7 @@ function listSides({ programs }: Settings): Side[] {
 /** Creates the certificates that all sides share, and an identity like the one that the guide gives Kubernetes. */
 async function createCredentials({ programs, folder }: Settings): Promise<void> {
   const config = `${folder}/cluster.toml`;
-  await using template = new TestCluster();
+  await using template = new NodeCluster();
   Deno.copyFileSync(`${template.directory}/node-1.toml`, config);
   await run(programs.drafty, ["cert", "init", "--dir", `${folder}/tls`]);
   const drafty = (command: string) => run(programs.drafty, [...command.split(" "), "--config", config]);
@@ -198,7 +198,7 @@ async function startNodes(
     await etcd.startAll();
     return { endpoints: etcd.endpoints, pids: etcd.pids };
   }
-  const cluster = stack.use(new TestCluster({ hasHttp: true }));
+  const cluster = stack.use(new NodeCluster({ hasHttp: true }));
   stack.defer(() => {
     if (cluster.unexpectedExits.length > 0) {
       throw new Error(`${cluster.unexpectedExits}\n${cluster.lastLines()}`);

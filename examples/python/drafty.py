@@ -271,7 +271,7 @@ MEMBER = {
 }
 FOLLOWER = {
     "id": INTEGER, "role": MEMBER_ROLE, "mode": ("probe", "replicate", "snapshot"),
-    **integers("matchIndex sinceContactMs roundTripMs ackMs"), "stateDiffers": BOOL, "stateDiffered": BOOL,
+    **integers("matchIndex sinceContactMs roundTripMs ackMs"), "stateDiffers": BOOL, "hadMismatch": BOOL,
     "matchedClockMs": INTEGER, "isWallClockKnown": BOOL, **integers("wallAheadMs wallBehindMs"),
 }
 VOTE = {

@@ -42,7 +42,7 @@ export type FollowerReport = {
   /** Whether its state digest differs from the leader's. Either of the two may be the wrong one. */
   readonly stateDiffers: boolean;
   /** Whether the digests differed at an earlier entry and then matched again. Either may have been the wrong one. */
-  readonly stateDiffered: boolean;
+  readonly hadMismatch: boolean;
   /** Its `clockMs` when its current and earlier digests last equaled the leader's; 0 if there is no such match. */
   readonly matchedClockMs: number;
   /** Whether the leader has compared their wall clocks. If not, the next two fields are 0. */
@@ -61,7 +61,7 @@ export const FOLLOWER_REPORT: Schema<FollowerReport> = record({
   roundTripMs: varint,
   ackMs: varint,
   stateDiffers: bool,
-  stateDiffered: bool,
+  hadMismatch: bool,
   matchedClockMs: varint,
   isWallClockKnown: bool,
   wallAheadMs: varint,

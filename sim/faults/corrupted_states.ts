@@ -1,5 +1,5 @@
 /**
- * Simulates in-memory state corruption by altering a node's state hashes at some indexes. Its data stays
+ * Simulates in-memory state corruption by altering a node's digests at some indexes. Its data stays
  * correct, so the other checkers still apply. So do its files, so a restart repairs it.
  *
  * @module
@@ -42,7 +42,7 @@ export class CorruptedStates {
   }
 
   /** The hash that `node` computes at `index`. Each node is corrupted differently. */
-  alterHash(node: NodeId, index: number, hash: number): number {
+  alterDigest(node: NodeId, index: number, hash: number): number {
     return this.#isCorruptedAt(node, index) ? (hash ^ node) >>> 0 : hash;
   }
 

@@ -8,10 +8,10 @@ import type { Mutant } from "../mutant.ts";
 export const STATE_MUTANTS: readonly Mutant[] = [
   {
     name: "states-not-compared",
-    summary: "a leader never requests state hashes, so a corrupted node keeps serving",
+    summary: "a leader never requests digests, so a corrupted node keeps serving",
     origin: "etcd 3.5.0 to 3.5.2: members diverged, and the corruption check was off by default",
     hooks: () => ({
-      send: (message) => message.type === "AppendEntriesRequest" ? { ...message, hashIndex: 0 } : message,
+      send: (message) => message.type === "AppendEntriesRequest" ? { ...message, digestIndex: 0 } : message,
     }),
     scenario: "diverged-follower",
   },
@@ -21,7 +21,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     origin: "a build that scheduled retries 1 ms late passed the check of a rolling upgrade",
     hooks: () => ({
       send: (message) =>
-        message.type === "AppendEntriesRequest" ? { ...message, chainAfter: message.hashIndex } : message,
+        message.type === "AppendEntriesRequest" ? { ...message, chainAfter: message.digestIndex } : message,
     }),
     scenario: "divergence-that-ends",
   },
@@ -36,12 +36,12 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     name: "old-divergence-notice-trusted",
     summary: "a follower stops on a divergence notice that refers to an earlier state",
     origin: "a node that was restarted immediately",
-    rules: { matchesDivergedHash: (ownHash) => ownHash !== undefined },
+    rules: { matchesDivergedDigest: (ownHash) => ownHash !== undefined },
     scenario: "late-divergence-notice",
   },
   {
     name: "learner-trusted",
-    summary: "a learner is promoted before its state hash is verified",
+    summary: "a learner is promoted before its digest is verified",
     origin: "a faulty node joined a single-node cluster and stopped it",
     rules: { trustsState: () => true },
     scenario: "diverged-learner",

@@ -29,7 +29,7 @@ const TRUSTED_FIELDS: readonly string[] = [
   "RejoinResponse.configurations",
 ];
 /** 32-bit fields. */
-const HASHES: readonly string[] = ["stateHash", "chainHash", "wrongHash", "checksum"];
+const HASHES: readonly string[] = ["digest", "chainHash", "wrongDigest", "checksum"];
 
 /** Workloads that run during the corruption, chosen to cover every role. */
 const WORKLOADS: readonly ((c: ScenarioContext) => void)[] = [

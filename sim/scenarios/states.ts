@@ -10,7 +10,7 @@ import { DivergedError } from "../../src/replica/mod.ts";
 import type { TraceLine } from "../report/trace.ts";
 
 function showsDivergence({ event, error }: TraceLine): boolean {
-  return event?.kind === "diverged" || event?.kind === "disputed" || event?.kind === "stateDiffered" ||
+  return event?.kind === "diverged" || event?.kind === "disputed" || event?.kind === "pastMismatch" ||
     error instanceof DivergedError;
 }
 
@@ -21,7 +21,7 @@ function startInSync(c: ScenarioContext): void {
   c.settle();
 }
 
-/** Corrupts a node's state, then writes entries at which the state hashes differ. */
+/** Corrupts a node's state, then writes entries at which the digests differ. */
 function diverge(c: ScenarioContext, node: NodeId): void {
   c.store.corruptState(node);
   for (const value of ["2", "3", "4"]) c.startPut("x", value, { at: c.leader });

@@ -94,9 +94,9 @@ export const FOLLOWER_READ_SCENARIOS = [
   }, (c) => {
     c.elect(1);
     c.put("x", "old");
-    // A learner is not promoted until it has returned a state hash.
+    // A learner is not promoted until it has returned a digest.
     c.rewrite((message, from) =>
-      from === 4 && message.type === "AppendEntriesResponse" ? { ...message, hashIndex: 0 } : undefined
+      from === 4 && message.type === "AppendEntriesResponse" ? { ...message, digestIndex: 0 } : undefined
     );
     c.members.add(4);
     c.until("node 4 follows node 1", () => c.view(4)?.leader === 1);

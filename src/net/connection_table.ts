@@ -6,7 +6,7 @@
  * client sends a frame right away, so a flood of silent connections only evicts its own. At the total limit,
  * a connection from the address with the most connections is evicted.
  *
- * Authenticated connections also count against their token's share (`admit`).
+ * Authenticated connections also count against their token's share (`assignSlot`).
  *
  * One timer sweeps the whole table every few seconds. It closes the connections that have timed out, and sends a
  * keepalive on those that have been quiet for almost 30 s, so that a NAT does not forget an idle watch.
@@ -40,7 +40,7 @@ export interface ConnectionLimits {
 interface ConnectionTableOptions extends ConnectionLimits {
   /** For messages. On the ports for clients, it is also the setting for `maxConnections`. */
   readonly name: "client_connections" | "peer_connections" | "http_connections";
-  /** The memory and descriptors that admitted connections share with those of the other port. */
+  /** The memory and descriptors that connections with a slot share with those of the other port. */
   readonly sharedPool: Pool;
   /** Timeout for a frame to complete and, by default, for the first one to start. */
   readonly frameTimeoutMs: number;
@@ -98,7 +98,7 @@ export class ConnectionTable {
   readonly #newByAddress = new Map<string, Set<Connection>>();
   readonly #byAddress = new Map<string, Set<Connection>>();
   readonly #byToken = new Map<string, Set<Connection>>();
-  readonly #admissions = new Map<
+  readonly #slots = new Map<
     Connection,
     { readonly holder: ShareHolder; readonly socketCount: number }
   >();
@@ -160,7 +160,7 @@ export class ConnectionTable {
    * Charges a connection to the token that it authenticated with. At a limit, evicts the idlest of those it may replace. If all
    * are busy, returns the reason with which the caller must reject this one.
    */
-  admit(connection: Connection, holder: ShareHolder, socketCount = 1): string | undefined {
+  assignSlot(connection: Connection, holder: ShareHolder, socketCount = 1): string | undefined {
     this.#release(connection);
     return this.#connections.has(connection) ? this.#charge(connection, holder, socketCount) : undefined;
   }
@@ -191,7 +191,7 @@ export class ConnectionTable {
       count > Math.max(0, share.available) ? share.describeLimit("connections", setting) : undefined;
     const detail = check(own, 1, `limits.${this.#options.name} (capped by ulimit -n)`) ??
       check(shared, socketCount, "limits.memory_bytes and ulimit -n") ??
-      (this.#admissions.size >= this.#maxConnections ? this.#describeLimit() : undefined);
+      (this.#slots.size >= this.#maxConnections ? this.#describeLimit() : undefined);
     if (detail !== undefined) {
       const idlest = this.findReplaceable(holder).values().map(findIdlest).find(Boolean);
       if (idlest === undefined) return detail;
@@ -199,15 +199,15 @@ export class ConnectionTable {
     }
     own.adjust(1);
     shared.adjust(socketCount);
-    this.#admissions.set(connection, { holder, socketCount });
+    this.#slots.set(connection, { holder, socketCount });
     addToGroup(this.#byToken, holder.name, connection);
   }
 
   #release(connection: Connection): void {
-    const admission = this.#admissions.get(connection);
-    if (admission === undefined) return;
-    const { holder, socketCount } = admission;
-    this.#admissions.delete(connection);
+    const slot = this.#slots.get(connection);
+    if (slot === undefined) return;
+    const { holder, socketCount } = slot;
+    this.#slots.delete(connection);
     this.#pool.share(holder).adjust(-1);
     this.#options.sharedPool.share(holder).adjust(-socketCount);
     removeFromGroup(this.#byToken, holder.name, connection);
@@ -273,7 +273,7 @@ export class ConnectionTable {
       ({ incomplete }) => incomplete!.bytes,
     )
       .reduce((a, b) => b.incomplete!.sinceMs < a.incomplete!.sinceMs ? b : a);
-    const most = `${this.#admissions.get(oldest)?.holder.name ?? "unauthenticated clients"} sent the most`;
+    const most = `${this.#slots.get(oldest)?.holder.name ?? "unauthenticated clients"} sent the most`;
     this.close(
       oldest,
       "capacity",

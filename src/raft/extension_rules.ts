@@ -101,7 +101,7 @@ const EXTENSION_RULES = {
   isPlausible,
 
   /**
-   * Promote a learner only once its state hash matches at or after the entry that admitted it. It can
+   * Promote a learner only once its digest matches at or after the entry that admitted it. It can
    * acknowledge a long log seconds before applying it.
    */
   trustsState: (agreesUpTo: number, incarnation: number): boolean => agreesUpTo >= incarnation,
@@ -112,7 +112,8 @@ const EXTENSION_RULES = {
   isBackedByMajority: (agreeing: number, quorum: number): boolean => agreeing >= quorum,
 
   /** A follower stops only if it still has the diverged state, not if it has rebuilt it since. */
-  matchesDivergedHash: (ownHash: number | undefined, wrongHash: number): boolean => ownHash === wrongHash,
+  matchesDivergedDigest: (ownHash: number | undefined, wrongDigest: number): boolean =>
+    ownHash === wrongDigest,
 
   /**
    * Enable only what all members support, because an unsupported entry stops a node (`feature_levels.ts`).

@@ -77,10 +77,10 @@ export interface Leader {
   /** The leader's own clock readings (`staleness.ts`). */
   readonly readings: Readings;
   transfer: LeaderTransfer | undefined;
-  /** The index whose state hash is requested from followers. */
-  hashIndex: number;
+  /** The index whose digest is requested from followers. */
+  digestIndex: number;
   /** `lastApplied` at the previous heartbeat, which followers should have applied by the next. */
-  nextHashIndex: number;
+  nextDigestIndex: number;
 }
 
 /** A leadership transfer in progress. */

@@ -92,8 +92,8 @@ export function becomeLeader(state: ServerState, reason: RoleReason): void {
     commitWait: { currentMs: 0, previousMs: 0 },
     readings: newReadings(),
     transfer: undefined,
-    hashIndex: 0,
-    nextHashIndex: 0,
+    digestIndex: 0,
+    nextDigestIndex: 0,
   }, reason);
   completeTransfers(state, state.id);
   state.outbox.emit({ kind: "leader", term: state.currentTerm, leader: state.id });

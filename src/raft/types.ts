@@ -195,8 +195,8 @@ export type Input =
   }
   /** All `Ready.persist` up to this sequence are durable. `latencyMs` is how long a write currently takes. */
   | { readonly kind: "persisted"; readonly sequence: number; readonly latencyMs?: number }
-  /** Entries up to `upTo` are applied. `stateHashes` has one hash per index, ending at `upTo`. */
-  | { readonly kind: "applied"; readonly upTo: number; readonly stateHashes?: readonly number[] }
+  /** Entries up to `upTo` are applied. `digests` has one digest per index, ending at `upTo`. */
+  | { readonly kind: "applied"; readonly upTo: number; readonly digests?: readonly number[] }
   /** A snapshot at this applied index is durable, so the log can be compacted. */
   | { readonly kind: "snapshotTaken"; readonly index: number }
   /** Unloaded entries up to this one could not be read from the disk. They were not sent or applied. */
@@ -389,7 +389,7 @@ export type RaftEvent =
   /** The state of `node` differs from the majority's, starting at `index`. */
   | { readonly kind: "diverged"; readonly node: NodeId; readonly index: number }
   /** The state of `node` differed from the leader's somewhere in (`after`, `upTo`], but is equal again. */
-  | { readonly kind: "stateDiffered"; readonly node: NodeId; readonly after: number; readonly upTo: number }
+  | { readonly kind: "pastMismatch"; readonly node: NodeId; readonly after: number; readonly upTo: number }
   /** The leader's log persistently conflicts with the locally committed entry at `index`. */
   | { readonly kind: "contradicted"; readonly leader: NodeId; readonly index: number }
   /** A peer reports that this node has a later incarnation or has lost acknowledged entries. */

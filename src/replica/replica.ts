@@ -57,7 +57,7 @@ const MAX_INPUT_DELAY_MS = 800;
 interface Applying {
   readonly entry: Entry;
   readonly sinceMs: number;
-  readonly stateHashes: number[];
+  readonly digests: number[];
   executedCount: number;
 }
 
@@ -105,7 +105,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#raft = state.raft;
     this.#store = options.store;
     this.#roleSinceMs = state.raft.nowMs;
-    this.#reportRestoredHash();
+    this.#reportRestoredDigest();
     this.#expiryTicker = new ExpiryTicker(state.raft, state.store);
     this.#clockJumps = new ClockJumpDetector(state.store.time);
     this.#timeoutChanges = new TimeoutChanges(options.raft.electionTimeoutMs.max);
@@ -504,7 +504,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     const applying = this.#applying ??= {
       entry,
       sinceMs: this.#state.nowMs,
-      stateHashes: [],
+      digests: [],
       executedCount: 0,
     };
     this.#sliceStartMs = this.#state.output.now?.() ?? 0;
@@ -522,7 +522,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#applying = undefined;
     const jump = this.#clockJumps.observe(entry, this.#store.time, this.#state.nowMs);
     if (jump !== undefined) this.#state.emit(jump);
-    this.#raft.step({ kind: "applied", upTo: this.#store.lastApplied, stateHashes: applying.stateHashes });
+    this.#raft.step({ kind: "applied", upTo: this.#store.lastApplied, digests: applying.digests });
   }
 
   /** Called after each step of a long command. */
@@ -531,16 +531,16 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   }
 
   #onApplied(applying: Applying, index: number, result: WriteResult | undefined): void {
-    const { entry, stateHashes } = applying;
+    const { entry, digests } = applying;
     if (entry.kind === "configuration") this.#updateClusterUid();
     this.#state.output.applied?.(entry, index, result);
     this.#requests.writes.applied(entry, index, result);
     if (result?.kind === "done" && result.index === this.store.versionAt(index)) applying.executedCount++;
-    stateHashes.push(this.hashState(index));
+    digests.push(this.computeDigest(index));
   }
 
-  /** The state hash after the entry that was just applied. The simulator overrides it to corrupt a node. */
-  protected hashState(_index: number): number {
+  /** The digest after the entry that was just applied. The simulator overrides it to corrupt a node. */
+  protected computeDigest(_index: number): number {
     return this.#store.digest;
   }
 
@@ -557,16 +557,16 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#updateClusterUid();
     if (!keepsLog) this.#batches.dropEntries();
     this.#raft.step({ kind: "snapshotInstalled", from, position, configuration });
-    this.#reportRestoredHash();
+    this.#reportRestoredDigest();
     this.#state.output.installed?.(position);
     // A former leader may have pending writes in this range, and a snapshot yields no results for them.
     this.#requests.writes.failUpTo(position.index);
   };
 
-  /** Reports the restored state's hash; otherwise a learner in an idle cluster would have none to compare. */
-  #reportRestoredHash(): void {
+  /** Reports the restored state's digest; otherwise a learner in an idle cluster would have none to compare. */
+  #reportRestoredDigest(): void {
     const { lastApplied: upTo } = this.#store;
-    if (upTo > 0) this.#raft.step({ kind: "applied", upTo, stateHashes: [this.#store.digest] });
+    if (upTo > 0) this.#raft.step({ kind: "applied", upTo, digests: [this.#store.digest] });
   }
 
   #updateClusterUid(): void {

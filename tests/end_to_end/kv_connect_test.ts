@@ -7,7 +7,7 @@
  */
 import { assertEquals, assertGreater } from "@std/assert";
 import GUIDE from "../../docs/guides/deno-kv.md" with { type: "text" };
-import { type TestCluster, withCluster } from "../support/processes/cluster.ts";
+import { type NodeCluster, withCluster } from "../support/processes/cluster.ts";
 import { countFromEnvironment, programProblem, testOnProcesses } from "../support/registration.ts";
 import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 import {
@@ -43,12 +43,12 @@ function temporaryFolder(): string {
 
 const nodeProblem = programProblem("npm");
 
-function databaseUrl(cluster: TestCluster, node: number, database = ""): string {
+function databaseUrl(cluster: NodeCluster, node: number, database = ""): string {
   return `http://127.0.0.1:${cluster.node(node).address.httpPort}/${database}`;
 }
 
 /** Not the advertised address, so this node serves the data requests itself. */
-function pinnedUrl(cluster: TestCluster, node: number, database = ""): string {
+function pinnedUrl(cluster: NodeCluster, node: number, database = ""): string {
   return databaseUrl(cluster, node, database).replace("127.0.0.1", "localhost");
 }
 
@@ -280,13 +280,13 @@ testOnProcesses("failover: the npm client uses only the node in its URL, on Node
 }, nodeProblem);
 
 /** The number of KV Connect requests that a node has served. */
-async function countRequests(cluster: TestCluster, node: number): Promise<number> {
+async function countRequests(cluster: NodeCluster, node: number): Promise<number> {
   const text = await (await fetch(databaseUrl(cluster, node, "metrics"))).text();
   return Number(/^drafty_http_request_duration_seconds_count (\d+)$/m.exec(text)?.[1]);
 }
 
 /** Returns the leader, first transferring leadership away from `node` if necessary. */
-async function leaderOtherThan(cluster: TestCluster, node: number): Promise<number> {
+async function leaderOtherThan(cluster: NodeCluster, node: number): Promise<number> {
   for (;;) {
     const leader = await cluster.waitForLeader();
     if (leader !== node) return leader;

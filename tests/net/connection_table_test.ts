@@ -68,10 +68,10 @@ class Fixture {
     if (isEstablished) connection.recordRead(true, 0);
   }
 
-  admit(name: string): Connection | undefined {
+  assignSlot(name: string): Connection | undefined {
     const connection = this.addPending(name);
     connection.chargeTo({ name, role: "read" });
-    return this.table.admit(connection, { name, role: "read" }) === undefined ? connection : undefined;
+    return this.table.assignSlot(connection, { name, role: "read" }) === undefined ? connection : undefined;
   }
 }
 
@@ -263,15 +263,15 @@ Deno.test("a token's share of the connections covers both ports", () => {
   const capacity = createCapacity(NO_TIMEOUTS, { limits: { ...FALLBACK_LIMITS, connections: 16 } });
   const first = new Fixture(100, { capacity });
   const second = new Fixture(100, { capacity });
-  while (first.admit("greedy"));
-  assertEquals([second.admit("greedy"), second.admit("normal")?.luid], [undefined, "normal"]);
+  while (first.assignSlot("greedy"));
+  assertEquals([second.assignSlot("greedy"), second.assignSlot("normal")?.luid], [undefined, "normal"]);
   first.listener.close(0, () => {});
   assertEquals(capacity.connections.used, 1);
 });
 
 Deno.test("the greedy token loses a frame, although another token's is older", () => {
   const fixture = new Fixture(100, { maxNew: 100 });
-  for (const name of ["normal", "greedy", "greedy"]) fixture.admit(name)?.recordRead(false, 400);
+  for (const name of ["normal", "greedy", "greedy"]) fixture.assignSlot(name)?.recordRead(false, 400);
   assertEquals(fixture.closed, ["greedy capacity"]);
 });
 

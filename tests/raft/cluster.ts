@@ -23,7 +23,7 @@ export interface Packet {
 }
 
 /** Time, disk writes and message delivery advance only when the test drives them. */
-export class TestCluster {
+export class RaftCluster {
   readonly servers = new Map<NodeId, TestServer>();
   /** Messages in flight, oldest first. Tests may drop, duplicate or reorder them. */
   packets: Packet[] = [];

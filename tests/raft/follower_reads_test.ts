@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import type { ReadIndexResponse } from "../../packraft/mod.ts";
 import { RAFT_RULES, type Ready } from "../../src/raft/mod.ts";
-import { TestCluster } from "./cluster.ts";
+import { RaftCluster } from "./cluster.ts";
 import {
   acknowledge,
   createLeader,
@@ -337,7 +337,7 @@ Deno.test("a request from an incarnation that is not the configured one does not
 // ------------------------------------------------------------------------------------------- cluster
 
 Deno.test("a follower read sees every write committed before it", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.heartbeat(1);
   const third = cluster.server(3);
@@ -365,7 +365,7 @@ Deno.test("a learner serves linearizable reads", () => {
 });
 
 Deno.test("a follower of a stale leader serves no reads", () => {
-  const cluster = new TestCluster(5);
+  const cluster = new RaftCluster(5);
   cluster.elect(1);
   cluster.heartbeat(1);
   cluster.partition([1, 2], [3, 4, 5]);

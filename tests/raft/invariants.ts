@@ -6,7 +6,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import type { Entry, NodeId, Outgoing, Ready } from "../../src/raft/mod.ts";
-import type { TestCluster } from "./cluster.ts";
+import type { RaftCluster } from "./cluster.ts";
 import type { TestServer } from "../support/raft/harness.ts";
 
 interface Committed {
@@ -24,7 +24,7 @@ interface Seen {
 }
 
 export class Invariants {
-  readonly #cluster: TestCluster;
+  readonly #cluster: RaftCluster;
   readonly #committed: Committed[] = [];
   /** The leader of each term. */
   readonly #leaders = new Map<number, NodeId>();
@@ -39,7 +39,7 @@ export class Invariants {
   /** How many entries were committed when each read arrived. */
   readonly #readFloors = new Map<number, number>();
 
-  constructor(cluster: TestCluster) {
+  constructor(cluster: RaftCluster) {
     this.#cluster = cluster;
     for (const server of cluster.servers.values()) this.check(server);
   }

@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { TestCluster } from "./cluster.ts";
+import { RaftCluster } from "./cluster.ts";
 import { createLeader, ELECTION_MAX_MS, HEARTBEAT_MS, TestServer } from "../support/raft/harness.ts";
 import {
   appendRequest,
@@ -34,7 +34,7 @@ Deno.test("drafty #4: a failed reply never commits (an ancestor counted replies 
 });
 
 Deno.test("drafty #6: entries on disk are not assumed to be committed after a restart", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.partition([1], [2, 3]);
   cluster.commit(1, 7, "never committed");
@@ -85,7 +85,7 @@ Deno.test("drafty #8: every role responds to a request with a stale term", () =>
 });
 
 Deno.test("drafty #10: a truncated entry is never reported as committed", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   const old = cluster.elect(1);
   cluster.partition([1], [2, 3]);
   old.propose(7, "lost");

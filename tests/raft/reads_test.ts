@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Entry, Ready } from "../../src/raft/mod.ts";
-import { TestCluster } from "./cluster.ts";
+import { RaftCluster } from "./cluster.ts";
 import {
   createLeader,
   createSettledLeader,
@@ -213,7 +213,7 @@ Deno.test("thesis §6.4 a single node serves a read once the commit index is app
 });
 
 Deno.test("§8 a partitioned stale leader never serves a read, and eventually rejects it", () => {
-  const cluster = new TestCluster(5);
+  const cluster = new RaftCluster(5);
   const old = cluster.elect(1);
   cluster.heartbeat(1);
   cluster.partition([1, 2], [3, 4, 5]);
@@ -234,7 +234,7 @@ Deno.test("§8 a partitioned stale leader never serves a read, and eventually re
 });
 
 Deno.test("thesis §6.4 a batch of reads costs no disk write and one round trip per follower", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
   cluster.delivered.clear();
@@ -247,7 +247,7 @@ Deno.test("thesis §6.4 a batch of reads costs no disk write and one round trip 
 });
 
 Deno.test("thesis §6.4 continuous reads do not starve heartbeats or CheckQuorum", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
   for (const id of [2, 3]) cluster.crash(id);

@@ -1,7 +1,7 @@
 /** Role changes requested by an operator. */
 import { assertEquals } from "@std/assert";
 import type { RequestedRole } from "../../src/raft/mod.ts";
-import { TestCluster } from "./cluster.ts";
+import { RaftCluster } from "./cluster.ts";
 import {
   createSettledLeader,
   ELECTION_MAX_MS,
@@ -14,14 +14,14 @@ import expected from "./testdata/role_requests.golden" with { type: "text" };
 
 const golden = goldenFile(import.meta, expected);
 
-function requestRole(cluster: TestCluster, node: number, role: RequestedRole): void {
+function requestRole(cluster: RaftCluster, node: number, role: RequestedRole): void {
   cluster.server(node).step({ kind: "newState", role });
   cluster.run();
 }
 
 /** A cluster of three that node 1 leads. */
-function createCluster(): TestCluster {
-  const cluster = new TestCluster(3);
+function createCluster(): RaftCluster {
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.commit(1, 1);
   return cluster;

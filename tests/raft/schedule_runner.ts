@@ -5,7 +5,7 @@
  */
 import fc from "../support/fast_check.ts";
 import type { MemberChange, NodeId, RaftView, Rules } from "../../src/raft/mod.ts";
-import { TestCluster } from "./cluster.ts";
+import { RaftCluster } from "./cluster.ts";
 import { seededRandom, type TestServer } from "../support/raft/harness.ts";
 import { Invariants } from "./invariants.ts";
 import { addressOf, formatMemberIds } from "./members.ts";
@@ -59,7 +59,7 @@ export function arbitraryActions(weights: typeof WEIGHTS): fc.Arbitrary<Action[]
 }
 
 export class ScheduleRunner {
-  readonly cluster: TestCluster;
+  readonly cluster: RaftCluster;
   readonly invariants: Invariants;
   #token = 0;
 
@@ -71,7 +71,7 @@ export class ScheduleRunner {
       maxInflightAppends: 3,
       rules,
     });
-    this.cluster = new TestCluster(size, options);
+    this.cluster = new RaftCluster(size, options);
     for (let id = size + 1; id <= size + spares; id++) {
       this.cluster.add(id, { ...options(id), diskState: "empty" });
     }

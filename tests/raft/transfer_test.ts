@@ -3,7 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../packraft/mod.ts";
 import { createRoleReason } from "../../src/raft/role_reasons.ts";
 import type { NodeId, Ready } from "../../src/raft/mod.ts";
-import { TestCluster } from "./cluster.ts";
+import { RaftCluster } from "./cluster.ts";
 import {
   acknowledge,
   createLeader,
@@ -195,10 +195,10 @@ Deno.test("target 0 selects the most up-to-date reachable voter", () => {
   assert(started?.to === 2 || started?.to === 3, "node 4 is unreachable by now");
 });
 
-Deno.test("target 0 avoids a voter with no recent state hash, which indicates an apply backlog", () => {
+Deno.test("target 0 avoids a voter with no recent digest, which indicates an apply backlog", () => {
   const leader = settledLeader();
   advanceTime(leader, 2 * ELECTION_MAX_MS);
-  leader.receiveDurably(3, appendResponse({ term: 2, matchIndex: 1, hashIndex: 1 }));
+  leader.receiveDurably(3, appendResponse({ term: 2, matchIndex: 1, digestIndex: 1 }));
   leader.transfer(7, 0);
   assertEquals(timeoutNowTargets(leader.settle()), [3]);
 });
@@ -332,7 +332,7 @@ Deno.test("TimeoutNow is accepted only from the current leader", () => {
 // ------------------------------------------------------------------------------------------- cluster
 
 Deno.test("a transfer waits for no timer and loses no entries", () => {
-  const cluster = new TestCluster(5);
+  const cluster = new RaftCluster(5);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
   cluster.commit(1, 1);
@@ -353,7 +353,7 @@ Deno.test("a transfer waits for no timer and loses no entries", () => {
 });
 
 Deno.test("a transfer survives a lost TimeoutNow, and the leader resumes if the target is down", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
   leader.transfer(7, 2);

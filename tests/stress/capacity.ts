@@ -22,7 +22,7 @@ import { encodeQuery } from "../../src/calls/store_calls.ts";
 import { WatchRequestSchema } from "../../src/api/etcd/etcd_pb.ts";
 import { GRPC } from "../../src/api/etcd/grpc.ts";
 import { deriveDatabaseId } from "../../src/api/kv_connect/mod.ts";
-import { TestCluster } from "../support/processes/cluster.ts";
+import { NodeCluster } from "../support/processes/cluster.ts";
 import { PREFACE, requestFrames } from "../support/api/http2_frames.ts";
 import type { SupervisedNode } from "../support/processes/supervised_node.ts";
 import { watchRequest } from "../support/processes/non_reading_clients.ts";
@@ -134,7 +134,7 @@ async function repeat(
   }));
 }
 
-export class CapacityCluster extends TestCluster {
+export class CapacityCluster extends NodeCluster {
   readonly #stack = new DisposableStack();
   #caCerts: string[] | undefined;
   #http!: Deno.HttpClient;

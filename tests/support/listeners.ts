@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { RequestAdmission } from "../../src/service/requests/mod.ts";
+import { RequestMemory } from "../../src/service/requests/mod.ts";
 import { concat } from "@std/bytes";
 import { type ClientRequest, type ClientResponse, encodePacket } from "../../packraft/mod.ts";
 import {
@@ -158,7 +158,7 @@ export class ClientPort extends ManualPort {
     });
     this.clients = new ClientListener({
       ...context,
-      admission: new RequestAdmission(options.capacity ?? context.capacity, context.warnings),
+      requestMemory: new RequestMemory(options.capacity ?? context.capacity, context.warnings),
       gate: { isPaused: false, whenFinished() {} },
       forwarding: {
         node: 1,

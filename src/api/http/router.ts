@@ -89,7 +89,7 @@ export class HttpRouter implements HttpService {
     return textResponse(405, `method not allowed; ${path} accepts ${allow}`, { allow });
   }
 
-  /** Synchronous if the handler is, so that its response is charged before the next request is admitted. */
+  /** Synchronous if the handler is, so that its response is charged before the next request is started. */
   #handleRoute(route: Route, request: HttpRequest): HttpResponse | Promise<HttpResponse> {
     const action = `${route.method} ${route.path}`;
     const rejection = this.#guard.check(request, route.role);

@@ -23,7 +23,7 @@ import {
   isOpenEnded,
   textResponse,
 } from "./message.ts";
-import { Admission } from "./admission.ts";
+import { SlotQueue } from "./slot_queue.ts";
 import { type HttpHost, HttpSession } from "./session.ts";
 import { type Exchange, MAX_OVERDRAFT_RATIO, WRITE_BYTES } from "./exchange.ts";
 
@@ -65,7 +65,7 @@ export class HttpListener {
   readonly #service: HttpService;
   readonly #options: HttpListenerOptions;
   readonly #listener: Listener;
-  readonly #admission: Admission;
+  readonly #slotQueue: SlotQueue;
   #date = { second: NaN, text: "" };
   #closed: Promise<void> | undefined;
 
@@ -75,7 +75,7 @@ export class HttpListener {
     const host: HttpHost = {
       idleTimeoutMs: limits.idleTimeoutMs,
       formatDate: () => this.#formatDate(),
-      hasQueue: () => this.#admission.hasQueue,
+      hasQueue: () => this.#slotQueue.hasQueue,
       onRequest: (session, exchange) => this.#onRequest(session, exchange),
     };
     this.#listener = new Listener(options, {
@@ -96,7 +96,7 @@ export class HttpListener {
         );
       },
     });
-    this.#admission = new Admission(this.#listener.table, limits, timers);
+    this.#slotQueue = new SlotQueue(this.#listener.table, limits, timers);
     this.#listener.listen(port);
   }
 
@@ -115,7 +115,7 @@ export class HttpListener {
 
   async #close(abort: () => void): Promise<void> {
     this.#service.close();
-    this.#admission.close();
+    this.#slotQueue.close();
     const closed = new Promise<void>((resolve) => this.#listener.close(GRACE_MS + FLUSH_MS, resolve));
     await new Promise<void>((resolve) =>
       closed.finally(this.#options.timers.after(GRACE_MS, resolve)).then(resolve)
@@ -128,7 +128,7 @@ export class HttpListener {
     const { connection } = session;
     this.#options.scheduler.spend(REQUEST_COST_BYTES);
     const identity = exchange.holder = this.#options.identify(exchange);
-    if (session.state === "admitted") return this.#dispatch(session, exchange);
+    if (session.state === "holdingSlot") return this.#dispatch(session, exchange);
     const problem = checkEncryption(connection.stream, this.#options.trust);
     if (problem !== undefined) {
       connection.shutdown();
@@ -137,8 +137,8 @@ export class HttpListener {
     if (identity === undefined) return this.#dispatch(session, exchange);
     session.state = "queued";
     connection.chargeTo(identity);
-    this.#admission.admit(session, identity, (exceededLimit) => {
-      session.state = exceededLimit === undefined ? "admitted" : "unauthenticated";
+    this.#slotQueue.acquire(session, identity, (exceededLimit) => {
+      session.state = exceededLimit === undefined ? "holdingSlot" : "unauthenticated";
       if (!connection.isClosed) connection.recordRead(true, 0);
       connection.wake();
       if (exceededLimit === undefined) return this.#dispatch(session, exchange);
@@ -184,7 +184,7 @@ export class HttpListener {
 
   #respond(session: HttpSession, exchange: Exchange, response: HttpResponse): void {
     try {
-      exchange.respond(this.#admitStream(session, exchange, response) ?? response);
+      exchange.respond(this.#countStream(session, exchange, response) ?? response);
     } catch (error) {
       exchange.respond(this.#toErrorResponse(error));
     }
@@ -198,7 +198,7 @@ export class HttpListener {
    * An open-ended response holds memory for as long as its client likes, so each one counts against a limit:
    * its token's, or else its connection's. Returns the rejection, if that limit has been reached.
    */
-  #admitStream(session: HttpSession, exchange: Exchange, response: HttpResponse): HttpResponse | undefined {
+  #countStream(session: HttpSession, exchange: Exchange, response: HttpResponse): HttpResponse | undefined {
     if (!isOpenEnded(response) || exchange.isLongLived || exchange.isClosed) return undefined;
     try {
       if (exchange.holder !== undefined) return void this.#options.openStream(exchange);

@@ -31,7 +31,7 @@ export class HttpSession implements Session, SessionHost {
   readonly peerHost: string;
   readonly certificate: HttpCertificate | undefined;
   /** A queued connection has authenticated and is waiting for a slot. Its input is not processed. */
-  state: "unauthenticated" | "queued" | "admitted" = "unauthenticated";
+  state: "unauthenticated" | "queued" | "holdingSlot" = "unauthenticated";
   /** Requests whose handler is running, and responses that are being sent. */
   handlerCount = 0;
   responseCount = 0;
@@ -67,12 +67,12 @@ export class HttpSession implements Session, SessionHost {
   }
 
   get isAccepted(): boolean {
-    return this.state === "admitted";
+    return this.state === "holdingSlot";
   }
 
   /** Clients resend a write whose response was lost, so a connection that may have one is not evicted. */
   get hasPendingResponses(): boolean {
-    if (this.state !== "admitted") return this.state === "queued";
+    if (this.state !== "holdingSlot") return this.state === "queued";
     const { unsentBytes, isFlushDue, lastWriteMs } = this.connection;
     const isSending = this.responseCount + this.streamingCount + unsentBytes > 0;
     const graceMs = isSending ? this.#host.idleTimeoutMs : REUSE_GRACE_MS;
@@ -123,7 +123,7 @@ export class HttpSession implements Session, SessionHost {
   }
 
   get isSlotWanted(): boolean {
-    return this.state === "admitted" && this.#host.hasQueue();
+    return this.state === "holdingSlot" && this.#host.hasQueue();
   }
 
   get isMultiplexed(): boolean {

@@ -173,7 +173,7 @@ const TRACKED_EVENTS: ReadonlySet<ReplicaEvent["kind"]> = new Set([
   "stepDown",
   "transferStarted",
   "diverged",
-  "stateDiffered",
+  "pastMismatch",
   "superseded",
   "followerLostEntries",
   "duplicateNodeId",

@@ -359,7 +359,7 @@ export function formatReplicaEvent(event: ReplicaEvent): string {
       return `detected that its committed entry ${event.index} conflicts with the log of node ${event.leader}`;
     case "diverged":
       return `detected that the state of node ${event.node} diverged from the majority at entry ${event.index}`;
-    case "stateDiffered":
+    case "pastMismatch":
       return `detected that its state differed from that of node ${event.node} between entries ${event.after} and ` +
         `${event.upTo}; they are equal again, and either may have been wrong`;
     case "disputed":

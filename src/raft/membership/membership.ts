@@ -187,7 +187,7 @@ export function appendMembers(
  * Promotes a learner to voter once it has caught up, so that a quorum never waits for a server that is still
  * loading the log.
  *
- * Its state hash must also match the leader's. A diverged learner just stops, whereas a diverged second voter
+ * Its digest must also match the leader's. A diverged learner just stops, whereas a diverged second voter
  * would stop the leader (`divergence.ts`).
  */
 export function maybePromote(state: ServerState, leader: Leader, node: NodeId, progress: Progress): void {

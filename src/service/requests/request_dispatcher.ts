@@ -11,7 +11,7 @@ import type { RaftView } from "../../raft/mod.ts";
 import type { EventLoop, Replica, WatchStream } from "../../replica/mod.ts";
 import { type Principal, readEstimate, type ReplicatedState } from "../../state_machine/mod.ts";
 import { Account, type Scheduler } from "../../runtime/mod.ts";
-import { createRejection, estimateRequestBytes, type RequestAdmission } from "./admission.ts";
+import { createRejection, estimateRequestBytes, type RequestMemory } from "./request_memory.ts";
 import { type OnOutcome, type WriteLimits, WriteRouter, type WriteRouterHost } from "./write_router.ts";
 import type { NodeMetrics, RequestTiming } from "../../observability/metrics/mod.ts";
 import type { ClientAudit } from "./client_audit.ts";
@@ -70,7 +70,7 @@ interface RequestDispatcherOptions extends Pick<WriteRouterHost, "platform" | "s
     Replica<ServiceRequester>,
     "store" | "view" | "cannotServe" | "readIndex" | "request" | "countObservers"
   >;
-  readonly admission: RequestAdmission;
+  readonly requestMemory: RequestMemory;
   readonly scheduler: Scheduler;
   readonly loop: EventLoop;
   readonly logger: MessageLogger;
@@ -111,7 +111,7 @@ export class RequestDispatcher implements ServiceBackend {
   endIteration(): void {
     this.#view = undefined;
     this.writeRouter.followLeader();
-    this.#options.admission.capacity.responses.limitViews(() =>
+    this.#options.requestMemory.capacity.responses.limitViews(() =>
       readEstimate(this.store.machine, "retainedBytes")
     );
     this.onFlush();
@@ -168,14 +168,14 @@ export class RequestDispatcher implements ServiceBackend {
 
   /** A write from this node's callers and one that a follower forwarded count against the same share. */
   readonly #propose: WriteRouterHost["propose"] = (principal, write, origin, respond) => {
-    const { admission } = this.#options;
+    const { requestMemory } = this.#options;
     const bytes = estimateRequestBytes(write);
     const holder = principal &&
       { name: principal.name, role: principal.isAdmin ? "admin" : "write" } as const;
-    const memory = admission.capacity.requests.share(holder);
-    // A local write was admitted by its API, and holds memory in this share until it commits. Rejecting it frees nothing:
+    const memory = requestMemory.capacity.requests.share(holder);
+    // A local write was accepted by its API, and holds memory in this share until it commits. Rejecting it frees nothing:
     // a dozen large ones that overdraw the share together would block each other until they time out.
-    const rejection = origin === "forwarded" ? admission.checkOverdraft(memory, bytes) : undefined;
+    const rejection = origin === "forwarded" ? requestMemory.checkOverdraft(memory, bytes) : undefined;
     if (rejection !== undefined) return respond(rejection);
     const account = Account.open(memory, bytes);
     this.#request(principal, write, (response) => {

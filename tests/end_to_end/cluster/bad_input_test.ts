@@ -7,7 +7,7 @@
 import { assertEquals, assertGreater, assertLessOrEqual } from "@std/assert";
 import { encodePacket } from "../../../packraft/mod.ts";
 import { Random } from "../../../sim/platform/random.ts";
-import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
+import { type NodeCluster, withCluster } from "../../support/processes/cluster.ts";
 import type { SupervisedNode } from "../../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
@@ -154,7 +154,7 @@ async function withTimeout<T>(promise: Promise<T>, what: string): Promise<T> {
 }
 
 /** Writes continuously. `stop()` rejects if any write failed. */
-function keepWriting(cluster: TestCluster) {
+function keepWriting(cluster: NodeCluster) {
   const client = cluster.client();
   let count = 0;
   let isStopped = false;
@@ -180,7 +180,7 @@ function clientFrame(): Uint8Array {
   return requestFrame({ type: "GetRequest", key: encoder.encode("key"), mode: "leader" });
 }
 
-function peerFrame(cluster: TestCluster, to: number): Uint8Array {
+function peerFrame(cluster: NodeCluster, to: number): Uint8Array {
   const from = cluster.nodes.find(({ id }) => id !== to)?.id ?? 0;
   return encodePacket({
     family: "peer",

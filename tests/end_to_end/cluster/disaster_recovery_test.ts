@@ -1,7 +1,7 @@
 /** Recovery from copied data directories and from quorum loss: `drafty adopt` and `drafty recover`. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { RpcClient } from "../../../src/client/mod.ts";
-import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
+import { type NodeCluster, withCluster } from "../../support/processes/cluster.ts";
 import { runDrafty } from "../../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
@@ -9,7 +9,7 @@ import { readAll } from "../../support/client/raw_reads.ts";
 
 const TIMEOUT_MS = 20_000;
 
-async function fill(cluster: TestCluster, count: number): Promise<void> {
+async function fill(cluster: NodeCluster, count: number): Promise<void> {
   using client = cluster.client();
   for (let i = 0; i < count; i++) await client.put(`k${i}`, `v${i}`);
 }

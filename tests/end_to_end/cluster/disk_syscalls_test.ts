@@ -4,7 +4,7 @@
  */
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { type ProcessFault, SystemCallTrace } from "../../support/processes/strace.ts";
-import { TestCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
 import { countFromEnvironment, testWithStrace } from "../../support/registration.ts";
 import { type Acknowledged, checkLogs, readStoredLogs } from "../../support/processes/stored_logs.ts";
 import { WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
@@ -17,7 +17,7 @@ const rounds = await countFromEnvironment("DRAFTY_ROUNDS", 1);
 
 /** Writes until the fault makes the node exit. */
 async function writeUntilExit(
-  cluster: TestCluster,
+  cluster: NodeCluster,
   id: number,
   fault: ProcessFault,
 ): Promise<{ acknowledged: Acknowledged[]; code: number; exitDelayMs: number }> {
@@ -54,7 +54,7 @@ async function writeUntilExit(
   };
 }
 
-async function assertNothingLost(cluster: TestCluster, acknowledged: readonly Acknowledged[]): Promise<void> {
+async function assertNothingLost(cluster: NodeCluster, acknowledged: readonly Acknowledged[]): Promise<void> {
   await cluster.startAll();
   const applied = await cluster.waitForEqualApplied();
   using client = cluster.client();
@@ -72,7 +72,7 @@ for (const call of ["fdatasync", "fsync", "rename", "unlink"] as const) {
     `a node whose ${call} fails exits with code 6 and loses no acknowledged write`,
     async () => {
       for (let when = 1; when <= rounds * 2; when++) {
-        await using cluster = await TestCluster.start({ nodeCount: 1, storage: STORAGE });
+        await using cluster = await NodeCluster.start({ nodeCount: 1, storage: STORAGE });
         await cluster.waitForLeader();
         const { acknowledged, code, exitDelayMs } = await writeUntilExit(cluster, 1, {
           call,
@@ -99,7 +99,7 @@ for (const nodeCount of [1, 3]) {
       let kills = 0;
       for (let round = 1; round <= rounds; round++) {
         for (const call of ["fdatasync", "fsync", "rename", "unlink"] as const) {
-          await using cluster = await TestCluster.start({ nodeCount, storage: STORAGE });
+          await using cluster = await NodeCluster.start({ nodeCount, storage: STORAGE });
           const id = nodeCount === 1 ? 1 : 1 + (round + (await cluster.waitForLeader())) % nodeCount;
           await cluster.waitForLeader();
           const when = call === "fdatasync" ? round * 13 : round;

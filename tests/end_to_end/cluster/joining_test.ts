@@ -4,7 +4,7 @@
  * @module
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { TestCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
 import { runDrafty } from "../../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
@@ -14,8 +14,8 @@ import type { LogFilter } from "../../support/recorded_log.ts";
 const TIMEOUT_MS = 30_000;
 
 /** Like `withCluster`, but does not start the nodes. */
-async function withUnstartedCluster(use: (cluster: TestCluster) => Promise<void>): Promise<void> {
-  await using cluster = new TestCluster();
+async function withUnstartedCluster(use: (cluster: NodeCluster) => Promise<void>): Promise<void> {
+  await using cluster = new NodeCluster();
   try {
     await use(cluster);
   } catch (error) {
@@ -24,7 +24,7 @@ async function withUnstartedCluster(use: (cluster: TestCluster) => Promise<void>
   }
 }
 
-function seedAddress(cluster: TestCluster, host = "127.0.0.1"): string {
+function seedAddress(cluster: NodeCluster, host = "127.0.0.1"): string {
   return `${host}:${cluster.node(1).address.clientPort}`;
 }
 

@@ -7,7 +7,7 @@ import { assertEquals, assertGreater } from "@std/assert";
 import { OperationRecorder } from "../../../sim/linearizability/history.ts";
 import { checkLinearizability, describeViolation } from "../../../sim/linearizability/linearizability.ts";
 import { Random } from "../../../sim/platform/random.ts";
-import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
+import { type NodeCluster, withCluster } from "../../support/processes/cluster.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { sleep } from "../../support/waiting.ts";
 
@@ -82,7 +82,7 @@ async function runClient(
 }
 
 /** Pauses one node briefly, then makes the victim leader and kills it. */
-async function injectFaults(cluster: TestCluster, paused: number): Promise<void> {
+async function injectFaults(cluster: NodeCluster, paused: number): Promise<void> {
   cluster.node(paused).pause();
   await sleep(600);
   cluster.node(paused).resume();

@@ -7,7 +7,7 @@ import { assertEquals, assertLess, assertMatch } from "@std/assert";
 import { SteadyWriters } from "../../support/processes/steady_writers.ts";
 import type { RpcClient } from "../../../src/client/mod.ts";
 import type { NodeAddress } from "../../../src/config/mod.ts";
-import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
+import { type NodeCluster, withCluster } from "../../support/processes/cluster.ts";
 import { type ProcessResult, runDrafty } from "../../support/processes/supervised_node.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually, sleep, transferLeadership } from "../../support/waiting.ts";
@@ -235,8 +235,8 @@ testOnProcesses(
 /** Isolates a follower temporarily and asserts that no node's term or leader changes. */
 async function assertNoElection(
   hasLinks: boolean,
-  partition: (cluster: TestCluster, id: number) => void,
-  heal: (cluster: TestCluster, id: number) => void,
+  partition: (cluster: NodeCluster, id: number) => void,
+  heal: (cluster: NodeCluster, id: number) => void,
 ): Promise<void> {
   await withCluster({ hasLinks }, async (cluster) => {
     await using writers = await startWriters(cluster);
@@ -254,19 +254,19 @@ async function assertNoElection(
   });
 }
 
-async function leaderViews(cluster: TestCluster): Promise<{ node: number; term: number; leader: number }[]> {
+async function leaderViews(cluster: NodeCluster): Promise<{ node: number; term: number; leader: number }[]> {
   const statuses = await Promise.all(cluster.nodes.map(({ id }) => cluster.waitForStatus(id)));
   return statuses.map(({ node, term, leader }) => ({ node, term, leader }));
 }
 
 /** Waits for a leader first, so that the initial election does not count as write latency. */
-async function startWriters(cluster: TestCluster): Promise<SteadyWriters> {
+async function startWriters(cluster: NodeCluster): Promise<SteadyWriters> {
   await cluster.waitForLeader();
   return new SteadyWriters(cluster, WRITERS);
 }
 
 /** Registers and starts a node, then waits for its promotion to voter. */
-async function join(cluster: TestCluster, operator: RpcClient, id: number): Promise<void> {
+async function join(cluster: NodeCluster, operator: RpcClient, id: number): Promise<void> {
   const seed = cluster.nodes[0]?.id ?? 0;
   const node = cluster.addNode(cluster.freshAddress(id), ["--join", clientAddressOf(cluster, seed)]);
   await operator.register(id, node.address);
@@ -275,13 +275,13 @@ async function join(cluster: TestCluster, operator: RpcClient, id: number): Prom
 }
 
 /** Permanently removes a running member and returns its exit code. */
-async function remove(cluster: TestCluster, operator: RpcClient, id: number): Promise<number> {
+async function remove(cluster: NodeCluster, operator: RpcClient, id: number): Promise<number> {
   const code = await deregister(cluster, operator, id);
   cluster.removeNode(id);
   return code;
 }
 
-async function deregister(cluster: TestCluster, operator: RpcClient, id: number): Promise<number> {
+async function deregister(cluster: NodeCluster, operator: RpcClient, id: number): Promise<number> {
   const node = cluster.node(id);
   const code = node.waitForExit();
   await operator.deregister(id);
@@ -291,7 +291,7 @@ async function deregister(cluster: TestCluster, operator: RpcClient, id: number)
   return exitCode;
 }
 
-async function untilVoter(cluster: TestCluster, operator: RpcClient, id: number): Promise<void> {
+async function untilVoter(cluster: NodeCluster, operator: RpcClient, id: number): Promise<void> {
   await eventually(`node ${id} to become a voter`, TIMEOUT_MS, async () => {
     if (!cluster.node(id).isRunning) throw new Error(`node ${id} is not running`);
     return (await operator.members()).members.find((member) => member.id === id)?.role === "voter";
@@ -299,18 +299,18 @@ async function untilVoter(cluster: TestCluster, operator: RpcClient, id: number)
 }
 
 /** Restarts a node that is expected to exit. */
-async function runUntilExit(cluster: TestCluster, id: number): Promise<ProcessResult> {
+async function runUntilExit(cluster: NodeCluster, id: number): Promise<ProcessResult> {
   const args = ["--node", `${id}`, "--config", `${cluster.directory}/node-${id}.toml`];
   return await runDrafty([...args, "--data", cluster.dataDirectory], TIMEOUT_MS);
 }
 
 /** Runs `drafty client WORDS` against node `id`. */
-async function drafty(cluster: TestCluster, id: number, ...words: string[]): Promise<ProcessResult> {
+async function drafty(cluster: NodeCluster, id: number, ...words: string[]): Promise<ProcessResult> {
   return await runDrafty(["client", ...words, "--server", clientAddressOf(cluster, id)]);
 }
 
 /** Returns each member's role from the CLI's JSON output. */
-async function memberRoles(cluster: TestCluster): Promise<Record<string, string>> {
+async function memberRoles(cluster: NodeCluster): Promise<Record<string, string>> {
   const { code, output } = await drafty(cluster, cluster.nodes[0]?.id ?? 0, "members", "--json");
   assertEquals(code, 0, output);
   const line = output.split("\n").find((line) => line.startsWith("[")) ?? "";
@@ -318,13 +318,13 @@ async function memberRoles(cluster: TestCluster): Promise<Record<string, string>
   return Object.fromEntries(members.map(({ node, role }) => [node, role]));
 }
 
-async function someFollower(cluster: TestCluster): Promise<number> {
+async function someFollower(cluster: NodeCluster): Promise<number> {
   const leader = await cluster.waitForLeader();
   return cluster.nodes.find(({ id }) => id !== leader)?.id ?? 0;
 }
 
 /** Asserts that no write failed or stalled, and that each key has its last acknowledged value. */
-async function assertWritesUnaffected(cluster: TestCluster, writers: SteadyWriters): Promise<void> {
+async function assertWritesUnaffected(cluster: NodeCluster, writers: SteadyWriters): Promise<void> {
   await sleep(300); // catch delayed effects of the last step
   await writers.stop();
   const slowestMs = writers.slowestMs();
@@ -337,15 +337,15 @@ async function assertWritesUnaffected(cluster: TestCluster, writers: SteadyWrite
   for (const [key, value] of writers.lastValues()) assertEquals(stored.get(key), value, key);
 }
 
-function linksOf(cluster: TestCluster, id: number): TestCluster["links"] {
+function linksOf(cluster: NodeCluster, id: number): NodeCluster["links"] {
   return cluster.links.filter(({ from, to }) => from === id || to === id);
 }
 
-function wipe(cluster: TestCluster, id: number): void {
+function wipe(cluster: NodeCluster, id: number): void {
   Deno.removeSync(`${cluster.dataDirectory}/${id}`, { recursive: true });
 }
 
-function clientAddressOf(cluster: TestCluster, id: number): string {
+function clientAddressOf(cluster: NodeCluster, id: number): string {
   const { host, clientPort } = cluster.node(id).address;
   return `${host}:${clientPort}`;
 }

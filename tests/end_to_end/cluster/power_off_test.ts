@@ -5,7 +5,7 @@
  */
 import { assertEquals, assertGreater } from "@std/assert";
 import { ClientError } from "../../../src/client/mod.ts";
-import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
+import { type NodeCluster, withCluster } from "../../support/processes/cluster.ts";
 import { countFromEnvironment, testOnProcesses } from "../../support/registration.ts";
 import type { Acknowledged } from "../../support/processes/stored_logs.ts";
 import { eventually, sleep, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
@@ -44,7 +44,7 @@ testOnProcesses(
 );
 
 /** Returns the writes acknowledged before the kill. */
-async function killAllAmidWrites(cluster: TestCluster, round: number): Promise<Acknowledged[]> {
+async function killAllAmidWrites(cluster: NodeCluster, round: number): Promise<Acknowledged[]> {
   const acknowledged: Acknowledged[] = [];
   using client = cluster.client({ timeoutMs: WAIT_TIMEOUT_MS });
   const writers = Array.from({ length: WRITER_COUNT }, async (_, writer) => {

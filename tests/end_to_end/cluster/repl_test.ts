@@ -5,7 +5,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { PERMISSIONS } from "../../../tools/permissions.ts";
-import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
+import { type NodeCluster, withCluster } from "../../support/processes/cluster.ts";
 import { PROGRAM_PATH, shellLine } from "../../support/processes/program.ts";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
@@ -22,7 +22,7 @@ class ReplProcess implements AsyncDisposable {
   out = "";
   err = "";
 
-  constructor(cluster: TestCluster, terminal: readonly string[] = []) {
+  constructor(cluster: NodeCluster, terminal: readonly string[] = []) {
     const config = cluster.writeConfig("prompt.toml", cluster.config.nodes);
     const drafty = [Deno.execPath(), "run", "--quiet", "--no-prompt", ...PERMISSIONS, PROGRAM_PATH];
     const command = [...drafty, "client", "--config", config, "--timeout", "30s"];

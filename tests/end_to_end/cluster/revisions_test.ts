@@ -8,7 +8,7 @@ import {
   ForbiddenError,
   type WatchBatch,
 } from "../../../src/client/public.ts";
-import { TestCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
 import { run } from "../../support/cli/capture.ts";
@@ -84,7 +84,7 @@ async function assertAdvanced(db: Client, key: string | string[], last: number, 
 }
 
 testOnProcesses("history works with tokens, restarts, snapshots, recover, restore and import", async () => {
-  await using cluster = new TestCluster({
+  await using cluster = new NodeCluster({
     hasHttp: true,
     storage: { segmentBytes: 65_536, snapshotAfterBytes: 65_536 },
   });

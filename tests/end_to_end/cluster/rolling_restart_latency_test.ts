@@ -5,7 +5,7 @@
  */
 import { assertEquals, assertLess } from "@std/assert";
 import { SteadyWriters } from "../../support/processes/steady_writers.ts";
-import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
+import { type NodeCluster, withCluster } from "../../support/processes/cluster.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { sleep } from "../../support/waiting.ts";
 import { assertAllAgree } from "../../support/processes/agreement.ts";
@@ -73,7 +73,7 @@ class HostStalls implements AsyncDisposable {
 }
 
 /** Restarts the nodes one at a time. Resolves to their exit codes. */
-async function restartAll(cluster: TestCluster): Promise<number[]> {
+async function restartAll(cluster: NodeCluster): Promise<number[]> {
   const codes: number[] = [];
   for (const node of cluster.nodes) {
     codes.push(await node.terminate());

@@ -6,7 +6,7 @@
  */
 import { assert, assertEquals, assertGreater } from "@std/assert";
 import { AcknowledgedWrites } from "../../../sim/checkers/acknowledged_writes.ts";
-import { type TestCluster, withCluster } from "../../support/processes/cluster.ts";
+import { type NodeCluster, withCluster } from "../../support/processes/cluster.ts";
 import type { LinkState } from "../../support/processes/link.ts";
 import { countFromEnvironment, testOnProcesses } from "../../support/registration.ts";
 import { type StaleRead, StaleReader } from "../../support/processes/stale_reader.ts";
@@ -19,7 +19,7 @@ const RECOVERY_MS = 300;
 const TIMEOUT_MS = 120_000;
 
 /** Each fault is repeated until there are enough reads and writes. */
-const FAULTS: Record<string, (cluster: TestCluster, node: number) => Promise<void>> = {
+const FAULTS: Record<string, (cluster: NodeCluster, node: number) => Promise<void>> = {
   "follower that is paused": pauseNode,
   "follower with slow links": (cluster, node) => disruptLinks(cluster, node, { kind: "slow", delayMs: 100 }),
   "follower that is partitioned": (cluster, node) => disruptLinks(cluster, node, { kind: "cut" }),
@@ -31,14 +31,14 @@ const FAULTS: Record<string, (cluster: TestCluster, node: number) => Promise<voi
   },
 };
 
-async function pauseNode(cluster: TestCluster, node: number): Promise<void> {
+async function pauseNode(cluster: NodeCluster, node: number): Promise<void> {
   cluster.node(node).pause();
   await sleep(FAULT_MS);
   cluster.node(node).resume();
   await sleep(RECOVERY_MS);
 }
 
-async function disruptLinks(cluster: TestCluster, node: number, state: LinkState): Promise<void> {
+async function disruptLinks(cluster: NodeCluster, node: number, state: LinkState): Promise<void> {
   const links = cluster.links.filter(({ from, to }) => from === node || to === node);
   for (const link of links) link.set(state);
   await sleep(FAULT_MS);
@@ -95,7 +95,7 @@ class CountingWriter implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #done: Promise<void>;
 
-  constructor(cluster: TestCluster) {
+  constructor(cluster: NodeCluster) {
     this.#done = this.#run(cluster);
     this.#done.catch(() => {}); // rethrown by stop()
   }
@@ -119,7 +119,7 @@ class CountingWriter implements AsyncDisposable {
     await this.stop().catch(() => {});
   }
 
-  async #run(cluster: TestCluster): Promise<void> {
+  async #run(cluster: NodeCluster): Promise<void> {
     using client = cluster.client();
     while (!this.#stop.signal.aborted) {
       const { index } = await client.put(KEY, `${this.#indexes.length}`);

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { SteadyWriters } from "../../support/processes/steady_writers.ts";
 import { ClientError } from "../../../src/client/mod.ts";
-import { TestCluster, withCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster, withCluster } from "../../support/processes/cluster.ts";
 import { PROGRAM_PATH } from "../../support/processes/program.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
@@ -24,7 +24,7 @@ const RAISED = { event: "configuration", min_version: LATER_VERSION };
 const TIMEOUT_MS = 30_000;
 
 /** Transfers leadership to `leader` and submits the new command until it is rejected with `reason`. */
-async function assertRejectedBy(cluster: TestCluster, leader: number, reason: string): Promise<void> {
+async function assertRejectedBy(cluster: NodeCluster, leader: number, reason: string): Promise<void> {
   using client = cluster.client();
   // On a loaded host another node may be elected. It must also reject the command, but its reason may differ.
   await eventually(`node ${leader} to reject the command with ${reason}`, TIMEOUT_MS, async () => {
@@ -92,7 +92,7 @@ testOnProcesses(
 testOnProcesses(
   "a new member with an outdated version is admitted only after an upgrade",
   async () => {
-    await using cluster = new TestCluster({ nodeCount: 2 });
+    await using cluster = new NodeCluster({ nodeCount: 2 });
     for (const node of cluster.nodes) node.program = LATER_MODULE;
     await cluster.startAll();
     await eventually("the level to be raised", TIMEOUT_MS, () => cluster.node(1).countLogged(RAISED) > 0);
@@ -181,7 +181,7 @@ testOnProcesses("a version whose difference has ended fails the check and keeps 
       assertEquals(out.includes("Healthy"), false, out);
       return /^warning: .*state differed.*\nThe state of .* differed from the leader's/m.test(out);
     });
-    assertEquals(cluster.nodes.some((each) => each.countLogged({ event: "state_differed" }) > 0), true);
+    assertEquals(cluster.nodes.some((each) => each.countLogged({ event: "past_mismatch" }) > 0), true);
 
     await restartWith(PROGRAM_PATH);
     const { exitCode, err } = await status("--wait", "healthy", "--timeout", "1m");

@@ -1,8 +1,8 @@
-/** Detection of diverged state machines by comparing state hashes. */
+/** Detection of diverged state machines by comparing digests. */
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
 import type { NodeId } from "../../../src/raft/mod.ts";
-import { StateHashes } from "../../../src/raft/integrity/state_hashes.ts";
-import { TestCluster } from "../cluster.ts";
+import { Digests } from "../../../src/raft/integrity/digests.ts";
+import { RaftCluster } from "../cluster.ts";
 import {
   createSettledLeader,
   ELECTION_MAX_MS,
@@ -29,8 +29,8 @@ function clusterWith(
   size: number,
   count: number,
   wrong: Record<NodeId, (index: number) => number>,
-): TestCluster {
-  const cluster = new TestCluster(size, (id) => ({ hashAfter: wrong[id] ?? correctHash }));
+): RaftCluster {
+  const cluster = new RaftCluster(size, (id) => ({ hashAfter: wrong[id] ?? correctHash }));
   cluster.elect(1);
   for (let token = 1; token <= count; token++) cluster.commit(1, token);
   assertEquals(cluster.findEvents("diverged"), []);
@@ -38,11 +38,11 @@ function clusterWith(
 }
 
 /** Divergence events as `[reporter, diverged node, first diverged index]`. */
-function divergences(cluster: TestCluster): [NodeId, NodeId, number][] {
+function divergences(cluster: RaftCluster): [NodeId, NodeId, number][] {
   return cluster.findEvents("diverged").map(([by, { node, index }]) => [by, node, index]);
 }
 
-function sendHeartbeats(cluster: TestCluster, times: number): void {
+function sendHeartbeats(cluster: RaftCluster, times: number): void {
   for (let i = 0; i < times; i++) cluster.heartbeat(1);
 }
 
@@ -107,7 +107,7 @@ Deno.test("a leader that differs from the majority reports only itself as diverg
 });
 
 Deno.test("a leader that differs from a majority does not wait for a voter that reports no hash", () => {
-  const cluster = new TestCluster(5, (id) => ({ hashAfter: id === 5 ? undefined : divergedFrom(9, id) }));
+  const cluster = new RaftCluster(5, (id) => ({ hashAfter: id === 5 ? undefined : divergedFrom(9, id) }));
   cluster.elect(1);
   for (let token = 1; token <= 30; token++) cluster.commit(1, token);
   sendHeartbeats(cluster, 15);
@@ -138,7 +138,7 @@ for (
 
 Deno.test("a dispute is resolved when the diverged leader restarts and rebuilds its state", () => {
   const hashes: Record<NodeId, (index: number) => number> = { 1: divergedFrom(9), 2: correctHash };
-  const cluster = new TestCluster(2, (id) => ({ hashAfter: (index) => hashes[id]?.(index) ?? 0 }));
+  const cluster = new RaftCluster(2, (id) => ({ hashAfter: (index) => hashes[id]?.(index) ?? 0 }));
   cluster.elect(1);
   for (let token = 1; token <= 30; token++) cluster.commit(1, token);
   sendHeartbeats(cluster, 15);
@@ -158,7 +158,7 @@ for (const moreCount of [0, 5]) {
       2: correctHash,
       3: correctHash,
     };
-    const cluster = new TestCluster(3, (id) => ({ hashAfter: (index) => hashes[id]?.(index) ?? 0 }));
+    const cluster = new RaftCluster(3, (id) => ({ hashAfter: (index) => hashes[id]?.(index) ?? 0 }));
     cluster.elect(1);
     for (let token = 1; token <= 30; token++) cluster.commit(1, token);
     sendHeartbeats(cluster, 5);
@@ -208,11 +208,11 @@ class Dispute {
         if (to === 2 && this.isNode2Down) continue;
         const last = leader.view.lastLogIndex;
         const { matchIndex, applied } = to === 3 ? third(last) : { matchIndex: last, applied: last };
-        const hashIndex = message.hashIndex <= applied ? message.hashIndex : 0;
-        const stateHash = (to === 3 ? correctHash : this.node2Hash)(hashIndex);
+        const digestIndex = message.digestIndex <= applied ? message.digestIndex : 0;
+        const digest = (to === 3 ? correctHash : this.node2Hash)(digestIndex);
         const ready = leader.receiveDurably(
           to,
-          appendResponse({ term: 2, matchIndex, hashIndex, stateHash }),
+          appendResponse({ term: 2, matchIndex, digestIndex, digest }),
         );
         if (findEvents(ready, "disputed").length > 0) return "disputed";
         for (const { node } of findEvents(ready, "diverged")) return `node ${node}`;
@@ -281,17 +281,17 @@ function respondUntilNotified(
   for (let beats = 0; beats < 12; beats++) {
     leader.wait(HEARTBEAT_MS);
     for (
-      const { to, message: { hashIndex, divergesAt } } of findSent(leader.settle(), "AppendEntriesRequest")
+      const { to, message: { digestIndex, divergesAt } } of findSent(leader.settle(), "AppendEntriesRequest")
     ) {
       if (to === about && divergesAt > 0) return { queried, notifiedIndex: divergesAt, reported };
-      if (to === about) queried.push(hashIndex);
-      const stateHash = hashIndex > 0 ? states[to]?.(hashIndex) ?? 0 : 0;
+      if (to === about) queried.push(digestIndex);
+      const digest = digestIndex > 0 ? states[to]?.(digestIndex) ?? 0 : 0;
       const response = appendResponse({
         term: 2,
         matchIndex,
         prevLogIndex: matchIndex,
-        hashIndex,
-        stateHash,
+        digestIndex,
+        digest,
       });
       reported.push(...findEvents(leader.receiveDurably(to, response), "diverged").map(({ node }) => node));
     }
@@ -308,7 +308,7 @@ Deno.test("learners are checked for divergence, but their hashes do not count to
 });
 
 /** A cluster of one, and a second node that has just been registered. */
-function growingCluster(hashAfter: ((index: number) => number) | undefined): TestCluster {
+function growingCluster(hashAfter: ((index: number) => number) | undefined): RaftCluster {
   const cluster = clusterWith(1, 20, {});
   cluster.add(2, { diskState: "empty", hashAfter });
   cluster.change(1, register(2));
@@ -325,7 +325,7 @@ Deno.test("a diverged learner is notified and not promoted, since as a voter it 
   ]);
 });
 
-Deno.test("a learner is promoted only after reporting a matching state hash", () => {
+Deno.test("a learner is promoted only after reporting a matching digest", () => {
   const same = growingCluster(correctHash);
   const silent = growingCluster(undefined);
   const membersAfter = (waitMs: number) =>
@@ -360,9 +360,9 @@ function afterSnapshotInSearch(node3Hash: (index: number) => number) {
   const log = logOf(...Array.from({ length: 59 }, () => 1));
   const leader = createSettledLeader([1, 2, 3], 2, log, { hashAfter: correctHash });
   const divergences: [NodeId, number][] = [];
-  const respond = (from: NodeId, hashIndex: number, stateHash: number) => {
+  const respond = (from: NodeId, digestIndex: number, digest: number) => {
     const matchIndex = leader.view.lastLogIndex;
-    const response = appendResponse({ term: 2, matchIndex, prevLogIndex: matchIndex, hashIndex, stateHash });
+    const response = appendResponse({ term: 2, matchIndex, prevLogIndex: matchIndex, digestIndex, digest });
     for (const { node, index } of findEvents(leader.receiveDurably(from, response), "diverged")) {
       divergences.push([node, index]);
     }
@@ -371,9 +371,9 @@ function afterSnapshotInSearch(node3Hash: (index: number) => number) {
   for (let beats = 0; beats < 400 && divergences.length === 0; beats++) {
     leader.propose(100 + beats);
     leader.wait(HEARTBEAT_MS);
-    for (const { to, message: { hashIndex } } of findSent(leader.settle(), "AppendEntriesRequest")) {
-      if (to === 2) respond(2, hashIndex, correctHash(hashIndex));
-      else respond(3, hashIndex > 60 ? hashIndex : 0, node3Hash(hashIndex));
+    for (const { to, message: { digestIndex } } of findSent(leader.settle(), "AppendEntriesRequest")) {
+      if (to === 2) respond(2, digestIndex, correctHash(digestIndex));
+      else respond(3, digestIndex > 60 ? digestIndex : 0, node3Hash(digestIndex));
     }
   }
   return { divergences, differsAt: leader.view.progress?.get(3)?.comparison.differsAt };
@@ -390,7 +390,7 @@ slowTest("divergence older than all retained hashes is detected while writes evi
     2: correctHash,
     3: correctHash,
   };
-  const cluster = new TestCluster(3, (id) => ({ hashAfter: (index) => hashes[id]?.(index) ?? 0 }));
+  const cluster = new RaftCluster(3, (id) => ({ hashAfter: (index) => hashes[id]?.(index) ?? 0 }));
   const leader = cluster.elect(1);
   let token = 0;
   const write = (length: number) => {
@@ -412,21 +412,21 @@ slowTest("divergence older than all retained hashes is detected while writes evi
 Deno.test("if a follower lacks old hashes, its oldest available mismatch is eventually reported", () => {
   const cluster = clusterWith(3, 40, { 3: divergedFrom(9) });
   // Node 3 restored an already diverged snapshot, so it has hashes only from entry 31.
-  const known = new StateHashes();
+  const known = new Digests();
   for (let index = 31; index <= 41; index++) known.record(index, divergedFrom(9)(index));
   const leader = cluster.server(1);
-  const respond = (from: NodeId, hash: { hashIndex: number; stateHash: number }) =>
+  const respond = (from: NodeId, hash: { digestIndex: number; digest: number }) =>
     leader.receiveDurably(from, appendResponse({ term: 1, matchIndex: 41, prevLogIndex: 41, ...hash }));
   let notifiedIndex = 0;
   for (let beats = 0; beats < 60 && notifiedIndex === 0; beats++) {
     leader.wait(HEARTBEAT_MS);
     const [toNode3] = findSent(leader.settle(), "AppendEntriesRequest").filter(({ to }) => to === 3);
     assert(toNode3 !== undefined);
-    const { hashIndex, divergesAt } = toNode3.message;
+    const { digestIndex, divergesAt } = toNode3.message;
     notifiedIndex = divergesAt;
-    const stateHash = known.at(hashIndex);
-    respond(2, { hashIndex: 41, stateHash: correctHash(41) });
-    respond(3, stateHash === undefined ? { hashIndex: 0, stateHash: 0 } : { hashIndex, stateHash });
+    const digest = known.at(digestIndex);
+    respond(2, { digestIndex: 41, digest: correctHash(41) });
+    respond(3, digest === undefined ? { digestIndex: 0, digest: 0 } : { digestIndex, digest });
   }
   assertEquals(notifiedIndex, 31);
 });
@@ -442,9 +442,9 @@ Deno.test("a single mismatching hash is not divergence, since the message may be
 Deno.test("a follower reports every divergence notice that matches its own hash", () => {
   const server = new TestServer(2, [1, 2, 3], { entries: logOf(1), hashAfter: () => 7 });
   const heartbeat = { term: 1, prevLogIndex: 1, prevLogTerm: 1, leaderCommit: 1 };
-  const request = appendRequest({ ...heartbeat, divergesAt: 1, wrongHash: 7 });
+  const request = appendRequest({ ...heartbeat, divergesAt: 1, wrongDigest: 7 });
   assertEquals(findEvents(server.receiveDurably(1, request), "diverged"), [], "it has applied nothing yet");
-  const ofAnotherState = appendRequest({ ...heartbeat, divergesAt: 1, wrongHash: 8 });
+  const ofAnotherState = appendRequest({ ...heartbeat, divergesAt: 1, wrongDigest: 8 });
   assertEquals(findEvents(server.receiveDurably(1, ofAnotherState), "diverged"), []);
   for (let i = 0; i < 2; i++) {
     assertEquals(findEvents(server.receiveDurably(1, request), "diverged"), [{
@@ -457,10 +457,10 @@ Deno.test("a follower reports every divergence notice that matches its own hash"
 
 Deno.test("a server reports hashes only for applied entries", () => {
   const server = new TestServer(2, [1, 2, 3], { entries: logOf(1, 1, 1), hashAfter: correctHash });
-  const queryHash = (hashIndex: number, leaderCommit = 2) => {
-    const request = appendRequest({ term: 1, prevLogIndex: 3, prevLogTerm: 1, leaderCommit, hashIndex });
+  const queryHash = (digestIndex: number, leaderCommit = 2) => {
+    const request = appendRequest({ term: 1, prevLogIndex: 3, prevLogTerm: 1, leaderCommit, digestIndex });
     const [response] = findSent(server.receiveDurably(1, request), "AppendEntriesResponse");
-    return [response?.message.hashIndex, response?.message.stateHash];
+    return [response?.message.digestIndex, response?.message.digest];
   };
   queryHash(0);
   assertEquals([0, 1, 2, 3, 9].map((index) => queryHash(index)), [
@@ -474,8 +474,8 @@ Deno.test("a server reports hashes only for applied entries", () => {
 
 // -------------------------------------------------------------------------------------------- hashes
 
-Deno.test("StateHashes retains the latest 65,536 hashes", () => {
-  const hashes = new StateHashes();
+Deno.test("Digests retains the latest 65,536 hashes", () => {
+  const hashes = new Digests();
   const count = 200_000;
   for (let index = 1; index <= count; index++) hashes.record(index, index);
   const oldest = hashes.after + 1;
@@ -489,8 +489,8 @@ Deno.test("StateHashes retains the latest 65,536 hashes", () => {
   ]);
 });
 
-Deno.test("StateHashes loses no hash as its buffer grows", () => {
-  const hashes = new StateHashes();
+Deno.test("Digests loses no hash as its buffer grows", () => {
+  const hashes = new Digests();
   for (let index = 1; index <= 5_000; index++) {
     hashes.record(index, index * 3);
     if (index % 97 === 0) {
@@ -499,8 +499,8 @@ Deno.test("StateHashes loses no hash as its buffer grows", () => {
   }
 });
 
-Deno.test("StateHashes resets at a snapshot gap and stores full 32-bit hashes", () => {
-  const hashes = new StateHashes();
+Deno.test("Digests resets at a snapshot gap and stores full 32-bit hashes", () => {
+  const hashes = new Digests();
   hashes.record(1, 1);
   hashes.record(500, 2 ** 32 - 1);
   hashes.record(501, 0);
@@ -521,9 +521,9 @@ Deno.test("the matches that a search finds at older indexes do not vouch for a d
 
 Deno.test("only a match that covers the entries of earlier terms vouches for a follower", () => {
   const leader = createSettledLeader([1, 2, 3], 2, logOf(1, 1), { hashAfter: correctHash });
-  const matchAt = (hashIndex: number) => {
-    const stateHash = correctHash(hashIndex);
-    leader.receiveDurably(2, appendResponse({ term: 2, matchIndex: 3, hashIndex, stateHash, clockMs: 77 }));
+  const matchAt = (digestIndex: number) => {
+    const digest = correctHash(digestIndex);
+    leader.receiveDurably(2, appendResponse({ term: 2, matchIndex: 3, digestIndex, digest, clockMs: 77 }));
     return leader.view.progress!.get(2)!.comparison.matchedClockMs;
   };
   assertEquals([matchAt(1), matchAt(3)], [0, 77]);

@@ -4,7 +4,7 @@ import { ChainComparison, HashChain } from "../../../src/raft/integrity/hash_cha
 import type { NodeId } from "../../../src/raft/mod.ts";
 import fc from "../../support/fast_check.ts";
 import { appendResponse } from "../../support/raft/messages.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 
 /** A process that has applied the entries after `after`. Its hash is the index, except at `wrongIndex`. */
 class Process {
@@ -22,9 +22,14 @@ class Process {
 }
 
 /** One request and its response. Returns what the leader concludes. */
-function compare(leader: Process, follower: Process, hashIndex: number, comparison = new ChainComparison()) {
-  const range = follower.chain.hashCommonRange(comparison.findStart(leader.chain).index, hashIndex);
-  if (comparison.compare(leader.chain, appendResponse({ term: 1, hashIndex, ...range }))) return "equal";
+function compare(
+  leader: Process,
+  follower: Process,
+  digestIndex: number,
+  comparison = new ChainComparison(),
+) {
+  const range = follower.chain.hashCommonRange(comparison.findStart(leader.chain).index, digestIndex);
+  if (comparison.compare(leader.chain, appendResponse({ term: 1, digestIndex, ...range }))) return "equal";
   return comparison.hasMismatch ? "different" : "unknown";
 }
 
@@ -84,7 +89,7 @@ Deno.test("one corrupt response, even if duplicated, does not confirm a mismatch
   const respond = (readRound: number) => {
     comparison.compare(
       chain,
-      appendResponse({ term: 1, readRound, hashIndex: 10, chainAfter: 0, chainHash: 7 }),
+      appendResponse({ term: 1, readRound, digestIndex: 10, chainAfter: 0, chainHash: 7 }),
     );
     return comparison.isMismatchConfirmed;
   };
@@ -92,15 +97,15 @@ Deno.test("one corrupt response, even if duplicated, does not confirm a mismatch
 });
 
 /** Three nodes led by node 1. The hashes of `wrongNode` differ at entries 5 to 10. */
-function createCluster(wrongNode: NodeId): TestCluster {
-  const cluster = new TestCluster(3, (id) => ({
+function createCluster(wrongNode: NodeId): RaftCluster {
+  const cluster = new RaftCluster(3, (id) => ({
     hashAfter: (index: number) => id === wrongNode && index >= 5 && index <= 10 ? 0 : index,
   }));
   cluster.elect(1);
   return cluster;
 }
 
-function commitUpTo(cluster: TestCluster, index: number): void {
+function commitUpTo(cluster: RaftCluster, index: number): void {
   while (cluster.server(1).view.lastLogIndex < index) cluster.commit(1, cluster.server(1).view.lastLogIndex);
 }
 
@@ -109,7 +114,7 @@ Deno.test("a difference that has ended is reported once, withholds the match, an
     const cluster = createCluster(wrongNode);
     commitUpTo(cluster, 20);
     for (let beats = 0; beats < 20; beats++) cluster.heartbeat(1);
-    assertEquals(cluster.findEvents("stateDiffered").map(([, { node }]) => node), [...reported]);
+    assertEquals(cluster.findEvents("pastMismatch").map(([, { node }]) => node), [...reported]);
     const followers = [...cluster.server(1).view.progress!];
     const unmatched = followers.filter(([, { comparison }]) => comparison.matchedClockMs === 0);
     assertEquals(unmatched.map(([node]) => node), [...reported]);
@@ -131,7 +136,7 @@ Deno.test("a voter that missed the leader's wrong state does not help to blame a
 });
 
 Deno.test("a voter with an old difference of its own still breaks a tie", () => {
-  const cluster = new TestCluster(3, (id) => ({
+  const cluster = new RaftCluster(3, (id) => ({
     hashAfter: (index: number) => (id === 2 && index === 5) || (id === 3 && index >= 15) ? 0 : index,
   }));
   cluster.elect(1);

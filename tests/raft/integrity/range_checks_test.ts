@@ -3,7 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { PeerMessage } from "../../../src/raft/mod.ts";
 import { isPlausible, MAX_COUNTER } from "../../../src/raft/integrity/range_checks.ts";
 import { formatReplicaEvent } from "../../../src/observability/log/message_format.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import { RejoinFixture } from "../rejoin/fixture.ts";
 import {
   createLeader,
@@ -101,7 +101,7 @@ Deno.test("a rejoining node ignores out-of-range responses and accepts the next 
 });
 
 Deno.test("a cluster continues without a node whose term is corrupt, and both sides report it", () => {
-  const cluster = new TestCluster(
+  const cluster = new RaftCluster(
     3,
     (id) => id === 3 ? { hardState: { currentTerm: POISON, votedFor: 0 } } : {},
   );

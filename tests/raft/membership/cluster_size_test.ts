@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { createRoleReason } from "../../../src/raft/role_reasons.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, TestServer } from "../../support/raft/harness.ts";
 import {
   assertReady,
@@ -19,7 +19,7 @@ for (const size of [1, 2, 3, 4, 5, 7]) {
   const tolerated = Math.floor((size - 1) / 2);
 
   Deno.test(`§5.1 a cluster of ${size} elects a leader, replicates and commits`, () => {
-    const cluster = new TestCluster(size);
+    const cluster = new RaftCluster(size);
     cluster.wait(2 * ELECTION_MAX_MS);
     const [leader, ...others] = cluster.leaders;
     assert(leader !== undefined);
@@ -34,7 +34,7 @@ for (const size of [1, 2, 3, 4, 5, 7]) {
   });
 
   Deno.test(`§5.1 a cluster of ${size} tolerates ${tolerated} failures but not ${tolerated + 1}`, () => {
-    const cluster = new TestCluster(size);
+    const cluster = new RaftCluster(size);
     cluster.wait(2 * ELECTION_MAX_MS);
     for (let dead = 1; dead <= tolerated; dead++) {
       // Losing the leader is the worst case.
@@ -71,7 +71,7 @@ for (const size of [1, 2, 3, 4, 5, 7]) {
 for (const [size, votes] of [[2, 1], [4, 2], [6, 3]] as const) {
   Deno.test(`§5.2 ${votes} of ${size} votes do not win an election`, () => {
     const voters = Array.from({ length: size }, (_, at) => at + 1);
-    const cluster = new TestCluster(size);
+    const cluster = new RaftCluster(size);
     cluster.partition(voters.slice(0, votes), voters.slice(votes));
     cluster.wait(10 * ELECTION_MAX_MS);
     assertEquals(cluster.leaders, []);
@@ -83,7 +83,7 @@ for (const [size, votes] of [[2, 1], [4, 2], [6, 3]] as const) {
 }
 
 Deno.test("§5.3 an entry on 2 of 4 servers is not committed", () => {
-  const cluster = new TestCluster(4);
+  const cluster = new RaftCluster(4);
   const leader = cluster.elect(1);
   assertEquals(leader.view.commitIndex, 1);
   cluster.partition([1, 2], [3, 4]);
@@ -160,7 +160,7 @@ Deno.test("in a cluster of two, a candidate rejects its peer and cannot win with
 });
 
 Deno.test("simultaneous pre-candidates avoid a split vote: the higher id yields", () => {
-  const cluster = new TestCluster(2, () => ({ random: () => 0.5 }));
+  const cluster = new RaftCluster(2, () => ({ random: () => 0.5 }));
   for (const id of [1, 2]) cluster.server(id).waitForWake();
   cluster.run();
   assertEquals(cluster.leaders, [1]);

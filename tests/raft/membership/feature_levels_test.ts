@@ -1,6 +1,6 @@
 /** Raising the feature level in a mixed-version cluster. */
 import { assertEquals } from "@std/assert";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import type { NodeId, PeerMessage } from "../../../src/raft/mod.ts";
 import {
   acknowledge,
@@ -16,13 +16,13 @@ import { appendResponse, preVoteResponse, rejoinRequest, voteResponse } from "..
 const LEVELS = ["0.2.0", "0.3.0"];
 
 /** A cluster with a leader. The Nth argument is the level that node N supports. */
-function clusterOf(...known: number[]): TestCluster {
-  const cluster = new TestCluster(known.length, (id) => ({ levels: LEVELS.slice(0, known[id - 1]) }));
+function clusterOf(...known: number[]): RaftCluster {
+  const cluster = new RaftCluster(known.length, (id) => ({ levels: LEVELS.slice(0, known[id - 1]) }));
   cluster.wait(3 * ELECTION_MAX_MS);
   return cluster;
 }
 
-function levelsIn(cluster: TestCluster): (number | undefined)[] {
+function levelsIn(cluster: RaftCluster): (number | undefined)[] {
   return cluster.alive.map(({ view }) => view.committedConfiguration.levels?.length);
 }
 
@@ -34,7 +34,7 @@ Deno.test("the level rises to the highest that all members support, and is repli
 });
 
 Deno.test("the level is not raised while a member is down, since it may return on an old version", () => {
-  const cluster = new TestCluster(3, () => ({ levels: LEVELS }));
+  const cluster = new RaftCluster(3, () => ({ levels: LEVELS }));
   cluster.crash(3);
   cluster.wait(6 * ELECTION_MAX_MS);
   assertEquals(levelsIn(cluster), [undefined, undefined]);
@@ -45,7 +45,7 @@ Deno.test("the level is not raised while a member is down, since it may return o
 
 Deno.test("a leader does not overwrite level names in the log that differ from its own", () => {
   const levels = ["2.0"];
-  const cluster = new TestCluster(1, () => ({ levels }));
+  const cluster = new RaftCluster(1, () => ({ levels }));
   cluster.wait(3 * ELECTION_MAX_MS);
   levels.splice(0, 1, "2.0.1", "3.0");
   cluster.restart(1);

@@ -1,6 +1,6 @@
 /** Learners receive the log but do not count towards any quorum until they catch up and are promoted. */
 import { assert, assertEquals } from "@std/assert";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import {
   acknowledge,
   createLeader,
@@ -189,7 +189,7 @@ Deno.test("truncating a promotion makes the member a learner again", () => {
 });
 
 Deno.test("a promoted voter can be elected by the enlarged quorum", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.heartbeat(1);
   cluster.add(4, { diskState: "empty" });
@@ -213,7 +213,7 @@ Deno.test("a promoted voter can be elected by the enlarged quorum", () => {
 });
 
 Deno.test("a returning server follows an unknown leader and learns the membership from it", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.heartbeat(1);
   cluster.crash(3);

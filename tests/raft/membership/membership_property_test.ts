@@ -28,7 +28,7 @@ function scheduleProperty(rules: Rules, stats: RunStats) {
   return fc.property(fc.constantFrom(2, 3), fc.nat(1_000_000), ACTIONS, (size, seed, actions) => {
     const runner = new ScheduleRunner(size, seed, rules, 2);
     for (const action of actions) runner.do(action);
-    // Repeat, because promotion takes several heartbeats of state hash comparison.
+    // Repeat, because promotion takes several heartbeats of digest comparison.
     for (let round = 0; round < 5; round++) runner.converge(30 * ELECTION_MAX_MS);
     stats.committed += runner.invariants.committedCount;
     const leader = runner.cluster.server(runner.cluster.leaders[0] ?? 1);

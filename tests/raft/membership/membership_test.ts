@@ -2,7 +2,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import type { Member } from "../../../packraft/mod.ts";
 import type { MemberAddress, MemberChange, Ready } from "../../../src/raft/mod.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import {
   acknowledge,
   createLeader,
@@ -304,7 +304,7 @@ Deno.test("membership changes are rejected during a leadership transfer", () => 
  * configuration.
  */
 Deno.test("the 2015 single-server change bug: competing changes from two terms cannot both take effect", () => {
-  const cluster = new TestCluster(4);
+  const cluster = new RaftCluster(4);
   const first = cluster.elect(1);
   cluster.heartbeat(1);
   first.changeMembers(1, register(5));

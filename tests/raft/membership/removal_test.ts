@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Entry } from "../../../packraft/mod.ts";
 import { createRoleReason } from "../../../src/raft/role_reasons.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import {
   acknowledge,
   createSettledLeader,
@@ -108,7 +108,7 @@ Deno.test("a removed leader steps down, broadcasts the commit and sends TimeoutN
 });
 
 Deno.test("a leader that removes itself is replaced without waiting for an election timeout", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.heartbeat(1);
   cluster.change(1, deregister(1));
@@ -126,7 +126,7 @@ Deno.test("a leader that removes itself is replaced without waiting for an elect
 });
 
 Deno.test("thesis §4.2.2 a server whose removal is uncommitted may have to win an election", () => {
-  const cluster = new TestCluster(2);
+  const cluster = new RaftCluster(2);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
   leader.changeMembers(1, deregister(1));
@@ -139,7 +139,7 @@ Deno.test("thesis §4.2.2 a server whose removal is uncommitted may have to win 
 // ------------------------------------------------------------------------------- removing a follower
 
 Deno.test("a removed follower receives its removal entry and reports it after a grace period", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.heartbeat(1);
   const leader = cluster.server(1);
@@ -319,7 +319,7 @@ Deno.test("a leaderless voter does not report a removal, since the next leader m
 });
 
 Deno.test("a member restarted with its old log does not exit while its re-registration is uncommitted", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.heartbeat(1);
   cluster.crash(3);
@@ -423,7 +423,7 @@ Deno.test("a candidate ignores a removal reported by a voter whose configuration
 });
 
 Deno.test("a server removed while offline learns of it on restart and causes no election", () => {
-  const cluster = new TestCluster(4);
+  const cluster = new RaftCluster(4);
   cluster.elect(1);
   cluster.heartbeat(1);
   cluster.crash(4);
@@ -446,7 +446,7 @@ Deno.test("votes from removed and unregistered nodes do not count", () => {
 });
 
 Deno.test("a cluster can shrink to a single node", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
   for (const id of [2, 3]) cluster.change(1, deregister(id));

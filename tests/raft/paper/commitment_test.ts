@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import { createLeader } from "../../support/raft/harness.ts";
 import {
   appendRequest,
@@ -46,8 +46,8 @@ Deno.test("§5.4.2 the commit index is the highest index replicated on a majorit
  * Figure 8 up to (c). (a) S1 replicated entry 2 of term 2 to S2. (b) S5 won term 3 with votes from S3 and S4,
  * and appended a different entry 2. (c) S1 has won term 4 and has not replicated anything in it yet.
  */
-function figure8(): TestCluster {
-  const cluster = new TestCluster(5, (id) => ({
+function figure8(): RaftCluster {
+  const cluster = new RaftCluster(5, (id) => ({
     entries: id === 1 || id === 2 ? logOf(1, 2) : id === 5 ? logOf(1, 3) : logOf(1),
     hardState: { currentTerm: id >= 3 ? 3 : 2, votedFor: id === 1 || id === 2 ? 1 : 5 },
   }));
@@ -74,7 +74,7 @@ function figure8(): TestCluster {
 }
 
 /** Replicates S1's entries up to `upTo`, and no further, to one server. */
-function replicate(cluster: TestCluster, to: number, upTo: number): void {
+function replicate(cluster: RaftCluster, to: number, upTo: number): void {
   const s1 = cluster.server(1);
   const ready = cluster.server(to).receiveDurably(
     1,
@@ -146,7 +146,7 @@ Deno.test("§5.4.2 Figure 8 (e): S5 cannot win once an entry from S1's term is o
 });
 
 Deno.test("§5.4.3 servers apply the same entries at the same indexes, in order, each once", () => {
-  const cluster = new TestCluster(5);
+  const cluster = new RaftCluster(5);
   cluster.elect(1);
   for (let token = 1; token <= 5; token++) cluster.commit(1, token);
   cluster.crash(1);

@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertGreaterOrEqual, assertLessOrEqual } from "@std/assert";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import {
   ELECTION_MAX_MS,
   ELECTION_MIN_MS,
@@ -31,7 +31,7 @@ Deno.test("§5.5 AppendEntries is idempotent", () => {
 });
 
 Deno.test("§5.5 the leader retries until a crashed follower responds", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.crash(3);
   cluster.commit(1, 1);
@@ -43,7 +43,7 @@ Deno.test("§5.5 the leader retries until a crashed follower responds", () => {
 });
 
 Deno.test("§5.5 a server that crashes after campaigning restarts as a follower and can win again", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.server(1).waitForWake();
   cluster.run();
   assertEquals(cluster.leaders, [1]);
@@ -75,7 +75,7 @@ Deno.test("§5.5 without a persisted commit index, nothing is applied at startup
 });
 
 Deno.test("§5.5 committed entries survive a crash of all servers", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   for (let token = 1; token <= 5; token++) cluster.commit(1, token);
   const committed = cluster.server(1).applied;
@@ -88,7 +88,7 @@ Deno.test("§5.5 committed entries survive a crash of all servers", () => {
 });
 
 Deno.test("§5.5 a crash in the middle of a batch keeps a prefix of it, and the leader fills in the rest", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   for (let token = 1; token <= 5; token++) cluster.server(1).propose(token);
   cluster.send(1, cluster.server(1).take().messages);
@@ -103,7 +103,7 @@ Deno.test("§5.5 a crash in the middle of a batch keeps a prefix of it, and the 
 });
 
 Deno.test("§5.6 leadership is stable while nothing fails", () => {
-  const cluster = new TestCluster(5);
+  const cluster = new RaftCluster(5);
   cluster.elect(2);
   cluster.wait(20 * ELECTION_MAX_MS);
   assertEquals(cluster.leaders, [2]);
@@ -111,7 +111,7 @@ Deno.test("§5.6 leadership is stable while nothing fails", () => {
 });
 
 Deno.test("§5.6 a leader sends each follower one heartbeat per interval", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   const leader = cluster.elect(1);
   for (let beats = 0; beats < 3; beats++) {
     assertEquals(leader.nextWakeMs() - leader.nowMs, HEARTBEAT_MS);
@@ -129,7 +129,7 @@ Deno.test("§5.6 a leader sends each follower one heartbeat per interval", () =>
 Deno.test("§5.6 a crashed leader is replaced within two election timeouts", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = seededRandom(seed);
-    const cluster = new TestCluster(3, () => ({ random }));
+    const cluster = new RaftCluster(3, () => ({ random }));
     cluster.elect(1);
     cluster.heartbeat(1);
     cluster.crash(1);

@@ -1,6 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
 import { createRoleReason } from "../../../src/raft/role_reasons.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import {
   createLeader,
   ELECTION_MAX_MS,
@@ -50,7 +50,7 @@ Deno.test("§6 a leader disregards RequestVote", () => {
 });
 
 Deno.test("§6 a server returning from a partition does not depose a healthy leader", () => {
-  const cluster = new TestCluster(5);
+  const cluster = new RaftCluster(5);
   cluster.elect(1);
   cluster.partition([1, 2, 3, 4], [5]);
   cluster.wait(5 * ELECTION_MAX_MS);
@@ -63,7 +63,7 @@ Deno.test("§6 a server returning from a partition does not depose a healthy lea
 });
 
 Deno.test("§6 the cluster converges on one leader when a server with a higher term returns", () => {
-  const cluster = new TestCluster(3, (id) => ({ hardState: { currentTerm: id === 3 ? 8 : 1, votedFor: 0 } }));
+  const cluster = new RaftCluster(3, (id) => ({ hardState: { currentTerm: id === 3 ? 8 : 1, votedFor: 0 } }));
   cluster.partition([1, 2], [3]);
   cluster.elect(1);
   assertEquals(cluster.server(1).view.currentTerm, 2);
@@ -181,7 +181,7 @@ Deno.test("thesis §9.6 a pre-candidate with a stale term adopts the newer one a
 });
 
 Deno.test("thesis §9.6 a server with an outdated log cannot disrupt a leaderless cluster", () => {
-  const cluster = new TestCluster(3, (id) => ({
+  const cluster = new RaftCluster(3, (id) => ({
     entries: logOf(...id === 3 ? [1] : [1, 1]),
     hardState: { currentTerm: 1, votedFor: 0 },
   }));
@@ -227,7 +227,7 @@ Deno.test("thesis §6.2 CheckQuorum allows a full election timeout from when a r
 });
 
 Deno.test("thesis §6.2 a leader with a quorum does not step down", () => {
-  const cluster = new TestCluster(5);
+  const cluster = new RaftCluster(5);
   cluster.elect(1);
   cluster.crash(2);
   cluster.crash(3);
@@ -252,7 +252,7 @@ Deno.test("thesis §6.2 CheckQuorum counts rejections, but not responses from ea
 });
 
 Deno.test("thesis §4.2.3 a leader that can send but not receive is replaced", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   for (const from of [2, 3]) cluster.cut(from, 1);
   cluster.wait(4 * ELECTION_MAX_MS);
@@ -261,7 +261,7 @@ Deno.test("thesis §4.2.3 a leader that can send but not receive is replaced", (
 });
 
 Deno.test("thesis §4.2.3 a leader that can receive but not send is replaced", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   for (const to of [2, 3]) cluster.cut(1, to);
   cluster.wait(4 * ELECTION_MAX_MS);
@@ -271,7 +271,7 @@ Deno.test("thesis §4.2.3 a leader that can receive but not send is replaced", (
 });
 
 Deno.test("thesis §4.2.3 a server that cannot receive from the leader causes no election", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.cut(1, 3);
   cluster.wait(5 * ELECTION_MAX_MS);
@@ -281,7 +281,7 @@ Deno.test("thesis §4.2.3 a server that cannot receive from the leader causes no
 });
 
 Deno.test("thesis §4.2.3 a candidate that can send but not receive does not disrupt elections", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   for (const from of [1, 2]) cluster.cut(from, 3);
   cluster.wait(4 * ELECTION_MAX_MS);
   assertEquals(cluster.leaders.length, 1);
@@ -291,7 +291,7 @@ Deno.test("thesis §4.2.3 a candidate that can send but not receive does not dis
 });
 
 Deno.test("thesis §4.2.3 two halves connected only by a bridge node can still commit", () => {
-  const cluster = new TestCluster(5);
+  const cluster = new RaftCluster(5);
   cluster.elect(1);
   // 1 and 2 | 3 | 4 and 5: only node 3 reaches all.
   for (const a of [1, 2]) {
@@ -309,7 +309,7 @@ Deno.test("thesis §4.2.3 two halves connected only by a bridge node can still c
 });
 
 Deno.test("thesis §4.2.3 in a star topology the hub is elected", () => {
-  const cluster = new TestCluster(5);
+  const cluster = new RaftCluster(5);
   cluster.elect(1);
   for (const a of [1, 2, 4, 5]) {
     for (const b of [1, 2, 4, 5]) if (a !== b) cluster.cut(a, b);

@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { createRoleReason } from "../../../src/raft/role_reasons.ts";
-import { type Packet, TestCluster } from "../cluster.ts";
+import { type Packet, RaftCluster } from "../cluster.ts";
 import { createLeader, ELECTION_MAX_MS, ELECTION_MIN_MS, TestServer } from "../../support/raft/harness.ts";
 import {
   appendRequest,
@@ -156,7 +156,7 @@ Deno.test("§5.2 a candidate that neither wins nor loses starts a new election i
 
 Deno.test("§5.2 a split vote is resolved by the next timeout", () => {
   const draws = new Map([[1, 0.1], [2, 0.1], [3, 0.9], [4, 0.9]]);
-  const cluster = new TestCluster(4, (id) => ({ random: () => draws.get(id) ?? 0.5 }));
+  const cluster = new RaftCluster(4, (id) => ({ random: () => draws.get(id) ?? 0.5 }));
   for (const id of [1, 2]) cluster.server(id).waitForWake();
   do {
     for (const server of cluster.alive) cluster.send(server.id, server.settle().messages);
@@ -251,7 +251,7 @@ Deno.test("§5.4.1 rejecting a candidate leaves the vote available to an up-to-d
 });
 
 Deno.test("§5.4.1 an elected leader has every committed entry", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.partition([1, 2], [3]);
   cluster.commit(1, 1);
@@ -272,7 +272,7 @@ Deno.test("§5.2 a leader grants no votes, and only the newer of two concurrent 
   const ready = leader.receiveDurably(2, voteRequest(2, 9, 1));
   assertEquals(ready.messages, toEach([2], voteResponse(2, "alreadyVoted")));
 
-  const cluster = new TestCluster(5);
+  const cluster = new RaftCluster(5);
   cluster.elect(1);
   cluster.partition([1, 2], [3, 4, 5]);
   cluster.server(1).propose(1);

@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import { createLeader } from "../../support/raft/harness.ts";
 import { appendResponse, findSent, logOf, termsOf } from "../../support/raft/messages.ts";
 
@@ -26,7 +26,7 @@ for (const { name, terms, rejections } of FOLLOWERS) {
   Deno.test(`§5.3 figure 7 (${name}): the leader repairs the follower's log after ${rejections} rejections`, () => {
     // Node 2 is the figure's follower. Node 3 has the leader's log and provides the quorum.
     const logs = new Map([[1, LEADER], [2, terms], [3, LEADER]]);
-    const cluster = new TestCluster(3, (id) => ({
+    const cluster = new RaftCluster(3, (id) => ({
       entries: logOf(...(logs.get(id) ?? [])),
       hardState: { currentTerm: 7, votedFor: 0 },
     }));
@@ -66,7 +66,7 @@ for (const { name, terms, rejections } of FOLLOWERS) {
 
 Deno.test("§5.3 figure 7: the leader of term 8 is elected by all but c and d, and repairs all six logs", () => {
   // Nodes 2 to 7 are a to f. c and d reject the vote because their logs are more up-to-date.
-  const cluster = new TestCluster(7, (id) => ({
+  const cluster = new RaftCluster(7, (id) => ({
     entries: logOf(...(FOLLOWERS[id - 2]?.terms ?? LEADER)),
     hardState: { currentTerm: 7, votedFor: 0 },
   }));
@@ -84,7 +84,7 @@ Deno.test("§5.3 log backtracking takes one round trip per term, not per entry",
   // The follower's 3,000 entries from term 2 conflict with the leader's from terms 3, 4 and 5.
   const mine = logOf(1, ...terms(2, 3000));
   const theirs = logOf(1, ...terms(3, 1000), ...terms(4, 1000), ...terms(5, 1000));
-  const cluster = new TestCluster(2, (id) => ({
+  const cluster = new RaftCluster(2, (id) => ({
     entries: id === 1 ? theirs : mine,
     hardState: { currentTerm: 5, votedFor: 0 },
   }));

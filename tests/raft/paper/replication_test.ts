@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import { createLeader, ELECTION_MIN_MS, HEARTBEAT_MS, TestServer } from "../../support/raft/harness.ts";
 import {
   appendRequest,
@@ -154,7 +154,7 @@ Deno.test("§5.3 after a rejection the leader decrements nextIndex and retries",
 });
 
 Deno.test("§5.3 a slow follower catches up without delaying the others", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.crash(3);
   for (let token = 1; token <= 20; token++) cluster.commit(1, token);
@@ -180,7 +180,7 @@ Deno.test("§5.3 a non-leader rejects commands without logging them", () => {
 });
 
 Deno.test("§5.3 followers learn the commit index from heartbeats and apply entries in log order", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   for (let token = 1; token <= 5; token++) cluster.commit(1, token);
   cluster.heartbeat(1);
@@ -220,7 +220,7 @@ Deno.test("§5.3 a leader never removes or overwrites entries of its own log", (
 });
 
 Deno.test("§5.3 a leader retries an unreachable follower indefinitely and commits without it", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.crash(3);
   for (let token = 1; token <= 3; token++) cluster.commit(1, token);

@@ -1,7 +1,7 @@
 /** Admitting a node's new incarnation and fencing off its old ones. */
 import { assert, assertEquals } from "@std/assert";
 import type { Member, NodeId, PeerMessage, RejoinRequest } from "../../../src/raft/mod.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import {
   acknowledge,
   createLeader,
@@ -405,8 +405,8 @@ Deno.test("a follower is notified if an acknowledged entry reverts to an older t
 
 // ------------------------------------------------------------------------------------------- cluster
 
-function settledCluster(size: number): TestCluster {
-  const cluster = new TestCluster(size);
+function settledCluster(size: number): RaftCluster {
+  const cluster = new RaftCluster(size);
   cluster.elect(1);
   cluster.heartbeat(1);
   for (let token = 1; token <= 3; token++) cluster.commit(1, token);

@@ -1,7 +1,7 @@
 /** Rejoining a cluster whose membership has changed. */
 import { assertEquals } from "@std/assert";
 import type { Configuration, DiskState } from "../../../src/raft/mod.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import { RejoinFixture, withIncarnation } from "./fixture.ts";
 import {
   ELECTION_MAX_MS,
@@ -176,7 +176,7 @@ Deno.test("uses a peer's most recently reported address", () => {
 });
 
 Deno.test("a wiped server rejoins after the membership changed while it was down", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   cluster.heartbeat(1);
   cluster.crash(3);

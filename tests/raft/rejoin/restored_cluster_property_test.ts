@@ -4,7 +4,7 @@
  */
 import { assertEquals } from "@std/assert";
 import type { NodeId } from "../../../src/raft/mod.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, seededRandom, type TestServer } from "../../support/raft/harness.ts";
 import { register } from "../members.ts";
 import { slowTest } from "../../support/slow.ts";
@@ -21,7 +21,7 @@ function commandsOf({ entries }: Pick<Disk, "entries">): string[] {
 class Run {
   readonly steps: string[] = [];
   readonly #random: () => number;
-  readonly #cluster: TestCluster;
+  readonly #cluster: RaftCluster;
   readonly #backups = new Map<NodeId, Disk>();
   /** Writes acknowledged to clients. */
   readonly #acknowledged: string[] = [];
@@ -31,7 +31,7 @@ class Run {
     this.#random = seededRandom(seed);
     const size = 3 + this.#pick(3);
     this.steps.push(`seed ${seed}, ${size} nodes`);
-    this.#cluster = new TestCluster(size);
+    this.#cluster = new RaftCluster(size);
     this.#cluster.elect(1);
   }
 

@@ -1,6 +1,6 @@
 /** A fully restored cluster keeps the writes that any of its directories contains. */
 import { assert, assertEquals } from "@std/assert";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import { ELECTION_MAX_MS, type TestServer } from "../../support/raft/harness.ts";
 
 type Disk = TestServer["disk"];
@@ -13,7 +13,7 @@ function textsOf(server: TestServer): string[] {
 }
 
 /** Restarts all nodes from `disks`, which are marked as restored except for the nodes in `unmoved`. */
-function restore(cluster: TestCluster, disks: readonly Disk[], unmoved: readonly number[] = []): void {
+function restore(cluster: RaftCluster, disks: readonly Disk[], unmoved: readonly number[] = []): void {
   for (const server of cluster.alive) cluster.crash(server.id);
   for (const [at, disk] of disks.entries()) {
     const diskState = unmoved.includes(at + 1) ? "intact" : "restored";
@@ -24,7 +24,7 @@ function restore(cluster: TestCluster, disks: readonly Disk[], unmoved: readonly
 
 Deno.test("a cluster recovers from live backups taken one node at a time", () => {
   for (const size of [2, 3, 4, 5]) {
-    const cluster = new TestCluster(size);
+    const cluster = new RaftCluster(size);
     cluster.elect(1);
     const backups: Disk[] = [];
     for (let id = 1; id <= size; id++) {
@@ -43,7 +43,7 @@ Deno.test("a cluster recovers from live backups taken one node at a time", () =>
 
 Deno.test("a write in one directory survives although another is restored from an older backup", () => {
   for (const unmoved of [[], [3]]) {
-    const cluster = new TestCluster(3);
+    const cluster = new RaftCluster(3);
     cluster.elect(1);
     cluster.commit(1, 1, "before");
     cluster.wait(2_000);

@@ -1,7 +1,7 @@
 /** Boundary tests for the maximum number of entries per message. */
 import { assert, assertEquals } from "@std/assert";
 import { encodePacket, MAX_ENTRIES_PER_MESSAGE } from "../../../packraft/mod.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 
 const ENVELOPE = {
   clusterId: "c",
@@ -19,7 +19,7 @@ const ENVELOPE = {
 
 for (const count of [-1, 0, 1, MAX_ENTRIES_PER_MESSAGE + 2].map((more) => MAX_ENTRIES_PER_MESSAGE + more)) {
   Deno.test(`${count} entries proposed together are replicated intact, in encodable messages`, () => {
-    const cluster = new TestCluster(
+    const cluster = new RaftCluster(
       3,
       () => ({ maxAppendBytes: 100_000_000, maxInflightBytes: 1_000_000_000 }),
     );

@@ -3,7 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import { ByteArena } from "../../../packraft/mod.ts";
 import { BatchWriter } from "../../../packraft/messages/batches.ts";
 import type { Entry } from "../../../src/raft/mod.ts";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import { TestServer } from "../../support/raft/harness.ts";
 import { appendRequest, appendResponse, command, findEvents, findSent } from "../../support/raft/messages.ts";
 import { goldenFile } from "../../support/golden.ts";
@@ -20,7 +20,7 @@ function propose(server: TestServer, token: number, count: number): void {
 }
 
 Deno.test("a batch spans one index per command on every server", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
   propose(leader, 7, 4);
@@ -57,7 +57,7 @@ Deno.test("a request that would split a batch is ignored", () => {
 });
 
 Deno.test("a corrupt acknowledgement cannot commit part of a batch", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
   propose(leader, 1, 4);
@@ -69,7 +69,7 @@ Deno.test("a corrupt acknowledgement cannot commit part of a batch", () => {
 });
 
 Deno.test("a conflict hint inside a batch resends the whole batch", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   const leader = cluster.elect(1);
   cluster.heartbeat(1);
   propose(leader, 1, 6);

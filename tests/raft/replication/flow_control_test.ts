@@ -1,6 +1,6 @@
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
 import type { Ready } from "../../../src/raft/mod.ts";
-import { type Packet, TestCluster } from "../cluster.ts";
+import { type Packet, RaftCluster } from "../cluster.ts";
 import { acknowledge, createLeader, HEARTBEAT_MS, type TestServer } from "../../support/raft/harness.ts";
 import { appendResponse, assertReady, findSent, logOf } from "../../support/raft/messages.ts";
 
@@ -35,8 +35,8 @@ function proposeEach(leader: TestServer, count: number): [number, number][] {
 }
 
 /** A two-node cluster in term 1, with `count` single-command requests not yet delivered. */
-function clusterWithPipeline(count: number): { cluster: TestCluster; requests: Packet[] } {
-  const cluster = new TestCluster(2);
+function clusterWithPipeline(count: number): { cluster: RaftCluster; requests: Packet[] } {
+  const cluster = new RaftCluster(2);
   const leader = cluster.elect(1);
   for (let token = 1; token <= count; token++) {
     leader.propose(token);
@@ -48,7 +48,7 @@ function clusterWithPipeline(count: number): { cluster: TestCluster; requests: P
   return { cluster, requests };
 }
 
-function assertLogsMatch(cluster: TestCluster): void {
+function assertLogsMatch(cluster: RaftCluster): void {
   const [first, ...others] = [...cluster.servers.values()];
   for (const other of others) assertEquals(other.log, first?.log);
 }
@@ -237,7 +237,7 @@ for (
   ]
 ) {
   Deno.test(`catching up on 10,000 entries of ${dataBytes} B takes ${requests} requests of up to ${maxAppendBytes} B`, () => {
-    const cluster = new TestCluster(3, () => ({ maxAppendBytes }));
+    const cluster = new RaftCluster(3, () => ({ maxAppendBytes }));
     const leader = cluster.elect(1);
     cluster.crash(3);
     const data = new Uint8Array(dataBytes);
@@ -266,7 +266,7 @@ for (
 }
 
 Deno.test("a follower with a stalled disk receives at most one window, then catches up", () => {
-  const cluster = new TestCluster(3, () => ({ maxInflightAppends: 4 }));
+  const cluster = new RaftCluster(3, () => ({ maxInflightAppends: 4 }));
   const leader = cluster.elect(1);
   let toStalled = 0;
   for (let token = 1; token <= 50; token++) {

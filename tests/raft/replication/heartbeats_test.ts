@@ -1,6 +1,6 @@
 /** Which heartbeats require a response. */
 import { assertEquals } from "@std/assert";
-import { TestCluster } from "../cluster.ts";
+import { RaftCluster } from "../cluster.ts";
 import {
   acknowledge,
   createSettledLeader,
@@ -59,7 +59,7 @@ Deno.test("a pending read makes the leader poll all followers", () => {
 });
 
 Deno.test("an idle cluster keeps its leader", () => {
-  const cluster = new TestCluster(3);
+  const cluster = new RaftCluster(3);
   cluster.elect(1);
   const { currentTerm } = cluster.server(1).view;
   cluster.wait(50 * ELECTION_MAX_MS);

@@ -200,16 +200,16 @@ Deno.test("an unconfirmed follower read is redirected, or fails if there is no l
 Deno.test("a diverged follower throws DivergedError before any further output", () => {
   const fixture = follower();
   const heartbeat = { term: 1, prevLogIndex: 2, prevLogTerm: 1 };
-  fixture.receive(2, appendRequest({ ...heartbeat, leaderCommit: 1, hashIndex: 1 }));
+  fixture.receive(2, appendRequest({ ...heartbeat, leaderCommit: 1, digestIndex: 1 }));
   const ack = fixture.sent.at(-1)?.message;
-  assert(ack?.type === "AppendEntriesResponse" && ack.hashIndex === 1);
+  assert(ack?.type === "AppendEntriesResponse" && ack.digestIndex === 1);
   fixture.effects.length = 0;
   fixture.sent.length = 0;
   fixture.replica.request("r1", { type: "GetRequest", key: encoder.encode("k"), mode: "any" });
   fixture.put("w1", 7);
   fixture.replica.receive(
     2,
-    appendRequest({ ...heartbeat, leaderCommit: 2, divergesAt: 1, wrongHash: ack.stateHash }),
+    appendRequest({ ...heartbeat, leaderCommit: 2, divergesAt: 1, wrongDigest: ack.digest }),
   );
   const error = assertThrows(() => fixture.replica.flush(), DivergedError);
   golden("diverged", error.message);
@@ -226,14 +226,14 @@ Deno.test("a leader that differs from the majority throws DivergedError and serv
   for (let beats = 0; beats < 12 && thrown === undefined; beats++) {
     fixture.wait(10);
     const sent = fixture.sent.flatMap(({ to, message }) =>
-      message.type === "AppendEntriesRequest" ? [{ to, hashIndex: message.hashIndex }] : []
+      message.type === "AppendEntriesRequest" ? [{ to, digestIndex: message.digestIndex }] : []
     );
     fixture.sent.length = 0;
     fixture.replica.request(`r${beats}`, { type: "GetRequest", key: encoder.encode("k"), mode: "leader" });
-    for (const { to, hashIndex } of sent) {
+    for (const { to, digestIndex } of sent) {
       fixture.replica.receive(
         to,
-        acknowledgement(1, 2, { hashIndex, stateHash: hashIndex === 0 ? 0 : 12345 }),
+        acknowledgement(1, 2, { digestIndex, digest: digestIndex === 0 ? 0 : 12345 }),
       );
     }
     fixture.effects.length = 0;
@@ -254,12 +254,12 @@ Deno.test("the leader of a disputed two-node cluster stops without recommending 
   for (let beats = 0; beats < 12 && thrown === undefined; beats++) {
     fixture.wait(10);
     const sent = fixture.sent.flatMap(({ message }) =>
-      message.type === "AppendEntriesRequest" ? [message.hashIndex] : []
+      message.type === "AppendEntriesRequest" ? [message.digestIndex] : []
     );
     fixture.sent.length = 0;
-    for (const hashIndex of sent) {
-      const stateHash = hashIndex === 0 ? 0 : 12345;
-      fixture.replica.receive(2, acknowledgement(1, 1, { hashIndex, stateHash }));
+    for (const digestIndex of sent) {
+      const digest = digestIndex === 0 ? 0 : 12345;
+      fixture.replica.receive(2, acknowledgement(1, 1, { digestIndex, digest }));
     }
     try {
       fixture.replica.flush();

@@ -149,7 +149,7 @@ Deno.test("a leader reports its election, and each follower's progress and last 
       roundTripMs: 0,
       ackMs: 0,
       stateDiffers: false,
-      stateDiffered: false,
+      hadMismatch: false,
       matchedClockMs: 0,
       isWallClockKnown: false,
       wallAheadMs: 0,
@@ -164,7 +164,7 @@ Deno.test("a leader reports its election, and each follower's progress and last 
       roundTripMs: 0,
       ackMs: 0,
       stateDiffers: false,
-      stateDiffered: false,
+      hadMismatch: false,
       matchedClockMs: 0,
       isWallClockKnown: false,
       wallAheadMs: 0,
@@ -261,11 +261,11 @@ Deno.test("an earlier stall does not skew role and write durations", () => {
 Deno.test("a leader warns of a difference that has ended", () => {
   const fixture = new Fixture(VOTERS);
   fixture.leadSettled();
-  const hashes = { hashIndex: 1, stateHash: fixture.replica.store.digest, chainAfter: 0, chainHash: 7 };
+  const hashes = { digestIndex: 1, digest: fixture.replica.store.digest, chainAfter: 0, chainHash: 7 };
   fixture.wait(50); // starts another heartbeat round
   for (const readRound of [1, 2]) fixture.receive(2, acknowledgement(1, 1, { ...hashes, readRound }));
   const { followers: [follower], warnings } = fetchStatus(fixture);
-  assertEquals([follower?.stateDiffers, follower?.stateDiffered], [false, true]);
+  assertEquals([follower?.stateDiffers, follower?.hadMismatch], [false, true]);
   assertMatch(warnings?.join() ?? "", /differed from that of node 2/);
 });
 
@@ -273,8 +273,8 @@ Deno.test("a leader reports a follower's matching state, and a mismatch before i
   const fixture = new Fixture(VOTERS);
   fixture.leadSettled();
   const { digest } = fixture.replica.store;
-  const reportHash = (stateHash: number) => {
-    fixture.receive(2, acknowledgement(1, 1, { hashIndex: 1, stateHash, clockMs: 77 }));
+  const reportHash = (digest: number) => {
+    fixture.receive(2, acknowledgement(1, 1, { digestIndex: 1, digest, clockMs: 77 }));
     const { stateDiffers, matchedClockMs } = fetchStatus(fixture).followers[0]!;
     return { stateDiffers, matchedClockMs };
   };

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ServerAddress } from "../../../src/client/mod.ts";
-import { TestCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
 import { eventually } from "../../support/waiting.ts";
 import { PERMISSIONS } from "../../../tools/permissions.ts";
 import { EtcdProcesses, kill, post } from "../../../bench/suite/etcd_cluster.ts";
@@ -49,7 +49,7 @@ export const SYSTEMS = { drafty: createDrafty, etcd: createEtcd };
 export type SystemName = keyof typeof SYSTEMS;
 
 function createDrafty({ program, folder, isProxied }: SystemOptions): System {
-  const cluster = new TestCluster({ hasHttp: true });
+  const cluster = new NodeCluster({ hasHttp: true });
   const writer = cluster.client({ timeoutMs: 20_000 });
   const proxied = cluster.config.nodes.map((address) => ({ ...address, host: PROXY_HOST, listen: HOST }));
   return {

@@ -4,7 +4,7 @@
  * @module
  */
 import { assertEquals, assertGreater, assertGreaterOrEqual } from "@std/assert";
-import { TestCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { runRound } from "./round.ts";
 import { stopAndVerify } from "../../support/processes/agreement.ts";
@@ -15,7 +15,7 @@ const SEED = 1;
 const DURATION_MS = 15_000;
 
 testOnProcesses("three nodes stay consistent under every kind of fault", async () => {
-  await using cluster = await TestCluster.start({ hasLinks: true });
+  await using cluster = await NodeCluster.start({ hasLinks: true });
   const acknowledged: Acknowledged[] = [];
   const result = await runRound({
     cluster,

@@ -6,7 +6,7 @@
  */
 import type { Random } from "../../../sim/platform/random.ts";
 import { RpcClient } from "../../../src/client/mod.ts";
-import type { TestCluster } from "../../support/processes/cluster.ts";
+import type { NodeCluster } from "../../support/processes/cluster.ts";
 import type { LinkState } from "../../support/processes/link.ts";
 import { SystemCallTrace } from "../../support/processes/strace.ts";
 
@@ -18,7 +18,7 @@ export interface Fault {
   /** Relative probability of being chosen. */
   readonly weight: number;
   /** Injects the fault, waits, then heals it. */
-  readonly inject: (cluster: TestCluster, random: Random, wait: Wait) => Promise<void>;
+  readonly inject: (cluster: NodeCluster, random: Random, wait: Wait) => Promise<void>;
 }
 
 const MAX_PAUSE_MS = 3_000;
@@ -163,7 +163,7 @@ export const CONSOLE_FAULTS: readonly Fault[] = [
 const EXIT_IO = 6;
 
 async function killAndRestart(
-  cluster: TestCluster,
+  cluster: NodeCluster,
   ids: readonly number[],
   random: Random,
   wait: Wait,
@@ -173,7 +173,7 @@ async function killAndRestart(
   await Promise.all(ids.map((id) => cluster.node(id).start()));
 }
 
-async function pause(cluster: TestCluster, id: number, random: Random, wait: Wait): Promise<void> {
+async function pause(cluster: NodeCluster, id: number, random: Random, wait: Wait): Promise<void> {
   cluster.node(id).pause();
   await wait(random.between(100, MAX_PAUSE_MS));
   cluster.node(id).resume();
@@ -192,7 +192,7 @@ async function disruptLinks(
 
 /** Checks that the node exits with `EXIT_IO`, then restarts it. */
 async function failDisk(
-  cluster: TestCluster,
+  cluster: NodeCluster,
   fault: { readonly call: "fdatasync" | "write"; readonly error: "EIO" | "ENOSPC" },
   random: Random,
   wait: Wait,
@@ -215,12 +215,12 @@ async function failDisk(
   await node.start();
 }
 
-function pickNode(cluster: TestCluster, random: Random): number {
+function pickNode(cluster: NodeCluster, random: Random): number {
   return random.pick(cluster.nodes).id;
 }
 
 /** Returns the leader, or a random node if there is none. */
-async function pickLeader(cluster: TestCluster, random: Random): Promise<number> {
+async function pickLeader(cluster: NodeCluster, random: Random): Promise<number> {
   const fallback = pickNode(cluster, random); // always drawn, to keep the random sequence stable
   return await cluster.leader() ?? fallback;
 }

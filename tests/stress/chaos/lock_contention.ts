@@ -4,7 +4,7 @@
  * @module
  */
 import { type Client, createClient } from "../../../src/client/mod.ts";
-import type { TestCluster } from "../../support/processes/cluster.ts";
+import type { NodeCluster } from "../../support/processes/cluster.ts";
 import { Contenders } from "./contenders.ts";
 import { type Fault, PROCESS_FAULTS } from "./faults.ts";
 import { FENCED_PREFIX, FencedResource } from "./fenced_resource.ts";
@@ -17,7 +17,7 @@ const PROGRESS_MS = 10_000;
 const RECOVERY_TIMEOUT_MS = 60_000;
 
 export interface LockContentionOptions {
-  readonly cluster: TestCluster;
+  readonly cluster: NodeCluster;
   readonly seed: number;
   readonly durationMs: number;
   /** Called every few seconds with the results so far. */

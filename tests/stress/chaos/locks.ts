@@ -12,7 +12,7 @@
  */
 import { type Cell, table } from "../../../src/cli/terminal/table.ts";
 import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts";
-import { TestCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
 import { type LockContentionResult, runLockContention } from "./lock_contention.ts";
 
 const DEFAULT_MINUTES = 10;
@@ -20,7 +20,7 @@ const DEFAULT_MINUTES = 10;
 async function main({ minutes, seed, nodeCount }: ChaosSettings): Promise<number> {
   console.log(`lock contention: ${nodeCount} nodes, ${minutes} min, seed ${seed}`);
   const startMs = performance.now();
-  await using cluster = await TestCluster.start({ nodeCount });
+  await using cluster = await NodeCluster.start({ nodeCount });
   const result = await runLockContention({
     cluster,
     seed,

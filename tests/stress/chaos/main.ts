@@ -11,7 +11,7 @@
  * @module
  */
 import { type Cell, table } from "../../../src/cli/terminal/table.ts";
-import { TestCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
 import { type RoundResult, runRound } from "./round.ts";
 import { stopAndVerify } from "../../support/processes/agreement.ts";
 import { type ChaosSettings, exitOnSignals, parseSettings } from "./settings.ts";
@@ -85,7 +85,7 @@ async function runCluster(
   endMs: number,
   hasStrace: boolean,
 ): Promise<void> {
-  await using cluster = await TestCluster.start({ nodeCount, hasLinks: true });
+  await using cluster = await NodeCluster.start({ nodeCount, hasLinks: true });
   totals.clusters++;
   const acknowledged: Acknowledged[] = [];
   let problems: readonly string[] = [];

@@ -8,12 +8,12 @@
  * @module
  */
 import { Random } from "../../../sim/platform/random.ts";
-import type { TestCluster } from "../../support/processes/cluster.ts";
+import type { NodeCluster } from "../../support/processes/cluster.ts";
 import type { Fault } from "./faults.ts";
 import { sleep } from "../../support/waiting.ts";
 
 export interface NemesisOptions {
-  readonly cluster: TestCluster;
+  readonly cluster: NodeCluster;
   readonly seed: number;
   readonly faultGroups: Readonly<Record<string, readonly Fault[]>>;
 }

@@ -13,7 +13,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { type Client, connect } from "../../../src/client/public.ts";
-import { TestCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
 import { type Fault, PROCESS_FAULTS } from "./faults.ts";
 import { Nemesis } from "./nemesis.ts";
 import type { Job } from "./queue_worker.ts";
@@ -31,7 +31,7 @@ const TIMEOUT_MS = 300_000;
 const isPoison = (id: number) => id % 100 === 0;
 
 async function main({ minutes, seed, nodeCount }: ChaosSettings, hasFaults: boolean): Promise<number> {
-  await using cluster = await TestCluster.start({ nodeCount });
+  await using cluster = await NodeCluster.start({ nodeCount });
   const servers = cluster.servers.map(({ host, port }) => `${host}:${port}`).join();
   await using client = await connect(servers, { timeoutMs: TIMEOUT_MS });
   const path = `${cluster.directory}/handled`;

@@ -5,7 +5,7 @@
  * @module
  */
 import { assertEquals, assertGreater, assertGreaterOrEqual } from "@std/assert";
-import { TestCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
 import { CONSOLE_FAULTS } from "./faults.ts";
 import { testOnProcesses } from "../../support/registration.ts";
 import { runRound } from "./round.ts";
@@ -18,7 +18,7 @@ const ROLE_REQUESTS = Number(canReadEnv && Deno.env.get(VARIABLE) || 100);
 const ROUND_MS = 5_000;
 
 testOnProcesses(`no acknowledged write is lost during ${ROLE_REQUESTS} role change requests`, async () => {
-  await using cluster = await TestCluster.start();
+  await using cluster = await NodeCluster.start();
   const acknowledged: Acknowledged[] = [];
   // Use several groups, because each one pauses between faults.
   const faultGroups = {

@@ -7,7 +7,7 @@
 import { AcknowledgedWrites } from "../../../sim/checkers/acknowledged_writes.ts";
 import { type Operation, OperationRecorder } from "../../../sim/linearizability/history.ts";
 import { checkLinearizability, describeViolation } from "../../../sim/linearizability/linearizability.ts";
-import type { TestCluster } from "../../support/processes/cluster.ts";
+import type { NodeCluster } from "../../support/processes/cluster.ts";
 import { CONSOLE_FAULTS, type Fault, LINK_FAULTS, PROCESS_FAULTS, SYSTEM_CALL_FAULTS } from "./faults.ts";
 import { Nemesis } from "./nemesis.ts";
 import { attempt, RECOVERY_TIMEOUT_MS } from "../../support/processes/agreement.ts";
@@ -17,7 +17,7 @@ import { sleep } from "../../support/waiting.ts";
 import { type OperationCounts, Workload } from "./workload.ts";
 
 export interface RoundOptions {
-  readonly cluster: TestCluster;
+  readonly cluster: NodeCluster;
   readonly seed: number;
   /** Key prefix. Must be unique within the cluster. */
   readonly name: string;
@@ -106,7 +106,7 @@ function defaultFaultGroups({ cluster, hasStrace }: RoundOptions): Record<string
 
 /** Appends a final read of every key to the history, which exposes lost writes. */
 async function readAll(
-  cluster: TestCluster,
+  cluster: NodeCluster,
   keys: readonly string[],
   recorder: OperationRecorder,
 ): Promise<void> {

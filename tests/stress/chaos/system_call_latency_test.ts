@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertRejects } from "@std/assert";
 import { NoSpaceError } from "../../../src/client/mod.ts";
 import { segmentName } from "../../../src/storage/wal/segment_format.ts";
-import { TestCluster, withCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster, withCluster } from "../../support/processes/cluster.ts";
 import { processProblem, testOnProcesses, testWithStrace } from "../../support/registration.ts";
 import { type Acknowledged, checkLogs, readStoredLogs } from "../../support/processes/stored_logs.ts";
 import { SystemCallTrace } from "../../support/processes/strace.ts";
@@ -127,7 +127,7 @@ await testWithStrace("a silently lost disk write is detected on restart", async 
 testOnProcesses(
   "a single node with a full disk rejects writes, serves reads and survives kill -9",
   async () => {
-    await using cluster = new TestCluster({ nodeCount: 1 });
+    await using cluster = new NodeCluster({ nodeCount: 1 });
     await using full = await mountTmpfs(`${cluster.dataDirectory}/1`);
     await cluster.startAll();
     await cluster.waitForLeader();
@@ -155,7 +155,7 @@ testOnProcesses(
 );
 
 testOnProcesses("a node with a full disk resumes automatically once space is available", async () => {
-  await using cluster = new TestCluster();
+  await using cluster = new NodeCluster();
   await using full = await mountTmpfs(`${cluster.dataDirectory}/3`);
   await cluster.startAll();
   await cluster.waitForEqualApplied();

@@ -6,7 +6,7 @@
 import { assertEquals, assertLess } from "@std/assert";
 import { type Client, connect } from "../../../src/client/mod.ts";
 import { divideMemory, type MemoryBudget } from "../../../src/runtime/mod.ts";
-import { TestCluster } from "../../support/processes/cluster.ts";
+import { NodeCluster } from "../../support/processes/cluster.ts";
 import { readMemoryBytes } from "../../support/processes/process_usage.ts";
 import { TlsFiles } from "../../support/tls_files.ts";
 
@@ -22,7 +22,7 @@ export interface LimitedClusterOptions {
 export class LimitedCluster {
   readonly budget: MemoryBudget;
 
-  private constructor(readonly processes: TestCluster, limitBytes: number, readonly ca: string | undefined) {
+  private constructor(readonly processes: NodeCluster, limitBytes: number, readonly ca: string | undefined) {
     this.budget = divideMemory(limitBytes, processes.config);
   }
 
@@ -32,7 +32,7 @@ export class LimitedCluster {
   ): Promise<void> {
     using cleanup = new DisposableStack();
     const security = hasTls ? await createCertificates(cleanup) : undefined;
-    await using processes = new TestCluster({ hasHttp: true, clusterId: CLUSTER_ID, security });
+    await using processes = new NodeCluster({ hasHttp: true, clusterId: CLUSTER_ID, security });
     for (const node of processes.nodes) {
       const cgroup = cleanup.adopt(
         createCgroup(`drafty-${Deno.pid}-${node.id}`, limitBytes),

@@ -6,7 +6,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import type { TestCluster } from "../../support/processes/cluster.ts";
+import type { NodeCluster } from "../../support/processes/cluster.ts";
 import { Connections, readEvents } from "./connections.ts";
 import type { Credentials, Deployment } from "./deployment.ts";
 import { UsageSampler } from "./usage.ts";
@@ -36,7 +36,7 @@ export class Application implements AsyncDisposable {
 
   constructor(
     deployment: Deployment,
-    cluster: TestCluster,
+    cluster: NodeCluster,
     runtime: "Deno" | "Node",
     credentials: Credentials,
   ) {
@@ -83,7 +83,7 @@ const TIMEOUT_MS = 20_000;
 
 /** Calls every node over every HTTP API, and reconnects after every failure and some successes. */
 export function createHttpWorkloads(
-  cluster: TestCluster,
+  cluster: NodeCluster,
   getCredentials: () => Credentials,
   stopped: AbortSignal,
 ): Workload[] {

@@ -11,7 +11,7 @@ import { V8_FLAGS } from "../../../src/cli/self.ts";
 import type { TlsOptions } from "../../../src/client/public.ts";
 import { createBundle } from "../../../tools/build.ts";
 import { PERMISSIONS } from "../../../tools/permissions.ts";
-import { TestCluster, type TestClusterOptions } from "../../support/processes/cluster.ts";
+import { NodeCluster, type NodeClusterOptions } from "../../support/processes/cluster.ts";
 import { draftyCommand } from "../../support/processes/supervised_node.ts";
 import { PROGRAM_PATH } from "../../support/processes/program.ts";
 
@@ -66,12 +66,12 @@ export class Deployment implements Disposable {
   }
 
   /** Configures three nodes without starting them. */
-  createCluster(storage?: TestClusterOptions["storage"]): TestCluster {
+  createCluster(storage?: NodeClusterOptions["storage"]): NodeCluster {
     const { directory, credentials } = this;
     const tables = `[access]\ntokens = "${directory}/tokens.toml"\n\n[tls]\nca = "${directory}/ca.pem"\n` +
       `cert = "${directory}/node-{node}.pem"\nkey = "${directory}/node-{node}.key"\n\n`;
     const security = { tables, credentials };
-    const cluster = new TestCluster({ clusterId: CLUSTER, hasHttp: true, storage, security });
+    const cluster = new NodeCluster({ clusterId: CLUSTER, hasHttp: true, storage, security });
     for (const node of cluster.nodes) {
       node.program = `${directory}/drafty.js`;
       node.permissions = FLAGS;

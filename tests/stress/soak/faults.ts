@@ -5,7 +5,7 @@
  */
 import { assert } from "@std/assert";
 import { type Client, QuotaExceededError } from "../../../src/client/public.ts";
-import type { TestCluster } from "../../support/processes/cluster.ts";
+import type { NodeCluster } from "../../support/processes/cluster.ts";
 import type { SupervisedNode } from "../../support/processes/supervised_node.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 
@@ -17,12 +17,12 @@ export interface Fault {
   /** Adds an application on Node. */
   readonly usesNode?: boolean;
   /** Called before the nodes start. */
-  prepare?(cluster: TestCluster): void;
-  begin?(cluster: TestCluster, admin: Client): Promise<unknown> | void;
+  prepare?(cluster: NodeCluster): void;
+  begin?(cluster: NodeCluster, admin: Client): Promise<unknown> | void;
   /** Called several times a second while it lasts. */
   sustain?(admin: Client): Promise<void>;
   /** Removes the cause, and nothing else: recovery is up to the nodes and clients. */
-  end?(cluster: TestCluster, admin: Client): Promise<unknown> | void;
+  end?(cluster: NodeCluster, admin: Client): Promise<unknown> | void;
 }
 
 const DISK_BYTES = 128 * 2 ** 20;
@@ -69,7 +69,7 @@ function stopNodes(ids: readonly number[], traits: Fault): Fault {
 
 /** Each disk is a tmpfs in its node's own mount namespace, which needs neither root nor cleaning up. */
 function fillDisks(ids: readonly number[], traits: Fault): Fault {
-  const ballastPath = (cluster: TestCluster, { pid }: SupervisedNode) =>
+  const ballastPath = (cluster: NodeCluster, { pid }: SupervisedNode) =>
     `/proc/${pid}/root${cluster.dataDirectory}/ballast`;
   return {
     ...traits,

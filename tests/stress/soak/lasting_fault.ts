@@ -7,7 +7,7 @@
  */
 import { assert } from "@std/assert";
 import { connect } from "../../../src/client/public.ts";
-import type { TestCluster } from "../../support/processes/cluster.ts";
+import type { NodeCluster } from "../../support/processes/cluster.ts";
 import { programProblem } from "../../support/registration.ts";
 import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { Application, createHttpWorkloads, type Progress } from "./clients.ts";
@@ -75,7 +75,7 @@ export function findProblems(fault: Fault, { usage }: FaultResult): string[] {
 
 async function measureFault(
   deployment: Deployment,
-  cluster: TestCluster,
+  cluster: NodeCluster,
   fault: Fault,
   durationMs: number,
   onBegun: () => void,
@@ -156,7 +156,7 @@ class Clients implements AsyncDisposable {
   readonly #stopped = new AbortController();
   #isFixed = false;
 
-  constructor(deployment: Deployment, cluster: TestCluster, fault: Fault) {
+  constructor(deployment: Deployment, cluster: NodeCluster, fault: Fault) {
     this.#deployment = deployment;
     const variants = fault.hasWrongCredentials
       ? deployment.wrongCredentials

@@ -9,7 +9,7 @@
 import { assert } from "@std/assert";
 import { parseArgs } from "@std/cli/parse-args";
 import { connect } from "../../../src/client/public.ts";
-import type { TestCluster } from "../../support/processes/cluster.ts";
+import type { NodeCluster } from "../../support/processes/cluster.ts";
 import { stopAndVerify } from "../../support/processes/agreement.ts";
 import { exitOnSignals } from "../chaos/settings.ts";
 import { eventually, sleep, transferLeadership, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
@@ -97,7 +97,7 @@ function formatRows(state: string, { usage, succeeded, failed, resumedMs }: Faul
 }
 
 async function soakTraffic(
-  cluster: TestCluster,
+  cluster: NodeCluster,
   credentials: Credentials,
   minutes: number,
   rate: number,
@@ -159,7 +159,7 @@ async function soakTraffic(
 }
 
 /** Makes `victim` the leader, kills and restarts it, and lets the survivor lead for the second half. */
-async function runCycle(cluster: TestCluster, victim: number, cycleMs: number): Promise<void> {
+async function runCycle(cluster: NodeCluster, victim: number, cycleMs: number): Promise<void> {
   const startMs = performance.now();
   const sleepUntil = (fraction: number) =>
     sleep(Math.max(0, startMs + fraction * cycleMs - performance.now()));

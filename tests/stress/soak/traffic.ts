@@ -8,7 +8,7 @@
 import { assert } from "@std/assert";
 import { QUEUE_DATABASE } from "../../../packraft/mod.ts";
 import type { Client } from "../../../src/client/public.ts";
-import type { TestCluster } from "../../support/processes/cluster.ts";
+import type { NodeCluster } from "../../support/processes/cluster.ts";
 import { eventually, sleep, WAIT_TIMEOUT_MS } from "../../support/waiting.ts";
 import { ALL_KEYS } from "../../support/api/etcd_client.ts";
 import { type Connections, type Ports, startProxy, type Watch, WATCHES } from "./connections.ts";
@@ -27,7 +27,7 @@ const randomKey = (folder = "keys") => `${folder}/${Math.floor(Math.random() * K
 export class Traffic {
   readonly workloads: Workload[] = [];
   readonly counters: Counter[] = [];
-  readonly #cluster: TestCluster;
+  readonly #cluster: NodeCluster;
   readonly #survivor: Connections;
   readonly #client: Client;
   readonly #stopped = new AbortController();
@@ -36,7 +36,7 @@ export class Traffic {
   readonly #undelivered = new Set<string>();
 
   /** `survivor` is connected to the node that is never killed. */
-  constructor(cluster: TestCluster, survivor: Connections, client: Client) {
+  constructor(cluster: NodeCluster, survivor: Connections, client: Client) {
     this.#cluster = cluster;
     this.#survivor = survivor;
     this.#client = client;

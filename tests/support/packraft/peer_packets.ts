@@ -21,7 +21,7 @@ export const PEER_ENVELOPE = {
 
 export function append(entries: readonly Entry[]): Packet {
   const before = { term: 1, prevLogIndex: 0, prevLogTerm: 0, leaderCommit: 0, readRound: 0 };
-  const rest = { ...before, hashIndex: 0, divergesAt: 0, wrongHash: 0, chainAfter: 0, currentAtMs: 0 };
+  const rest = { ...before, digestIndex: 0, divergesAt: 0, wrongDigest: 0, chainAfter: 0, currentAtMs: 0 };
   return {
     family: "peer",
     envelope: PEER_ENVELOPE,

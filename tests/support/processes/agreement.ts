@@ -6,7 +6,7 @@
  */
 import { assertEquals } from "@std/assert";
 import type { RpcClient } from "../../../src/client/mod.ts";
-import type { TestCluster } from "./cluster.ts";
+import type { NodeCluster } from "./cluster.ts";
 import { type Acknowledged, checkLogs, readStoredLogs } from "./stored_logs.ts";
 
 /** A healed cluster must converge within this time, even on a loaded host. */
@@ -24,7 +24,7 @@ export async function putAndRecord(
 
 /** Stops the cluster and compares the logs on disk with each other and with what was acknowledged. */
 export async function assertAllAgree(
-  cluster: TestCluster,
+  cluster: NodeCluster,
   acknowledged: readonly Acknowledged[],
 ): Promise<void> {
   assertEquals((await stopAndVerify(cluster, acknowledged)).join("\n"), "");
@@ -35,7 +35,7 @@ export async function assertAllAgree(
  * Returns the violations.
  */
 export async function stopAndVerify(
-  cluster: TestCluster,
+  cluster: NodeCluster,
   acknowledged: readonly Acknowledged[],
 ): Promise<string[]> {
   const problems: string[] = [];

@@ -4,7 +4,7 @@
  * @module
  */
 import type { RpcClient } from "../../../src/client/mod.ts";
-import type { TestCluster } from "./cluster.ts";
+import type { NodeCluster } from "./cluster.ts";
 import type { Acknowledged } from "./stored_logs.ts";
 import { sleep } from "../waiting.ts";
 
@@ -22,7 +22,7 @@ export class SteadyWriters implements AsyncDisposable {
   #isStopped = false;
   #slowestMs = 0;
 
-  constructor(cluster: TestCluster, clientCount: number, inFlightPerClient = 1) {
+  constructor(cluster: NodeCluster, clientCount: number, inFlightPerClient = 1) {
     this.#clients = Array.from({ length: clientCount }, () => cluster.client());
     this.#loops = Promise.all(
       this.#clients.flatMap((client, at) =>

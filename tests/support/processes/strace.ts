@@ -4,7 +4,7 @@
  * @module
  */
 import { segmentName, segmentSequence } from "../../../src/storage/wal/segment_format.ts";
-import type { TestCluster } from "./cluster.ts";
+import type { NodeCluster } from "./cluster.ts";
 import { eventually } from "../waiting.ts";
 
 const ATTACH_TIMEOUT_MS = 15_000;
@@ -48,7 +48,7 @@ export class SystemCallTrace implements AsyncDisposable {
   /**
    * Injects a fault that affects only the active segment, not sockets or stdio. Resolves once strace is attached.
    */
-  static attach(cluster: TestCluster, node: number, fault: SystemCallFault): Promise<SystemCallTrace> {
+  static attach(cluster: NodeCluster, node: number, fault: SystemCallFault): Promise<SystemCallTrace> {
     const directory = `${cluster.dataDirectory}/${node}`;
     // A node that is killed between two checkpoints restarts in a new segment.
     const sequences = [...Deno.readDirSync(directory)].map(({ name }) => segmentSequence(name) ?? 0);
@@ -57,7 +57,7 @@ export class SystemCallTrace implements AsyncDisposable {
   }
 
   /** Like `attach`, but for all files. */
-  static attachToProcess(cluster: TestCluster, node: number, fault: ProcessFault): Promise<SystemCallTrace> {
+  static attachToProcess(cluster: NodeCluster, node: number, fault: ProcessFault): Promise<SystemCallTrace> {
     const { call, when, effect } = fault;
     const injected = effect === "EIO" ? "error=EIO" : "signal=KILL";
     return SystemCallTrace.#attach(cluster, node, [
@@ -69,7 +69,7 @@ export class SystemCallTrace implements AsyncDisposable {
   }
 
   static async #attach(
-    cluster: TestCluster,
+    cluster: NodeCluster,
     node: number,
     straceArgs: readonly string[],
   ): Promise<SystemCallTrace> {

@@ -2,7 +2,7 @@
  * Drives Raft servers without real clocks, sockets or disks.
  *
  * A {@linkcode TestServer} has a manual clock and a fake disk. Writes stay pending until the test completes
- * them, and only completed writes survive {@linkcode TestServer.restart}. `TestCluster` (`cluster.ts`)
+ * them, and only completed writes survive {@linkcode TestServer.restart}. `RaftCluster` (`cluster.ts`)
  * connects several servers.
  *
  * @module
@@ -42,7 +42,7 @@ export interface TestOptions extends Partial<Omit<RaftOptions, "id">> {
   readonly nowMs?: number;
   /** The initial disk state. Persisting a hard state resets it to "intact". */
   readonly diskState?: DiskState;
-  /** The state hash after applying the entry at `index`. If omitted, no hashes are reported. */
+  /** The digest after applying the entry at `index`. If omitted, no hashes are reported. */
   readonly hashAfter?: (index: number) => number;
 }
 
@@ -163,10 +163,10 @@ export class TestServer {
   finishApply(): void {
     const upTo = endOf(this.applied);
     const hashAfter = this.#hashAfter;
-    const stateHashes = hashAfter === undefined
+    const digests = hashAfter === undefined
       ? []
       : this.applied.slice(this.view.lastApplied).map(({ index }) => hashAfter(index));
-    this.step({ kind: "applied", upTo, stateHashes });
+    this.step({ kind: "applied", upTo, digests });
   }
 
   /** Completes writes and applies until the server is idle. Returns the combined output. */

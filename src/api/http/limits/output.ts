@@ -86,7 +86,7 @@ class ResponseQueue {
         if (this.waiters.size === 0) this.#stopWaiting();
       };
       this.waiters.set(output, finish);
-      this.admit();
+      this.serveWaiters();
       if (this.builder === output) return;
       cancelTimeout = this.clock.after(
         REQUEST_TIMEOUT_MS,
@@ -96,7 +96,7 @@ class ResponseQueue {
   }
 
   /** Starts the next turn, if it can. */
-  admit(): void {
+  serveWaiters(): void {
     if (this.builder !== undefined || this.#cancelWait !== undefined) return;
     const { share } = this;
     for (const [output, finish] of this.waiters) {
@@ -107,7 +107,7 @@ class ResponseQueue {
       }
       this.#cancelWait = share.whenHalfFree(() => {
         this.#cancelWait = undefined;
-        this.admit();
+        this.serveWaiters();
       });
       return;
     }
@@ -225,7 +225,7 @@ export class Output implements ResponsePermit {
   release(): void {
     if (this.#largeBytes === 0) return;
     this.#chargeLarge(-this.#largeBytes);
-    this.#queue.admit();
+    this.#queue.serveWaiters();
   }
 
   /** For events. Returns false, and charges nothing, if an increase must wait. */
@@ -288,7 +288,7 @@ export class Output implements ResponsePermit {
     this.#queue.waiters.get(this)?.(CANCELLED);
     if (this.#queue.builder !== this) return;
     this.#queue.builder = undefined;
-    this.#queue.admit();
+    this.#queue.serveWaiters();
   }
 
   #chargeLarge(deltaBytes: number): void {

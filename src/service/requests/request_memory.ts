@@ -16,7 +16,7 @@ const REQUEST_OVERHEAD_BYTES = 256;
 /** Each connection may have one such request even if the request pool is full. The connection limit bounds them. */
 export const SMALL_REQUEST_BYTES = 4 * 1024;
 
-export class RequestAdmission {
+export class RequestMemory {
   readonly #warnings: Pick<ThrottledLog, "warn">;
 
   constructor(readonly capacity: Capacity, warnings: Pick<ThrottledLog, "warn">) {

@@ -26,7 +26,7 @@ interface Waiter {
   readonly onDone: (exceededLimit?: string) => void;
 }
 
-export class Admission {
+export class SlotQueue {
   readonly #table: ConnectionTable;
   readonly #limits: NodeLimits;
   readonly #timers: Timers;
@@ -44,8 +44,8 @@ export class Admission {
   }
 
   /** Calls `onDone` once the connection has a slot, or with the limit that kept it from getting one in time. */
-  admit(session: HttpSession, identity: Identity, onDone: Waiter["onDone"]): void {
-    const exceededLimit = this.#table.admit(session.connection, identity);
+  acquire(session: HttpSession, identity: Identity, onDone: Waiter["onDone"]): void {
+    const exceededLimit = this.#table.assignSlot(session.connection, identity);
     const isFull =
       this.#waiters.size >= Math.floor(countQueuedHttpConnections(this.#limits) * WAITING_FRACTION);
     if (exceededLimit === undefined || isFull || session.isMultiplexed || !this.#expectsSlot(identity)) {
@@ -80,7 +80,7 @@ export class Admission {
     for (const [session, { identity, deadlineMs, exceededLimit }] of this.#waiters) {
       if (session.connection.isClosed) this.#finish(session, "the connection is closed");
       else if (!blocked.has(identity) && blocked.size < MAX_FAILURES_PER_RETRY) {
-        if (this.#table.admit(session.connection, identity) === undefined) {
+        if (this.#table.assignSlot(session.connection, identity) === undefined) {
           this.#finish(session);
         } else blocked.set(identity, this.#expectsSlot(identity));
       }

@@ -1,0 +1,52 @@
+/**
+ * A ring buffer of the state machine's digest after each recently applied entry.
+ *
+ * @module
+ */
+
+/** A few seconds at peak load: enough to find the first divergent entry while writes continue. */
+const CAPACITY = 65_536;
+
+/** A comparison uses only this many of the newest digests. The others could be evicted before it finishes. */
+export const STABLE_DIGEST_COUNT = CAPACITY * 3 / 4;
+
+export class Digests {
+  #digests = new Uint32Array(256);
+  /** Holds the indexes in `(#after, #upTo]`. */
+  #after = 0;
+  #upTo = 0;
+
+  /** The highest evicted index. */
+  get after(): number {
+    return this.#after;
+  }
+
+  /** Hashes after this index are not about to be evicted. */
+  get stableAfter(): number {
+    return Math.max(this.#after, this.#upTo - STABLE_DIGEST_COUNT);
+  }
+
+  /** Records the digest at `index`. A non-consecutive index discards all earlier digests. */
+  record(index: number, digest: number): void {
+    if (index !== this.#upTo + 1) this.#after = index - 1;
+    if (index - this.#after > this.#digests.length) this.#grow();
+    this.#digests[index % this.#digests.length] = digest;
+    this.#upTo = index;
+    this.#after = Math.max(this.#after, index - this.#digests.length);
+  }
+
+  at(index: number): number | undefined {
+    if (index <= this.#after || index > this.#upTo) return undefined;
+    return this.#digests[index % this.#digests.length];
+  }
+
+  /** Grows on demand, because most clusters never need the full capacity. */
+  #grow(): void {
+    if (this.#digests.length >= CAPACITY) return;
+    const larger = new Uint32Array(this.#digests.length * 4);
+    for (let index = this.#after + 1; index <= this.#upTo; index++) {
+      larger[index % larger.length] = this.#digests[index % this.#digests.length] ?? 0;
+    }
+    this.#digests = larger;
+  }
+}
