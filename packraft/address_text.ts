@@ -8,8 +8,8 @@
 export const DEFAULT_CLIENT_PORT = 9_001;
 
 /**
- * Splits `HOST[:PORT...]`, where an IPv6 address needs brackets. Returns undefined for any other syntax. The caller
- * checks the number of ports and their range.
+ * Splits `HOST[:PORT...]`, where an IPv6 address needs brackets. Returns undefined for any other syntax. The
+ * caller checks the number of ports and their range.
  */
 export function splitAddress(text: string): { host: string; ports: number[] } | undefined {
   const [, bracketed, plain, ports = ""] = /^(?:\[([^\]]+)\]|([^:=@\s]+))((?::\d+)*)$/.exec(text.trim()) ??

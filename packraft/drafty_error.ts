@@ -32,8 +32,9 @@ export abstract class DraftyError extends Error {
 shareAcrossCopies({ DraftyError });
 
 /**
- * Makes `instanceof` accept instances from another copy of this package. A web framework may bundle the package once
- * per route, while all routes share one client, whose errors then belong to the first route's classes.
+ * Makes `instanceof` accept instances from another copy of this package. A web framework may bundle the
+ * package once per route, while all routes share one client, whose errors then belong to the first route's
+ * classes.
  *
  * @param classes by name, because a minifier changes a class's own `name`
  */

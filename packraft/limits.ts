@@ -1,6 +1,6 @@
 /**
- * The limits of the wire format. They are part of the protocol: `docs/reference/protocol.md` lists them, and both
- * sides check them before they allocate.
+ * The limits of the wire format. They are part of the protocol: `docs/reference/protocol.md` lists them, and
+ * both sides check them before they allocate.
  *
  * @module
  */
@@ -122,7 +122,10 @@ export const MAX_LEASES_PER_OWNER = 196_608;
 export const MAX_NON_ADMIN_LEASES = 245_760;
 /** How far a restore advances versions: more than the original cluster can have written since the backup. */
 export const RESTORE_VERSION_MARGIN = 4_294_967_296;
-/** The highest target of `advanceVersion`, 2^48. It allows 65,535 successive restores and cannot exhaust versions. */
+/**
+ * The highest target of `advanceVersion`, 2^48. It allows 65,535 successive restores and cannot exhaust
+ * versions.
+ */
 export const MAX_ADVANCED_VERSION = 281_474_976_710_656;
 /** Maximum size of the key that names a queue. */
 export const MAX_QUEUE_KEY_BYTES = 256;
@@ -130,7 +133,10 @@ export const MAX_QUEUE_KEY_BYTES = 256;
 export const MAX_CLAIMS = 100;
 /** Maximum number of databases with history, including `etcd`. Every write updates their digests. */
 export const MAX_HISTORIES = 16;
-/** Maximum number of operations, and separately of comparisons, in a Transaction. Its outcomes must fit in a result. */
+/**
+ * Maximum number of operations, and separately of comparisons, in a Transaction. Its outcomes must fit in a
+ * result.
+ */
 export const MAX_TRANSACTION_STEPS = 768;
 /** How often a transaction with writes may compare each key of a large range, on average. */
 export const MAX_COMPARISONS_PER_KEY = 4;

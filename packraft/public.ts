@@ -1,10 +1,11 @@
 /**
  * packraft is drafty's binary wire format. It has no dependencies, needs no permissions and runs in any
- * JavaScript runtime. See `docs/reference/protocol.md` for the specification and `packraft/vectors.json` for test
- * vectors.
+ * JavaScript runtime. See `docs/reference/protocol.md` for the specification and `packraft/vectors.json` for
+ * test vectors.
  *
- * This entry point has what a client needs: framing, requests and responses, and the store's commands, queries and
- * results. `examples/packraft/client.ts` uses nothing else. Most applications want `@drafty/drafty/client` instead.
+ * This entry point has what a client needs: framing, requests and responses, and the store's commands,
+ * queries and results. `examples/packraft/client.ts` uses nothing else. Most applications want
+ * `@drafty/drafty/client` instead.
  *
  * **Unstable.** The bytes on the wire are stable, but these TypeScript names may change in any release; see
  * `docs/reference/stability.md`.

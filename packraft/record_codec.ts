@@ -3,8 +3,8 @@
  *
  * `createLoopCodec` is the whole algorithm, so read that first. It is slow, because the same few lines handle
  * every field of every record, and the JIT compiler cannot inline a call that has hundreds of targets.
- * `generateCodec` unrolls the loop into JavaScript source for one record, as protobuf.js and ajv do. Each call
- * then has a single target.
+ * `generateCodec` unrolls the loop into JavaScript source for one record, as protobuf.js and ajv do. Each
+ * call then has a single target.
  *
  * Where the runtime forbids code generation, the loop runs instead. Both give the same bytes, values and
  * errors.
@@ -79,8 +79,8 @@ export function createLoopCodec(fields: readonly Field[]): RecordCodec {
 }
 
 /**
- * Returns a codec that names each field in its code. For a record with a `key` and an optional `database`, the
- * code is:
+ * Returns a codec that names each field in its code. For a record with a `key` and an optional `database`,
+ * the code is:
  *
  * ```text
  * const { codec: codec0, empty: empty0 } = fields[0];

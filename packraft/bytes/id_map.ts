@@ -1,10 +1,11 @@
 /**
  * A map for short-lived values with ascending ids, such as pending requests.
  *
- * Don't keep those in a long-lived `Map` or `Set`. With those, every put through the etcd API moved 2 kB of garbage to
- * V8's old generation, which only a full collection frees. The likely cause is that V8 replaces the hash table as
- * entries come and go, and that each old table points to its entries and to its successor. Once one is in the old
- * generation, the whole chain survives every young collection. This class reuses two arrays instead.
+ * Don't keep those in a long-lived `Map` or `Set`. With those, every put through the etcd API moved 2 kB of
+ * garbage to V8's old generation, which only a full collection frees. The likely cause is that V8 replaces
+ * the hash table as entries come and go, and that each old table points to its entries and to its successor.
+ * Once one is in the old generation, the whole chain survives every young collection. This class reuses two
+ * arrays instead.
  *
  * @module
  */
@@ -16,7 +17,10 @@ const MAX_IDLE_SLOTS = 1_024;
 
 /** Like a `Map<number, Value>`, but ids must be added in ascending order. */
 export class IdMap<Value extends object> {
-  /** Ascending in the first `#slotCount` slots. A deleted entry keeps its id, without a value, until a compaction. */
+  /**
+   * Ascending in the first `#slotCount` slots. A deleted entry keeps its id, without a value, until a
+   * compaction.
+   */
   readonly #ids: number[] = [];
   readonly #values: (Value | undefined)[] = [];
   #slotCount = 0;

@@ -85,8 +85,8 @@ export type StatusResponse = {
   /** The Unix time of the last successful backup. Absent if there has been none. */
   readonly lastBackupMs?: number;
   /**
-   * How full the fullest queue is, or the space of all queues if that is fuller, up to 100. Absent if 0. Any token may read
-   * this, so it has no name.
+   * How full the fullest queue is, or the space of all queues if that is fuller, up to 100. Absent if 0. Any
+   * token may read this, so it has no name.
    */
   readonly fullestQueuePercent?: number;
   /** The number of failed messages in all queues. Absent if 0. */
@@ -99,7 +99,9 @@ export type StatusResponse = {
    * The latest feature level of that state machine that this node supports. Absent for the initial version.
    */
   readonly machineVersion?: string;
-  /** Identifies the reason for the last role change, such as "electionTimeout". Later versions may add codes. */
+  /**
+   * Identifies the reason for the last role change, such as "electionTimeout". Later versions may add codes.
+   */
   readonly roleReasonCode: string;
   /** That reason in words, and the time since. */
   readonly roleReason: string;
@@ -140,7 +142,9 @@ export type StatusResponse = {
    * long time.
    */
   readonly isOutOfSync: boolean;
-  /** The clock reading that the node sends to its leader. Each process starts this clock at a random value. */
+  /**
+   * The clock reading that the node sends to its leader. Each process starts this clock at a random value.
+   */
   readonly clockMs: number;
   /** Problems that need attention, phrased to follow "node 1: ". */
   readonly warnings?: readonly string[];
@@ -151,7 +155,9 @@ export type StatusResponse = {
   /** Staleness bound of a local read, as in {@linkcode AgeFields}. */
   readonly isAgeKnown: boolean;
   readonly ageMs: number;
-  /** Message counts per peer. This and the next two lists are empty unless the request sets `includeActivity`. */
+  /**
+   * Message counts per peer. This and the next two lists are empty unless the request sets `includeActivity`.
+   */
   readonly traffic: readonly TrafficReport[];
   /** Request rates for the last ten minutes, oldest first. */
   readonly rates: readonly RateReport[];
@@ -259,8 +265,8 @@ export type SubmitResponse = {
 };
 
 /**
- * Replaces the SubmitResponse of a `consume` that has claimed small messages, so that they need not be read. Sent only to
- * a client that has asked for it in its HelloRequest.
+ * Replaces the SubmitResponse of a `consume` that has claimed small messages, so that they need not be read.
+ * Sent only to a client that has asked for it in its HelloRequest.
  */
 export type ClaimResponse = {
   readonly type: "ClaimResponse";

@@ -41,13 +41,22 @@ export type FollowerReport = {
   readonly ackMs: number;
   /** Whether its state digest differs from the leader's. Either of the two may be the wrong one. */
   readonly stateDiffers: boolean;
-  /** Whether the digests differed at an earlier entry and then matched again. Either may have been the wrong one. */
+  /**
+   * Whether the digests differed at an earlier entry and then matched again. Either may have been the wrong
+   * one.
+   */
   readonly hadMismatch: boolean;
-  /** Its `clockMs` when its current and earlier digests last equaled the leader's; 0 if there is no such match. */
+  /**
+   * Its `clockMs` when its current and earlier digests last equaled the leader's; 0 if there is no such
+   * match.
+   */
   readonly matchedClockMs: number;
   /** Whether the leader has compared their wall clocks. If not, the next two fields are 0. */
   readonly isWallClockKnown: boolean;
-  /** The least by which its wall clock is ahead of the leader's, or behind it. At most one of the two is not 0. */
+  /**
+   * The least by which its wall clock is ahead of the leader's, or behind it. At most one of the two is
+   * not 0.
+   */
   readonly wallAheadMs: number;
   readonly wallBehindMs: number;
 };
@@ -169,7 +178,9 @@ export type WriteBlock =
   | "noDescriptor"
   /** The file size limit has been reached. */
   | "fileTooLarge"
-  /** Its files were removed, moved or replaced while it ran. Its memory may hold the last copy of the data. */
+  /**
+   * Its files were removed, moved or replaced while it ran. Its memory may hold the last copy of the data.
+   */
   | "displacedFiles"
   /** It may not create files in its data directory. */
   | "noPermission";

@@ -1,5 +1,6 @@
 /**
- * The peer messages with which a follower hands its own clients' writes to the leader. The Raft core never sees them.
+ * The peer messages with which a follower hands its own clients' writes to the leader. The Raft core never
+ * sees them.
  *
  * @module
  */

@@ -44,7 +44,10 @@ export const DENO_QUEUE_LIMITS = {
 export const MAX_UNDELIVERED_KEYS = 10;
 /** Deno's default backoff schedule. */
 export const DEFAULT_BACKOFF_SCHEDULE_MS: readonly number[] = [100, 1_000, 5_000, 30_000, 60_000];
-/** After this many lapsed claims, a message is suspected of crashing its consumers and is delivered on its own. */
+/**
+ * After this many lapsed claims, a message is suspected of crashing its consumers and is delivered on its
+ * own.
+ */
 export const SUSPECT_LAPSES = 2;
 /** After this many lapsed claims, a message fails. */
 export const MAX_LAPSES = 5;
@@ -87,7 +90,9 @@ export function decodeQueueMessage(encoded: Uint8Array): QueueMessage | undefine
   }
 }
 
-/** What has happened to a message. In {@linkcode QUEUE_DATABASE}, this precedes the {@linkcode QueueMessage}. */
+/**
+ * What has happened to a message. In {@linkcode QUEUE_DATABASE}, this precedes the {@linkcode QueueMessage}.
+ */
 export type Deliveries = {
   /** The number of deliveries that failed or lapsed. */
   readonly attempts: number;
@@ -143,8 +148,9 @@ export const MESSAGE_ID: Schema<MessageId> = record({ version: varint, position:
 /** What a consumer does with a message that it has claimed. */
 export type ClaimUpdate = {
   /**
-   * Three actions give the message back without using an attempt: `release` behind the ready messages, `releaseToFront`
-   * ahead of them, and `postpone` after `delayMs`. If the claim has lapsed, a release withdraws that lapse.
+   * Three actions give the message back without using an attempt: `release` behind the ready messages,
+   * `releaseToFront` ahead of them, and `postpone` after `delayMs`. If the claim has lapsed, a release
+   * withdraws that lapse.
    */
   readonly action:
     | "acknowledge"

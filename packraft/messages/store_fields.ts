@@ -17,7 +17,10 @@ export const LOCK_DATABASE = "drafty.locks";
 /** The database that etcd's API serves. It always has history. */
 export const ETCD_DATABASE = "etcd";
 
-/** Whether a database's keys and values are plain bytes by convention, rather than tuples and JavaScript values. */
+/**
+ * Whether a database's keys and values are plain bytes by convention, rather than tuples and JavaScript
+ * values.
+ */
 export function hasPlainKeys(database: string): boolean {
   return database === "" || database === ETCD_DATABASE;
 }

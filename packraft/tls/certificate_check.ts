@@ -44,8 +44,9 @@ export function splitPemCertificates(text: string): string[] {
 }
 
 /**
- * Returns only the private key of a PEM file, without blank lines or indentation, or "" if it has none. Templates add
- * blank lines, and some tools put the certificate in the same file. OpenSSL accepts both, but Deno does not.
+ * Returns only the private key of a PEM file, without blank lines or indentation, or "" if it has none.
+ * Templates add blank lines, and some tools put the certificate in the same file. OpenSSL accepts both, but
+ * Deno does not.
  */
 export function extractPemPrivateKey(text: string): string {
   const [block] = text.match(PRIVATE_KEY_PEM) ?? [];

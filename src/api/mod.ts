@@ -1,5 +1,6 @@
 /**
- * The APIs that clients speak (packraft, etcd, KV Connect, JSON and the dashboard): each parses, calls and encodes.
+ * The APIs that clients speak (packraft, etcd, KV Connect, JSON and the dashboard): each parses, calls and
+ * encodes.
  *
  * @module
  */

@@ -78,13 +78,16 @@ export abstract class ClientError extends DraftyError {
   /** A stable, machine-readable code. */
   abstract override readonly code: ClientErrorCode;
   /**
-   * Whether the write may have been applied despite the error. If false, it never will be. It is true, whatever the
-   * class, if an operation of several writes has stopped partway.
+   * Whether the write may have been applied despite the error. If false, it never will be. It is true,
+   * whatever the class, if an operation of several writes has stopped partway.
    */
   readonly mayHaveTakenEffect: boolean;
   /** A stable refinement of `code`, such as "alreadyMember". Empty if there is none. */
   readonly reason: string;
-  /** The method that failed, such as "put" or "queue.enqueue". Undefined for the abort reason of a lease or job. */
+  /**
+   * The method that failed, such as "put" or "queue.enqueue". Undefined for the abort reason of a lease or
+   * job.
+   */
   operation: string | undefined;
   readonly #parts: MessageParts;
 
@@ -102,7 +105,9 @@ export abstract class ClientError extends DraftyError {
     return this.#parts;
   }
 
-  /** The message without the operation that was put before it, for a program whose users do not know its code. */
+  /**
+   * The message without the operation that was put before it, for a program whose users do not know its code.
+   */
   get detail(): string {
     return formatMessage(this.#parts);
   }
@@ -197,8 +202,9 @@ export class NoSpaceError extends ClientError {
 }
 
 /**
- * The write had no effect, because there is no space for it. `reason` is "storeFull" if it would exceed the storage quota,
- * and "queueFull" if it would take one queue over its share of that quota. Reads and deletes still work.
+ * The write had no effect, because there is no space for it. `reason` is "storeFull" if it would exceed the
+ * storage quota, and "queueFull" if it would take one queue over its share of that quota. Reads and deletes
+ * still work.
  */
 export class QuotaExceededError extends ClientError {
   /** The class name. */
@@ -324,7 +330,10 @@ export class LeaseLostError extends ClientError {
   override readonly mayHaveTakenEffect = true;
 }
 
-/** A queue message was completed, deleted or delivered again while its handler ran, so the handler's outcome does not count. */
+/**
+ * A queue message was completed, deleted or delivered again while its handler ran, so the handler's outcome
+ * does not count.
+ */
 export class ClaimLostError extends ClientError {
   /** The class name. */
   override readonly name = "ClaimLostError";
@@ -377,7 +386,8 @@ export class SlowConsumerError extends ClientError {
 }
 
 /**
- * Throw this from a queue handler if retrying cannot help. The message is kept as failed, without its remaining attempts.
+ * Throw this from a queue handler if retrying cannot help. The message is kept as failed, without its
+ * remaining attempts.
  *
  * @example
  * ```ts ignore

@@ -1,6 +1,6 @@
 /**
- * Typed calls on the key-value store, with their validation, sessions and errors. It opens no connection: the client
- * sends these calls over packraft, and a node's service makes them on its own replica.
+ * Typed calls on the key-value store, with their validation, sessions and errors. It opens no connection: the
+ * client sends these calls over packraft, and a node's service makes them on its own replica.
  *
  * @module
  */

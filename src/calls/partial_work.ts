@@ -1,8 +1,8 @@
 /**
  * Errors of operations that take several writes, such as a purge or an import.
  *
- * Suppose that a purge deletes 250 messages, and its second write finds no leader. That write's error says that it had
- * no effect, which is true of the write but not of the purge.
+ * Suppose that a purge deletes 250 messages, and its second write finds no leader. That write's error says
+ * that it had no effect, which is true of the write but not of the purge.
  *
  * @module
  */
@@ -11,8 +11,9 @@ import { ClientError, CompactedError, type MessageParts } from "./errors.ts";
 type ErrorClass = new (message: MessageParts, reason: string) => ClientError;
 
 /**
- * The error for an operation that failed after some of its writes had succeeded. It has the class, code and reason of
- * the failed request's error, which becomes its `cause`. That one is not modified, since other calls may share it.
+ * The error for an operation that failed after some of its writes had succeeded. It has the class, code and
+ * reason of the failed request's error, which becomes its `cause`. That one is not modified, since other
+ * calls may share it.
  *
  * @param done what has taken effect, such as "deleting 250 messages"
  */
@@ -27,8 +28,8 @@ export function asPartlyDone(error: unknown, done: string): unknown {
 }
 
 /**
- * Like `Promise.all` for concurrent writes, but it fails only once all have settled, so that the caller knows how many
- * succeeded. If any of the failed ones may have taken effect, it throws that one's error.
+ * Like `Promise.all` for concurrent writes, but it fails only once all have settled, so that the caller knows
+ * how many succeeded. If any of the failed ones may have taken effect, it throws that one's error.
  */
 export async function settleWrites(writes: readonly Promise<unknown>[]): Promise<void> {
   const results = await Promise.allSettled(writes);

@@ -9,7 +9,9 @@ import type { AgeFields } from "../../packraft/mod.ts";
 export interface ReadAge {
   /** The read reflects the log up to and including this index. */
   readonly appliedIndex: number;
-  /** The read includes every write acknowledged more than this many ms before the call. Undefined if unknown. */
+  /**
+   * The read includes every write acknowledged more than this many ms before the call. Undefined if unknown.
+   */
   readonly ageMs: number | undefined;
 }
 

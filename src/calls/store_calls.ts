@@ -57,7 +57,10 @@ export interface ReadResult {
 export interface SubmitOptions extends CallOptions {
   /** Skips the queue of writes that wait for the session's window. For keepalives. */
   readonly urgent?: boolean;
-  /** Makes this the only write of the session with this id (16 bytes), so that any client of the identity can retry it. */
+  /**
+   * Makes this the only write of the session with this id (16 bytes), so that any client of the identity can
+   * retry it.
+   */
   readonly requestId?: Uint8Array | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Runtime validation of option objects. Without it, a JavaScript caller's `{ ttl: 10 }` would create a permanent key,
- * and `{ version }` would delete unconditionally.
+ * Runtime validation of option objects. Without it, a JavaScript caller's `{ ttl: 10 }` would create a
+ * permanent key, and `{ version }` would delete unconditionally.
  *
  * @module
  */

@@ -20,8 +20,8 @@ export interface EncodedValue {
 }
 
 /**
- * Strings are stored as UTF-8, bytes unchanged, and anything else as JSON. In a database, everything but bytes is
- * V8-serialized, as in Deno KV. A `KvU64` is stored as a 64-bit counter.
+ * Strings are stored as UTF-8, bytes unchanged, and anything else as JSON. In a database, everything but
+ * bytes is V8-serialized, as in Deno KV. A `KvU64` is stored as a 64-bit counter.
  */
 export type Value = string | Uint8Array | EncodedValue | number | boolean | null | object;
 
@@ -42,7 +42,8 @@ export function encodedValue(database: string, value: Value): EncodedValue {
   if (isBytes(value)) return { value: checkedValue(value), encoding: "bytes" };
   if (isU64(value)) return { value: encodeU64(value.value), encoding: "u64" };
   if (isEncodedValue(value)) {
-    // An entry that was read can be written back as a value. In any other object, an extra field is a mistake.
+    // An entry that was read can be written back as a value. In any other object, an extra field is a
+    // mistake.
     const extra = Object.keys(value).find((name) => name !== "value" && name !== "encoding");
     if (extra !== undefined && !(value instanceof Entry)) {
       throw new RequestError(
@@ -57,7 +58,10 @@ export function encodedValue(database: string, value: Value): EncodedValue {
   return encodeData(defaultEncoding(database), value);
 }
 
-/** JSON cannot contain bytes, so no JSON value is mistaken for one. Nor is `{ value: bytes, encoding: "gzip" }`. */
+/**
+ * JSON cannot contain bytes, so no JSON value is mistaken for one. Nor is
+ * `{ value: bytes, encoding: "gzip" }`.
+ */
 function isEncodedValue(value: Value): value is EncodedValue {
   return typeof value === "object" && value !== null && !ArrayBuffer.isView(value) && "encoding" in value &&
     "value" in value &&
@@ -85,7 +89,9 @@ export function encodeData(encoding: DataEncoding, value: unknown): EncodedValue
   return { value: checkedValue(serialized), encoding };
 }
 
-/** Like {@linkcode encodeData} for a result of `JSON.parse`, which needs no checks. A node can interrupt it. */
+/**
+ * Like {@linkcode encodeData} for a result of `JSON.parse`, which needs no checks. A node can interrupt it.
+ */
 export function* encodeParsedJson(encoding: DataEncoding, json: unknown): Sliced<EncodedValue> {
   if (encoding === "bytes") return encodeText(encoding, JSON.stringify(json));
   return { value: yield* encodeJsonAsV8(json), encoding };

@@ -67,7 +67,8 @@ export function listOptions(options: Options): NamedOption[] {
 }
 
 /**
- * Throws a {@linkcode UsageError} for an unknown or repeated option, an invalid value, or a flag with a value.
+ * Throws a {@linkcode UsageError} for an unknown or repeated option, an invalid value, or a flag with a
+ * value.
  *
  * @param findHint returns a hint for an unknown option
  * @param helpPage the command that lists the valid options
@@ -104,8 +105,8 @@ export async function parseArguments<O extends Options>(
     if (name === "token") throw new UsageError(TOKEN_OPTION_MESSAGE);
     const hint = names.includes(name) ? `did you mean --${name}?` : await findHint?.(name);
     const match = hint === undefined ? await suggestion(name, known, "--") : `; ${hint}`;
-    // `--tll` is probably a typo of the option that it resembles. `-x` may be data even if it resembles one, because
-    // options have two dashes.
+    // `--tll` is probably a typo of the option that it resembles. `-x` may be data even if it resembles one,
+    // because options have two dashes.
     const mayBeData = takesData && hint === undefined && (match === "" || !spelling.startsWith("--"));
     const escape = mayBeData ? "; if it is a key or value, put -- before it, after any options" : "";
     throw new UsageError(`unknown option ${spelling}${escape}${match || `; see ${helpPage}`}`);

@@ -41,7 +41,10 @@ export interface Context<O extends Options = Options> extends Output {
   readonly words: readonly string[];
 }
 
-/** A command that hands the terminal to a node or a program has no result to print, and returns only its exit code. */
+/**
+ * A command that hands the terminal to a node or a program has no result to print, and returns only its exit
+ * code.
+ */
 type Outcome = Result | number | Promise<Result | number>;
 
 interface ClientSettings {
@@ -49,7 +52,9 @@ interface ClientSettings {
   readonly timeoutMs?: number;
   /** Whether the command keeps its connection open for multiple requests. */
   readonly longRunning?: boolean;
-  /** Whether the command is about the node that it reaches, so that no other can stand in for a selected one. */
+  /**
+   * Whether the command is about the node that it reaches, so that no other can stand in for a selected one.
+   */
   readonly isAboutNode?: boolean;
   /** Why the command is unavailable in the REPL. */
   readonly unavailableInRepl?: string;
@@ -105,7 +110,10 @@ export async function runCommand({ command, args, words }: Invocation, io: CliIo
   return result.exitCode ?? EXIT_CODES.success;
 }
 
-/** Each key lists the first words of a module's commands and aliases, so that a command loads only its own module. */
+/**
+ * Each key lists the first words of a module's commands and aliases, so that a command loads only its own
+ * module.
+ */
 export type CommandTable = Readonly<Record<string, () => Promise<{ default: readonly Command[] }>>>;
 
 export function firstWords(table: CommandTable): string[] {
@@ -123,7 +131,10 @@ export async function loadCommands(table: CommandTable, word?: string): Promise<
   return commands;
 }
 
-/** Finds the command that `words` start with, by name or alias, ignoring case. `rest` holds the remaining words. */
+/**
+ * Finds the command that `words` start with, by name or alias, ignoring case. `rest` holds the remaining
+ * words.
+ */
 export function findCommand<T extends CommandText>(
   commands: readonly T[],
   words: readonly string[],

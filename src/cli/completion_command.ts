@@ -1,5 +1,6 @@
 /**
- * `drafty completion SHELL` prints a script that calls the same command for the candidates, so it never goes stale.
+ * `drafty completion SHELL` prints a script that calls the same command for the candidates, so it never goes
+ * stale.
  *
  * @module
  */

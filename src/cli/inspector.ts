@@ -1,7 +1,8 @@
 /**
- * On SIGUSR1, `deno run` starts its inspector at 127.0.0.1:9229 regardless of permissions, which lets any local user run
- * code in the process. Neither a flag nor a signal listener prevents that, so every command closes it immediately.
- * This is the fallback for when the signal is not blocked at launch (see `tools/build.ts`).
+ * On SIGUSR1, `deno run` starts its inspector at 127.0.0.1:9229 regardless of permissions, which lets any
+ * local user run code in the process. Neither a flag nor a signal listener prevents that, so every command
+ * closes it immediately. This is the fallback for when the signal is not blocked at launch (see
+ * `tools/build.ts`).
  *
  * @module
  */
@@ -9,7 +10,10 @@ import { onSignal } from "../platform/operating_system.ts";
 
 /** Deno's handler may run before or after ours. */
 const RETRY_DELAYS_MS = [0, 20, 200];
-/** PID 1 must install its SIGTERM listener before any other (see `stop_signals.ts`). Deno arms its handler at 500 ms. */
+/**
+ * PID 1 must install its SIGTERM listener before any other (see `stop_signals.ts`). Deno arms its handler at
+ * 500 ms.
+ */
 const PID_1_DELAY_MS = 300;
 
 export function closeInspectorOnSignal(): void {

@@ -14,8 +14,8 @@ export interface Result {
   /** For standard output otherwise. Pass stored values as bytes: they are escaped on a terminal. */
   readonly text?: string | Uint8Array;
   /**
-   * A line for standard error. With `--json`, it is printed there as `{"note": …}`, unless this result has a `json`
-   * form, which must then carry the same facts.
+   * A line for standard error. With `--json`, it is printed there as `{"note": …}`, unless this result has a
+   * `json` form, which must then carry the same facts.
    */
   readonly note?: string;
   /** The note's facts, as further fields of that object. */

@@ -16,10 +16,12 @@ const PERMISSIONS = [
 ];
 
 /**
- * Without the first three, V8 discards the optimized code of an idle node, and the next burst of requests runs cold.
+ * Without the first three, V8 discards the optimized code of an idle node, and the next burst of requests
+ * runs cold.
  *
- * The last bounds garbage. V8 sizes its heap for the host rather than the container, and on a large host lets it grow to
- * four times its live size between full collections. See `docs/operating/memory.md` for the measurements.
+ * The last bounds garbage. V8 sizes its heap for the host rather than the container, and on a large host lets
+ * it grow to four times its live size between full collections. See `docs/operating/memory.md` for the
+ * measurements.
  *
  * Every command uses all of them, because V8's code cache is valid for only one set of flags.
  */

@@ -28,8 +28,9 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 }
 
 /**
- * Like `AbortSignal.any`, but detachable. With the built-in, a long-lived source retains something of every signal that
- * was derived from it on Node 20, and Deno before 2.8 can collect a derived signal that is still in use.
+ * Like `AbortSignal.any`, but detachable. With the built-in, a long-lived source retains something of every
+ * signal that was derived from it on Node 20, and Deno before 2.8 can collect a derived signal that is still
+ * in use.
  */
 export function combineSignals(
   sources: readonly (AbortSignal | undefined)[],

@@ -1,6 +1,6 @@
 /**
- * Cluster administration. Results are copied from the wire messages, so the protocol can change without changing the
- * public API.
+ * Cluster administration. Results are copied from the wire messages, so the protocol can change without
+ * changing the public API.
  *
  * @module
  */

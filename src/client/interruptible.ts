@@ -1,6 +1,6 @@
 /**
- * An async generator queues `return()` behind a pending `next()`, which for a watch may never settle. Stream adapters
- * such as `Readable.from` cancel in exactly that state.
+ * An async generator queues `return()` behind a pending `next()`, which for a watch may never settle. Stream
+ * adapters such as `Readable.from` cancel in exactly that state.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The client library that applications and the CLI use. This module is the public API (`public.ts`) plus the RPC layer.
+ * The client library that applications and the CLI use. This module is the public API (`public.ts`) plus the
+ * RPC layer.
  *
  * @module
  */

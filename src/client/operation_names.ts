@@ -1,8 +1,8 @@
 /**
- * Tells an application which of its calls failed. A timeout is detected in a timer, far below the public methods, so
- * neither its message nor its stack would show whether it belongs to a `get()` or an `enqueue()`. So each public
- * method runs its body through a function of this module, which turns "timed out" into "get(): timed out". The code
- * below a public method never puts that method's name into a message.
+ * Tells an application which of its calls failed. A timeout is detected in a timer, far below the public
+ * methods, so neither its message nor its stack would show whether it belongs to a `get()` or an `enqueue()`.
+ * So each public method runs its body through a function of this module, which turns "timed out" into "get():
+ * timed out". The code below a public method never puts that method's name into a message.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import { ClaimLostError, ClientError, LeaseLostError } from "../calls/mod.ts";
 import { interruptible } from "./interruptible.ts";
 import type { TimeSlice } from "./store/time_slice.ts";
 
-/** Adds the operation to a client error, and returns the error. A `put()` that fails inside `elect()` keeps its name. */
+/**
+ * Adds the operation to a client error, and returns the error. A `put()` that fails inside `elect()` keeps
+ * its name.
+ */
 export function nameError(operation: string, error: unknown): unknown {
   if (!(error instanceof ClientError) || error.operation !== undefined) return error;
   // These are abort reasons, which every call with that signal shares.

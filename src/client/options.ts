@@ -32,7 +32,10 @@ import type { TokenSource } from "./transport/handshake.ts";
 import { runtimePlatform } from "./transport/runtimes.ts";
 import { checkedTls, tlsPlatform } from "./transport/tls.ts";
 
-/** Literal addresses and "localhost" only: any other name, such as 127.example.com, may resolve to another host. */
+/**
+ * Literal addresses and "localhost" only: any other name, such as 127.example.com, may resolve to another
+ * host.
+ */
 const LOOPBACK = /^(localhost|::1|(0:){7}1|(::ffff:)?127(\.(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3})$/i;
 
 const DEFAULT_TIMEOUT_MS = 5_000;
@@ -51,11 +54,14 @@ export interface ClientOptions {
   readonly cluster?: { readonly id?: string; readonly uid?: string } | undefined;
   /** The access token. It is sent only to `servers` and to the members that they report. */
   readonly token?: string | CredentialProvider<string> | undefined;
-  /** The timeout per request, including retries. A write's restarts when an earlier one succeeds. Default: 5,000. */
+  /**
+   * The timeout per request, including retries. A write's restarts when an earlier one succeeds. Default:
+   * 5,000.
+   */
   readonly timeoutMs?: number | undefined;
   /**
-   * How long a node may be silent before another is tried. A node that is merely slow sends keepalives every 150 to 300 ms.
-   * Default: 1,000.
+   * How long a node may be silent before another is tried. A node that is merely slow sends keepalives every
+   * 150 to 300 ms. Default: 1,000.
    */
   readonly attemptTimeoutMs?: number | undefined;
   /**
@@ -67,11 +73,14 @@ export interface ClientOptions {
   readonly oneShot?: boolean | undefined;
   /** Encrypts connections and verifies that each server is a node of the cluster. */
   readonly tls?: TlsOptions | CredentialProvider<Omit<TlsOptions, "optional">> | undefined;
-  /** Allows sending `token` to non-loopback hosts without TLS, or with optional TLS. Use it only on a trusted network. */
+  /**
+   * Allows sending `token` to non-loopback hosts without TLS, or with optional TLS. Use it only on a trusted
+   * network.
+   */
   readonly insecure?: boolean | undefined;
   /**
-   * Which nodes serve reads. "any" is also linearizable: followers check with the leader. It prefers the nodes that
-   * are clearly nearer, and spreads reads among equals. Default: "leader".
+   * Which nodes serve reads. "any" is also linearizable: followers check with the leader. It prefers the
+   * nodes that are clearly nearer, and spreads reads among equals. Default: "leader".
    */
   readonly readFrom?: "leader" | "any" | undefined;
   /** Called when the client follows a redirect to the leader. */
@@ -222,9 +231,11 @@ export function checkHost(name: string, host: string): void {
 }
 
 /**
- * Keeps tokens off unencrypted networks. The token is in a connection's first packet, so a node cannot prevent the leak.
+ * Keeps tokens off unencrypted networks. The token is in a connection's first packet, so a node cannot
+ * prevent the leak.
  *
- * Returns a platform that connects only to loopback addresses. Throws immediately if any of `servers` is not one.
+ * Returns a platform that connects only to loopback addresses. Throws immediately if any of `servers` is not
+ * one.
  */
 function restrictToLoopback(
   platform: ClientPlatform,

@@ -1,6 +1,6 @@
 /**
- * The RPC layer: leader discovery, redirects, retries and exactly-once writes. It is internal; applications use the
- * `Client` that `connect()` returns.
+ * The RPC layer: leader discovery, redirects, retries and exactly-once writes. It is internal; applications
+ * use the `Client` that `connect()` returns.
  *
  * @module
  */
@@ -175,8 +175,8 @@ export class RpcClient {
    * keepalives. It makes sequence numbers depend on timing, so avoid it in a program that may be rerun with
    * the same `clientId`.
    *
-   * A write with a `requestId` (16 bytes) is the only write of the session with that id, so any client of the same
-   * identity can retry it. It is never queued.
+   * A write with a `requestId` (16 bytes) is the only write of the session with that id, so any client of the
+   * same identity can retry it. It is never queued.
    *
    * Only the key-value store returns `messages`, for a command that has claimed queue messages.
    */
@@ -280,8 +280,9 @@ export class RpcClient {
   }
 
   /**
-   * Holds back this client's subsequent writes, except urgent ones, until the returned function is called. Their
-   * timeouts keep running. A watch uses this to determine its start version before those writes take effect.
+   * Holds back this client's subsequent writes, except urgent ones, until the returned function is called.
+   * Their timeouts keep running. A watch uses this to determine its start version before those writes take
+   * effect.
    */
   holdWrites(): () => void {
     return this.#writer.barriers.add();
@@ -342,7 +343,10 @@ export class RpcClient {
     return expectResponse(response, "PingResponse");
   }
 
-  /** The status report of the first node that responds. `includeActivity` adds traffic, request rates and events. */
+  /**
+   * The status report of the first node that responds. `includeActivity` adds traffic, request rates and
+   * events.
+   */
   async status(options?: CallOptions & { readonly includeActivity?: boolean }): Promise<StatusResponse> {
     validateOptions(options, STATUS_OPTIONS);
     const [response] = await this.#read({
@@ -397,8 +401,9 @@ export class RpcClient {
   }
 
   /**
-   * A compare-and-swap on the membership, so that a delayed attempt cannot undo a later change. A retry can be
-   * rejected because an earlier attempt succeeded, so if the outcome is unknown, check the resulting membership.
+   * A compare-and-swap on the membership, so that a delayed attempt cannot undo a later change. A retry can
+   * be rejected because an earlier attempt succeeded, so if the outcome is unknown, check the resulting
+   * membership.
    */
   async #changeMembers(
     fields: Omit<ClientRequestOf<"ChangeMembersRequest">, "type">,

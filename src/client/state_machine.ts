@@ -35,14 +35,14 @@ export interface StateMachineClient {
   query(query: Uint8Array | string, options?: QueryOptions): Promise<QueryResult>;
 
   /**
-   * Like `query()`, but yields pages as they arrive, on a dedicated connection. Leaving the loop cancels the query.
-   * Throws if the node fails before the last page.
+   * Like `query()`, but yields pages as they arrive, on a dedicated connection. Leaving the loop cancels the
+   * query. Throws if the node fails before the last page.
    */
   queryStream(query: Uint8Array | string, options?: QueryOptions): AsyncGenerator<QueryResult, void>;
 
   /**
-   * Streams the events that match a query from one node. Throws if that node fails or is partitioned, and throws
-   * `SlowConsumerError` if more than 256 batches are unconsumed.
+   * Streams the events that match a query from one node. Throws if that node fails or is partitioned, and
+   * throws `SlowConsumerError` if more than 256 batches are unconsumed.
    */
   subscribe(query: Uint8Array | string, options?: StateMachineCallOptions): AsyncGenerator<EventBatch, void>;
 }

@@ -18,7 +18,10 @@ export interface NodeAddress {
   readonly peerPort: number;
   /** The port for clients. */
   readonly clientPort: number;
-  /** The port for the JSON, Deno KV and etcd APIs, health checks, metrics and the dashboard. Without it, HTTP is off. */
+  /**
+   * The port for the JSON, Deno KV and etcd APIs, health checks, metrics and the dashboard. Without it, HTTP
+   * is off.
+   */
   readonly httpPort?: number;
 }
 
@@ -46,7 +49,10 @@ export interface ClusterConfig {
   readonly expectedUid: string | undefined;
   /** How often a leader sends heartbeats, in ms. */
   readonly heartbeatMs: number;
-  /** The inclusive range of the randomized election timeout, in ms. Nodes lengthen it while the cluster is slow. */
+  /**
+   * The inclusive range of the randomized election timeout, in ms. Nodes lengthen it while the cluster is
+   * slow.
+   */
   readonly electionTimeoutMs: { readonly min: number; readonly max: number };
   /** How long an idle peer connection stays open, in ms. 0 is one-shot mode. */
   readonly lingerMs: number;

@@ -1,5 +1,6 @@
 /**
- * Configuration as a typed object. It goes through the validation of `cluster.toml`, so the two cannot diverge.
+ * Configuration as a typed object. It goes through the validation of `cluster.toml`, so the two cannot
+ * diverge.
  *
  * @module
  */
@@ -11,7 +12,9 @@ import { parseRoot } from "./parse.ts";
 
 const SOURCE = "config";
 
-/** The tables and keys of `cluster.toml` in camelCase. See `docs/reference/configuration.md` for the defaults. */
+/**
+ * The tables and keys of `cluster.toml` in camelCase. See `docs/reference/configuration.md` for the defaults.
+ */
 export interface ClusterSettings {
   /** The initial members. */
   readonly nodes: readonly NodeAddress[];

@@ -1,6 +1,7 @@
 /**
- * The syntax of paths. drafty separates their parts with slashes, which Windows accepts too, so a path from outside is
- * converted where it enters. `node:path` is not used, because loading it takes longer than most commands.
+ * The syntax of paths. drafty separates their parts with slashes, which Windows accepts too, so a path from
+ * outside is converted where it enters. `node:path` is not used, because loading it takes longer than most
+ * commands.
  *
  * @module
  */

@@ -1,10 +1,10 @@
 /**
- * Finds the numbers that `JSON.parse` would change. JavaScript's numbers are doubles, so the id 1234567890123456789
- * comes back as 1234567890123456800, and 1e400 as Infinity.
+ * Finds the numbers that `JSON.parse` would change. JavaScript's numbers are doubles, so the id
+ * 1234567890123456789 comes back as 1234567890123456800, and 1e400 as Infinity.
  *
  * What counts is whether an integer prints with the same digits, not whether a double can hold it.
- * 1212161655204048896 is a double, but its readers would see 1212161655204049000. It follows that any number that
- * drafty prints is accepted again.
+ * 1212161655204048896 is a double, but its readers would see 1212161655204049000. It follows that any number
+ * that drafty prints is accepted again.
  *
  * @module
  */
@@ -22,7 +22,8 @@ interface Level {
 }
 
 /**
- * Describes the first integer that would get other digits, or number that would overflow. The caller adds the fix.
+ * Describes the first integer that would get other digits, or number that would overflow. The caller adds the
+ * fix.
  *
  * @param json valid JSON
  * @returns for example "the number 9007199254740993 at users[0].id would become 9007199254740992"

@@ -31,7 +31,10 @@ export function listMinutes(
   });
 }
 
-/** A clock that is slightly behind stays in the last minute. One that was set back by over an hour is followed. */
+/**
+ * A clock that is slightly behind stays in the last minute. One that was set back by over an hour is
+ * followed.
+ */
 function findCurrentMinute({ lastMinute }: QueueActivity, wallMs: number): number {
   const minute = Math.floor(wallMs / MINUTE_MS);
   return lastMinute - minute < ACTIVITY_MINUTES ? Math.max(minute, lastMinute) : minute;

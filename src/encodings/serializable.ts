@@ -1,9 +1,9 @@
 /**
  * Decides what a value may contain, for plain keys, databases and jobs alike.
  *
- * JSON and V8's format both keep only the public fields of a class instance. A `Money` with a private `#cents` would
- * silently arrive as `{}`. Private fields cannot be detected, so every instance is replaced by its `toJSON()`, or else
- * rejected. The formats differ only in the built-in types that they keep.
+ * JSON and V8's format both keep only the public fields of a class instance. A `Money` with a private
+ * `#cents` would silently arrive as `{}`. Private fields cannot be detected, so every instance is replaced by
+ * its `toJSON()`, or else rejected. The formats differ only in the built-in types that they keep.
  *
  * @module
  */
@@ -16,12 +16,12 @@ import { checkDepth, getTypeTag } from "./v8_writer.ts";
 const LEAF_TYPES = new Set(["Date", "RegExp", "ArrayBuffer", "Boolean", "Number", "BigInt"]);
 
 /**
- * Returns a copy that `JSON.stringify` or `encodeV8` serializes without losing content. For V8's format, shared and
- * circular references are kept.
+ * Returns a copy that `JSON.stringify` or `encodeV8` serializes without losing content. For V8's format,
+ * shared and circular references are kept.
  *
  * @param name starts the path in an error, as in `message.items[0].price`
- * @throws {TypeError} for a function, a symbol, a Buffer, a class instance without `toJSON()`, or a type that the
- * format lacks
+ * @throws {TypeError} for a function, a symbol, a Buffer, a class instance without `toJSON()`, or a type that
+ * the format lacks
  */
 export function toSerializable(value: unknown, format: "json" | "v8", name: string): unknown {
   return new Copier(format).copy(value, name);
@@ -110,7 +110,10 @@ class Copier {
     return copy;
   }
 
-  /** Goes by type tags, since an object from another realm, such as a test runner's sandbox, fails `instanceof`. */
+  /**
+   * Goes by type tags, since an object from another realm, such as a test runner's sandbox, fails
+   * `instanceof`.
+   */
   #copyBuiltIn(object: object): object | undefined {
     const type = getTypeTag(object);
     if (type === "Object" || type === "Array") return undefined;
@@ -189,7 +192,10 @@ function isBuffer(object: object): boolean {
   return ArrayBuffer.isView(object) && "isBuffer" in object.constructor;
 }
 
-/** `JSON.rawJSON("1")` looks like a plain object, but a copy would be written as `{"rawJSON":"1"}`. Node 20 lacks it. */
+/**
+ * `JSON.rawJSON("1")` looks like a plain object, but a copy would be written as `{"rawJSON":"1"}`. Node 20
+ * lacks it.
+ */
 function isRawJson(object: object): boolean {
   return (JSON as { isRawJSON?(value: unknown): boolean }).isRawJSON?.(object) ?? false;
 }

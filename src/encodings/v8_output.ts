@@ -15,8 +15,9 @@ const scratchBytes = new Uint8Array(scratch.buffer);
 const latin1Scratch = new Uint8Array(1_024);
 
 /**
- * The writer of the last finished output, since growing a new buffer costs as much as encoding a small value. It is taken
- * and not shared, because outputs can overlap: a getter may encode another value, and a sliced encoding pauses.
+ * The writer of the last finished output, since growing a new buffer costs as much as encoding a small value.
+ * It is taken and not shared, because outputs can overlap: a getter may encode another value, and a sliced
+ * encoding pauses.
  */
 let spareWriter: ByteWriter | undefined;
 

@@ -1,9 +1,10 @@
 /**
  * Formats untrusted V8-serialized values without deserializing them.
  *
- * Any writer can store any bytes, and deserializing them is unsafe: resizable buffers exhaust the process's memory
- * mappings, regular expressions take seconds to compile, and map keys can be chosen to collide. This module translates
- * the bytes directly to text, creates none of the objects that they describe, and stops at a length limit.
+ * Any writer can store any bytes, and deserializing them is unsafe: resizable buffers exhaust the process's
+ * memory mappings, regular expressions take seconds to compile, and map keys can be chosen to collide. This
+ * module translates the bytes directly to text, creates none of the objects that they describe, and stops at
+ * a length limit.
  *
  * @module
  */
@@ -37,7 +38,9 @@ const OMITTED_FIELDS_PER_SLICE = 1024;
 const PAGE_LENGTH = 512;
 const JSON_LITERALS = new Map<number, string>([[TAG.null, "null"], [TAG.true, "true"], [TAG.false, "false"]]);
 
-/** The value in JavaScript-like notation, truncated with "…" after `maxLength` characters. Accepts any bytes. */
+/**
+ * The value in JavaScript-like notation, truncated with "…" after `maxLength` characters. Accepts any bytes.
+ */
 export function previewV8(bytes: Uint8Array, maxLength: number): string {
   return runToEnd(previewV8InSlices(bytes, maxLength));
 }
@@ -59,8 +62,9 @@ export function* previewV8InSlices(
 }
 
 /**
- * The value as JSON text; undefined if it is malformed, or JSON cannot represent it in `maxLength` characters.
- * Like `JSON.stringify`, it omits a field that is `undefined`, and writes null for such an array item.
+ * The value as JSON text; undefined if it is malformed, or JSON cannot represent it in `maxLength`
+ * characters. Like `JSON.stringify`, it omits a field that is `undefined`, and writes null for such an array
+ * item.
  */
 export function formatV8AsJson(bytes: Uint8Array, maxLength = maxJsonLength(bytes)): string | undefined {
   return runToEnd(formatV8AsJsonInSlices(bytes, maxLength))?.json;
@@ -87,8 +91,8 @@ export function* formatV8AsJsonInSlices(
 }
 
 /**
- * The whole value as text: a string as it is, a number or bigint in decimal, and anything else as JSON. Returns
- * undefined if there is no such form, as for a Map.
+ * The whole value as text: a string as it is, a number or bigint in decimal, and anything else as JSON.
+ * Returns undefined if there is no such form, as for a Map.
  */
 export function formatV8AsText(bytes: Uint8Array): string | undefined {
   return decodeV8String(bytes) ??
@@ -113,7 +117,9 @@ export function decodeV8String(bytes: Uint8Array): string | undefined {
 
 class LimitError extends Error {}
 
-/** Text in pages of equal length, so that the cost of a range does not depend on how many writes produced it. */
+/**
+ * Text in pages of equal length, so that the cost of a range does not depend on how many writes produced it.
+ */
 class Output {
   length = 0;
   readonly #pages: string[] = [];
@@ -121,7 +127,8 @@ class Output {
 
   append(text: string): void {
     this.length += text.length;
-    // Not >=: V8 flattens a concatenation only to slice a part of it, and flattening all pages at the end is slow.
+    // Not >=: V8 flattens a concatenation only to slice a part of it, and flattening all pages at the end is
+    // slow.
     for (this.#tail += text; this.#tail.length > PAGE_LENGTH; this.#tail = this.#tail.slice(PAGE_LENGTH)) {
       this.#pages.push(this.#tail.slice(0, PAGE_LENGTH));
     }
@@ -136,7 +143,10 @@ class Output {
   }
 }
 
-/** The target of a back-reference: a range of the output, without `end` while incomplete, or a buffer's contents. */
+/**
+ * The target of a back-reference: a range of the output, without `end` while incomplete, or a buffer's
+ * contents.
+ */
 type Referent = { readonly start: number; end?: number } | Uint8Array;
 
 /** Yields nothing to end a slice, or a nested task that must finish before it continues. */
@@ -185,7 +195,10 @@ class Formatter {
     }
   }
 
-  /** Every value writes at least one character, so the length limit bounds the work, apart from omitted fields. */
+  /**
+   * Every value writes at least one character, so the length limit bounds the work, apart from omitted
+   * fields.
+   */
   *value(tag = this.#input.tag()): Task {
     if (this.#output.length - this.#sliceStart >= CHARACTERS_PER_SLICE) {
       this.#sliceStart = this.#output.length;

@@ -55,8 +55,8 @@ export function writeDelete(writer: ByteWriter, key: Uint8Array): void {
 }
 
 /**
- * Whether a command without {@linkcode OPCODE_MARKER} is exactly one key-value pair. This is a hot path, so common
- * lengths avoid allocating a reader.
+ * Whether a command without {@linkcode OPCODE_MARKER} is exactly one key-value pair. This is a hot path, so
+ * common lengths avoid allocating a reader.
  */
 export function isValidPut(command: Uint8Array): boolean {
   const keyLength = command[0] ?? 0;

@@ -1,5 +1,6 @@
 /**
- * How the tables of commands and queries state which keys a caller needs. The store knows no tokens or scopes.
+ * How the tables of commands and queries state which keys a caller needs. The store knows no tokens or
+ * scopes.
  *
  * @module
  */

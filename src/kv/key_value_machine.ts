@@ -250,7 +250,10 @@ export class KeyValueMachine implements StateMachine {
     return new RevisionView(() => this.#state, (position) => this.retainHistory(ETCD_DATABASE, position));
   }
 
-  /** False if the lease was imported, or if this node does not know it. Valid while a command is partly applied. */
+  /**
+   * False if the lease was imported, or if this node does not know it. Valid while a command is partly
+   * applied.
+   */
   hasLeaseOwner(alias: bigint): boolean {
     return (this.#uncheckedState.leases.getByAlias(alias)?.owner ?? NO_OWNER) !== NO_OWNER;
   }

@@ -1,11 +1,12 @@
 /**
  * What the status and the metrics say about all queues together.
  *
- * With a queue per tenant there are too many for a series each, so the metrics cover the worst. No single ranking can
- * find those: a hundred large queues would hide a small one whose job has just failed. Each alert in
- * `deploy/alerts.yml` therefore has its own ranking, and the rankings take turns.
+ * With a queue per tenant there are too many for a series each, so the metrics cover the worst. No single
+ * ranking can find those: a hundred large queues would hide a small one whose job has just failed. Each alert
+ * in `deploy/alerts.yml` therefore has its own ranking, and the rankings take turns.
  *
- * Reading 10,000 queues from the store would stall the node, so the rankings use the summaries in `QueueUsage`.
+ * Reading 10,000 queues from the store would stall the node, so the rankings use the summaries in
+ * `QueueUsage`.
  *
  * @module
  */
@@ -44,8 +45,9 @@ export function assessQueues(state: State): QueueHealth {
 }
 
 /**
- * How close any queue is to rejecting enqueues, where 1 is full. The largest queue alone does not show that: if the
- * workers of 300 tenants stop, each queue stays far below its limit until the last few messages, and then all are full.
+ * How close any queue is to rejecting enqueues, where 1 is full. The largest queue alone does not show that:
+ * if the workers of 300 tenants stop, each queue stays far below its limit until the last few messages, and
+ * then all are full.
  */
 function measureFullness(space: QueueSpace): number {
   const largest = space.usage.findLargest();
@@ -100,8 +102,9 @@ function rank(queues: readonly QueueSummary[], severity: (queue: QueueSummary) =
 }
 
 /**
- * A summary overstates a queue's age once workers have taken its oldest message. So this looks up the true age of the
- * queues that seem oldest, and corrects their summaries. If there are more, the next scrapes get to the others.
+ * A summary overstates a queue's age once workers have taken its oldest message. So this looks up the true
+ * age of the queues that seem oldest, and corrects their summaries. If there are more, the next scrapes get
+ * to the others.
  */
 function rankByAge({ databases, now }: State, queues: readonly QueueSummary[]): QueueSummary[] {
   const entries = databases.get(QUEUE_DATABASE)?.entries;

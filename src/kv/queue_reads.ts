@@ -20,7 +20,9 @@ import { measureSpace, type State } from "./queues.ts";
 import { encodeRecord } from "./results.ts";
 import { StoredQueue } from "./stored_queue.ts";
 
-/** A larger claim is read separately, because only a read waits until the node has memory for its response. */
+/**
+ * A larger claim is read separately, because only a read waits until the node has memory for its response.
+ */
 const MAX_ATTACHED_BYTES = 64 * 1024;
 /** How many new messages a listing skips between pauses. About a millisecond of work. */
 const MAX_SKIPPED = 512;
@@ -30,7 +32,10 @@ export function openQueue({ databases, now }: State, keys: QueueKeys): StoredQue
   return entries && new StoredQueue(entries, keys, now);
 }
 
-/** A message changes its key with each state, so a client that read the index and then the message could miss it. */
+/**
+ * A message changes its key with each state, so a client that read the index and then the message could miss
+ * it.
+ */
 export function queryMessage(query: MessageQuery, getState: () => State): Iterable<Uint8Array> {
   const entry = findEntry(getState(), query);
   if (entry === undefined) return [];
@@ -50,7 +55,10 @@ function findEntry(state: State, { database, queue, id }: MessageQuery): Uint8Ar
   return location && state.databases.get(QUEUE_DATABASE)?.entries.peek(keys.message(location))?.bytes;
 }
 
-/** The encoded keys and values of the messages that a claim holds, valid until the next write. None if they are large. */
+/**
+ * The encoded keys and values of the messages that a claim holds, valid until the next write. None if they
+ * are large.
+ */
 export function readSmallClaim({ databases }: State, keys: QueueKeys, claim: number): Uint8Array[] {
   const entries = databases.get(QUEUE_DATABASE)?.entries;
   const found = entries?.firstIn(keys.range("claimed", claim), MAX_CLAIMS, MAX_ATTACHED_BYTES) ?? [];
@@ -58,9 +66,9 @@ export function readSmallClaim({ databases }: State, keys: QueueKeys, claim: num
 }
 
 /**
- * One page of a listing. Suppose that a loop retries each delayed job that it lists, and the job fails again. It is then
- * delayed until later than before, and so lies ahead of the listing. Pages therefore leave out the messages that have
- * entered the state after `upToVersion`.
+ * One page of a listing. Suppose that a loop retries each delayed job that it lists, and the job fails again.
+ * It is then delayed until later than before, and so lies ahead of the listing. Pages therefore leave out the
+ * messages that have entered the state after `upToVersion`.
  *
  * The page comes from a read view, so it ends however fast producers add messages.
  */
@@ -70,7 +78,8 @@ export function* listMessages(listing: MessageListing, getState: () => State): G
   const range = { ...keys.rangeFrom(state, start, reverse), isReverse: reverse };
   const isListed = ({ bytes, version }: EntryView): boolean => {
     if (version <= upToVersion) return true;
-    // A message can also be written without moving. Renewals do that, and keep the claim's version in the key.
+    // A message can also be written without moving. Renewals do that, and keep the claim's version in the
+    // key.
     if (state === "claimed") return QueueKeys.parseOrder(entryKey(bytes)) <= upToVersion;
     const movedVersion = openQueue(getState(), keys)?.findMovedVersion(QueueKeys.parseId(entryKey(bytes)));
     return movedVersion !== undefined && movedVersion <= upToVersion;

@@ -1,14 +1,16 @@
 /**
  * How much of the storage quota the queues may use.
  *
- * If a backlog could fill the store, a handler that saves a result would always fail, and nothing would free any space.
- * If one queue could take all that is meant for queues, its outage would stop the others. One rule prevents both:
+ * If a backlog could fill the store, a handler that saves a result would always fail, and nothing would free
+ * any space. If one queue could take all that is meant for queues, its outage would stop the others. One rule
+ * prevents both:
  *
- * **An eighth of what ordinary data leaves is reserved for ordinary writes. Of the rest, a queue may use two thirds of
- * what the other queues leave.**
+ * **An eighth of what ordinary data leaves is reserved for ordinary writes. Of the rest, a queue may use two
+ * thirds of what the other queues leave.**
  *
- * With a quota of 96 MB and no other data, 12 MB are reserved. A stuck queue stops at 56 of the remaining 84 MB, and a
- * second at 19 of the 28 MB that are then left. Network switches share their buffers like this (dynamic thresholds).
+ * With a quota of 96 MB and no other data, 12 MB are reserved. A stuck queue stops at 56 of the remaining 84
+ * MB, and a second at 19 of the 28 MB that are then left. Network switches share their buffers like this
+ * (dynamic thresholds).
  *
  * The constants below determine the replicated state, so changing one requires a feature level.
  *
@@ -20,7 +22,10 @@ import { computeEntryBytes, EXPIRY_OVERHEAD_BYTES } from "./quota.ts";
 
 const RESERVE_FRACTION = 1 / 8;
 const QUEUE_FRACTION = 2 / 3;
-/** Statistics outlive the messages, so a queue per request would fill the store with them. This is for each kind. */
+/**
+ * Statistics outlive the messages, so a queue per request would fill the store with them. This is for each
+ * kind.
+ */
 const STATISTICS_QUOTA_FRACTION = 1 / 32;
 /** The size to which a queue's activity grows in an hour, with up to 127 jobs a minute. */
 const ACTIVITY_BYTES = 128;
@@ -30,8 +35,8 @@ export const SHORT_ERROR_BYTES = 40;
 /** The size of a `Deliveries` with all its lapses and a short error. */
 const DELIVERIES_BYTES = 40 + SHORT_ERROR_BYTES;
 /**
- * A claim or a failure cannot be rejected, but makes a message larger: the smallest ones double. The space for that, its
- * headroom, is set aside when the message is accepted.
+ * A claim or a failure cannot be rejected, but makes a message larger: the smallest ones double. The space
+ * for that, its headroom, is set aside when the message is accepted.
  */
 export const MESSAGE_HEADROOM_BYTES = EXPIRY_OVERHEAD_BYTES + DELIVERIES_BYTES;
 
@@ -64,8 +69,8 @@ export function parseQueueKeys({ id }: QueueSummary): QueueKeys {
 }
 
 /**
- * Running totals over the entries of the queue database. They follow from the entries alone, so they cost no writes, and
- * are right after a snapshot is loaded or a database's queues are dropped.
+ * Running totals over the entries of the queue database. They follow from the entries alone, so they cost no
+ * writes, and are right after a snapshot is loaded or a database's queues are dropped.
  */
 export class QueueUsage {
   /** All entries, with their headroom. */
@@ -75,7 +80,10 @@ export class QueueUsage {
   failedCount = 0;
   /** The queues that have entries, by id. `#current` is added or removed only when it is saved. */
   readonly #queues = new Map<string, QueueSummary>();
-  /** The queue that was used last. A command writes many keys of one queue, and parsing each would slow it down. */
+  /**
+   * The queue that was used last. A command writes many keys of one queue, and parsing each would slow it
+   * down.
+   */
   #current: { readonly keys: QueueKeys; readonly queue: QueueSummary } | undefined;
 
   /** @param sign 1 for an entry that is added, and -1 for one that is removed */
@@ -160,7 +168,10 @@ function measureDeliveries(value: Uint8Array): number {
 /** Applies the rule to the store as it is now. */
 export class QueueSpace {
   readonly usage: QueueUsage;
-  /** What all queues together could still take. It is negative if ordinary data has grown since they filled up. */
+  /**
+   * What all queues together could still take. It is negative if ordinary data has grown since they filled
+   * up.
+   */
   readonly freeBytes: number;
   readonly #quotaBytes: number;
 

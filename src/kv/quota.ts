@@ -1,7 +1,7 @@
 /**
  * Storage quota accounting. Usage is computed from the replicated state, because the memory that is actually
- * allocated differs between nodes. The overheads below decide which writes succeed, so changing one requires a
- * feature level.
+ * allocated differs between nodes. The overheads below decide which writes succeed, so changing one requires
+ * a feature level.
  *
  * The result of a command that exceeds the quota is cached for retries, but is never sent as is:
  *
@@ -72,7 +72,10 @@ export function encodeQueueFullResult(
   return writer.finish();
 }
 
-/** Returns an error response if the result is from {@linkcode encodeQuotaResult} or {@linkcode encodeQueueFullResult}. */
+/**
+ * Returns an error response if the result is from {@linkcode encodeQuotaResult} or {@linkcode
+ * encodeQueueFullResult}.
+ */
 export function checkQuotaResult(result: Uint8Array): ClientResponse | undefined {
   if (result.length === 0 || result[0] !== QUOTA_MARKER) return undefined;
   const reader = new ByteReader(result, 1);

@@ -50,8 +50,9 @@ const INITIAL_BUFFER_BYTES = 1_024;
 const BEFORE_ANY_EXPIRY: StoreTime = { timeMs: -1, elapsedMs: -1, index: 0, cutoffs: [] };
 
 /**
- * Reads hide the keys that have expired by this time. A queue message whose key has expired is not gone, but waits to be
- * moved to its next state. If 100,000 fall due together, that takes a while, and counts and lists must not omit them.
+ * Reads hide the keys that have expired by this time. A queue message whose key has expired is not gone, but
+ * waits to be moved to its next state. If 100,000 fall due together, that takes a while, and counts and lists
+ * must not omit them.
  */
 function getReadTime(entries: EntryStore, state: KeyValueState): StoreTime {
   return entries.queueUsage === undefined ? state.now : BEFORE_ANY_EXPIRY;
@@ -315,7 +316,9 @@ class RangePaginator {
   }
 }
 
-/** Writes a packraft STORED_ENTRY up to its revisions. The key and value are already stored in wire format. */
+/**
+ * Writes a packraft STORED_ENTRY up to its revisions. The key and value are already stored in wire format.
+ */
 function writeEntry(
   writer: ByteWriter,
   { bytes, version, encoding, expiry }: EntryView,

@@ -1,8 +1,10 @@
 /**
- * Moves bytes between a socket and its session, for every protocol: reading and buffered writing within the scheduler,
- * backpressure in both directions, memory accounting, and closing without losing the last response.
+ * Moves bytes between a socket and its session, for every protocol: reading and buffered writing within the
+ * scheduler, backpressure in both directions, memory accounting, and closing without losing the last
+ * response.
  *
- * Output is double-buffered: it accumulates in one buffer while the other is being written. An idle connection holds none.
+ * Output is double-buffered: it accumulates in one buffer while the other is being written. An idle
+ * connection holds none.
  *
  * @module
  */
@@ -27,7 +29,9 @@ const SMALL_WRITE_BYTES = 32 * 1024;
 const LONE_MESSAGE_BYTES = 512;
 /** The cost of a frame or a write, in addition to its size. */
 const STEP_COST_BYTES = 256;
-/** Closing a socket with unread input resets it, and the client could lose the last response (RFC 9112, 9.6). */
+/**
+ * Closing a socket with unread input resets it, and the client could lose the last response (RFC 9112, 9.6).
+ */
 const LINGER_MS = 250;
 /** Buffers grow by doubling, and the outgrown ones occupy memory until the next GC. */
 export const MEMORY_PER_BYTE = 2;
@@ -35,8 +39,8 @@ export const MEMORY_PER_BYTE = 2;
 /** The protocol state of a connection. It does no I/O: it appends to `Connection.output` and calls `wake`. */
 export interface Session {
   /**
-   * Consumes a bounded part of the input and returns the new offset. Returning `start` applies backpressure until the
-   * next `wake`. The bytes are overwritten once all have been consumed.
+   * Consumes a bounded part of the input and returns the new offset. Returning `start` applies backpressure
+   * until the next `wake`. The bytes are overwritten once all have been consumed.
    */
   receive(bytes: Uint8Array, start: number, end: number): number;
   /** Called at the end of the input. */
@@ -234,7 +238,9 @@ export class Connection implements StreamHandler {
     this.stream.read(buffer);
   };
 
-  /** Input that waits for this node is no incomplete frame, so the node's own delay triggers no frame timeout. */
+  /**
+   * Input that waits for this node is no incomplete frame, so the node's own delay triggers no frame timeout.
+   */
   recordRead(completedFrame: boolean, pendingBytes: number): void {
     const deltaBytes = pendingBytes - (this.incomplete?.bytes ?? 0);
     const progressMs = this.lastContactMs = this.host.timers.now();
@@ -247,7 +253,10 @@ export class Connection implements StreamHandler {
 
   // Output
 
-  /** Schedules a `flush`. It is deferred, so that all responses that are ready in this iteration share one write. */
+  /**
+   * Schedules a `flush`. It is deferred, so that all responses that are ready in this iteration share one
+   * write.
+   */
   wake(): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
@@ -256,7 +265,10 @@ export class Connection implements StreamHandler {
 
   readonly #scheduleFlush = (): void => this.#schedule(this.#lastWriteBytes > SMALL_WRITE_BYTES, this.flush);
 
-  /** Pulls from the session and writes, unless a write is in flight. Then resumes the input if that was paused. */
+  /**
+   * Pulls from the session and writes, unless a write is in flight. Then resumes the input if that was
+   * paused.
+   */
   readonly flush = (): void => {
     if (this.isClosed) return;
     if (this.#currentWrite === undefined) this.#write();
@@ -310,8 +322,8 @@ export class Connection implements StreamHandler {
   }
 
   /**
-   * Makes a quiet connection carry traffic. No response is awaited: the kernel of a paused client still acknowledges it,
-   * whereas TCP fails the socket if the host has vanished.
+   * Makes a quiet connection carry traffic. No response is awaited: the kernel of a paused client still
+   * acknowledges it, whereas TCP fails the socket if the host has vanished.
    */
   keepAlive(): void {
     this.#keptAliveMs = this.host.timers.now();
@@ -324,7 +336,8 @@ export class Connection implements StreamHandler {
     const { lastWriteMs } = this;
     this.#session.ping();
     this.flush();
-    this.lastWriteMs = lastWriteMs; // a ping is no response, and must not protect an idle connection from eviction
+    // A ping is no response, and must not protect an idle connection from eviction.
+    this.lastWriteMs = lastWriteMs;
   }
 
   // Closing
@@ -370,7 +383,9 @@ export class Connection implements StreamHandler {
     else scheduler.run("request", run);
   }
 
-  /** Runs `work` unless the connection has closed. A bug that a client can trigger costs only its connection. */
+  /**
+   * Runs `work` unless the connection has closed. A bug that a client can trigger costs only its connection.
+   */
   guard(work: () => void): void {
     try {
       if (!this.isClosed) work();

@@ -8,8 +8,9 @@
  *
  * Authenticated connections also count against their token's share (`assignSlot`).
  *
- * One timer sweeps the whole table every few seconds. It closes the connections that have timed out, and sends a
- * keepalive on those that have been quiet for almost 30 s, so that a NAT does not forget an idle watch.
+ * One timer sweeps the whole table every few seconds. It closes the connections that have timed out, and
+ * sends a keepalive on those that have been quiet for almost 30 s, so that a NAT does not forget an idle
+ * watch.
  *
  * @module
  */
@@ -31,8 +32,8 @@ export interface ConnectionLimits {
   /** How long an established connection may be idle between frames. */
   readonly idleTimeoutMs: number;
   /**
-   * Set on a port that also serves unauthenticated clients, such as health checks. Their connections stay new, but don't
-   * count towards `maxConnections`, and have this long to start their first frame.
+   * Set on a port that also serves unauthenticated clients, such as health checks. Their connections stay
+   * new, but don't count towards `maxConnections`, and have this long to start their first frame.
    */
   readonly firstFrameTimeoutMs?: number;
 }
@@ -84,7 +85,10 @@ const MIN_BYTES_PER_SECOND = 64 * 1024;
 /** These bound the work of an eviction and of the sweeps in a large table. */
 const MAX_EXAMINED = 512;
 const SWEPT_PER_MS = 20;
-/** Connections that opened together fall quiet together. Their keepalives, and so the replies, are spread at this rate. */
+/**
+ * Connections that opened together fall quiet together. Their keepalives, and so the replies, are spread at
+ * this rate.
+ */
 const KEEP_ALIVES_PER_MS = 2;
 /** Leaves time for the next sweep, which can be a frame timeout away. */
 const QUIET_MS = KEEP_ALIVE_MS - 5_000;
@@ -157,15 +161,18 @@ export class ConnectionTable {
   }
 
   /**
-   * Charges a connection to the token that it authenticated with. At a limit, evicts the idlest of those it may replace. If all
-   * are busy, returns the reason with which the caller must reject this one.
+   * Charges a connection to the token that it authenticated with. At a limit, evicts the idlest of those it
+   * may replace. If all are busy, returns the reason with which the caller must reject this one.
    */
   assignSlot(connection: Connection, holder: ShareHolder, socketCount = 1): string | undefined {
     this.#release(connection);
     return this.#connections.has(connection) ? this.#charge(connection, holder, socketCount) : undefined;
   }
 
-  /** The connections whose slots a token at its limit may take: its own and, for an admin, those of the greediest. */
+  /**
+   * The connections whose slots a token at its limit may take: its own and, for an admin, those of the
+   * greediest.
+   */
   findReplaceable({ name, role }: ShareHolder): Set<Connection>[] {
     const own = this.#byToken.get(name) ?? new Set<Connection>();
     const largest = this.#byToken.values().reduce((a, b) => b.size > a.size ? b : a, own);
@@ -318,7 +325,10 @@ export class ConnectionTable {
     }
   }
 
-  /** Serves the quietest connections that cannot wait for the next regular sweep. Returns how soon the others need one. */
+  /**
+   * Serves the quietest connections that cannot wait for the next regular sweep. Returns how soon the others
+   * need one.
+   */
   #sendKeepAlives(nowMs: number): number {
     const dueSinceMs = nowMs - QUIET_MS;
     const due = [...this.#connections].filter(({ quietSinceMs }) => quietSinceMs <= dueSinceMs);
@@ -343,7 +353,10 @@ export class ConnectionTable {
     });
   }
 
-  /** The timeout that will close the connection if it sees no further activity. It has a `detail` if it needs a warning. */
+  /**
+   * The timeout that will close the connection if it sees no further activity. It has a `detail` if it needs
+   * a warning.
+   */
   #nextTimeout(
     connection: Connection,
     nowMs: number,

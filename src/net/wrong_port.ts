@@ -1,6 +1,6 @@
 /**
- * Tells a client, in its own protocol, that it has connected to the wrong port. The responses are constant, so
- * they reveal nothing about the node and need no parser.
+ * Tells a client, in its own protocol, that it has connected to the wrong port. The responses are constant,
+ * so they reveal nothing about the node and need no parser.
  *
  * @module
  */

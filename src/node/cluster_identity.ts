@@ -1,7 +1,7 @@
 /**
- * Which cluster a node belongs to. Its data directory, its `expected_uid` setting and its peers each name one. They
- * disagree if, for example, a directory from staging is mounted in production. The node then stops, so that it never
- * serves the wrong data.
+ * Which cluster a node belongs to. Its data directory, its `expected_uid` setting and its peers each name
+ * one. They disagree if, for example, a directory from staging is mounted in production. The node then stops,
+ * so that it never serves the wrong data.
  *
  * @module
  */
@@ -63,7 +63,9 @@ export class ClusterIdentity {
     return own.clusterUid === "" ? { ...own, clusterUid: this.#options.config.expectedUid ?? "" } : own;
   }
 
-  /** Compares the stored UID with `expected_uid`, once it is known. Returns the fatal error if they differ. */
+  /**
+   * Compares the stored UID with `expected_uid`, once it is known. Returns the fatal error if they differ.
+   */
   checkExpectedUid(): Error | undefined {
     if (this.#isUidChecked) return undefined;
     const own = this.stored;
@@ -76,8 +78,9 @@ export class ClusterIdentity {
 
   /** Records a message from a foreign node. Returns the fatal error if this node is the misplaced one. */
   recordForeign(sender: PeerEnvelope, { type }: Pick<PeerMessage, "type">, nowMs: number): Error | undefined {
-    // After a restore, old nodes may return on other hosts and ask for votes under the IDs of this node's peers. Only a
-    // notice, a response to this node's own message, shows that its sender is at a peer's address.
+    // After a restore, old nodes may return on other hosts and ask for votes under the IDs of this node's
+    // peers. Only a notice, a response to this node's own message, shows that its sender is at a peer's
+    // address.
     const { advertised } = this;
     const hasOtherUid = sender.clusterId === advertised.clusterId && !isSameCluster(sender, advertised);
     if (hasOtherUid && type !== FOREIGN_NODE_NOTICE.type) return undefined;

@@ -62,7 +62,8 @@ export class LocalPort implements Port {
   /**
    * Opens an in-process connection. Returns undefined if the port is not listening.
    *
-   * @param as a certificate makes it an ordinary TLS client. By default, it must authenticate like any other client.
+   * @param as a certificate makes it an ordinary TLS client. By default, it must authenticate like any other
+   * client.
    */
   connect(as?: CertificateVerification): LocalConnection | undefined {
     if (this.#serve === undefined) return undefined;

@@ -1,5 +1,6 @@
 /**
- * A node's start-up, shutdown and handle. `deno/` assembles one on Deno, and the simulator on the virtual platform.
+ * A node's start-up, shutdown and handle. `deno/` assembles one on Deno, and the simulator on the virtual
+ * platform.
  *
  * @module
  */

@@ -14,8 +14,8 @@ import type { NodeOptions } from "./node_options.ts";
 
 const MAX_PENDING_REQUESTS = 65_536;
 /**
- * One batch replicates while the next is assembled. On a fast network, more would only mean smaller batches and more
- * fsyncs and messages.
+ * One batch replicates while the next is assembled. On a fast network, more would only mean smaller batches
+ * and more fsyncs and messages.
  */
 const MAX_UNCOMMITTED_BATCHES = 2;
 const MAX_APPEND_BYTES = 1024 * 1024;

@@ -32,7 +32,10 @@ export interface LineLog extends Log {
   flush(timeoutMs: number): Promise<void>;
 }
 
-/** Creates a log that timestamps each line and writes it to `writer`, after its priority if that is systemd's journal. */
+/**
+ * Creates a log that timestamps each line and writes it to `writer`, after its priority if that is systemd's
+ * journal.
+ */
 export function createLineLog(
   writer: LogWriter = Deno.stderr,
   format: LogFormat = "text",

@@ -1,13 +1,14 @@
 /**
  * Timers, and the wait for Deno to poll its sockets.
  *
- * Deno polls only when idle or every 61 ticks of its loop. If turns were separated by timers alone, the next would always
- * be due, and a leader could receive nothing for hundreds of milliseconds. A timed pause is not enough, since follow-up
- * work or V8's GC marking can keep the loop busy throughout, so a busy node pauses for 61 ticks.
+ * Deno polls only when idle or every 61 ticks of its loop. If turns were separated by timers alone, the next
+ * would always be due, and a leader could receive nothing for hundreds of milliseconds. A timed pause is not
+ * enough, since follow-up work or V8's GC marking can keep the loop busy throughout, so a busy node pauses
+ * for 61 ticks.
  *
- * One poll completes at most 128 reads, in order of arrival. When 10,000 clients sent or disconnected together, a peer's
- * message waited 1.3 s behind them. A pause therefore continues while there is such a backlog. Deno alone needs 250 ms
- * of CPU time for it, so the nodes are told after each poll (`onBacklog`).
+ * One poll completes at most 128 reads, in order of arrival. When 10,000 clients sent or disconnected
+ * together, a peer's message waited 1.3 s behind them. A pause therefore continues while there is such a
+ * backlog. Deno alone needs 250 ms of CPU time for it, so the nodes are told after each poll (`onBacklog`).
  *
  * @module
  */
@@ -32,7 +33,9 @@ let backlogPolls = 0;
 let backlogSinceMs: number | undefined;
 const backlogListeners = new Set<(durationMs: number) => void>();
 let polledMs = 0;
-/** Not the globals: a test may fake those and discard pending timers, which would block a scheduler forever. */
+/**
+ * Not the globals: a test may fake those and discard pending timers, which would block a scheduler forever.
+ */
 let realTimers: typeof import("node:timers") | undefined;
 
 /** Calls `run` once, after at least `delayMs`. Returns a cancel function. */

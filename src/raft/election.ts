@@ -2,7 +2,8 @@
  * Leader election (section 5.2) and the election restriction (5.4.1). A PreVote phase stops a server that
  * cannot win from disrupting the cluster (thesis, 9.6 and 4.2.3).
  *
- * The paper's algorithm comes first. The steps that it calls in the later sections can be skipped on a first reading.
+ * The paper's algorithm comes first. The steps that it calls in the later sections can be skipped on a first
+ * reading.
  *
  * @module
  */
@@ -32,7 +33,8 @@ export function maybeStartElection(state: ServerState): void {
   if (!mayCampaign(state)) return clearLeader(state);
   if (hasBacklog(state)) return deferElection(state);
   if (isWaitingForDisk(state)) return deferForSlowDisk(state);
-  if (state.role.name === "candidate") state.electionTimeout.lengthen(state.monotonicMs); // it may be too short
+  // It may be too short.
+  if (state.role.name === "candidate") state.electionTimeout.lengthen(state.monotonicMs);
   campaign(state, createRoleReason("electionTimeout"));
 }
 
@@ -169,8 +171,8 @@ function maybeYield(state: ServerState, other: NodeId, { lastLogIndex, lastLogTe
 }
 
 /**
- * Whether this server is the leader or has had recent contact with it. This uses the configured timeout, so that one
- * voter with a lengthened timeout does not delay a failover.
+ * Whether this server is the leader or has had recent contact with it. This uses the configured timeout, so
+ * that one voter with a lengthened timeout does not delay a failover.
  */
 export function isLeaderAlive(state: ServerState): boolean {
   switch (state.role.name) {
@@ -203,8 +205,9 @@ function deferForSlowDisk(state: ServerState): void {
 }
 
 /**
- * Whether committed entries are still unapplied after a full election timeout. A new leader cannot serve clients
- * until it has applied them. This defers an election only once, because this may be the only server that can win.
+ * Whether committed entries are still unapplied after a full election timeout. A new leader cannot serve
+ * clients until it has applied them. This defers an election only once, because this may be the only server
+ * that can win.
  */
 function hasBacklog({ role, applyingIndex, commitIndex }: ServerState): boolean {
   return role.name === "follower" && role.leader !== 0 && applyingIndex < commitIndex;
@@ -290,7 +293,8 @@ function orRemoved(state: ServerState, from: NodeId, rejection: VoteRejection): 
  * arrive in time unless the timeout is lengthened.
  */
 export function announcementDueMs(state: ServerState): number {
-  if (state.currentTerm === 0) return Infinity; // it has nothing to lose, and a request with term 0 is malformed
+  // It has nothing to lose, and a request with term 0 is malformed.
+  if (state.currentTerm === 0) return Infinity;
   const { min } = state.options.electionTimeoutMs;
   return state.electionTimeout.minMs > min && !isRemoved(state) ? state.announcedMs + min : Infinity;
 }

@@ -1,6 +1,6 @@
 /**
- * The rules that go beyond the Raft paper (`rules.ts`). A condition is here only if a mutant breaks it; any other
- * belongs in its handler.
+ * The rules that go beyond the Raft paper (`rules.ts`). A condition is here only if a mutant breaks it; any
+ * other belongs in its handler.
  *
  * @module
  */
@@ -14,7 +14,10 @@ export interface ReadRequestFacts {
   readonly isLeaderVoter: boolean;
   /** False for a learner, whose term says nothing about elections. */
   readonly isSenderVoter: boolean;
-  /** Whether the sender is the incarnation in the configuration. Another one does not know that member's votes. */
+  /**
+   * Whether the sender is the incarnation in the configuration. Another one does not know that member's
+   * votes.
+   */
   readonly isSenderCurrent: boolean;
   /** If not, the next leader may be elected under another configuration. */
   readonly isConfigurationCommitted: boolean;
@@ -45,15 +48,20 @@ const EXTENSION_RULES = {
   /** A response to an earlier ReadIndexRequest is not valid for later reads (thesis, 6.4). */
   matchesRound: (round: number, requestRound: number): boolean => round === requestRound,
 
-  /** However late, a response is valid for the reads of its own request and of earlier ones, and for no others. */
+  /**
+   * However late, a response is valid for the reads of its own request and of earlier ones, and for no
+   * others.
+   */
   readRequestsCovered: (position: number, _inFlightCount: number): number => position + 1,
 
   /**
-   * A follower's reads need no round of heartbeats if it and the leader are a quorum, because its request shows that
-   * both were in this term after those reads arrived. This is not in the thesis; see `follower_reads.ts`.
+   * A follower's reads need no round of heartbeats if it and the leader are a quorum, because its request
+   * shows that both were in this term after those reads arrived. This is not in the thesis; see
+   * `follower_reads.ts`.
    *
-   * `isLeaderVoter`, `isSenderCurrent` and `isConfigurationCommitted` have unit tests instead of mutants, because they
-   * back each other up. A leader is no voter, and a superseded sender is heard, only while a change is uncommitted.
+   * `isLeaderVoter`, `isSenderCurrent` and `isConfigurationCommitted` have unit tests instead of mutants,
+   * because they back each other up. A leader is no voter, and a superseded sender is heard, only while a
+   * change is uncommitted.
    */
   requestConfirmsLeader: (facts: ReadRequestFacts): boolean =>
     facts.quorum <= 2 &&
@@ -132,8 +140,8 @@ const EXTENSION_RULES = {
   matchesAdmission: (admission: number, round: number): boolean => admission === round,
 
   /**
-   * An index alone does not identify the entry that started an incarnation: a log from an earlier term may have
-   * an uncommitted one there. A rejoined server helps elect no such log (`rejoin.ts`).
+   * An index alone does not identify the entry that started an incarnation: a log from an earlier term may
+   * have an uncommitted one there. A rejoined server helps elect no such log (`rejoin.ts`).
    */
   admissionTerm: (configurationTerm: number): number => configurationTerm,
 
@@ -172,8 +180,8 @@ const EXTENSION_RULES = {
   mayCountVotes: (isInLog: boolean): boolean => isInLog,
 
   /**
-   * A vote is for the incarnation whose log the voter compared. A superseded directory may campaign in the same
-   * term, and receive it.
+   * A vote is for the incarnation whose log the voter compared. A superseded directory may campaign in the
+   * same term, and receive it.
    */
   isVoteForIncarnation: (candidateIncarnation: number, ownIncarnation: number): boolean =>
     candidateIncarnation === ownIncarnation,

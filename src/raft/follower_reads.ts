@@ -1,23 +1,24 @@
 /**
  * Linearizable reads on followers and learners (thesis 6.4). Read `reads.ts` first.
  *
- * A follower requests the read index from the leader, and then waits until it has applied that index. One request
- * covers all reads pending when it is sent. Its random nonce rules out responses to earlier requests, including those
- * from before a restart or a leader change. A retry does not cancel the requests before it, whose responses may just
- * be slow.
+ * A follower requests the read index from the leader, and then waits until it has applied that index. One
+ * request covers all reads pending when it is sent. Its random nonce rules out responses to earlier requests,
+ * including those from before a restart or a leader change. A retry does not cancel the requests before it,
+ * whose responses may just be slow.
  *
- * In the thesis, the leader handles the request like a read of its own, with a round of heartbeats. That makes two
- * round trips. With three voters, one is enough, because the request already shows what a heartbeat would.
+ * In the thesis, the leader handles the request like a read of its own, with a round of heartbeats. That
+ * makes two round trips. With three voters, one is enough, because the request already shows what a heartbeat
+ * would.
  *
- * Suppose that node 1 leads term 5, and that a read arrives at node 2 at noon. Node 2 then sends its request, in term
- * 5, and node 1 is still in term 5 when it receives it. Terms never decrease, so at noon neither node had voted in a
- * later term. Node 3 cannot have been elected without one of them. Every write that was acknowledged by noon was
- * therefore committed by node 1 or before its term, and its commit index covers them all. No clock is involved: the
- * argument holds however long the request took.
+ * Suppose that node 1 leads term 5, and that a read arrives at node 2 at noon. Node 2 then sends its request,
+ * in term 5, and node 1 is still in term 5 when it receives it. Terms never decrease, so at noon neither node
+ * had voted in a later term. Node 3 cannot have been elected without one of them. Every write that was
+ * acknowledged by noon was therefore committed by node 1 or before its term, and its commit index covers them
+ * all. No clock is involved: the argument holds however long the request took.
  *
- * It holds only for the reads that arrived before that request was first sent. A minute later node 2 may have voted
- * for node 3, so a delayed request proves nothing about the leader's own reads or those of another follower.
- * `requestConfirmsLeader` in `extension_rules.ts` has the other conditions.
+ * It holds only for the reads that arrived before that request was first sent. A minute later node 2 may have
+ * voted for node 3, so a delayed request proves nothing about the leader's own reads or those of another
+ * follower. `requestConfirmsLeader` in `extension_rules.ts` has the other conditions.
  *
  * @module
  */
@@ -105,7 +106,10 @@ export function handleReadIndexRequest(
   else leader.reads.waiting.push({ from, round });
 }
 
-/** @param roundDelayMs the network delay of the round of heartbeats that confirmed the request, or 0 without one */
+/**
+ * @param roundDelayMs the network delay of the round of heartbeats that confirmed the request, or 0 without
+ * one
+ */
 export function sendReadIndex(
   state: ServerState,
   leader: Leader,

@@ -16,7 +16,9 @@ export interface RaftOptions {
   readonly codec: MembershipCodec;
   readonly addresses: AddressBook;
   readonly heartbeatMs: number;
-  /** Each timeout is chosen uniformly between `min` and `max`, or a multiple of both (`election_timeout.ts`). */
+  /**
+   * Each timeout is chosen uniformly between `min` and `max`, or a multiple of both (`election_timeout.ts`).
+   */
   readonly electionTimeoutMs: { readonly min: number; readonly max: number };
   /** Maximum entry data per AppendEntriesRequest. A single entry may exceed it. */
   readonly maxAppendBytes: number;

@@ -86,7 +86,10 @@ export class Outbox {
     return this.#hardState === undefined && this.#hardStateSequence <= this.#durableSequence;
   }
 
-  /** Drops the messages that wait for the disk, which could otherwise leave in the name of a later incarnation. */
+  /**
+   * Drops the messages that wait for the disk, which could otherwise leave in the name of a later
+   * incarnation.
+   */
   dropDeferred(): void {
     this.#deferred = [];
   }

@@ -1,13 +1,14 @@
 /**
  * Decides when the next batch of writes or reads may start, while earlier ones are still open.
  *
- * A batch costs CPU time on every node, however few requests it has. On a fast network, new requests therefore wait
- * for an open batch to end, and then share the next one. That wait is a fraction of a millisecond. With 40 ms between
- * the nodes, it would add 20 ms to the average request, so there a batch starts every few milliseconds instead.
+ * A batch costs CPU time on every node, however few requests it has. On a fast network, new requests
+ * therefore wait for an open batch to end, and then share the next one. That wait is a fraction of a
+ * millisecond. With 40 ms between the nodes, it would add 20 ms to the average request, so there a batch
+ * starts every few milliseconds instead.
  *
- * The duration of a batch does not tell the two cases apart. It also grows with a slow disk or a busy node, where more
- * batches would only add work. What counts is the *network delay*: the shortest round trip of a heartbeat, whose
- * response waits for no fsync.
+ * The duration of a batch does not tell the two cases apart. It also grows with a slow disk or a busy node,
+ * where more batches would only add work. What counts is the *network delay*: the shortest round trip of a
+ * heartbeat, whose response waits for no fsync.
  *
  * @module
  */
@@ -15,8 +16,8 @@
 /** Below this delay, waiting for an open batch costs less than extra batches do. */
 const SLOW_NETWORK_MS = 4;
 /**
- * Limits the small batches that a leader adds to its log after it has lost its quorum, and so the writes whose outcome
- * is unknown. A full batch of writes is never held back (`proposal_queue.ts`).
+ * Limits the small batches that a leader adds to its log after it has lost its quorum, and so the writes
+ * whose outcome is unknown. A full batch of writes is never held back (`proposal_queue.ts`).
  */
 export const MAX_OPEN_BATCHES = 16;
 /** Below the limit, because a batch of writes stays open for a round trip and an fsync. */
@@ -52,8 +53,8 @@ export function nextBatchMs(open: readonly OpenBatch[], usualCount: number, netw
 /**
  * The shortest recent round trip to one follower.
  *
- * Old samples must expire, because a route can change. But under a load that lasts, every sample includes time in a
- * queue, and the node would come to look distant. So samples expire only while the leader is idle.
+ * Old samples must expire, because a route can change. But under a load that lasts, every sample includes
+ * time in a queue, and the node would come to look distant. So samples expire only while the leader is idle.
  */
 export class NetworkDelay {
   #previousPeriodMs = Infinity;

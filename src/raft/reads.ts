@@ -9,8 +9,8 @@
  * index is applied. Reads that arrive during a round wait for the next, because only a round started after a
  * read proves anything about it. `pacing.ts` decides when that one starts.
  *
- * Followers can serve reads too, with a read index from the leader. That is in `follower_reads.ts`, which can be
- * skipped on a first reading.
+ * Followers can serve reads too, with a read index from the leader. That is in `follower_reads.ts`, which can
+ * be skipped on a first reading.
  *
  * @module
  */
@@ -93,7 +93,10 @@ function releaseConfirmed(state: ServerState, confirmed: ConfirmedRead[]): Confi
 
 // ------------------------------------------------------------------ reads that wait for the next batch
 
-/** When the waiting reads get their round or request, unless an earlier one ends first. Infinity if there are none. */
+/**
+ * When the waiting reads get their round or request, unless an earlier one ends first. Infinity if there are
+ * none.
+ */
 export function readsDueMs(state: ServerState): number {
   const { role } = state;
   if (role.name === "leader") return nextRoundMs(state, role);

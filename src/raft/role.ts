@@ -71,7 +71,10 @@ export interface Leader {
   quorumDelayMs: number;
   /** When the last write or read arrived. */
   lastRequestMs: number;
-  /** How long entries have been waiting since the last commit, and how long that commit took (`timestamps.ts`). */
+  /**
+   * How long entries have been waiting since the last commit, and how long that commit took
+   * (`timestamps.ts`).
+   */
   readonly commitWait: { currentMs: number; previousMs: number };
   readonly reads: LeaderReads;
   /** The leader's own clock readings (`staleness.ts`). */

@@ -47,7 +47,10 @@ export function createRoleReason(code: RoleReasonCode, ...values: number[]): Rol
   return { code, text: ROLE_REASONS[code].replaceAll("#", () => String(values.shift())) };
 }
 
-/** Whether a status report has one of `codes`. Its code is a plain string, because a later version may add more. */
+/**
+ * Whether a status report has one of `codes`. Its code is a plain string, because a later version may add
+ * more.
+ */
 export function hasRoleReason(
   report: { readonly roleReasonCode: string },
   ...codes: RoleReasonCode[]

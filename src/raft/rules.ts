@@ -1,10 +1,11 @@
 /**
- * The rules of "In Search of an Understandable Consensus Algorithm" (Ongaro and Ousterhout, extended version) as
- * pure functions, in the paper's order. The handlers decide when each applies. Start here to learn the algorithm;
- * what drafty adds is in `extension_rules.ts`.
+ * The rules of "In Search of an Understandable Consensus Algorithm" (Ongaro and Ousterhout, extended version)
+ * as pure functions, in the paper's order. The handlers decide when each applies. Start here to learn the
+ * algorithm; what drafty adds is in `extension_rules.ts`.
  *
  * The rules are replaceable only for mutation testing: the simulator breaks each in turn and must detect the
- * resulting bug (`sim/mutants`). A parameter with a leading underscore is one that only a wrong rule would use.
+ * resulting bug (`sim/mutants`). A parameter with a leading underscore is one that only a wrong rule would
+ * use.
  *
  * @module
  */
@@ -111,7 +112,10 @@ export const PAPER_RULES = {
   /** The entry before the next one to send is needed for the consistency check (section 7). */
   needsSnapshot: (nextIndex: number, baseIndex: number): boolean => nextIndex <= baseIndex,
 
-  /** A log that has the snapshot's last entry keeps what follows it; any other is discarded (Figure 13, 6 and 7). */
+  /**
+   * A log that has the snapshot's last entry keeps what follows it; any other is discarded (Figure 13, 6 and
+   * 7).
+   */
   keepsLog: (ownTerm: number | undefined, lastIncludedTerm: number): boolean => ownTerm === lastIncludedTerm,
 
   // ----------------------------------------------------------------------------- 8 Client interaction

@@ -101,7 +101,10 @@ export interface Recovered {
   readonly base: LogPosition;
   /** The log after `base`, without gaps. With `partlyLoaded`, only its non-empty loaded suffix. */
   readonly entries: readonly Entry[];
-  /** Set if committed entries were left on disk: the log, which the server takes over, and its configuration entries. */
+  /**
+   * Set if committed entries were left on disk: the log, which the server takes over, and its configuration
+   * entries.
+   */
   readonly partlyLoaded?: { readonly log: RaftLog; readonly configurations: readonly Entry[] };
   /** The persisted commit index. It may exceed the last recovered entry. */
   readonly commitIndex: number;

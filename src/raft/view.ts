@@ -44,7 +44,9 @@ export interface RaftView {
   readonly isCutOff: boolean;
   /** Whether clients that need a leader should go elsewhere: it is cut off, or has long been out of sync. */
   readonly hasLostLeader: boolean;
-  /** Whether it has recovered any data that it lost, and applied all entries that it knows to be committed. */
+  /**
+   * Whether it has recovered any data that it lost, and applied all entries that it knows to be committed.
+   */
   readonly isStateComplete: boolean;
   /** Whether the term and vote are durable. Until then, the server responds to no peer. */
   readonly isHardStateDurable: boolean;

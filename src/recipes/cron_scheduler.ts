@@ -57,7 +57,8 @@ export async function runSchedule(client: Client, schedule: Schedule, clock: Clo
     signal?.throwIfAborted();
     const dueAt = due.toISOString();
     const cutoff = new Date(clock.now() - graceMs);
-    const transaction = client.atomic().check(lastKey, last?.version ?? null); // fails if another process was first
+    // Fails if another process was first.
+    const transaction = client.atomic().check(lastKey, last?.version ?? null);
     if (due > cutoff) {
       // Ends with the grace period, but after 10 s at most, so that an outage is reported while it lasts.
       const timeoutMs = Math.min(due.getTime() - cutoff.getTime(), 10_000);

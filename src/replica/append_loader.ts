@@ -15,7 +15,10 @@ export class AppendLoader {
   readonly #state: ReplicaState;
   readonly #snapshots: Pick<SnapshotBuilder, "requireUpTo">;
   readonly #queue: DiskQueue;
-  /** Per follower, the requests that follow its last pending read. It would reject any that overtook that read. */
+  /**
+   * Per follower, the requests that follow its last pending read. It would reject any that overtook that
+   * read.
+   */
   readonly #held = new Map<NodeId, AppendEntriesRequest[]>();
 
   constructor(state: ReplicaState, snapshots: Pick<SnapshotBuilder, "requireUpTo">) {
@@ -45,14 +48,14 @@ export class AppendLoader {
   }
 
   /**
-   * Drops the request if its entries were compacted or are damaged. That is safe: evicted entries are committed, so
-   * the follower can get a snapshot instead.
+   * Drops the request if its entries were compacted or are damaged. That is safe: evicted entries are
+   * committed, so the follower can get a snapshot instead.
    */
   #sendLoaded(to: NodeId, message: AppendEntriesRequest, upTo: number, read: EntriesRead): void {
     const { raft, storage, output, emit } = this.#state;
     const { log } = raft.view();
-    // A snapshot can make entries durable before their log write, so the disk may still hold the entries that they
-    // replaced.
+    // A snapshot can make entries durable before their log write, so the disk may still hold the entries that
+    // they replaced.
     if ("entries" in read && read.entries.every(({ index, term }) => log.termAt(index) === term)) {
       return output.send(to, { ...message, entries: read.entries });
     }

@@ -8,7 +8,10 @@ import type { LogPosition } from "../raft/mod.ts";
 import { formatClockOffset } from "./durations.ts";
 
 const MIN_JUMP_MS = 60_000;
-/** Elapsed time excludes process stalls, so it falls behind slowly. Over idle weeks that must not add up to a jump. */
+/**
+ * Elapsed time excludes process stalls, so it falls behind slowly. Over idle weeks that must not add up to a
+ * jump.
+ */
 const MAX_DRIFT_RATIO = 0.01;
 /** How long `explain` shows a jump. */
 const WARNING_MS = 24 * 3_600_000;
@@ -62,7 +65,10 @@ export class ClockJumpDetector {
     return jump;
   }
 
-  /** Recent jumps, oldest first. Elapsed time ages those found during log replay; `nowMs` those of an idle cluster. */
+  /**
+   * Recent jumps, oldest first. Elapsed time ages those found during log replay; `nowMs` those of an idle
+   * cluster.
+   */
   warnings(nowMs: number): string[] {
     return [...this.#latest.values()]
       .filter(({ elapsedMs, detectedMs }) =>

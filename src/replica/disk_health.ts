@@ -1,6 +1,6 @@
 /**
- * Decides when to log that the disk is slow, hung or back to normal (`explain` shows only the present), and when the
- * node cannot serve because of it.
+ * Decides when to log that the disk is slow, hung or back to normal (`explain` shows only the present), and
+ * when the node cannot serve because of it.
  *
  * @module
  */
@@ -12,7 +12,10 @@ const HUNG_MS = 5_000;
 /** After a process pause, a write looks hung until its completion is delivered. */
 const CONFIRM_MS = 1_000;
 const MIN_INTERVAL_MS = 10_000;
-/** Together with `CONFIRM_MS`, this leaves a client with the usual timeout of 5 s enough time to use another node. */
+/**
+ * Together with `CONFIRM_MS`, this leaves a client with the usual timeout of 5 s enough time to use another
+ * node.
+ */
 export const STUCK_MS = 1_000;
 
 export interface DiskHealthChange {
@@ -43,8 +46,9 @@ export class DiskHealth {
 }
 
 /**
- * A node cannot serve while its disk keeps it behind a working cluster. Reads and watches would wait for as long as the
- * fault lasts, so it rejects them and its clients move. Without a quorum they would gain nothing by that.
+ * A node cannot serve while its disk keeps it behind a working cluster. Reads and watches would wait for as
+ * long as the fault lasts, so it rejects them and its clients move. Without a quorum they would gain nothing
+ * by that.
  */
 export class ServingCheck {
   cannotServe = false;

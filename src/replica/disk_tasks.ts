@@ -1,16 +1,16 @@
 /**
  * Runs a replica's disk tasks in the background, and delivers their results during a flush.
  *
- * Tasks in one queue run in order, and queues run concurrently. A task starts only after the previous result in its
- * queue was delivered, so a result is never outdated by a later task.
+ * Tasks in one queue run in order, and queues run concurrently. A task starts only after the previous result
+ * in its queue was delivered, so a result is never outdated by a later task.
  *
  * @module
  */
 import { type CallDisk, type DiskTask, runInBackground } from "../storage/mod.ts";
 
 /**
- * Adds a task to a queue. The task runs between event loop iterations, so only `onDone` may step the Raft core, send
- * or respond. An error that escapes from the task is fatal.
+ * Adds a task to a queue. The task runs between event loop iterations, so only `onDone` may step the Raft
+ * core, send or respond. An error that escapes from the task is fatal.
  */
 export type DiskQueue = <Result>(task: DiskTask<Result>, onDone?: (result: Result) => void) => void;
 
@@ -37,7 +37,10 @@ export class DiskTasks {
     this.#now = now;
   }
 
-  /** The time since the exclusive queue last made progress. One task, such as a segment rotation, can take many fsyncs. */
+  /**
+   * The time since the exclusive queue last made progress. One task, such as a segment rotation, can take
+   * many fsyncs.
+   */
   get sinceExclusiveCallMs(): number {
     return this.#now() - this.#exclusiveCallMs;
   }
@@ -88,14 +91,19 @@ export class DiskTasks {
     };
   }
 
-  /** Delivers the results of the tasks that have ended, or throws their error. Returns whether there were any. */
+  /**
+   * Delivers the results of the tasks that have ended, or throws their error. Returns whether there were any.
+   */
   deliverResults(): boolean {
     const { hasResults } = this;
     while (this.hasResults) this.#ended.shift()?.();
     return hasResults;
   }
 
-  /** Lets all queued tasks finish without delivering their results, then calls `onIdle` with the first error, if any. */
+  /**
+   * Lets all queued tasks finish without delivering their results, then calls `onIdle` with the first error,
+   * if any.
+   */
   drain(onIdle: (error: unknown) => void): void {
     this.#draining = { onIdle };
     this.#continueDraining();

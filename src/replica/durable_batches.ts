@@ -16,8 +16,8 @@ const RETRY_MS = 200;
 /** Batches are merged up to this size, which takes about a millisecond to encode. */
 const MAX_MERGED_BYTES = 1024 * 1024;
 /**
- * A leader proposes nothing more while this much is unwritten. A follower is limited by the leader's replication
- * window.
+ * A leader proposes nothing more while this much is unwritten. A follower is limited by the leader's
+ * replication window.
  */
 export const MAX_UNWRITTEN_BYTES = 32 * 1024 * 1024;
 /** A disk counts as slow only if this many writes in a row were. */
@@ -144,8 +144,9 @@ export class DurableBatches {
 }
 
 /**
- * Also returns the duration of the task's slowest call. Each call waits for a turn of the event loop, so their sum
- * would make a busy leader's disk look several times slower than an acknowledgement, which waits for only one.
+ * Also returns the duration of the task's slowest call. Each call waits for a turn of the event loop, so
+ * their sum would make a busy leader's disk look several times slower than an acknowledgement, which waits
+ * for only one.
  */
 function* timeSlowestCall<Result>(task: DiskTask<Result>, now: () => number): DiskTask<[Result, number]> {
   let slowestMs = 0;

@@ -1,6 +1,6 @@
 /**
- * The node's event loop. Each iteration handles all available input and then flushes it as one batch. It never
- * waits for the disk: a completed fsync is an input like any other.
+ * The node's event loop. Each iteration handles all available input and then flushes it as one batch. It
+ * never waits for the disk: a completed fsync is an input like any other.
  *
  * An iteration always persists and sends. It applies entries only while the scheduler has time for that.
  *

@@ -17,8 +17,8 @@ const MIN_INTERVAL_MS = 20;
 const UNLOGGED_MS = 5_000;
 const UNLOGGED_TTL_RATIO = 0.1;
 /**
- * A new leader logs sooner: after a quarter of its tenure so far. Otherwise leaders that always restart before their
- * first such entry would keep a TTL from ever running out.
+ * A new leader logs sooner: after a quarter of its tenure so far. Otherwise leaders that always restart
+ * before their first such entry would keep a TTL from ever running out.
  */
 const UNLOGGED_TENURE_RATIO = 0.25;
 const MIN_UNLOGGED_MS = 250;
@@ -38,7 +38,10 @@ export class ExpiryTicker {
     store.estimateElapsedMs = () => this.#updateEstimate();
   }
 
-  /** A timestamp that is logged but not yet applied is in neither term, so the last estimate stands until then. */
+  /**
+   * A timestamp that is logged but not yet applied is in neither term, so the last estimate stands until
+   * then.
+   */
   #updateEstimate(): number {
     const { time, lastApplied } = this.#store;
     const minMs = lastApplied < this.#raft.lastLogIndex ? this.#estimatedMs : 0;

@@ -1,6 +1,7 @@
 /**
- * Streams the committed entries that recovery left on disk. The log can be as large as the state, so loading all of it
- * would double the memory that a restart needs. As the last part of startup, replay reads synchronously.
+ * Streams the committed entries that recovery left on disk. The log can be as large as the state, so loading
+ * all of it would double the memory that a restart needs. As the last part of startup, replay reads
+ * synchronously.
  *
  * @module
  */
@@ -24,7 +25,8 @@ export class LogReplay {
   /**
    * Returns the entry to pass to `RaftServer.ready`, if one is due.
    *
-   * @throws StorageIoError if the log was damaged after recovery verified it; the next start handles that damage
+   * @throws StorageIoError if the log was damaged after recovery verified it; the next start handles that
+   * damage
    */
   next(): Entry | undefined {
     const index = this.#raft.replayIndex;

@@ -22,7 +22,9 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
   readonly store: State;
   /** Requests beyond this limit are rejected as `busy`. */
   readonly maxPendingRequests: number;
-  /** The limit on write batches in flight on a fast network. Writes that arrive meanwhile form the next batch. */
+  /**
+   * The limit on write batches in flight on a fast network. Writes that arrive meanwhile form the next batch.
+   */
   readonly maxUncommittedBatches: number;
   /** A leader proposes nothing more while this much waits for its disk. */
   readonly maxUnwrittenBytes?: number;
@@ -63,11 +65,11 @@ export interface ReplicaOutput<Requester> extends DiskOutput {
   readonly observers?: readonly ReplicaObserver<Requester>[];
   send(to: NodeId, message: PeerMessage): void;
   /**
-   * Delivers the result of a request: an array with one response, or a lazy iterable of pages. Encode or copy each
-   * response immediately, because the next write may overwrite its bytes.
+   * Delivers the result of a request: an array with one response, or a lazy iterable of pages. Encode or copy
+   * each response immediately, because the next write may overwrite its bytes.
    *
-   * In a node, `ClientListener.completeRequest` releases the request's memory budget, `ClientSession.respond` encodes
-   * the response, and `Connection.flush` writes it to the socket.
+   * In a node, `ClientListener.completeRequest` releases the request's memory budget, `ClientSession.respond`
+   * encodes the response, and `Connection.flush` writes it to the socket.
    */
   readonly respond: (requester: Requester, responses: Iterable<ClientResponse>) => void;
   /**

@@ -1,6 +1,7 @@
 /**
- * Records the members' storage quotas in the log. Followers advertise theirs in responses, and the leader adds
- * those that the log lacks to the headers of its next entry. An unreachable member keeps its recorded quota.
+ * Records the members' storage quotas in the log. Followers advertise theirs in responses, and the leader
+ * adds those that the log lacks to the headers of its next entry. An unreachable member keeps its recorded
+ * quota.
  *
  * @module
  */

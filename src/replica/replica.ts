@@ -50,7 +50,10 @@ import { TimeoutChanges } from "./timeout_changes.ts";
 import { describeSlowDisk, isLeaderDiskSlow, isReplayDelayingClients, StepDownPolicy } from "./step_down.ts";
 import { ReplicaState } from "./state.ts";
 
-/** With the default timeouts, a leader that is both overloaded and partitioned still steps down after about a second. */
+/**
+ * With the default timeouts, a leader that is both overloaded and partitioned still steps down after about a
+ * second.
+ */
 const MAX_INPUT_DELAY_MS = 800;
 
 /** An entry whose first slice has been applied. */
@@ -86,7 +89,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   /** When a command paused, and what was committed by then. Cleared once that is applied. */
   #delayed: { readonly sinceMs: number; readonly upTo: number } | undefined;
   readonly #shouldPause = (): boolean => this.isSliceOver();
-  /** The reason for the last role change. Its time uses Raft's clock, like the other times in status reports. */
+  /**
+   * The reason for the last role change. Its time uses Raft's clock, like the other times in status reports.
+   */
   #roleReason = createRoleReason("started");
   #roleSinceMs: number;
   /** The wake-up time set by the last flush; `Infinity` between `advance` and the next flush. */
@@ -129,7 +134,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     return this.#raft.view();
   }
 
-  /** Returns the entries in (`after`, `upTo`], reading from disk those that are not in memory. Blocks: for the console only. */
+  /**
+   * Returns the entries in (`after`, `upTo`], reading from disk those that are not in memory. Blocks: for the
+   * console only.
+   */
   readEntries(after: number, upTo: number): EntriesRead {
     const { log } = this.#raft.view();
     const read = runSync(this.#state.storage.readEntries(after, Math.min(upTo, log.loadedAfter)));
@@ -187,7 +195,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     return this.#state.isBlocked;
   }
 
-  /** Whether reads and watches are rejected, so that clients use another node. See {@linkcode ServingCheck}. */
+  /**
+   * Whether reads and watches are rejected, so that clients use another node. See {@linkcode ServingCheck}.
+   */
   get cannotServe(): boolean {
     return this.#state.serving.cannotServe;
   }
@@ -237,8 +247,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   }
 
   /**
-   * Tells a leader that its followers' responses may have been waiting in its own sockets for `delayMs`. As after a
-   * stall, it lengthens its election timeout instead of stepping down. No clock moves, so heartbeats stay on time.
+   * Tells a leader that its followers' responses may have been waiting in its own sockets for `delayMs`. As
+   * after a stall, it lengthens its election timeout instead of stepping down. No clock moves, so heartbeats
+   * stay on time.
    */
   recordInputDelay(delayMs: number): void {
     const stalledMs = Math.min(delayMs, this.#state.nowMs - this.#lastReceiveMs, MAX_INPUT_DELAY_MS);
@@ -280,11 +291,11 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   }
 
   /**
-   * Calls `onDone` from a flush, once the state has every write that was committed before this call, or with the
-   * reason why no leader confirmed that.
+   * Calls `onDone` from a flush, once the state has every write that was committed before this call, or with
+   * the reason why no leader confirmed that.
    *
-   * Returns a function that says whether the confirmation has yet to start. As long as that is so, `onDone` also covers
-   * the writes that are committed by then, and later reads can share it.
+   * Returns a function that says whether the confirmation has yet to start. As long as that is so, `onDone`
+   * also covers the writes that are committed by then, and later reads can share it.
    */
   readIndex(onDone: (failure: string | undefined) => void): () => boolean {
     return this.#requests.cluster.readIndex(onDone);
@@ -355,7 +366,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#abortSnapshots();
   }
 
-  /** Call after `stop` or `abort`. Once `onIdle` is called, with any storage error, the storage can be closed. */
+  /**
+   * Call after `stop` or `abort`. Once `onIdle` is called, with any storage error, the storage can be closed.
+   */
   drainDisk(onIdle: (error: unknown) => void): void {
     this.#state.disk.drain(onIdle);
   }
@@ -455,7 +468,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#requests.cluster.transferLeadership(() => {}, successor);
   }
 
-  /** Carries out one round of the Raft core's output. Returns whether it applied entries, so that more may follow. */
+  /**
+   * Carries out one round of the Raft core's output. Returns whether it applied entries, so that more may
+   * follow.
+   */
   #processReady(mayApply = !this.isApplyPaused): boolean {
     // One batch at a time: each may take milliseconds.
     const ready = mayApply ? this.#raft.ready(1, this.#replay.next()) : this.#raft.ready(0);
@@ -563,7 +579,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#requests.writes.failUpTo(position.index);
   };
 
-  /** Reports the restored state's digest; otherwise a learner in an idle cluster would have none to compare. */
+  /**
+   * Reports the restored state's digest; otherwise a learner in an idle cluster would have none to compare.
+   */
   #reportRestoredDigest(): void {
     const { lastApplied: upTo } = this.#store;
     if (upTo > 0) this.#raft.step({ kind: "applied", upTo, digests: [this.#store.digest] });

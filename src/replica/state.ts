@@ -1,5 +1,6 @@
 /**
- * What a replica shares with its parts. They reach the outside only through it, so observers see all that they do.
+ * What a replica shares with its parts. They reach the outside only through it, so observers see all that
+ * they do.
  *
  * @module
  */

@@ -31,7 +31,10 @@ const HUNG_WRITE_MS = 1_000;
 /** Far beyond the variation between similar disks, so that leadership does not circle when all are slow. */
 const SLOW_DISK_RATIO = 4;
 
-/** Whether this node is the leader, and a quorum without it acknowledges entries much sooner than its own disk. */
+/**
+ * Whether this node is the leader, and a quorum without it acknowledges entries much sooner than its own
+ * disk.
+ */
 export function isLeaderDiskSlow(
   raft: RaftServer,
   { latencyMs, waitingMs }: Pick<DurableBatches, "latencyMs" | "waitingMs">,
@@ -57,20 +60,29 @@ export function describeSlowDisk(
   return `${own}, and a quorum of followers is much faster`;
 }
 
-/** Whether this node is the leader and is replaying its log, but a voter is not. That voter will never hand it back. */
+/**
+ * Whether this node is the leader and is replaying its log, but a voter is not. That voter will never hand it
+ * back.
+ */
 export function isReplayDelayingClients(raft: RaftServer): boolean {
   if (!raft.isLeader || !raft.isReplaying) return false;
   const view = raft.view();
   return responsiveVoters(view).some(([, { keptUpMs }]) => keptUpMs >= view.nowMs - view.electionTimeoutMs);
 }
 
-/** Schedules the transfers. A target whose disk is full or hung cannot win, because it cannot persist its vote. */
+/**
+ * Schedules the transfers. A target whose disk is full or hung cannot win, because it cannot persist its
+ * vote.
+ */
 export class StepDownPolicy {
   #dueMs: number | undefined;
   #backoffMs = INITIAL_DELAY_MS;
   #attempts = 0;
 
-  /** Returns the transfer target if an attempt is due. Call it regularly. The backoff resets once the problem ends. */
+  /**
+   * Returns the transfer target if an attempt is due. Call it regularly. The backoff resets once the problem
+   * ends.
+   */
   next(hasProblem: boolean, raft: RaftServer, nowMs: number): NodeId | undefined {
     if (!hasProblem) {
       this.#backoffMs = INITIAL_DELAY_MS;

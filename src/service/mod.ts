@@ -1,6 +1,6 @@
 /**
- * Typed reads, writes and watches, served by the local node on behalf of an identity. The HTTP APIs parse requests,
- * call this and encode the results (docs/internals/design/request-path.md).
+ * Typed reads, writes and watches, served by the local node on behalf of an identity. The HTTP APIs parse
+ * requests, call this and encode the results (docs/internals/design/request-path.md).
  *
  * @module
  */

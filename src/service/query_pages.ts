@@ -13,7 +13,10 @@ type Store = Pick<ReplicaReader, "machine"> & {
   readonly closed: AbortSignal;
 };
 
-/** Holds a read view until it ends or `return` is called. Not a generator, which would retain its previous page. */
+/**
+ * Holds a read view until it ends or `return` is called. Not a generator, which would retain its previous
+ * page.
+ */
 export class QueryPages implements AsyncIterableIterator<QueryResult> {
   /** The whole result, if it has only one page. */
   readonly only: QueryResult | undefined;

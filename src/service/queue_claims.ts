@@ -8,7 +8,10 @@ import { CompactedError, type QueueCalls } from "../calls/mod.ts";
 import type { StoreService, WriteOptions } from "./store_service.ts";
 import { untilAborted } from "./requests/mod.ts";
 
-/** Resolves to the claim's version, or to undefined if no message becomes ready within `waitMs` or before `ended`. */
+/**
+ * Resolves to the claim's version, or to undefined if no message becomes ready within `waitMs` or before
+ * `ended`.
+ */
 export async function claimMessage(
   store: StoreService,
   queue: QueueCalls,

@@ -21,15 +21,19 @@ export const REQUEST_TIMEOUT_MS = 20_000;
 /** How often deadlines and signals are checked, and a rejected barrier is retried. */
 const SWEEP_MS = 20;
 /**
- * A barrier stays open until its read index is applied, even after its reads have timed out. Without a limit, they would
- * pile up on a node that lags.
+ * A barrier stays open until its read index is applied, even after its reads have timed out. Without a limit,
+ * they would pile up on a node that lags.
  */
 const MAX_OPEN_BARRIERS = 2 * MAX_OPEN_BATCHES;
-/** A node that lags by more than this, because of its disk for example, acknowledges writes before it applies them. */
+/**
+ * A node that lags by more than this, because of its disk for example, acknowledges writes before it applies
+ * them.
+ */
 const MAX_APPLY_WAIT_MS = { etcd: 500, other: 40 };
 /**
- * When a node that is cut off forwards a write, either the write or later stale reads must wait. etcd's clients rely on
- * stale reads, and Deno KV's, which cannot choose another node, on writes. Leases count as "etcd".
+ * When a node that is cut off forwards a write, either the write or later stale reads must wait. etcd's
+ * clients rely on stale reads, and Deno KV's, which cannot choose another node, on writes. Leases count as
+ * "etcd".
  */
 export type Keyspace = "etcd" | "other";
 
@@ -73,8 +77,8 @@ export class ReplicaReader {
   }
 
   /**
-   * Use it within `read` or `runSlice`, which wait while a command is partly applied. Bytes from it are views, and a
-   * snapshot install replaces its parts, so keep neither across an `await`.
+   * Use it within `read` or `runSlice`, which wait while a command is partly applied. Bytes from it are
+   * views, and a snapshot install replaces its parts, so keep neither across an `await`.
    */
   get machine(): KeyValueMachine {
     if (this.backend.isStopped) throw clientClosed();
@@ -86,8 +90,8 @@ export class ReplicaReader {
   }
 
   /**
-   * Runs `work` once the state is current or, if `stale` is set, has the writes that this node has acknowledged.
-   * With `orLocal`, a node that is cut off uses the state that it has, and tells `work` so.
+   * Runs `work` once the state is current or, if `stale` is set, has the writes that this node has
+   * acknowledged. With `orLocal`, a node that is cut off uses the state that it has, and tells `work` so.
    */
   read<Result>(
     { stale, orLocal, signal, timeoutMs = REQUEST_TIMEOUT_MS }: ReadOptions & { readonly orLocal?: boolean },
@@ -136,8 +140,8 @@ export class ReplicaReader {
   }
 
   /**
-   * Resolves when a forwarded write may be acknowledged. If it has not been applied by then, stale reads wait for it,
-   * and without a quorum they would wait until the cluster recovers.
+   * Resolves when a forwarded write may be acknowledged. If it has not been applied by then, stale reads wait
+   * for it, and without a quorum they would wait until the cluster recovers.
    */
   whenApplied(version: number, deadlineMs: number, keyspace: Keyspace = "etcd"): Promise<void> {
     const acknowledged = this.#acknowledgedVersions;

@@ -1,5 +1,6 @@
 /**
- * The store as one identity sees it. Reads and watches use the local state, and writes go through the identity's session.
+ * The store as one identity sees it. Reads and watches use the local state, and writes go through the
+ * identity's session.
  *
  * @module
  */
@@ -57,7 +58,9 @@ export class StoreService extends StoreCalls {
   readonly reader: ReplicaReader;
   readonly #closing = new AbortController();
   readonly #timeoutMs: number;
-  /** The session. It bounds the writes in flight, so that the cluster has the result of any that is retried. */
+  /**
+   * The session. It bounds the writes in flight, so that the cluster has the result of any that is retried.
+   */
   #window: WriteWindow;
 
   constructor(
@@ -147,8 +150,8 @@ export class StoreService extends StoreCalls {
   }
 
   /**
-   * Returns a result of one page, or else two passes over the same point in time, for a format that states its lengths
-   * first. The caller must end both.
+   * Returns a result of one page, or else two passes over the same point in time, for a format that states
+   * its lengths first. The caller must end both.
    */
   readTwice(read: Read, options: QueryOptions): Promise<QueryResult | Passes> {
     return this.#start(this.authorize("read", read), options, 2);

@@ -17,7 +17,9 @@ const CACHE_ENTRY_BYTES = 256;
 const CACHE_LIFETIME_MS = 2_000;
 /** Less than a millisecond of work. */
 const SLICE_CHANGES = 128;
-/** A message runs a chain of promises that the scheduler cannot time, and one write can wake 100,000 watches. */
+/**
+ * A message runs a chain of promises that the scheduler cannot time, and one write can wake 100,000 watches.
+ */
 const MESSAGE_COST_BYTES = 4 * 1024;
 /** Idle streams together send about this many keepalives, but each within the timeout of a typical proxy. */
 const KEEP_ALIVES_PER_SECOND = 2_000;
@@ -25,7 +27,10 @@ const MAX_KEEP_ALIVE_MS = 25_000;
 
 /** An API's encoding. Both methods run in one step, in which bytes from the store stay valid. */
 export interface WatchEncoder<Message> {
-  /** Advances the cursor and returns true, or leaves the change for the next message. By default, changes are only counted. */
+  /**
+   * Advances the cursor and returns true, or leaves the change for the next message. By default, changes are
+   * only counted.
+   */
   add?(change: LoggedChange, cursor: WatchCursor): boolean;
   /** @param progressVersion everything up to it has been added; 0 if more is pending */
   finish(changeCount: number, progressVersion: number, isProgressDue: boolean): Message | undefined;
@@ -68,8 +73,8 @@ export class StoreWatch<Message extends object | boolean | number> extends Watch
   }
 
   /**
-   * Waits for the next message, or resolves to undefined once the watch is closed. Rejects with a `CompactedError`, or
-   * if the node is cut off from its cluster.
+   * Waits for the next message, or resolves to undefined once the watch is closed. Rejects with a
+   * `CompactedError`, or if the node is cut off from its cluster.
    */
   async next(): Promise<Message | undefined> {
     while (!this.isRemoved) {

@@ -1,6 +1,6 @@
 /**
- * How nodes and clients dial, with workarounds for bugs in Deno's sockets. Those for `node:net` and `node:tls` rely on
- * undocumented socket internals and emit a process warning if those are missing.
+ * How nodes and clients dial, with workarounds for bugs in Deno's sockets. Those for `node:net` and
+ * `node:tls` rely on undocumented socket internals and emit a process warning if those are missing.
  *
  * The client library ships this file, so it must run on Node and Bun and import nothing at run time.
  *
@@ -25,7 +25,9 @@ interface SocketHandle {
 
 const warned = new Set<string>();
 
-/** Opens a TCP connection on Deno. Rejects with Deno's error, or with the signal's reason if aborted first. */
+/**
+ * Opens a TCP connection on Deno. Rejects with Deno's error, or with the signal's reason if aborted first.
+ */
 export async function openConnection(
   hostname: string,
   port: number,
@@ -70,7 +72,8 @@ export function waitUntilOpen(socket: Socket, signal: AbortSignal): Promise<void
   signal.addEventListener("abort", abort);
   return new Promise<void>((resolve, reject) => {
     socket.once("encrypted" in socket ? "secureConnect" : "connect", resolve);
-    // Keep this listener: an unhandled "error" event kills the process. Reads and writes detect errors separately.
+    // Keep this listener: an unhandled "error" event kills the process. Reads and writes detect errors
+    // separately.
     socket.on("error", reject);
     socket.once("close", () => reject(new Error(CLOSED)));
     if (signal.aborted) abort();
@@ -80,8 +83,8 @@ export function waitUntilOpen(socket: Socket, signal: AbortSignal): Promise<void
 /**
  * Waits for a TCP socket to connect, and only then wraps it in TLS. The result owns the TCP socket.
  *
- * Never let `node:tls` connect by itself: Deno 2.9 never frees a TLS socket whose TCP connection failed or was aborted,
- * which leaks 20 kB per attempt for as long as a server is down.
+ * Never let `node:tls` connect by itself: Deno 2.9 never frees a TLS socket whose TCP connection failed or
+ * was aborted, which leaks 20 kB per attempt for as long as a server is down.
  *
  * @param wrap calls `tls.connect` with the `socket` option
  */
@@ -122,8 +125,8 @@ export function warnMissingInternal(internal: string, consequence: string): void
 /**
  * Makes a TLS socket expose only the peer's leaf certificate. Chain verification is unaffected.
  *
- * Deno 2.9 parses the whole chain after the handshake and throws an uncatchable error on a malformed certificate, so
- * any server could crash the process that connects to it.
+ * Deno 2.9 parses the whole chain after the handshake and throws an uncatchable error on a malformed
+ * certificate, so any server could crash the process that connects to it.
  */
 function hideTlsChain(socket: { getPeerCertificate(withChain?: boolean): unknown }): void {
   const getCertificate = socket.getPeerCertificate.bind(socket);
@@ -180,7 +183,8 @@ export function setTlsReading(socket: Socket, reading: boolean): void {
 /**
  * Carries a connecting socket's network permission over to each address it tries.
  *
- * With `--allow-net=HOST`, Deno 2.9 permits only the host's first address and throws an uncatchable error on the second.
+ * With `--allow-net=HOST`, Deno 2.9 permits only the host's first address and throws an uncatchable error on
+ * the second.
  */
 export function keepNetPermission(socket: Socket): Socket {
   const first = getHandle(socket);

@@ -34,8 +34,8 @@ export class StateMachineError extends DraftyError {
 }
 
 /**
- * A snapshot's checksums are intact, but the state that was loaded from it is not the one that it describes. Either this
- * build misreads it, or the memory of the node that wrote it was corrupted.
+ * A snapshot's checksums are intact, but the state that was loaded from it is not the one that it describes.
+ * Either this build misreads it, or the memory of the node that wrote it was corrupted.
  */
 export class SnapshotMismatchError extends DraftyError {
   override readonly name = "SnapshotMismatchError";

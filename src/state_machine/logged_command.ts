@@ -23,7 +23,10 @@ import {
 import { hashBytes, mixNumber, mixText } from "./digests.ts";
 import type { Principal } from "./state_machine.ts";
 
-/** The name under which a principal owns sessions and leases. Clients without one share "", which no token can have. */
+/**
+ * The name under which a principal owns sessions and leases. Clients without one share "", which no token can
+ * have.
+ */
 export function ownerName(principal: Principal | undefined): string {
   return principal?.name ?? "";
 }

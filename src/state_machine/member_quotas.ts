@@ -1,6 +1,7 @@
 /**
- * The members' storage quotas as recorded in the log. A write is checked against these, never against a node's
- * own setting, so every node reaches the same verdict, also when it replays the log with a different setting.
+ * The members' storage quotas as recorded in the log. A write is checked against these, never against a
+ * node's own setting, so every node reaches the same verdict, also when it replays the log with a different
+ * setting.
  *
  * @module
  */

@@ -14,7 +14,10 @@ export type NativeRead = ClientRequestOf<"GetRequest">;
 /** The applied index at which a read was served, and its staleness bound. */
 export type ReadFreshness = Pick<ClientResponseOf<"GetResponse">, "appliedIndex" | "isAgeKnown" | "ageMs">;
 
-/** Returns the messages that the command at `index` has claimed, valid until the next write, or none if they must be read. */
+/**
+ * Returns the messages that the command at `index` has claimed, valid until the next write, or none if they
+ * must be read.
+ */
 export type ClaimReader = (index: number) => Uint8Array[];
 
 export interface NativeRequests {

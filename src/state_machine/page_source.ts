@@ -15,8 +15,8 @@ export function checksumPages(pages: Iterable<Uint8Array>): number {
 }
 
 /**
- * Strips the item count from the start of a page. A checksum of what remains does not depend on where a build ends its
- * pages.
+ * Strips the item count from the start of a page. A checksum of what remains does not depend on where a build
+ * ends its pages.
  */
 export function stripItemCount(page: Uint8Array): Uint8Array {
   return page.subarray(4);

@@ -280,8 +280,8 @@ export class Sessions {
   }
 
   /**
-   * Frees memory in the table of the client that just wrote, keeping at least one of its results. The table only has to
-   * return to `bytesBefore`: it must not pay for the growth of other identities.
+   * Frees memory in the table of the client that just wrote, keeping at least one of its results. The table
+   * only has to return to `bytesBefore`: it must not pay for the growth of other identities.
    */
   #reclaimBytes(client: Client, bytesBefore: number): void {
     const { session, table } = client;

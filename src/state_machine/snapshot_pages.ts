@@ -48,8 +48,8 @@ const PAGE_BYTES = 64 * 1024;
 const CONTENT_VERSION = 7;
 
 /**
- * Stored in place of a result that exceeds the limit. It is itself one byte too long, so a retry fails just like the
- * first attempt, also after a snapshot, and the command is not applied again.
+ * Stored in place of a result that exceeds the limit. It is itself one byte too long, so a retry fails just
+ * like the first attempt, also after a snapshot, and the command is not applied again.
  */
 export const OVERSIZED_RESULT: Uint8Array = new Uint8Array(MAX_RESULT_BYTES + 1);
 

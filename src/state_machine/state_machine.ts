@@ -21,7 +21,10 @@ export interface LoggedTime {
   readonly elapsedMs: number;
 }
 
-/** Clock readings jitter with network delay. `timeMs` pauses instead of following a step back of at most this size. */
+/**
+ * Clock readings jitter with network delay. `timeMs` pauses instead of following a step back of at most this
+ * size.
+ */
 export const CLOCK_JITTER_MS = 1_000;
 
 /** The time before the first timestamp is logged. */
@@ -45,7 +48,9 @@ export interface Principal {
 export interface CommandContext extends EntryContext {
   /** A 32-bit hash of the command, which a state machine can use to update its own digest. */
   readonly digest: number;
-  /** Undefined if the client needed no credentials: authentication is off, or it runs in the node's process. */
+  /**
+   * Undefined if the client needed no credentials: authentication is off, or it runs in the node's process.
+   */
   readonly principal?: Principal | undefined;
 }
 
@@ -111,7 +116,10 @@ export interface StateMachine {
   /** The number of stored items, for status reports. */
   readonly itemCount?: number;
 
-  /** Further items that users don't see, such as index records. They count only towards the cost of a snapshot. */
+  /**
+   * Further items that users don't see, such as index records. They count only towards the cost of a
+   * snapshot.
+   */
   readonly internalItemCount?: number;
 
   /**
@@ -169,8 +177,8 @@ export interface StateMachine {
   advanceTime?(context: EntryContext): void;
 
   /**
-   * Runs a read-only query and returns its results, each at most 1.5 MiB. If it throws, the client receives the
-   * error message.
+   * Runs a read-only query and returns its results, each at most 1.5 MiB. If it throws, the client receives
+   * the error message.
    *
    * The node pulls results as backpressure allows, and calls the iterator's `return` if it stops early. All
    * results must reflect the state at the time the first was pulled, even if `apply` or `restore` runs in

@@ -17,7 +17,8 @@ import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { type DiskTask, io } from "./disk_task.ts";
 
 /**
- * Fsync after this many bytes. On a journaling file system, the log's fsync can wait for other files' dirty pages.
+ * Fsync after this many bytes. On a journaling file system, the log's fsync can wait for other files' dirty
+ * pages.
  */
 const SYNC_BYTES = 4 * 1024 * 1024;
 
@@ -29,8 +30,8 @@ export interface DirectoryContext {
 }
 
 /**
- * Methods throw StorageBlockedError if the disk is full or the directory is moved or inaccessible. After that,
- * only `discard` works.
+ * Methods throw StorageBlockedError if the disk is full or the directory is moved or inaccessible. After
+ * that, only `discard` works.
  */
 export class AtomicFile {
   readonly #context: DirectoryContext;
@@ -134,7 +135,10 @@ export function* requireOwnLock({ guard, lock, directory }: DirectoryContext): D
   }
 }
 
-/** Neither a removed directory nor a wrong `chown` is a disk failure, and both can hit all nodes simultaneously. */
+/**
+ * Neither a removed directory nor a wrong `chown` is a disk failure, and both can hit all nodes
+ * simultaneously.
+ */
 function toStorageError({ directory, guard }: DirectoryContext, cause: unknown): Error {
   if (cause instanceof FileSystemError && isRefusal(cause.code)) return new StorageBlockedError(cause);
   return cause instanceof FileSystemError && cause.code === "notFound"

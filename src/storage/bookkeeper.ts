@@ -1,9 +1,9 @@
 /**
- * Runs a serving node's bookkeeping on timers: the check that its files are still in place (`file_watch.ts`), and the
- * checkpoint (`checkpoint.ts`).
+ * Runs a serving node's bookkeeping on timers: the check that its files are still in place (`file_watch.ts`),
+ * and the checkpoint (`checkpoint.ts`).
  *
- * Neither runs in the replica's disk queues. A commit must not wait for them, a stalled checkpoint must not stop the
- * check, and a `stat` that the kernel serves from its cache must not make a hung disk look alive.
+ * Neither runs in the replica's disk queues. A commit must not wait for them, a stalled checkpoint must not
+ * stop the check, and a `stat` that the kernel serves from its cache must not make a hung disk look alive.
  *
  * @module
  */
@@ -11,7 +11,10 @@ import { type CallDisk, type DiskTask, runInBackground } from "./disk_task.ts";
 import type { FileSystemError } from "./file_system.ts";
 
 export const FILE_CHECK_INTERVAL_MS = 1_000;
-/** These two add up to the five seconds within which a write is either covered by a checkpoint, or warned about. */
+/**
+ * These two add up to the five seconds within which a write is either covered by a checkpoint, or warned
+ * about.
+ */
 export const CHECKPOINT_INTERVAL_MS = 3_000;
 const CHECKPOINT_STALL_MS = 2_000;
 /** How long a stopping node waits for its last checkpoint. Docker kills it after ten seconds. */
@@ -60,8 +63,8 @@ export class Bookkeeper {
   }
 
   /**
-   * Takes a last checkpoint, and runs `lastTask` beside it. Calls `onDone` once, with any I/O error, when both have ended
-   * or one has stalled.
+   * Takes a last checkpoint, and runs `lastTask` beside it. Calls `onDone` once, with any I/O error, when
+   * both have ended or one has stalled.
    */
   stop(lastTask: DiskTask, onDone: (error: unknown) => void): void {
     let failure: unknown;

@@ -1,39 +1,45 @@
 /**
  * Detects a data directory that was copied or restored, or whose log has lost its end.
  *
- * **The problem.** Raft relies on a node to remember its votes and acknowledgements. Yesterday's copy of a log has
- * forgotten some, and so has a log whose last sectors read as zeros, yet every checksum in them is valid. The evidence
- * must be kept outside the log, must not survive copying, and must cost a commit nothing.
+ * **The problem.** Raft relies on a node to remember its votes and acknowledgements. Yesterday's copy of a
+ * log has forgotten some, and so has a log whose last sectors read as zeros, yet every checksum in them is
+ * valid. The evidence must be kept outside the log, must not survive copying, and must cost a commit nothing.
  *
- * **The evidence.** The file `checkpoint` says, for example, "I am inode 58, and the log is durable up to byte 30,000 of
- * segment 7". It is never overwritten. At start, at stop, and every few seconds while the log advances, a new file with
- * a new identity (inode number and birth time) replaces it. At the next start:
+ * **The evidence.** The file `checkpoint` says, for example, "I am inode 58, and the log is durable up to
+ * byte 30,000 of segment 7". It is never overwritten. At start, at stop, and every few seconds while the log
+ * advances, a new file with a new identity (inode number and birth time) replaces it. At the next start:
  *
  * - If the log does not reach the position, its end was lost or it alone was restored. It is *damaged*.
- * - If the file is not the one that it names, the directory is *restored*: a copy has a new identity, and an old copy
- *   that was written over the directory names a file that has since been replaced. Only the peers know whether such
- *   files lack anything (`rejoin.ts`).
+ * - If the file is not the one that it names, the directory is *restored*: a copy has a new identity, and an
+ *   old copy that was written over the directory names a file that has since been replaced. Only the peers
+ *   know whether such files lack anything (`rejoin.ts`).
  *
- * **An untouched directory always passes.** A position is recorded only after its fsync, and the file is replaced
- * atomically, so a crash leaves the old checkpoint or the new one, and both are true. A failure leaves the old one.
- * The first one precedes the first segment. `chown`, `touch` and clock steps change no identity. A position in an earlier
- * segment counts as reached, because the next header says where that segment ends, and no recorded segment number is
- * ever reused. A restore in place forgets which numbers were used, so the log then skips far ahead.
+ * **An untouched directory always passes.** A position is recorded only after its fsync, and the file is
+ * replaced atomically, so a crash leaves the old checkpoint or the new one, and both are true. A failure
+ * leaves the old one. The first one precedes the first segment. `chown`, `touch` and clock steps change no
+ * identity. A position in an earlier segment counts as reached, because the next header says where that
+ * segment ends, and no recorded segment number is ever reused. A restore in place forgets which numbers were
+ * used, so the log then skips far ahead.
  *
- * **A suspect directory stays suspect.** Its log has no position to record until the readmitted node starts a new
- * segment, and only that batch may replace a checkpoint that is not genuine. Otherwise a second restart would trust it.
+ * **A suspect directory stays suspect.** Its log has no position to record until the readmitted node starts a
+ * new segment, and only that batch may replace a checkpoint that is not genuine. Otherwise a second restart
+ * would trust it.
  *
- * **`lock` holds a position too**, and the later of the two counts. It is overwritten in place, which closes three gaps:
+ * **`lock` holds a position too**, and the later of the two counts. It is overwritten in place, which closes
+ * three gaps:
  *
  * - It names each new segment right away, so deleting that segment is noticed before the next checkpoint.
- * - A backup made of hard links keeps the old checkpoint's inode, but shares `lock`, which names the segments it lacks.
+ * - A backup made of hard links keeps the old checkpoint's inode, but shares `lock`, which names the segments
+ *   it lacks.
  * - A full disk has no space for a checkpoint, but `lock` needs none.
  *
- * Each file header names the identity of `lock`, so that this evidence cannot be deleted or replaced unnoticed.
+ * Each file header names the identity of `lock`, so that this evidence cannot be deleted or replaced
+ * unnoticed.
  *
- * **What goes unnoticed** is a rollback of the whole disk, inodes included, and after a crash, the loss of what was written
- * since the last checkpoint. `bookkeeper.ts` keeps that below five seconds, or warns. Without birth times, a reused inode
- * number can hide a restore too. `docs/internals/data-directory.md` has the full list.
+ * **What goes unnoticed** is a rollback of the whole disk, inodes included, and after a crash, the loss of
+ * what was written since the last checkpoint. `bookkeeper.ts` keeps that below five seconds, or warns.
+ * Without birth times, a reused inode number can hide a restore too. `docs/internals/data-directory.md` has
+ * the full list.
  *
  * @module
  */
@@ -115,8 +121,8 @@ export function examineDirectory(
     copied = "its lock file is not the original";
   } else if (problem !== undefined && lastSequence > 0) {
     copied = `its checkpoint file is ${problem}`;
-    // A restore in place also rolled back the record of which numbers were used. If we went on from segment 7 to 8,
-    // segment 9 from a later backup would pass for its successor.
+    // A restore in place also rolled back the record of which numbers were used. If we went on from segment 7
+    // to 8, segment 9 from a later backup would pass for its successor.
     highestSequence += SKIPPED_SEGMENTS;
   }
   const lostEnd = recorded && findLostEnd(fileSystem, log, recorded);

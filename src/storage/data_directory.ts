@@ -94,9 +94,9 @@ export class DataDirectory implements DurableStorage {
   }
 
   /**
-   * Opens or creates the directory, and restores `state` from the latest snapshot. An intact `recovered` state is
-   * durable, unless it has `needsPersist`. If `report.damage` is set, the files are unchanged, and the first
-   * appended batch must contain the hard state with which the node rejoins.
+   * Opens or creates the directory, and restores `state` from the latest snapshot. An intact `recovered`
+   * state is durable, unless it has `needsPersist`. If `report.damage` is set, the files are unchanged, and
+   * the first appended batch must contain the hard state with which the node rejoins.
    *
    * @throws DataDirectoryError, IdentityError, StorageIoError
    */
@@ -135,13 +135,15 @@ export class DataDirectory implements DurableStorage {
     try {
       this.#watch.requireInPlace();
       if (!this.#checkpoints.isGenuine && !isEmptyBatch(persist)) {
-        // The node has been readmitted. In the other order, a crash would leave the old log with a genuine checkpoint.
+        // The node has been readmitted. In the other order, a crash would leave the old log with a genuine
+        // checkpoint.
         yield* this.#log.rotateIfRequired(persist.hardState);
         yield* this.#checkpoints.claim(this.#log.durable);
       }
       yield* this.#log.append(persist);
     } catch (error) {
-      // A restart on a full disk could not copy the last batch, so it needs to know that the batch is durable.
+      // A restart on a full disk could not copy the last batch, so it needs to know that the batch is
+      // durable.
       if (error instanceof StorageBlockedError) yield* this.#recordInLock();
       throw error;
     }
@@ -203,8 +205,9 @@ export class DataDirectory implements DurableStorage {
   }
 
   /**
-   * Seals the log and records where it ends, without blocking. Call it after the last batch, and `close` from `onDone`,
-   * which gets any I/O error. It waits for the log for as long as that takes, but gives up on stalled bookkeeping.
+   * Seals the log and records where it ends, without blocking. Call it after the last batch, and `close` from
+   * `onDone`, which gets any I/O error. It waits for the log for as long as that takes, but gives up on
+   * stalled bookkeeping.
    */
   stopBookkeeping(onDone: (error: unknown) => void): void {
     const bookkeeper = this.#bookkeeper;
@@ -215,7 +218,10 @@ export class DataDirectory implements DurableStorage {
     runInBackground(this.#seal(), bookkeeper.callDisk, () => finish(undefined), finish);
   }
 
-  /** Closes the files and releases the lock. Without bookkeeping, it first seals the log and records where it ends. */
+  /**
+   * Closes the files and releases the lock. Without bookkeeping, it first seals the log and records where it
+   * ends.
+   */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -274,8 +280,8 @@ function ensurePrivateDirectory(fileSystem: FileSystem, path: string): void {
 export function checkDirectoryMode(fileSystem: FileSystem, path: string): string | undefined {
   const mode = fileSystem.modeOf(path);
   if (mode === undefined || (mode & 0o077) === 0) return undefined;
-  // Kubernetes' `fsGroup` adds g+rwxs for the pod's own group. The root of a volume is also world-readable, which a
-  // pod cannot change and which reveals only file names.
+  // Kubernetes' `fsGroup` adds g+rwxs for the pod's own group. The root of a volume is also world-readable,
+  // which a pod cannot change and which reveals only file names.
   if ((mode & 0o2072) === 0o2070) return undefined;
   return `data directory ${path} is accessible to other users (mode 0${
     mode.toString(8)

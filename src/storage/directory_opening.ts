@@ -1,9 +1,9 @@
 /**
  * Recovers a locked data directory: verifies its owner, loads its contents and finds where the log resumes.
  *
- * An intact directory is cleaned up: obsolete files are removed and a torn tail is truncated. Unless the last batch is
- * known to be durable, a new segment takes it over, in a single atomic rename. A damaged or copied directory
- * (`checkpoint.ts`) is left untouched until the first batch does so.
+ * An intact directory is cleaned up: obsolete files are removed and a torn tail is truncated. Unless the last
+ * batch is known to be durable, a new segment takes it over, in a single atomic rename. A damaged or copied
+ * directory (`checkpoint.ts`) is left untouched until the first batch does so.
  *
  * @module
  */
@@ -115,7 +115,8 @@ export function openDirectory(
     ? log.damage ?? findings.lostEnd
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
   const diskState = classifyDiskState({ log, damage, missingSegment, copied, hasSnapshot }, options);
-  // Untrusted files need a new segment. So does a copy of an empty directory, or it would count as a copy forever.
+  // Untrusted files need a new segment. So does a copy of an empty directory, or it would count as a copy
+  // forever.
   const isTrusted = diskState !== "damaged" && diskState !== "restored" && copied === undefined;
   const durable = findDurableEnd(log, evidence.recorded);
   const isSynced = durable?.offset === log.readEnd?.endBytes;
@@ -184,7 +185,9 @@ export function openDirectory(
   };
 }
 
-/** Being readable does not make the last batch durable (`LastBatch`), so it counts only if it was recorded. */
+/**
+ * Being readable does not make the last batch durable (`LastBatch`), so it counts only if it was recorded.
+ */
 function findDurableEnd(
   { readEnd, lastBatch }: RecoveredLog,
   recorded: DurablePosition | undefined,

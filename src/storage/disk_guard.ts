@@ -37,7 +37,9 @@ export class DiskGuard {
     }
   }
 
-  /** Returns the error to throw: StorageBlockedError for a resource shortage, or else the recorded failure. */
+  /**
+   * Returns the error to throw: StorageBlockedError for a resource shortage, or else the recorded failure.
+   */
   failUnlessShortage(error: unknown): Error {
     return error instanceof FileSystemError && isShortage(error.code)
       ? new StorageBlockedError(error)
@@ -45,8 +47,8 @@ export class DiskGuard {
   }
 
   /**
-   * Runs a task that the node can do without, or returns undefined. Only an I/O error is fatal: a wrong `chmod` often
-   * hits all nodes simultaneously, and their open files still work.
+   * Runs a task that the node can do without, or returns undefined. Only an I/O error is fatal: a wrong
+   * `chmod` often hits all nodes simultaneously, and their open files still work.
    */
   *probe<Result>(task: DiskTask<Result>): DiskTask<Result | undefined> {
     this.requireUsable();

@@ -1,10 +1,10 @@
 /**
  * Storage code that runs with or without blocking.
  *
- * A serving node must never wait for its disk, while startup and offline commands have nothing else to do. To share
- * one implementation, storage operations are generators that yield each file system call: read `yield*` as `await`.
- * {@linkcode runSync} makes the calls directly, and {@linkcode runInBackground} hands them to the platform. Promises
- * would not do, because the simulator must decide when each call completes.
+ * A serving node must never wait for its disk, while startup and offline commands have nothing else to do. To
+ * share one implementation, storage operations are generators that yield each file system call: read `yield*`
+ * as `await`. {@linkcode runSync} makes the calls directly, and {@linkcode runInBackground} hands them to the
+ * platform. Promises would not do, because the simulator must decide when each call completes.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * A position up to which the log is known to be durable, and the line of text that stores one. `checkpoint` and `lock`
- * each hold such a line; `checkpoint.ts` explains why.
+ * A position up to which the log is known to be durable, and the line of text that stores one. `checkpoint`
+ * and `lock` each hold such a line; `checkpoint.ts` explains why.
  *
  * ```
  * <owner> <segment> <offset> <crc> <CRC-32 of the text before this field and its space>
@@ -14,11 +14,17 @@ import { crc32 } from "../../packraft/mod.ts";
 import { FILE_HEADER_BYTES } from "./file_header.ts";
 import { type DiskTask, io } from "./disk_task.ts";
 
-/** Lines are padded, so that overwriting one never resizes its file. That makes it a single atomic sector write. */
+/**
+ * Lines are padded, so that overwriting one never resizes its file. That makes it a single atomic sector
+ * write.
+ */
 const LINE_BYTES = 80;
 const CRC_BYTES = 4;
 
-/** The end of a record whose fsync succeeded. It is not a log index, because Raft may overwrite the entry at an index. */
+/**
+ * The end of a record whose fsync succeeded. It is not a log index, because Raft may overwrite the entry at
+ * an index.
+ */
 export interface DurablePosition {
   /** The segment's sequence number. */
   readonly segment: number;

@@ -5,8 +5,8 @@
  * A snapshot is stored and sent as a sequence of *pages* of at most {@linkcode MAX_PAGE_BYTES}. The state
  * machine produces them; storage checksums them and treats them as opaque.
  *
- * Tasks marked *exclusive* change the log or the set of published files, and must run one at a time. Others may
- * run concurrently with them, but only one at a time per writer, reader or receiver.
+ * Tasks marked *exclusive* change the log or the set of published files, and must run one at a time. Others
+ * may run concurrently with them, but only one at a time per writer, reader or receiver.
  *
  * @module
  */
@@ -114,11 +114,17 @@ export interface DurableStorage {
   append(persist: Persist): DiskTask;
   /** Makes all appended batches durable. Exclusive. @throws StorageIoError */
   sync(): DiskTask;
-  /** Prepares space in which later batches are cheaper to fsync, unless enough is left. Exclusive. @throws StorageIoError */
+  /**
+   * Prepares space in which later batches are cheaper to fsync, unless enough is left. Exclusive. @throws
+   * StorageIoError
+   */
   preallocate(): DiskTask;
   /** Reads the durable entries in (`after`, `upTo`]. */
   readEntries(after: number, upTo: number): DiskTask<EntriesRead>;
-  /** Starts a new segment if possible. Exclusive. Returns the index that a snapshot must cover to replace all earlier segments. */
+  /**
+   * Starts a new segment if possible. Exclusive. Returns the index that a snapshot must cover to replace all
+   * earlier segments.
+   */
   rotateLog(): DiskTask<number>;
   /** Sets the committed cluster uid for the headers of files created from now on. */
   setClusterUid(clusterUid: string): void;

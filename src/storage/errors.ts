@@ -111,7 +111,9 @@ const WRITE_BLOCK_REMEDIES = {
   noPermission: "make the directory writable for the node's user",
 };
 
-/** A resource is exhausted, or the files are moved or inaccessible. Nothing was written, so it can be retried. */
+/**
+ * A resource is exhausted, or the files are moved or inaccessible. Nothing was written, so it can be retried.
+ */
 export class StorageBlockedError extends StorageError {
   override readonly name = "StorageBlockedError";
   override readonly code = "noSpace";

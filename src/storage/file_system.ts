@@ -2,8 +2,8 @@
  * The file system interface that storage depends on. The platform implements it with `Deno`, and the
  * simulator in memory with fault injection.
  *
- * The methods block. A serving node therefore calls them only through a `DiskTask` (`disk_task.ts`), which the
- * platform runs off the event loop. Calls throw only {@linkcode FileSystemError}.
+ * The methods block. A serving node therefore calls them only through a `DiskTask` (`disk_task.ts`), which
+ * the platform runs off the event loop. Calls throw only {@linkcode FileSystemError}.
  *
  * @module
  */
@@ -98,8 +98,8 @@ export interface DirectoryLock {
   /** The last position that this or an earlier holder recorded (`lock_file.ts`). */
   readonly position: DurablePosition | undefined;
   /**
-   * Durably records a position, if it is later. If another call is running, leaves it to that one and returns early. A
-   * full disk is returned, not thrown: the log is valid without the record.
+   * Durably records a position, if it is later. If another call is running, leaves it to that one and returns
+   * early. A full disk is returned, not thrown: the log is valid without the record.
    */
   record(position: DurablePosition | undefined): DiskTask<FileSystemError | undefined>;
   /** Whether the lock file was replaced, usually together with its directory. */

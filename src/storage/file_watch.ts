@@ -1,10 +1,10 @@
 /**
- * Detects that a running node's files were removed, replaced or overwritten. Writes to an unlinked file still succeed,
- * but would be lost on restart.
+ * Detects that a running node's files were removed, replaced or overwritten. Writes to an unlinked file still
+ * succeed, but would be lost on restart.
  *
- * The check runs on a timer (`bookkeeper.ts`), while the log goes on writing. It therefore reads through a descriptor
- * of its own, since a seek on the log's would misplace a batch, and reads only durable records. A commit just looks at
- * the last result.
+ * The check runs on a timer (`bookkeeper.ts`), while the log goes on writing. It therefore reads through a
+ * descriptor of its own, since a seek on the log's would misplace a batch, and reads only durable records. A
+ * commit just looks at the last result.
  *
  * @module
  */
@@ -71,8 +71,8 @@ export class FileWatch {
   *#verify(segment: AppendFile, durable: DurablePosition): DiskTask<boolean> {
     if (!(yield* io(segment, "isInPlace"))) return false;
     const reader = this.#reader ??= yield* io(this.#context.fileSystem, "openRead", segment.path);
-    // If an older copy was written over the segment, the latest batches have landed intact behind the hole that it left.
-    // So look where the log ended last time.
+    // If an older copy was written over the segment, the latest batches have landed intact behind the hole
+    // that it left. So look where the log ended last time.
     const position = this.#previousEnd ?? durable;
     return yield* hasRecordAt(reader, position, isAfter(durable, position));
   }

@@ -1,10 +1,10 @@
 /**
- * The contents of a data directory's lock file: the holder's process id, or 0 after a clean shutdown, and a durable
- * position of the log (`durable_position.ts`). The lock itself is an operating system lock, released when the process
- * exits.
+ * The contents of a data directory's lock file: the holder's process id, or 0 after a clean shutdown, and a
+ * durable position of the log (`durable_position.ts`). The lock itself is an operating system lock, released
+ * when the process exits.
  *
- * The file is only ever overwritten in place, which works on most full disks. See `checkpoint.ts` for what the position
- * is used for.
+ * The file is only ever overwritten in place, which works on most full disks. See `checkpoint.ts` for what
+ * the position is used for.
  *
  * @module
  */
@@ -56,7 +56,8 @@ export class LockFileWriter {
   /** See `DirectoryLock.record`. */
   *record(position: DurablePosition | undefined): DiskTask<FileSystemError | undefined> {
     if (!isAfter(position, this.#pending ?? this.position)) return undefined;
-    // A rotation and a failed checkpoint can get here together. They share one descriptor, so the first writes for both.
+    // A rotation and a failed checkpoint can get here together. They share one descriptor, so the first
+    // writes for both.
     const isRunning = this.#pending !== undefined;
     this.#pending = position;
     if (isRunning) return undefined;

@@ -1,10 +1,10 @@
 /**
- * Durable storage: the data directory, the write-ahead log and snapshots. `docs/internals/design/storage.md` explains
- * the design.
+ * Durable storage: the data directory, the write-ahead log and snapshots. `docs/internals/design/storage.md`
+ * explains the design.
  *
- * Start with `durable_storage.ts`, which is all that the replica sees. `data_directory.ts` implements it with the log
- * (`wal/write_ahead_log.ts`) and the snapshots (`snapshot/snapshot_files.ts`). `directory_opening.ts` recovers them at
- * startup, and `checkpoint.ts` decides whether they can be trusted.
+ * Start with `durable_storage.ts`, which is all that the replica sees. `data_directory.ts` implements it with
+ * the log (`wal/write_ahead_log.ts`) and the snapshots (`snapshot/snapshot_files.ts`). `directory_opening.ts`
+ * recovers them at startup, and `checkpoint.ts` decides whether they can be trusted.
  *
  * @module
  */

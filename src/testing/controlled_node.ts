@@ -67,7 +67,8 @@ export async function spawnNode(
 async function findProgram(): Promise<[deno: string, ...args: string[]]> {
   const url: string | undefined = import.meta.url; // undefined in CommonJS
   if (url?.endsWith(".ts")) {
-    // A checkout has its own lock file, which saves asking the registry. Otherwise the application's must not change.
+    // A checkout has its own lock file, which saves asking the registry. Otherwise the application's must not
+    // change.
     const flags = url.startsWith("file:") ? [] : ["--no-lock"];
     return [Deno.execPath(), ...flags, new URL("../node/deno/test_node.ts", url).href];
   }

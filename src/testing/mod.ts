@@ -1,6 +1,6 @@
 /**
- * What applications' tests use: temporary clusters, and a conformance kit for state machines (`conformance/`).
- * This module is the part that also runs on Node. See {@linkcode startTestCluster}.
+ * What applications' tests use: temporary clusters, and a conformance kit for state machines
+ * (`conformance/`). This module is the part that also runs on Node. See {@linkcode startTestCluster}.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Launches a node as a child process, signals it and reads its output. The demos, test clusters, chaos tests and
- * benchmarks all start their nodes here.
+ * Launches a node as a child process, signals it and reads its output. The demos, test clusters, chaos tests
+ * and benchmarks all start their nodes here.
  *
  * @module
  */
@@ -114,8 +114,8 @@ export class NodeProcess {
 }
 
 /**
- * Returns the current runtime's way to start a process. Deno has `node:child_process` too, but that needs permission
- * to read the whole environment, which the CLI lacks.
+ * Returns the current runtime's way to start a process. Deno has `node:child_process` too, but that needs
+ * permission to read the whole environment, which the CLI lacks.
  */
 export async function loadSpawn(): Promise<Spawn> {
   if ("Deno" in globalThis) return spawnOnDeno;

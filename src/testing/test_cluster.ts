@@ -51,8 +51,8 @@ export interface TestCluster extends AsyncDisposable {
   /** Starts a node from its data, killing it first if it is running. Resolves when it is listening. */
   restart(id: number): Promise<void>;
   /**
-   * Drops Raft messages between groups of nodes, replacing any earlier partition. Unlisted nodes form one more
-   * group, so `partition([1])` isolates node 1. Clients can still reach every node.
+   * Drops Raft messages between groups of nodes, replacing any earlier partition. Unlisted nodes form one
+   * more group, so `partition([1])` isolates node 1. Clients can still reach every node.
    */
   partition(...groups: readonly (readonly number[])[]): Promise<void>;
   /** Removes the partition. Killed nodes stay down. */

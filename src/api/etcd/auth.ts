@@ -1,5 +1,6 @@
 /**
- * The read-only part of the Auth service. Clients use it to check their connection, so it needs no particular role.
+ * The read-only part of the Auth service. Clients use it to check their connection, so it needs no particular
+ * role.
  *
  * @module
  */

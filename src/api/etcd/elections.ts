@@ -1,6 +1,6 @@
 /**
- * The Lock and Election services. `Elections` implements the semantics. Calls that wait are served as streams, so they
- * count as watches and have no timeout of their own.
+ * The Lock and Election services. `Elections` implements the semantics. Calls that wait are served as
+ * streams, so they count as watches and have no timeout of their own.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * gRPC statuses. Clients compare whole messages, so an error that etcd also has gets exactly etcd's text. All others
- * start with "drafty:".
+ * gRPC statuses. Clients compare whole messages, so an error that etcd also has gets exactly etcd's text. All
+ * others start with "drafty:".
  *
  * @module
  */
@@ -50,7 +50,8 @@ const ETCD_ERRORS = {
   forbidden: ["PermissionDenied", "permission denied"],
   notLeaseOwner: ["PermissionDenied", "permission denied"],
   noLeader: ["Unavailable", "no leader"],
-  // grpc-go's text for a call that was never sent. After any other, etcd's client does not retry a Txn elsewhere.
+  // grpc-go's text for a call that was never sent. After any other, etcd's client does not retry a Txn
+  // elsewhere.
   cannotServe: ["Unavailable", "there is no connection available", ""],
   clientClosed: ["Unavailable", "server stopped"],
   timeout: ["Unavailable", "request timed out"],

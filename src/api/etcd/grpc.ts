@@ -1,6 +1,6 @@
 /**
- * gRPC. A message is a compression flag (1 byte), its length (4 bytes, big-endian) and its protobuf encoding. The status
- * of a call is in its trailers.
+ * gRPC. A message is a compression flag (1 byte), its length (4 bytes, big-endian) and its protobuf encoding.
+ * The status of a call is in its trailers.
  *
  * @module
  */
@@ -108,8 +108,9 @@ function formatStatus({ code, message }: GrpcError): Fields {
   };
 }
 
-// The library cannot embed encoded items, and copies a value once per level of nesting. This encoder knows only the
-// types in etcd.proto. A length precedes its message, so the first pass lists the varints and byte strings to write.
+// The library cannot embed encoded items, and copies a value once per level of nesting. This encoder knows
+// only the types in etcd.proto. A length precedes its message, so the first pass lists the varints and byte
+// strings to write.
 const tokens: (number | Uint8Array | Encoded | Deferred)[] = [];
 let tokenCount = 0;
 

@@ -1,6 +1,6 @@
 /**
- * gRPC's health service. It needs no credentials and, as in etcd, reports liveness: a node without a quorum still
- * serves watches and serializable reads.
+ * gRPC's health service. It needs no credentials and, as in etcd, reports liveness: a node without a quorum
+ * still serves watches and serializable reads.
  *
  * @module
  */

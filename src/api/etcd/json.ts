@@ -1,6 +1,6 @@
 /**
- * etcd's JSON gateway: protobuf's JSON mapping with the original field names. A stream is a sequence of objects, and each
- * response in it is wrapped in `result` or `error`.
+ * etcd's JSON gateway: protobuf's JSON mapping with the original field names. A stream is a sequence of
+ * objects, and each response in it is wrapped in `result` or `error`.
  *
  * @module
  */

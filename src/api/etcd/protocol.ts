@@ -16,7 +16,10 @@ export const MAX_DEPTH = 400;
 /** Encoded items are copied into a message up to this size. */
 export const MAX_COPIED_BYTES = 96 * 1024;
 
-/** The fields of a message by their local names. A 64-bit integer may be a number, and any item may be `Encoded` or `Deferred`. */
+/**
+ * The fields of a message by their local names. A 64-bit integer may be a number, and any item may be
+ * `Encoded` or `Deferred`.
+ */
 export type Init = Readonly<Record<string, unknown>>;
 
 /** One or more items of a field, in their final form. */

@@ -46,7 +46,10 @@ export interface Outgoing {
 }
 
 export class MessageStream<Input extends DescMessage> {
-  /** Called while the connection can send. "paused" asks for another call; after undefined, call `wake` for one. */
+  /**
+   * Called while the connection can send. "paused" asks for another call; after undefined, call `wake` for
+   * one.
+   */
   take: () => Outgoing | "paused" | undefined = () => undefined;
   onEnd = () => {};
   readonly report: (error: unknown) => GrpcError;
@@ -220,7 +223,10 @@ export class MessageStream<Input extends DescMessage> {
     return end?.chunk ? { value: end.chunk } : { done: true, value: undefined };
   }
 
-  /** A failure truncates the message, so that no client takes it for a whole revision. They resume on a new stream. */
+  /**
+   * A failure truncates the message, so that no client takes it for a whole revision. They resume on a new
+   * stream.
+   */
   async #readDeferred(items: Deferred): Promise<Uint8Array | undefined> {
     try {
       if (!this.#isReserved && items.bufferBytes > FREE_BYTES) {

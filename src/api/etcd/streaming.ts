@@ -112,8 +112,8 @@ export class StreamedResponse implements HttpResponse {
   }
 
   /**
-   * gRPC's clients ignore the status after a truncated message, and report an internal error. They discard a complete
-   * one if its status is an error. JSON has no trailers, so its response is reset.
+   * gRPC's clients ignore the status after a truncated message, and report an internal error. They discard a
+   * complete one if its status is an error. JSON has no trailers, so its response is reset.
    */
   #fail(error: unknown, missingBytes: number): undefined {
     const protocol = this.#protocol;

@@ -1,6 +1,6 @@
 /**
- * Audits the HTTP port. The client port also audits the requests that are passed on to it, but only this side knows
- * the caller's address.
+ * Audits the HTTP port. The client port also audits the requests that are passed on to it, but only this side
+ * knows the caller's address.
  *
  * @module
  */

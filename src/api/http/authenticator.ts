@@ -1,6 +1,6 @@
 /**
- * Authenticates HTTP requests by token or client certificate. If the cluster has no tokens, local requests have
- * full access, and remote ones are accepted only in insecure mode.
+ * Authenticates HTTP requests by token or client certificate. If the cluster has no tokens, local requests
+ * have full access, and remote ones are accepted only in insecure mode.
  *
  * @module
  */
@@ -38,8 +38,8 @@ export function getCredentials({ headers, path, connection: { certificate } }: A
 }
 
 /**
- * etcd's clients send a token without a scheme. Over gRPC, most put it in the `token` field, and those for Erlang, Rust
- * and .NET in `authorization`. The JSON gateway has only the latter.
+ * etcd's clients send a token without a scheme. Over gRPC, most put it in the `token` field, and those for
+ * Erlang, Rust and .NET in `authorization`. The JSON gateway has only the latter.
  */
 function findBareToken(headers: AuthRequest["headers"], path: string): string | undefined {
   const authorization = headers.get("authorization");
@@ -76,8 +76,8 @@ export class HttpAuthenticator {
 }
 
 /**
- * Checking the authority prevents DNS rebinding. A website that resolves its own name to this host becomes same-origin
- * with the node, but its requests still carry the website's name.
+ * Checking the authority prevents DNS rebinding. A website that resolves its own name to this host becomes
+ * same-origin with the node, but its requests still carry the website's name.
  */
 function isLocal({ headers, authority, connection }: AuthRequest): boolean {
   return isLoopback(connection.peerHost) && !isFromProxy(headers) && LOOPBACK_HOSTS.test(authority);
@@ -88,8 +88,8 @@ export function isFromProxy(headers: AuthRequest["headers"]): boolean {
 }
 
 /**
- * Whether a page of another origin could have made a browser send this request (CSRF). Reads count too: such a page
- * cannot see a response, but its timing reveals which keys exist.
+ * Whether a page of another origin could have made a browser send this request (CSRF). Reads count too: such
+ * a page cannot see a response, but its timing reveals which keys exist.
  */
 export function mayBeForged(header: (name: string) => string | undefined): boolean {
   // Across origins these need a CORS preflight, which nodes never approve.
@@ -98,8 +98,8 @@ export function mayBeForged(header: (name: string) => string | undefined): boole
   }
   const site = header("sec-fetch-site");
   if (site !== undefined) return site !== "same-origin" && site !== "none";
-  // On plain HTTP to hosts other than localhost, a browser's GET has neither Sec-Fetch-Site nor Origin. It still has
-  // the User-Agent, which a page cannot change without a preflight.
+  // On plain HTTP to hosts other than localhost, a browser's GET has neither Sec-Fetch-Site nor Origin. It
+  // still has the User-Agent, which a page cannot change without a preflight.
   return header("origin") !== undefined || header("user-agent")?.startsWith("Mozilla/") === true;
 }
 

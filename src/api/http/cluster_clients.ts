@@ -28,7 +28,9 @@ export class ClusterClients {
     return client;
   }
 
-  /** Makes a change that is not retried for a caller that has gone, by the same rules as a write (`Presence`). */
+  /**
+   * Makes a change that is not retried for a caller that has gone, by the same rules as a write (`Presence`).
+   */
   async change<Result>(
     { credentials, store }: HttpCaller,
     presence: HttpPresence,

@@ -1,5 +1,6 @@
 /**
- * Serves the API's operations under the gateways' shared limits. No other module of the API knows the transport.
+ * Serves the API's operations under the gateways' shared limits. No other module of the API knows the
+ * transport.
  *
  * @module
  */
@@ -187,7 +188,10 @@ function findOperation(operations: readonly Operation[], method: string, path: s
   throw new HttpError("badMethod", `method ${method} is not allowed; this path accepts ${allow}`, { allow });
 }
 
-/** Returns the values of a template's parameters, if the path matches it. They may contain slashes, as keys do. */
+/**
+ * Returns the values of a template's parameters, if the path matches it. They may contain slashes, as keys
+ * do.
+ */
 function matchPath(template: string, path: string): string[] | undefined {
   const start = template.indexOf("{");
   if (start < 0) return path === template ? [] : undefined;

@@ -1,5 +1,6 @@
 /**
- * Describes the API: an OpenAPI document for programs, and an index for a person who tries the port with curl.
+ * Describes the API: an OpenAPI document for programs, and an index for a person who tries the port with
+ * curl.
  *
  * @module
  */

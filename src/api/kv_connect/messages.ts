@@ -1,9 +1,9 @@
 /**
  * Encodes and decodes KV Connect's protobuf messages.
  *
- * A request body can hold a million empty list elements. Decoding it in one call would take hundreds of megabytes and
- * block the event loop for a second. So lists are decoded element by element, stopping one past the limit, which is
- * enough for `limits.ts` to reject the request.
+ * A request body can hold a million empty list elements. Decoding it in one call would take hundreds of
+ * megabytes and block the event loop for a second. So lists are decoded element by element, stopping one past
+ * the limit, which is enough for `limits.ts` to reject the request.
  *
  * @module
  */
@@ -56,7 +56,10 @@ export const FRAME_LENGTH_BYTES = 4;
 
 /** Skip fields from newer protocol versions. */
 const READ_OPTIONS = { readUnknownFields: false };
-/** The most fields of a list element, and the most unknown fields of a request. A valid element has at most 23. */
+/**
+ * The most fields of a list element, and the most unknown fields of a request. A valid element has at
+ * most 23.
+ */
 const MAX_FIELDS = 64;
 const MAX_FIELD_HEADER_BYTES = 6;
 /** The encoding and the versionstamp of a `KvEntry`, with their headers. */
@@ -109,8 +112,8 @@ export const READ_OUTPUT_END = encode(SnapshotReadOutputSchema, {
 });
 
 /**
- * Encodes the ranges of a `SnapshotReadOutput` page by page, which the library cannot. Each range starts with its length,
- * so every page must be measured before the first is encoded.
+ * Encodes the ranges of a `SnapshotReadOutput` page by page, which the library cannot. Each range starts with
+ * its length, so every page must be measured before the first is encoded.
  */
 export class RangeEncoder {
   readonly #rangeBytes: number[] = [];

@@ -79,8 +79,8 @@ export class Watches {
 }
 
 /**
- * The response body of one client. Its cursor is only a signal to read the keys again. That fails on a partitioned node,
- * so that the client can reconnect to another.
+ * The response body of one client. Its cursor is only a signal to read the keys again. That fails on a
+ * partitioned node, so that the client can reconnect to another.
  */
 class WatchBody implements WatchEncoder<Uint8Array | number> {
   readonly #name: string;
@@ -104,7 +104,10 @@ class WatchBody implements WatchEncoder<Uint8Array | number> {
     this.#watch.close();
   }
 
-  /** Resolves to undefined at the end. If it rejects, the client reopens the watch and receives the error then. */
+  /**
+   * Resolves to undefined at the end. If it rejects, the client reopens the watch and receives the error
+   * then.
+   */
   async nextFrame(): Promise<Uint8Array | undefined> {
     for (;;) {
       try {

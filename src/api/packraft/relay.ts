@@ -1,8 +1,8 @@
 /**
  * Forwards a client's connection to another node, for a client that cannot reach that node itself.
  *
- * The relay copies bytes without decoding or retrying them. Sessions, authorization and backpressure therefore
- * work end to end for every kind of request, and a failure looks like any other broken connection.
+ * The relay copies bytes without decoding or retrying them. Sessions, authorization and backpressure
+ * therefore work end to end for every kind of request, and a failure looks like any other broken connection.
  *
  * @module
  */
@@ -12,7 +12,9 @@ import type { ByteStream, Platform } from "../../runtime/mod.ts";
 import { checkPeerIdentity, Connection, type Session, type TrustConfig } from "../../net/mod.ts";
 import { cannotForward, encodeResponse } from "./client_rejections.ts";
 
-/** Covers the TCP and TLS handshakes on a slow link, and expires before the client gives up on the forwarding. */
+/**
+ * Covers the TCP and TLS handshakes on a slow link, and expires before the client gives up on the forwarding.
+ */
 const CONNECT_TIMEOUT_MS = 1_500;
 
 export interface RelayOptions {

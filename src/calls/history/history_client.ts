@@ -48,7 +48,9 @@ export class HistoryClient {
     return report && decodeResult(HISTORY_REPORT, report);
   }
 
-  /** Enables history or changes its retention. `false` disables and discards it, and keeps the current keys. */
+  /**
+   * Enables history or changes its retention. `false` disables and discards it, and keeps the current keys.
+   */
   async configure(retention: Retention | false, options?: CallOptions): Promise<void> {
     const setting = {
       database: this.#database,

@@ -25,8 +25,9 @@ export type PointInTime = string | { readonly revision: number };
 /** Options for `client.get()` and `client.count()`. */
 export interface GetOptions extends ReadOptions {
   /**
-   * Reads the state just after this version or revision. Throws `CompactedError` if the history does not reach back that
-   * far, and otherwise a `RejectedError` with the reason "noHistory" or "futureRevision". A past TTL is reported as `expiresAt`.
+   * Reads the state just after this version or revision. Throws `CompactedError` if the history does not
+   * reach back that far, and otherwise a `RejectedError` with the reason "noHistory" or "futureRevision". A
+   * past TTL is reported as `expiresAt`.
    */
   readonly at?: PointInTime | undefined;
 }

@@ -1,5 +1,6 @@
 /**
- * The requests and responses of history reads. They mirror etcd's v3 API, and omitted fields have protobuf's defaults.
+ * The requests and responses of history reads. They mirror etcd's v3 API, and omitted fields have protobuf's
+ * defaults.
  *
  * @module
  */

@@ -12,8 +12,9 @@ import { type QueueClock, type QueuedWrite, WriteQueue } from "./write_queue.ts"
 /** The maximum distance between the newest sequence number and the contiguous finished prefix. */
 const MAX_SPAN = 1_024;
 /**
- * The bytes in flight are limited to about one second of throughput, within these bounds. Beyond that, only urgent writes
- * start. Reads and lease renewals share the connection, and would time out behind a longer backlog.
+ * The bytes in flight are limited to about one second of throughput, within these bounds. Beyond that, only
+ * urgent writes start. Reads and lease renewals share the connection, and would time out behind a longer
+ * backlog.
  */
 const MIN_BYTES = 4 * 1024 * 1024;
 const MAX_BYTES = 16 * 1024 * 1024;

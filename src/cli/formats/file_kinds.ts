@@ -1,5 +1,6 @@
 /**
- * Recognizes files by their first bytes, so that a command that is given the wrong kind can name the right command.
+ * Recognizes files by their first bytes, so that a command that is given the wrong kind can name the right
+ * command.
  *
  * @module
  */
@@ -38,7 +39,8 @@ export type FileKind = keyof typeof FILE_KINDS;
 export function checkFileKind(path: string, accepted: readonly FileKind[]): FileKind | undefined {
   const start = new Uint8Array(START_BYTES);
   try {
-    if (path === "-" || !Deno.statSync(path).isFile) return undefined; // reading a pipe would consume its data
+    // Reading a pipe would consume its data.
+    if (path === "-" || !Deno.statSync(path).isFile) return undefined;
     using file = Deno.openSync(path);
     file.readSync(start);
   } catch {

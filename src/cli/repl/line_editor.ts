@@ -115,8 +115,8 @@ export class LineEditor implements Disposable {
   }
 
   /**
-   * Reads one line without its newline. Resolves to undefined on EOF (Ctrl-D or a hangup). At a `confirmation`, Ctrl-D
-   * gives an empty line instead, and the editor stays open.
+   * Reads one line without its newline. Resolves to undefined on EOF (Ctrl-D or a hangup). At a
+   * `confirmation`, Ctrl-D gives an empty line instead, and the editor stays open.
    */
   read(prompt: string, { confirmation = false } = {}): Promise<string | undefined> {
     this.#isConfirmation = confirmation;

@@ -181,8 +181,8 @@ function parseLine(line: string): Word[] {
 }
 
 /**
- * `set` joins several words into its value. Their quotes and spaces are part of it, as in `set u {"name": "Ada"}`, so the
- * value is taken from the line itself.
+ * `set` joins several words into its value. Their quotes and spaces are part of it, as in
+ * `set u {"name": "Ada"}`, so the value is taken from the line itself.
  */
 function keepTypedValue(invocation: Invocation, line: string, typed: readonly Word[]): Invocation {
   const [key = "", ...parts] = invocation.words;

@@ -102,7 +102,10 @@ function withoutBreaks(json: string): string {
   return json.replaceAll("\n", "");
 }
 
-/** An error includes the command's output if that is complete JSON, such as the status of a leaderless cluster. */
+/**
+ * An error includes the command's output if that is complete JSON, such as the status of a leaderless
+ * cluster.
+ */
 function parseOutput(chunks: readonly string[]): unknown {
   try {
     return JSON.parse(chunks.join(""));

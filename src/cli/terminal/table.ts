@@ -65,7 +65,9 @@ export function colourize(
   return useColour && style !== undefined ? `\x1b[${CODES[style]}m${text}\x1b[0m` : text;
 }
 
-/** In terminal columns. The `string-width` package would load Unicode data at startup, even for ASCII tables. */
+/**
+ * In terminal columns. The `string-width` package would load Unicode data at startup, even for ASCII tables.
+ */
 function displayWidth(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;
   let width = 0;

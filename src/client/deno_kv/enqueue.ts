@@ -11,7 +11,9 @@ import type { KvEnqueueOptions } from "./types.ts";
 
 const MAX_INTERVALS = 5;
 
-/** Returns a function that builds the mutation, because Deno reports invalid keys and sizes only on commit. */
+/**
+ * Returns a function that builds the mutation, because Deno reports invalid keys and sizes only on commit.
+ */
 export function prepareEnqueue(message: unknown, options?: KvEnqueueOptions): () => Mutation {
   validateKvOptions("enqueue()", options, ["delay", "keysIfUndelivered", "backoffSchedule"]);
   const { delay = 0, backoffSchedule, keysIfUndelivered } = options ?? {};

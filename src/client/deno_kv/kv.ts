@@ -185,7 +185,8 @@ export class Kv implements Disposable {
   }
 
   /**
-   * Adds a message to the database's queue, for at-least-once delivery to a `listenQueue` handler in any process.
+   * Adds a message to the database's queue, for at-least-once delivery to a `listenQueue` handler in any
+   * process.
    *
    * @example
    * ```ts ignore
@@ -197,7 +198,8 @@ export class Kv implements Disposable {
   }
 
   /**
-   * Handles up to 100 messages concurrently, until the database is closed. A message is retried if its handler throws.
+   * Handles up to 100 messages concurrently, until the database is closed. A message is retried if its
+   * handler throws.
    *
    * @example
    * ```ts ignore

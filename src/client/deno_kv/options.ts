@@ -6,8 +6,8 @@
 import { describeType, suggestOption } from "../../calls/mod.ts";
 
 /**
- * Rejects options that look like a misspelling, an expiry or a condition. Other unknown options are ignored, as Deno
- * does, because libraries built on `Deno.Kv` pass their own option objects through.
+ * Rejects options that look like a misspelling, an expiry or a condition. Other unknown options are ignored,
+ * as Deno does, because libraries built on `Deno.Kv` pass their own option objects through.
  */
 export function validateKvOptions(call: string, options: unknown, known: readonly string[]): void {
   if (options === undefined || options === null) return;

@@ -1,6 +1,7 @@
 /**
- * Records the latest failure per server, to explain timeouts, and how long an outage has lasted. It is shared by all of a client's requests,
- * because most only wait while one searches for the leader. A request's error omits failures that predate it.
+ * Records the latest failure per server, to explain timeouts, and how long an outage has lasted. It is shared
+ * by all of a client's requests, because most only wait while one searches for the leader. A request's error
+ * omits failures that predate it.
  *
  * @module
  */
@@ -86,7 +87,8 @@ export class AttemptErrors {
     if (recent.size === 0) return undefined;
     const failures = [...recent.values()];
     const causes = failures.map(identifyCause);
-    // Until their election timeout, followers redirect to a dead leader and fail to forward to it. Say so just once.
+    // Until their election timeout, followers redirect to a dead leader and fail to forward to it. Say so
+    // just once.
     const leader = failures.findLast(({ kind }) => kind === "redirected" || kind === "noLeader")?.leader;
     const atLeader = leader && recent.get(leader.address);
     const isLeaderReached = failures.some(({ kind }) =>

@@ -17,8 +17,8 @@ export interface CallLimits {
 }
 
 /**
- * The time shared by the calls of one synchronous run, which advances until the run ends. No response can arrive while
- * a loop is issuing 100,000 writes, so the timeouts of all of them start with the last one.
+ * The time shared by the calls of one synchronous run, which advances until the run ends. No response can
+ * arrive while a loop is issuing 100,000 writes, so the timeouts of all of them start with the last one.
  */
 export interface BurstTime {
   nowMs: number;
@@ -48,8 +48,8 @@ const CALL_START = Symbol("call start");
 type RequestOptions = CallOptions & { readonly [CALL_START]?: BurstTime };
 
 /**
- * The options for the requests of a call that sends several in a row, such as a purge. The call's own `timeoutMs` then
- * bounds them together. Without one, each gets the client's default.
+ * The options for the requests of a call that sends several in a row, such as a purge. The call's own
+ * `timeoutMs` then bounds them together. Without one, each gets the client's default.
  */
 export function shareTimeout(nowMs: number, { timeoutMs, signal }: CallOptions = {}): RequestOptions {
   return timeoutMs === undefined ? { signal } : { timeoutMs, signal, [CALL_START]: { nowMs } };

@@ -1,6 +1,7 @@
 /**
- * Decides whether to follow a redirect directly or to have the redirecting node forward the connection. Behind a
- * tunnel or load balancer, the leader's advertised address is unreachable or belongs to something else.
+ * Decides whether to follow a redirect directly or to have the redirecting node forward the connection.
+ * Behind a tunnel or load balancer, the leader's advertised address is unreachable or belongs to something
+ * else.
  *
  * @module
  */
@@ -11,8 +12,8 @@ import type { Attempt } from "./retry_policy.ts";
 import { NO_DEADLINE, type Servers } from "./servers.ts";
 
 /**
- * A known address that fails has usually crashed, and forwarding to it would only add load during the election.
- * It must keep failing for this long.
+ * A known address that fails has usually crashed, and forwarding to it would only add load during the
+ * election. It must keep failing for this long.
  */
 const FAILOVER_GRACE_MS = 1_000;
 /** The minimum interval between attempts to find a better route. */

@@ -1,19 +1,20 @@
 /**
  * Chooses the server for a read that any node can serve.
  *
- * With a node in each of three zones, a random choice sends two reads in three to another zone. Always choosing the
- * quickest node would be as bad within one zone: all reads would go to whichever happened to win. So reads are spread
- * over all servers but those that are clearly farther or slower than another.
+ * With a node in each of three zones, a random choice sends two reads in three to another zone. Always
+ * choosing the quickest node would be as bad within one zone: all reads would go to whichever happened to
+ * win. So reads are spread over all servers but those that are clearly farther or slower than another.
  *
- * A read says little about distance, because it includes the node's own round trip to the leader. Pings are timed
- * instead. They are sent only along with reads, so an idle client sends none.
+ * A read says little about distance, because it includes the node's own round trip to the leader. Pings are
+ * timed instead. They are sent only along with reads, so an idle client sends none.
  *
- * A server is skipped if its best case is clearly worse than what another takes now. Suppose that three servers once
- * responded in 0.2 ms, and under load now take 1, 10 and 15 ms. None is skipped, since any of them could be the quickest.
- * One that has never responded in less than 40 ms is skipped.
+ * A server is skipped if its best case is clearly worse than what another takes now. Suppose that three
+ * servers once responded in 0.2 ms, and under load now take 1, 10 and 15 ms. None is skipped, since any of
+ * them could be the quickest. One that has never responded in less than 40 ms is skipped.
  *
- * A node can also answer pings quickly and still serve reads badly, because it lags or has no leader. Preferring it
- * would then make every read slow. So reads go to the farther servers for a while if the nearer ones keep failing them.
+ * A node can also answer pings quickly and still serve reads badly, because it lags or has no leader.
+ * Preferring it would then make every read slow. So reads go to the farther servers for a while if the nearer
+ * ones keep failing them.
  *
  * @module
  */
@@ -22,7 +23,10 @@ import type { ServerAddress } from "../transport/platform.ts";
 import { NO_DEADLINE, type Servers } from "./servers.ts";
 
 const PING_INTERVAL_MS = 1_000;
-/** The shortest of this many pings is the current response time. One alone may have met a pause, or a new connection. */
+/**
+ * The shortest of this many pings is the current response time. One alone may have met a pause, or a new
+ * connection.
+ */
 const RECENT_PING_COUNT = 3;
 /** The shortest of this many is the distance, which load does not inflate. */
 const KEPT_PING_COUNT = 30;
@@ -31,7 +35,10 @@ const TOLERATED_DELAY_MS = 25;
 /** A server is clearly worse than another if it takes this many times as long, plus the margin. */
 const CLEAR_FACTOR = 2;
 const CLEAR_MARGIN_MS = 0.5;
-/** A read is late if it takes this many round trips to the farthest server, plus the margin. It needs at most three. */
+/**
+ * A read is late if it takes this many round trips to the farthest server, plus the margin. It needs at most
+ * three.
+ */
 const LATE_READ_ROUND_TRIPS = 3;
 const LATE_READ_MARGIN_MS = 100;
 /** After this many late or failed reads in a row, a server is not preferred for `AVOID_MS`. */
@@ -73,7 +80,9 @@ class ServerTimes {
 export class NearestServers {
   readonly #servers: Servers;
   readonly #platform: Pick<EventPlatform, "now" | "random">;
-  /** Only the servers that have been chosen before, so that a client which reads once needs one connection. */
+  /**
+   * Only the servers that have been chosen before, so that a client which reads once needs one connection.
+   */
   readonly #times = new Map<ServerAddress, ServerTimes>();
 
   constructor(servers: Servers, platform: Pick<EventPlatform, "now" | "random">) {

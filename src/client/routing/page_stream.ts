@@ -1,6 +1,6 @@
 /**
- * Iterates over a streamed response. It is not an async generator, because each generator that a watch event passes
- * through costs it several promises.
+ * Iterates over a streamed response. It is not an async generator, because each generator that a watch event
+ * passes through costs it several promises.
  *
  * @module
  */

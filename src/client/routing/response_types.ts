@@ -29,7 +29,10 @@ const RESPONSE_TYPES: Readonly<Record<ClientRequest["type"], ClientResponse["typ
   ConsoleRequest: "ConsoleResponse",
 };
 
-/** Any node serves a "local" request by itself. A read goes to the leader, unless it has a `mode` that says otherwise. */
+/**
+ * Any node serves a "local" request by itself. A read goes to the leader, unless it has a `mode` that says
+ * otherwise.
+ */
 const REQUEST_KINDS: Readonly<Record<ClientRequest["type"], "local" | "read" | "write">> = {
   HelloRequest: "local",
   ForwardRequest: "local",

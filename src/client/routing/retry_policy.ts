@@ -106,7 +106,8 @@ export class RetryPolicy {
 
   /**
    * @param servers the configured servers; at least one
-   * @param outageMs how long the client's earlier requests have been failing, so that each does not restart the backoff
+   * @param outageMs how long the client's earlier requests have been failing, so that each does not restart
+   * the backoff
    */
   constructor(
     isWrite: boolean,

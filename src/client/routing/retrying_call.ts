@@ -138,7 +138,8 @@ export class RetryingCall {
     const { request, pages, handler } = this.#call;
     const attempt = this.#shared.forwarding.review(server, toAttempt(request, outcome));
     if (pages?.hasStarted === true && !isFinal(request, outcome)) {
-      if (isUnresponsive(attempt)) this.#updateRouting(server, attempt, false); // so that a watch resumes elsewhere
+      // So that a watch resumes elsewhere.
+      if (isUnresponsive(attempt)) this.#updateRouting(server, attempt, false);
       throw this.#shared.servers.isClosed ? clientClosed() : interruptedError(server, request, outcome);
     }
     if (isUnresponsive(attempt) || isSlow(attempt)) this.#timeoutCount++;
@@ -171,7 +172,8 @@ export class RetryingCall {
     const { platform, servers, onRedirect } = this.#shared;
     const follow = () => {
       if (!servers.isTrusted(address)) {
-        // Usually transient: the redirecting node has died, or the membership is changing. Retry at the other servers.
+        // Usually transient: the redirecting node has died, or the membership is changing. Retry at the other
+        // servers.
         const reason = `not contacted because ${
           formatServerAddress(source)
         } did not confirm that it is a member`;

@@ -19,7 +19,9 @@ import { NO_DEADLINE, type Servers } from "./servers.ts";
 
 /** The delay before an unresponsive server is probed again. */
 const PING_AFTER_MS = 1_000;
-/** Longer for a follower that delays reads, because it responds to the ping whether or not it has caught up. */
+/**
+ * Longer for a follower that delays reads, because it responds to the ping whether or not it has caught up.
+ */
 const LAGGING_PING_AFTER_MS = 10_000;
 
 interface UnresponsiveServer {

@@ -27,7 +27,10 @@ export class Servers {
   readonly #connections = new Map<string, Connection>();
   /** The connections that serve one request each. */
   readonly #oneShots = new Set<Connection>();
-  /** Per server, a one-shot connection whose request gave up before it was open. The next such request takes it over. */
+  /**
+   * Per server, a one-shot connection whose request gave up before it was open. The next such request takes
+   * it over.
+   */
   readonly #spares = new Map<string, Connection>();
   /** How long the latest one-shot connection took to open. With slow DNS, each one needs that time again. */
   #oneShotConnectMs = 0;
@@ -199,8 +202,8 @@ export class Servers {
   }
 
   /**
-   * A NAT or firewall that has dropped one idle connection has usually dropped them all. A call that fails over would
-   * wait a second at each of them, whereas reconnecting takes a few round trips.
+   * A NAT or firewall that has dropped one idle connection has usually dropped them all. A call that fails
+   * over would wait a second at each of them, whereas reconnecting takes a few round trips.
    */
   #closeDormant(): void {
     for (const connection of this.#connections.values()) {

@@ -4,11 +4,12 @@
  * A pending write is a single object. By the time its response arrives it has left the CPU cache, so every
  * closure on the way to its promise would cost another cache miss.
  *
- * A write has one of three deadlines. If the call has its own `timeoutMs`, it has a **fixed deadline**, which nothing
- * moves. Otherwise the client's default timeout applies, and restarts with progress so that a bulk load does not time
- * out behind itself. While the write waits for the session window, its **queue deadline** restarts whenever any write
- * is acknowledged (`Writer.acknowledgedMs`). Once it is sent, its **in-flight deadline** restarts only when the oldest
- * pending write is acknowledged (`Writer.progressMs`), or later writes would keep a stuck one from ever timing out.
+ * A write has one of three deadlines. If the call has its own `timeoutMs`, it has a **fixed deadline**, which
+ * nothing moves. Otherwise the client's default timeout applies, and restarts with progress so that a bulk
+ * load does not time out behind itself. While the write waits for the session window, its **queue deadline**
+ * restarts whenever any write is acknowledged (`Writer.acknowledgedMs`). Once it is sent, its **in-flight
+ * deadline** restarts only when the oldest pending write is acknowledged (`Writer.progressMs`), or later
+ * writes would keep a stuck one from ever timing out.
  *
  * @module
  */
@@ -154,7 +155,8 @@ export class Writer {
       send();
     });
     const cancelTimer = this.#platform.after(Math.max(0, write.deadlineMs - this.#platform.now()), () => {
-      // With a fixed client id, an expired write must still use up its sequence number: a rerun has to get the same ones.
+      // With a fixed client id, an expired write must still use up its sequence number: a rerun has to get
+      // the same ones.
       if (!this.hasFixedId) cancelSend();
       write.expire();
     });
@@ -165,7 +167,9 @@ export class Writer {
     return hasOwnTimeout ? deadlineMs : Math.max(deadlineMs, this.acknowledgedMs + timeoutMs);
   }
 
-  /** The limits of a write that leaves the queue. Equal limits share an object, which lets puts be batched. */
+  /**
+   * The limits of a write that leaves the queue. Equal limits share an object, which lets puts be batched.
+   */
   extendLimits(limits: CallLimits): CallLimits {
     if (limits.hasOwnTimeout) return limits;
     const { timeoutMs, signal } = limits;
@@ -230,7 +234,8 @@ export class Write<Result> implements SessionWrite, CallHandler {
     this.#subject = subject;
     this.#value = value;
     this.sizeBytes = subject.length + value.length;
-    // Lease renewals bypass the barriers. Other writes wait outside the window, so that they cannot fill it meanwhile.
+    // Lease renewals bypass the barriers. Other writes wait outside the window, so that they cannot fill it
+    // meanwhile.
     if (this.#writer.barriers.isBlocking && !this.urgent) this.#writer.defer(this, () => this.#enqueue());
     else this.#enqueue();
   }
@@ -285,8 +290,9 @@ interface Barrier {
 }
 
 /**
- * Orders a client's writes after the reads that determine where its new watches start. Sending the read first is not
- * enough: a linearizable read may include a concurrent write, and the watch would then skip that write.
+ * Orders a client's writes after the reads that determine where its new watches start. Sending the read first
+ * is not enough: a linearizable read may include a concurrent write, and the watch would then skip that
+ * write.
  *
  * A write waits only for the barriers that precede it, so a steady stream of new watches cannot starve it.
  */
@@ -310,7 +316,10 @@ export class WriteBarriers {
     };
   }
 
-  /** Calls `send` once all current barriers are released. Requires `isBlocking`. Returns a function that cancels it. */
+  /**
+   * Calls `send` once all current barriers are released. Requires `isBlocking`. Returns a function that
+   * cancels it.
+   */
   defer(send: () => void): () => void {
     const sends = this.#barriers.last?.sends.add(send);
     return () => sends?.delete(send);

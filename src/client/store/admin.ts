@@ -44,11 +44,11 @@ export class Admin {
   }
 
   /**
-   * Passes a consistent backup to `write`, chunk by chunk, in the format that `drafty restore` reads. Chunks that
-   * arrive while `write` is pending are buffered. If the call rejects, discard what was written.
+   * Passes a consistent backup to `write`, chunk by chunk, in the format that `drafty restore` reads. Chunks
+   * that arrive while `write` is pending are buffered. If the call rejects, discard what was written.
    *
-   * Resolves to the backup's version. With `stale`, it needs no quorum, and `ageMs` bounds how far behind it is, if
-   * the node knows.
+   * Resolves to the backup's version. With `stale`, it needs no quorum, and `ageMs` bounds how far behind it
+   * is, if the node knows.
    *
    * @example
    * ```ts ignore
@@ -102,11 +102,11 @@ export class Admin {
   }
 
   /**
-   * Revokes a lease by its `id` or its `etcdId`, which deletes its keys and releases its lock. Resolves to false if it
-   * does not exist. Only the leases of other tokens need the admin role.
+   * Revokes a lease by its `id` or its `etcdId`, which deletes its keys and releases its lock. Resolves to
+   * false if it does not exist. Only the leases of other tokens need the admin role.
    *
-   * Revoke a lock's waiters before its holder. Otherwise each is handed the lock in turn, and believes that it holds it
-   * until its next renewal.
+   * Revoke a lock's waiters before its holder. Otherwise each is handed the lock in turn, and believes that
+   * it holds it until its next renewal.
    */
   revokeLease(id: number | bigint, options?: CallOptions): Promise<boolean> {
     return runAs("admin.revokeLease", async () => {

@@ -153,8 +153,9 @@ export interface WatchSelector extends Selector {
 }
 
 /**
- * A cluster client, returned by {@linkcode createClient} or {@linkcode connect}. It finds the leader, retries until
- * `timeoutMs` (default 5,000) and deduplicates retried writes. Do not modify a `Uint8Array` argument until the call settles.
+ * A cluster client, returned by {@linkcode createClient} or {@linkcode connect}. It finds the leader, retries
+ * until `timeoutMs` (default 5,000) and deduplicates retried writes. Do not modify a `Uint8Array` argument
+ * until the call settles.
  *
  * An aborted call rejects with its signal's reason. Other failures are a {@linkcode ClientError}, commonly:
  *
@@ -272,8 +273,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Returns the entry, or undefined if the key does not exist. Linearizable unless `stale` is set. With history, `at`
-   * reads the past.
+   * Returns the entry, or undefined if the key does not exist. Linearizable unless `stale` is set. With
+   * history, `at` reads the past.
    *
    * @example
    * ```ts ignore
@@ -302,8 +303,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Returns the entry, or undefined, for each key in order. Up to ten keys are read at a single point in time; more
-   * are read in batches of ten.
+   * Returns the entry, or undefined, for each key in order. Up to ten keys are read at a single point in
+   * time; more are read in batches of ten.
    *
    * @example
    * ```ts ignore
@@ -427,8 +428,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * With `text: true`, `change` receives the value as text, or undefined if the key does not exist, and returns the new
-   * text. Conflicts, expiry and errors are as for a JSON value.
+   * With `text: true`, `change` receives the value as text, or undefined if the key does not exist, and
+   * returns the new text. Conflicts, expiry and errors are as for a JSON value.
    *
    * @example
    * ```ts ignore
@@ -443,21 +444,21 @@ export class Client implements AsyncDisposable {
     options: UpdateOptions & { readonly text: true },
   ): Promise<Pick<Entry, "value" | "text" | "json" | "version">>;
   /**
-   * Replaces a value with the result of `change`, using compare-and-swap. After a conflict it backs off and calls
-   * `change` again, so that function should have no side effects. Resolves to the new value and version, in
-   * the form that `get()` uses.
+   * Replaces a value with the result of `change`, using compare-and-swap. After a conflict it backs off and
+   * calls `change` again, so that function should have no side effects. Resolves to the new value and
+   * version, in the form that `get()` uses.
    *
    * Unlike `put()`, it keeps the key's TTL, deadline or lease, unless you pass a new one. A key that has
    * expired is created again, and then has no expiry unless you pass one.
    *
-   * `change` receives the parsed JSON, or in a database the JavaScript value, or undefined if the key does not exist.
-   * Pass the value's type as `T`, which is not checked at runtime; without it, the value is `any`, as from `JSON.parse`.
-   * On a plain key, the function can return a string only with `text` or `json`.
+   * `change` receives the parsed JSON, or in a database the JavaScript value, or undefined if the key does
+   * not exist. Pass the value's type as `T`, which is not checked at runtime; without it, the value is `any`,
+   * as from `JSON.parse`. On a plain key, the function can return a string only with `text` or `json`.
    *
-   * @throws {RequestError} with reason "notJson" if the value is of another kind, or if writing it back would change
-   * it, as when it contains a 64-bit integer. Nothing is written.
-   * @throws {TimeoutError} with reason "conflict" if you pass `timeoutMs` and conflicts last that long. An attempt
-   * that has started by then is completed, and its read and its write each get `timeoutMs`.
+   * @throws {RequestError} with reason "notJson" if the value is of another kind, or if writing it back would
+   * change it, as when it contains a 64-bit integer. Nothing is written.
+   * @throws {TimeoutError} with reason "conflict" if you pass `timeoutMs` and conflicts last that long. An
+   * attempt that has started by then is completed, and its read and its write each get `timeoutMs`.
    *
    * @example
    * ```ts ignore
@@ -466,7 +467,7 @@ export class Client implements AsyncDisposable {
    * console.log((await client.update("visits", (n = 0) => n + 1)).text); // 1
    * ```
    */
-  // deno-lint-ignore no-explicit-any -- TypeScript cannot infer T from `(n = 0) => n + 1`, and `unknown` would not compile
+  // deno-lint-ignore no-explicit-any -- with `unknown`, `update(key, (n = 0) => n + 1)` would not compile
   update<T = any>(
     key: Key,
     change: (value: T | undefined) => T | Promise<T>,
@@ -509,11 +510,12 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Adds `by` (default 1, may be negative) to an integer, exactly once and in one round trip, and resolves to the new
-   * value. A missing key counts as 0. An expiry applies only if the key has none, so increments never extend it.
+   * Adds `by` (default 1, may be negative) to an integer, exactly once and in one round trip, and resolves to
+   * the new value. A missing key counts as 0. An expiry applies only if the key has none, so increments never
+   * extend it.
    *
-   * @throws {RejectedError} with reason "outOfRange" if the result is not a safe integer, or "unsupportedValue" if the
-   * stored value is not an integer
+   * @throws {RejectedError} with reason "outOfRange" if the result is not a safe integer, or
+   * "unsupportedValue" if the stored value is not an integer
    *
    * @example
    * ```ts ignore
@@ -536,8 +538,9 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Replaces a key's expiry without resending its value. It is a write: the key gets a new version, and watchers see a
-   * "set". Resolves to `{ ok: false }` if the key does not exist, or does not have the version `ifVersion`.
+   * Replaces a key's expiry without resending its value. It is a write: the key gets a new version, and
+   * watchers see a "set". Resolves to `{ ok: false }` if the key does not exist, or does not have the version
+   * `ifVersion`.
    *
    * @throws {RequestError} unless exactly one of `ttlMs`, `expiresAt` and `lease` is set
    *
@@ -558,8 +561,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Deletes a range of any size atomically, and resolves to the number of deleted keys. Other requests wait meanwhile.
-   * Deleting every key takes `{ all: true }`.
+   * Deletes a range of any size atomically, and resolves to the number of deleted keys. Other requests wait
+   * meanwhile. Deleting every key takes `{ all: true }`.
    *
    * @example
    * ```ts ignore
@@ -670,11 +673,12 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Streams changes from now on, or `after` a version or revision. Events arrive in order and exactly once, even
-   * across node failures. With `initial`, the current contents come first.
+   * Streams changes from now on, or `after` a version or revision. Events arrive in order and exactly once,
+   * even across node failures. With `initial`, the current contents come first.
    *
    * @throws {CompactedError} during iteration, if the next event is no longer in any node's history
-   * @throws {RejectedError} during iteration, with reason "noHistory", if a revision or `previous` needs history
+   * @throws {RejectedError} during iteration, with reason "noHistory", if a revision or `previous` needs
+   * history
    *
    * @example
    * ```ts ignore
@@ -729,7 +733,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Returns a handle to a work queue of this database. Deno KV's `enqueue` and `listenQueue` use the one named "default".
+   * Returns a handle to a work queue of this database. Deno KV's `enqueue` and `listenQueue` use the one
+   * named "default".
    *
    * @example
    * ```ts ignore
@@ -747,8 +752,8 @@ export class Client implements AsyncDisposable {
    * Creates a lease that renews automatically. Attached keys are deleted when it is revoked, or `ttlMs`
    * (default 10,000) after renewals stop.
    *
-   * An outage of about one TTL loses the lease for good, which aborts its `signal` and prints a line. To keep a key for
-   * as long as a process lives, use the "Service discovery" recipe in `docs/guides/recipes.md`.
+   * An outage of about one TTL loses the lease for good, which aborts its `signal` and prints a line. To keep
+   * a key for as long as a process lives, use the "Service discovery" recipe in `docs/guides/recipes.md`.
    *
    * @throws {RejectedError} if the cluster has too many leases
    *
@@ -785,8 +790,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Acquires a lock if it is free, and otherwise resolves to undefined. An unavailable cluster is an error, never
-   * undefined. `timeoutMs` limits its requests together, as in other calls.
+   * Acquires a lock if it is free, and otherwise resolves to undefined. An unavailable cluster is an error,
+   * never undefined. `timeoutMs` limits its requests together, as in other calls.
    *
    * @example
    * ```ts ignore
@@ -802,11 +807,12 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Leader election: acquires the lock `name` and calls `lead`. Leadership lasts only as long as `lead` runs. However
-   * it ends, `lock.signal` is aborted before the lock is released.
+   * Leader election: acquires the lock `name` and calls `lead`. Leadership lasts only as long as `lead` runs.
+   * However it ends, `lock.signal` is aborted before the lock is released.
    *
    * - If `lead` returns while leading, `elect` resolves to its result.
-   * - If it throws drafty's error for an outage or a full store, even as a `cause`, `elect` campaigns again after 1 s.
+   * - If it throws drafty's error for an outage or a full store, even as a `cause`, `elect` campaigns again
+   *   after 1 s.
    * - If it throws anything else while leading, `elect` rejects.
    * - If the lock is lost, `elect` waits for `lead`, ignores its outcome and campaigns again. A write that
    *   is rejected because of `fence: lock` counts as that loss.
@@ -851,8 +857,9 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Yields the leader of an election (or holder of a lock) now and whenever it changes; undefined if there is none.
-   * Short-lived leaders may be skipped. It continues through outages until the loop exits or `signal` is aborted.
+   * Yields the leader of an election (or holder of a lock) now and whenever it changes; undefined if there is
+   * none. Short-lived leaders may be skipped. It continues through outages until the loop exits or `signal`
+   * is aborted.
    *
    * @example
    * ```ts ignore
@@ -874,12 +881,12 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Closes the client: pending requests fail, and its locks are aborted and released. Releases that an outage has
-   * delayed get one last attempt. Resolves when all are delivered, or after 3 s, and prints those that were not. Does
-   * nothing on a handle from `database()`, which borrows its parent's client.
+   * Closes the client: pending requests fail, and its locks are aborted and released. Releases that an outage
+   * has delayed get one last attempt. Resolves when all are delivered, or after 3 s, and prints those that
+   * were not. Does nothing on a handle from `database()`, which borrows its parent's client.
    *
-   * A running `listen()`, `watch()`, `observe()` or `elect()` ends without an error. To let jobs finish or return to
-   * their queue, abort the `signal` of `listen()` and await it first.
+   * A running `listen()`, `watch()`, `observe()` or `elect()` ends without an error. To let jobs finish or
+   * return to their queue, abort the `signal` of `listen()` and await it first.
    */
   async close(): Promise<void> {
     if (this.databaseName === "") await this.#calls.close();

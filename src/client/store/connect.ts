@@ -14,8 +14,8 @@ import { Client } from "./client.ts";
 import { runAs, runSyncAs } from "../operation_names.ts";
 
 /**
- * Connects to a cluster, and resolves once a node responds. Use it in a program that should fail early without
- * a cluster, and {@linkcode createClient} in one that should start anyway.
+ * Connects to a cluster, and resolves once a node responds. Use it in a program that should fail early
+ * without a cluster, and {@linkcode createClient} in one that should start anyway.
  *
  * @param to `HOST:PORT` addresses (comma-separated or an array; the default port is 9001), or a
  * `ClientOptions` object. List every node, so that the client can fail over.
@@ -70,8 +70,8 @@ export async function connectStore(options: ClientOptions): Promise<RpcCalls> {
 }
 
 /**
- * Creates a client without contacting the cluster, so it is safe at the top level of a module. It connects on its first
- * call, and keeps no process alive until then. The arguments are those of {@linkcode connect}.
+ * Creates a client without contacting the cluster, so it is safe at the top level of a module. It connects on
+ * its first call, and keeps no process alive until then. The arguments are those of {@linkcode connect}.
  *
  * @throws {RequestError} if an address or option is invalid
  *

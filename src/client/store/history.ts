@@ -40,8 +40,8 @@ export interface HistoryRetention {
   /** How many past revisions are kept. Initially off. */
   readonly maxRevisions: number;
   /**
-   * The part of the storage quota that old values may use. Those of the last ten minutes may use more, and all give way
-   * to writes that need the space. Initially 25.
+   * The part of the storage quota that old values may use. Those of the last ten minutes may use more, and
+   * all give way to writes that need the space. Initially 25.
    */
   readonly maxQuotaPercent: number;
 }
@@ -59,8 +59,9 @@ export interface HistoryStatus {
 }
 
 /**
- * The history of a database, as `client.history`. Its states are numbered by **revision**, an integer that grows by one
- * with each transaction that changes this database. To read them, pass `at` to `get()` or `list()`, or `after` to `watch()`.
+ * The history of a database, as `client.history`. Its states are numbered by **revision**, an integer that
+ * grows by one with each transaction that changes this database. To read them, pass `at` to `get()` or
+ * `list()`, or `after` to `watch()`.
  *
  * @example Undo a write
  * ```ts ignore
@@ -174,7 +175,8 @@ export class DatabaseHistory {
 
   /**
    * Lists the retained writes and deletions of a key, newest first. `time` is by the leader's clock, and
-   * undefined for a write from before the retained history. `leased` tells whether the key had a lease. An expiry counts as "deleted".
+   * undefined for a write from before the retained history. `leased` tells whether the key had a lease. An
+   * expiry counts as "deleted".
    *
    * @example
    * ```ts ignore

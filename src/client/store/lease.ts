@@ -40,8 +40,8 @@ const ABANDON_WAIT_MS = 1_000;
 /**
  * A lease that renews itself in the background. Attached keys are deleted when it expires or is revoked.
  *
- * An outage of about one TTL loses a lease for good. To keep a key for as long as a process lives, use the "Service
- * discovery" recipe in `docs/guides/recipes.md`.
+ * An outage of about one TTL loses a lease for good. To keep a key for as long as a process lives, use the
+ * "Service discovery" recipe in `docs/guides/recipes.md`.
  *
  * @example
  * ```ts ignore
@@ -57,15 +57,16 @@ export interface Lease extends AsyncDisposable {
   /** The lifetime after the last renewal. */
   readonly ttlMs: number;
   /**
-   * Aborted when the lease ends. The reason is an `AbortError` after `revoke()`. Otherwise it is a `LeaseLostError`,
-   * which comes ahead of the expiry in the cluster. A lost lease is never renewed again.
+   * Aborted when the lease ends. The reason is an `AbortError` after `revoke()`. Otherwise it is a
+   * `LeaseLostError`, which comes ahead of the expiry in the cluster. A lost lease is never renewed again.
    */
   readonly signal: AbortSignal;
   /** Whether the lease is still valid. After a process pause, this turns false before `signal` is aborted. */
   readonly isAlive: boolean;
   /**
-   * Aborts `signal`, and then revokes the lease and deletes its keys, as the end of an `await using` block does. Never
-   * rejects: if the cluster is unreachable, it resolves after 3 s, and the client keeps trying until it is closed.
+   * Aborts `signal`, and then revokes the lease and deletes its keys, as the end of an `await using` block
+   * does. Never rejects: if the cluster is unreachable, it resolves after 3 s, and the client keeps trying
+   * until it is closed.
    */
   revoke(): Promise<void>;
 }
@@ -88,8 +89,8 @@ export class RenewingLease implements Lease {
   /** The lease cannot expire before this time. */
   #validUntilMs: number;
   /**
-   * Whether the application relies on the lease, which then counts as lost as soon as it may have expired. A lock's
-   * waiter does not: its late renewals are tolerated as long as the cluster still has the lease.
+   * Whether the application relies on the lease, which then counts as lost as soon as it may have expired. A
+   * lock's waiter does not: its late renewals are tolerated as long as the cluster still has the lease.
    */
   #isStrict: boolean;
   #cancelExpiryTimer: () => void = () => {};
@@ -160,8 +161,8 @@ export class RenewingLease implements Lease {
   }
 
   /**
-   * Starts enforcing the local deadline. Renews first if asked to, or if less time is left than a renewal may take.
-   * Rejects with a `RejectedError` if that finds the lease gone.
+   * Starts enforcing the local deadline. Renews first if asked to, or if less time is left than a renewal may
+   * take. Rejects with a `RejectedError` if that finds the lease gone.
    */
   async enforceDeadline(options: CallOptions, mustRenew = false): Promise<void> {
     if (mustRenew || this.#validUntilMs - this.#calls.platform.now() < this.ttlMs / 2) {
@@ -177,12 +178,17 @@ export class RenewingLease implements Lease {
     return this.#revoke(REVOKE_WAIT_MS, false);
   }
 
-  /** Has `close()` revoke the lease, which would otherwise keep its place in a lock's queue until it expires. */
+  /**
+   * Has `close()` revoke the lease, which would otherwise keep its place in a lock's queue until it expires.
+   */
   revokeOnClose(): void {
     this.#calls.leasesToRevokeOnClose.set(this.id, this.#revokeCall);
   }
 
-  /** Revokes the lease of a lock that the application never got. No write relies on it, so it may overtake them. */
+  /**
+   * Revokes the lease of a lock that the application never got. No write relies on it, so it may overtake
+   * them.
+   */
   abandon(): Promise<void> {
     return this.#revoke(ABANDON_WAIT_MS, true);
   }

@@ -1,6 +1,6 @@
 /**
- * Prints the loss of leases and locks. Otherwise a service that does not watch its lease's signal would lose its keys
- * without a word. It also prints releases that were given up, which explain why a lock stays taken.
+ * Prints the loss of leases and locks. Otherwise a service that does not watch its lease's signal would lose
+ * its keys without a word. It also prints releases that were given up, which explain why a lock stays taken.
  *
  * @module
  */
@@ -11,8 +11,8 @@ import { formatOtherCalls } from "./retry_reporter.ts";
 const INTERVAL_MS = 5_000;
 
 /**
- * The losses of one kind of call. An outage costs a client its thousand locks together, so the first loss is printed
- * immediately, and those that follow within `INTERVAL_MS` share a line.
+ * The losses of one kind of call. An outage costs a client its thousand locks together, so the first loss is
+ * printed immediately, and those that follow within `INTERVAL_MS` share a line.
  */
 export class LossLog {
   readonly #platform: ClientPlatform;

@@ -20,7 +20,9 @@ export function pause(platform: ClientPlatform, ms: number, signal?: AbortSignal
   });
 }
 
-/** Waits for `work`, which must not reject, but at most for `ms`. The work then continues in the background. */
+/**
+ * Waits for `work`, which must not reject, but at most for `ms`. The work then continues in the background.
+ */
 export function waitAtMost(platform: ClientPlatform, ms: number, work: Promise<void>): Promise<void> {
   return new Promise((resolve) => {
     const cancel = platform.after(ms, resolve);

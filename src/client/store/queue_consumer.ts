@@ -1,6 +1,7 @@
 /**
- * The consumer behind `Queue.listen` and `Kv.listenQueue`. It has one command in flight at a time, which settles
- * finished messages, extends the other claims and claims more. When the queue is empty it waits for the store to wake it.
+ * The consumer behind `Queue.listen` and `Kv.listenQueue`. It has one command in flight at a time, which
+ * settles finished messages, extends the other claims and claims more. When the queue is empty it waits for
+ * the store to wake it.
  *
  * @module
  */
@@ -28,7 +29,9 @@ import { type RetryReporter, type StatusOptions } from "./retry_reporter.ts";
 
 /** One delivery of a message, as passed to the handler, to `onError` and to `onFailed`. */
 export interface Job<T = unknown> {
-  /** The id that `enqueue()` returned. It is the same in every attempt, so it can serve as an idempotency key. */
+  /**
+   * The id that `enqueue()` returned. It is the same in every attempt, so it can serve as an idempotency key.
+   */
   readonly id: string;
   /** The message. Undefined in a callback if it could not be deserialized. */
   readonly message: T;
@@ -36,7 +39,10 @@ export interface Job<T = unknown> {
   readonly attempt: number;
   /** Whether it has no retries left. To act on a job that has failed for good, use `onFailed`. */
   readonly isLastAttempt: boolean;
-  /** Aborted when the handler's outcome no longer counts: after a timeout, a lost claim, or closing the client. */
+  /**
+   * Aborted when the handler's outcome no longer counts: after a timeout, a lost claim, or closing the
+   * client.
+   */
   readonly signal: AbortSignal;
 }
 
@@ -49,55 +55,79 @@ export interface ListenOptions<T = unknown> extends StatusOptions {
   /** Aborts a job's signal and fails the attempt if its handler takes longer. Default: no limit. */
   readonly timeoutMs?: number | undefined;
   /**
-   * Stops claiming messages. `listen()` resolves when the running handlers and the callbacks have finished. From now on, a
-   * handler's error returns its job to the queue without using an attempt, unless it is a `NonRetryableError`.
+   * Stops claiming messages. `listen()` resolves when the running handlers and the callbacks have finished.
+   * From now on, a handler's error returns its job to the queue without using an attempt, unless it is a
+   * `NonRetryableError`.
    */
   readonly signal?: AbortSignal | undefined;
   /**
-   * How long after `signal` to abort unfinished jobs and return them to the front of the queue. The worker then waits up
-   * to 2 s more for your callbacks, and for the cluster to confirm. Default: 7,000.
+   * How long after `signal` to abort unfinished jobs and return them to the front of the queue. The worker
+   * then waits up to 2 s more for your callbacks, and for the cluster to confirm. Default: 7,000.
    */
   readonly shutdownTimeoutMs?: number | undefined;
   /**
-   * Receives the handler's errors, a `DOMException` named "TimeoutError" for either timeout, and `ClaimLostError`.
-   * Default: `console.error`. If it throws, `listen()` rejects.
+   * Receives the handler's errors, a `DOMException` named "TimeoutError" for either timeout, and
+   * `ClaimLostError`. Default: `console.error`. If it throws, `listen()` rejects.
    */
   readonly onError?: ((error: unknown, job: Job<T>) => void) | undefined;
   /**
-   * Called after `onError`, once the cluster has confirmed that this attempt failed the job for good. If it throws,
-   * `listen()` rejects. A crash skips it, so use `keysIfUndelivered` for whatever must not be missed.
+   * Called after `onError`, once the cluster has confirmed that this attempt failed the job for good. If it
+   * throws, `listen()` rejects. A crash skips it, so use `keysIfUndelivered` for whatever must not be missed.
    */
   readonly onFailed?: ((error: unknown, job: Job<T>) => void) | undefined;
 }
 
 const DEFAULT_CONCURRENCY = 5;
 const DEFAULT_CLAIM_TTL_MS = 10_000;
-/** Docker kills a container 10 s after SIGTERM. With `WIND_DOWN_MS`, this leaves the process a second to exit. */
+/**
+ * Docker kills a container 10 s after SIGTERM. With `WIND_DOWN_MS`, this leaves the process a second to exit.
+ */
 const DEFAULT_SHUTDOWN_TIMEOUT_MS = 7_000;
-/** How long the last commands and callbacks may take after the shutdown timeout. That is enough for a failover. */
+/**
+ * How long the last commands and callbacks may take after the shutdown timeout. That is enough for a
+ * failover.
+ */
 const WIND_DOWN_MS = 2_000;
 /** A worker without jobs does not spend its whole shutdown timeout, which may be minutes, on an outage. */
 const MAX_LAST_COMMAND_MS = 5_000;
-/** A command that timed out might still claim messages, which would lapse. Its retries are deduplicated instead. */
+/**
+ * A command that timed out might still claim messages, which would lapse. Its retries are deduplicated
+ * instead.
+ */
 const COMMAND_TIMEOUT_MS = 600_000;
 const RENEWALS_PER_TTL = 3;
-/** How often the event loop is checked while claims are held, and the gap that shows that handlers saturate it. */
+/**
+ * How often the event loop is checked while claims are held, and the gap that shows that handlers saturate
+ * it.
+ */
 const TICK_MS = 100;
 const LAG_MS = 300;
-/** After this long without starting a handler, the batch size starts small again: the next jobs may be different. */
+/**
+ * After this long without starting a handler, the batch size starts small again: the next jobs may be
+ * different.
+ */
 const BATCH_RESET_MS = 1_000;
-/** A handler that has run for this long no longer delays others for the sake of isolating a suspect. It may be hung. */
+/**
+ * A handler that has run for this long no longer delays others for the sake of isolating a suspect. It may be
+ * hung.
+ */
 const ISOLATION_MS = 30_000;
 /** The same for a suspect that would fail if another message crashed the process. */
 const LAST_ISOLATION_MS = 600_000;
-/** How long the store lists an idle consumer, and so a crashed one. A live one renews its listing at half time. */
+/**
+ * How long the store lists an idle consumer, and so a crashed one. A live one renews its listing at half
+ * time.
+ */
 const IDLE_MS = 86_400_000;
 const RETRY_PAUSE_MS = 100;
 /** Check the queue after this many failed watch attempts, in case the nodes are at their watch limit. */
 const MAX_WATCH_ATTEMPTS = 6;
 const JOB_RETURNS = "the job returns to the queue without using up an attempt";
 
-/** The one consumer in each process that is claiming, running or settling a suspect. A crash affects all queues. */
+/**
+ * The one consumer in each process that is claiming, running or settling a suspect. A crash affects all
+ * queues.
+ */
 const suspectOwners = new WeakMap<ClientPlatform, object>();
 
 interface Claim<T> {
@@ -110,7 +140,9 @@ interface Claim<T> {
   /** Created on demand, because it costs more than the rest of a delivery. */
   controller?: AbortController;
   cancelTimeout?: () => void;
-  /** Set when the claim was lost while the event loop was blocked. The handler may run until the next renewal. */
+  /**
+   * Set when the claim was lost while the event loop was blocked. The handler may run until the next renewal.
+   */
   isOverdue?: boolean;
   /** Why the attempt failed. */
   error?: unknown;
@@ -413,15 +445,16 @@ export class QueueConsumer<T> {
     if (claim === undefined || isRelease(action)) return;
     this.#detectStall();
     const wasBlocked = claim.job !== undefined && this.#stalledMs > claim.receivedMs;
-    // A handler that has rendered for 15 s may need only 50 ms more to save the result. Aborting it now would discard
-    // that success, and the same would happen to every worker after it.
+    // A handler that has rendered for 15 s may need only 50 ms more to save the result. Aborting it now would
+    // discard that success, and the same would happen to every worker after it.
     if (action === "extend" && wasBlocked && !claim.isOverdue) {
       claim.isOverdue = true;
       return;
     }
     // If the handler has just finished, the loss is reported when its outcome is rejected.
     if (action === "extend" && !this.#settle(claim)) return;
-    // Unless handlers blocked the renewals, the cause was an outage, which must not count against the message.
+    // Unless handlers blocked the renewals, the cause was an outage, which must not count against the
+    // message.
     if (!wasBlocked) {
       this.#outcomes.push(createUpdate(claim, "release"));
     }
@@ -446,21 +479,25 @@ export class QueueConsumer<T> {
     this.#finished.signal.throwIfAborted();
     this.#unread = undefined;
     if (suspect !== undefined && records.length === 0) {
-      this.#outcomes.push({ action: "release", id: suspect, claim: version, error: "" }); // it lapsed in an outage
+      // It lapsed in an outage.
+      this.#outcomes.push({ action: "release", id: suspect, claim: version, error: "" });
     }
     const receivedMs = this.#calls.platform.now();
     for (const record of records) {
       if (this.#resumeDelivery(record, version)) continue;
       const claim = { record, version, isSuspect: suspect !== undefined, receivedMs };
       this.#held.add(claim);
-      // A claim that was requested before the shutdown can arrive during it, even seconds later after an outage. Its
-      // job would not get the whole shutdown timeout, so it is returned instead of started.
+      // A claim that was requested before the shutdown can arrive during it, even seconds later after an
+      // outage. Its job would not get the whole shutdown timeout, so it is returned instead of started.
       if (this.#stopping.signal.aborted) this.#settle(claim, "releaseToFront");
     }
     if (this.#tickMs === undefined) void this.#watchEventLoop();
   }
 
-  /** A delayed command can claim a message whose lapsed claim was this consumer's own. Its handler must not run again. */
+  /**
+   * A delayed command can claim a message whose lapsed claim was this consumer's own. Its handler must not
+   * run again.
+   */
   #resumeDelivery(record: MessageRecord, version: number): boolean {
     const { id, deliveries: { lapsedClaims } } = record;
     if (lapsedClaims.length === 0) return false;
@@ -529,9 +566,10 @@ export class QueueConsumer<T> {
   }
 
   /**
-   * During a shutdown, axios throws its own abort error, and a database driver says that its pool is closed. Neither can be
-   * told from a real failure, so no error uses an attempt then. But only a job that has clearly been interrupted returns to
-   * the front: one that stops its own worker would otherwise be the first job of every new worker.
+   * During a shutdown, axios throws its own abort error, and a database driver says that its pool is closed.
+   * Neither can be told from a real failure, so no error uses an attempt then. But only a job that has
+   * clearly been interrupted returns to the front: one that stops its own worker would otherwise be the first
+   * job of every new worker.
    */
   #chooseAction(error: unknown): ClaimUpdate["action"] {
     const { signal } = this.#options;

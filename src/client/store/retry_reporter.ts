@@ -1,10 +1,10 @@
 /**
- * Reports the failures of calls that retry indefinitely. Without it, a worker with a wrong address would look exactly
- * like one whose queue is empty.
+ * Reports the failures of calls that retry indefinitely. Without it, a worker with a wrong address would look
+ * exactly like one whose queue is empty.
  *
- * The first error is rarely the one that matters. When a node restarts with a certificate that the worker does not
- * trust, the worker sees a closed connection, then refused ones, and only then the certificate. So a failing call looks
- * up its current cause every five seconds, and reports it if it has changed.
+ * The first error is rarely the one that matters. When a node restarts with a certificate that the worker
+ * does not trust, the worker sees a closed connection, then refused ones, and only then the certificate. So a
+ * failing call looks up its current cause every five seconds, and reports it if it has changed.
  *
  * @module
  */
@@ -23,9 +23,9 @@ export interface ConnectionStatus {
 /** The option that `watch()`, `listen()`, `observe()`, `elect()` and `lock()` share. */
 export interface StatusOptions {
   /**
-   * Called when the call connects, is disconnected or recovers, and when the cause of a failure changes. If it throws,
-   * the call fails. By default, a failure that lasts for 5 s is printed to standard error, and so are a new cause, a
-   * reminder every minute, and the end.
+   * Called when the call connects, is disconnected or recovers, and when the cause of a failure changes. If
+   * it throws, the call fails. By default, a failure that lasts for 5 s is printed to standard error, and so
+   * are a new cause, a reminder every minute, and the end.
    */
   readonly onStatus?: ((status: ConnectionStatus) => void) | undefined;
 }
@@ -80,7 +80,10 @@ export class RetryReporter {
     this.#onStatus = onStatus;
   }
 
-  /** Aborted with whatever `onStatus` throws. If that were thrown at the call, it might be retried as a transient error. */
+  /**
+   * Aborted with whatever `onStatus` throws. If that were thrown at the call, it might be retried as a
+   * transient error.
+   */
   get callbackFailed(): AbortSignal {
     return this.#callbackFailed.signal;
   }
@@ -89,7 +92,10 @@ export class RetryReporter {
     return this.#connected === false;
   }
 
-  /** An attempt has started. If none succeeds in time, that is reported, however long the attempt's own timeout is. */
+  /**
+   * An attempt has started. If none succeeds in time, that is reported, however long the attempt's own
+   * timeout is.
+   */
   waiting(channel: Channel = "main"): void {
     this.#startWait(channel);
   }
@@ -148,7 +154,10 @@ export class RetryReporter {
     if (!this.isFailing || this.#causes.shouldReport(cause.key, platform.now())) this.#reportFailure(cause);
   }
 
-  /** Prefers the client's latest attempts, since one request may be retried for minutes before the call gets an error. */
+  /**
+   * Prefers the client's latest attempts, since one request may be retried for minutes before the call gets
+   * an error.
+   */
   #findCause({ sinceMs, failure }: Wait): Cause {
     const { client, platform } = this.#context;
     const recentMs = platform.now() - LASTING_MS;
@@ -186,9 +195,9 @@ function createCause(causes: readonly string[], error: ClientError): Cause {
 }
 
 /**
- * Decides when a changed cause is worth reporting. A node in a crash loop refuses and drops connections in turn, for
- * hours. So a new cause is reported promptly, but one that returns waits 10 s after its last report, then 20 s, and so
- * on up to a minute.
+ * Decides when a changed cause is worth reporting. A node in a crash loop refuses and drops connections in
+ * turn, for hours. So a new cause is reported promptly, but one that returns waits 10 s after its last
+ * report, then 20 s, and so on up to a minute.
  */
 class CauseFilter {
   /** Oldest first. */
@@ -219,7 +228,10 @@ export function formatOtherCalls(count: number): string {
   return ` (along with ${count} other ${count === 1 ? "call" : "calls"})`;
 }
 
-/** Prints the lasting failures of one kind of call. A client's thousand watches fail together, so they share a line. */
+/**
+ * Prints the lasting failures of one kind of call. A client's thousand watches fail together, so they share a
+ * line.
+ */
 export class FailureLog {
   readonly #platform: ClientPlatform;
   readonly #failing = new Set<RetryReporter>();

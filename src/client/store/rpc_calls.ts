@@ -41,7 +41,9 @@ import { pause } from "./pause.ts";
 import { FailureLog, RetryReporter, type StatusOptions } from "./retry_reporter.ts";
 import { getTimeSlice, type TimeSlice } from "./time_slice.ts";
 
-/** How long a caller waits for a revocation: long enough to try another node if the leader does not respond. */
+/**
+ * How long a caller waits for a revocation: long enough to try another node if the leader does not respond.
+ */
 export const REVOKE_WAIT_MS = 3_000;
 const REVOKE_RETRY_PAUSE_MS = 100;
 
@@ -54,8 +56,8 @@ export class RpcCalls extends StoreCalls {
   /** Tells a loop over results when to let timers run. */
   readonly timeSlice: TimeSlice;
   /**
-   * The leases of the locks that this client holds or waits for, and those whose revocation is undelivered. Each has
-   * the name of its revocation in the log.
+   * The leases of the locks that this client holds or waits for, and those whose revocation is undelivered.
+   * Each has the name of its revocation in the log.
    */
   readonly leasesToRevokeOnClose: Map<number, BackgroundCall> = new Map();
   /** The locks that this client has acquired, in any database. */
@@ -96,7 +98,9 @@ export class RpcCalls extends StoreCalls {
     return new RetryReporter({ platform, log, client }, formatCall({ operation, name }), onStatus);
   }
 
-  /** Prints that the application has lost the lease or lock that it got from `call`, or failed to revoke it. */
+  /**
+   * Prints that the application has lost the lease or lock that it got from `call`, or failed to revoke it.
+   */
   reportLoss(call: BackgroundCall, message: string): void {
     const log = this.#lossLogs.get(call.operation) ?? new LossLog(this.platform);
     this.#lossLogs.set(call.operation, log);
@@ -114,8 +118,9 @@ export class RpcCalls extends StoreCalls {
   }
 
   /**
-   * Revokes a lease, retrying until the client is closed. Never rejects. Giving up would not do: downtime does not count
-   * towards a TTL, so after an outage the lease would block its lock, even for its own former holder.
+   * Revokes a lease, retrying until the client is closed. Never rejects. Giving up would not do: downtime
+   * does not count towards a TTL, so after an outage the lease would block its lock, even for its own former
+   * holder.
    *
    * @param call names the revocation in the log if it keeps failing
    * @param urgent whether it may overtake this client's queued writes, because the lease protects none
@@ -143,7 +148,10 @@ export class RpcCalls extends StoreCalls {
     this.leasesToRevokeOnClose.delete(lease);
   }
 
-  /** Uses a second client: keeping this one open would let it retry pending writes after their lock is released. */
+  /**
+   * Uses a second client: keeping this one open would let it retry pending writes after their lock is
+   * released.
+   */
   async #revokeRemainingLeases(): Promise<void> {
     if (this.leasesToRevokeOnClose.size === 0) return;
     const calls = new RpcCalls(this.client.clone(), this.platform);

@@ -1,8 +1,8 @@
 /**
  * How `update()` reads a stored value and writes the changed one.
  *
- * The bytes `1.10` may be a version or a number, and nothing in them says which. So the caller's options and the
- * stored encoding decide how a value is read, and its content never does.
+ * The bytes `1.10` may be a version or a number, and nothing in them says which. So the caller's options and
+ * the stored encoding decide how a value is read, and its content never does.
  *
  * @module
  */

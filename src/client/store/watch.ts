@@ -31,8 +31,9 @@ const FIRST_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 1_000;
 
 /**
- * The entry that a write produced, and the kind of change. The value is empty unless `kind` is "set". All events of one
- * transaction have the same version. Events carry no expiry: `ttlMs` and `expiresAt` are undefined.
+ * The entry that a write produced, and the kind of change. The value is empty unless `kind` is "set". All
+ * events of one transaction have the same version. Events carry no expiry: `ttlMs` and `expiresAt` are
+ * undefined.
  */
 export interface WatchEvent<T = unknown> extends Entry<T> {
   /** "expired" also covers keys whose lease expired or was revoked. */
@@ -43,7 +44,10 @@ export interface WatchEvent<T = unknown> extends Entry<T> {
 
 /** Events that belong together, from `watcher.batches()`. */
 export interface WatchBatch<T = unknown> {
-  /** Whether these are the complete initial contents, or all differences after a resync. Only then can they be empty. */
+  /**
+   * Whether these are the complete initial contents, or all differences after a resync. Only then can they be
+   * empty.
+   */
   readonly initial: boolean;
   /** The version of the changes, or of the read of the contents. */
   readonly version: string;
@@ -56,20 +60,21 @@ export interface WatchBatch<T = unknown> {
 /** Options for `client.watch()`. */
 export interface WatchOptions extends StatusOptions {
   /**
-   * Delivers changes after this version (from an entry, list or commit) or, with history, after this revision. By default
-   * the watch starts at the current version, and sees every write that this client issues after creating it.
+   * Delivers changes after this version (from an entry, list or commit) or, with history, after this
+   * revision. By default the watch starts at the current version, and sees every write that this client
+   * issues after creating it.
    */
   readonly after?: PointInTime | undefined;
   /** Sets `previous` in events. Needs history. */
   readonly previous?: boolean | undefined;
   /**
-   * Starts with a "set" event for each existing key, then continues without a gap. `batches()` yields them together,
-   * even if there are none. Excludes `after`.
+   * Starts with a "set" event for each existing key, then continues without a gap. `batches()` yields them
+   * together, even if there are none. Excludes `after`.
    */
   readonly initial?: boolean | undefined;
   /**
-   * After compaction, re-reads the keys and delivers the differences instead of throwing `CompactedError`. Implies
-   * `initial`, and is on by default with it.
+   * After compaction, re-reads the keys and delivers the differences instead of throwing `CompactedError`.
+   * Implies `initial`, and is on by default with it.
    */
   readonly resync?: boolean | undefined;
   /** Stops the watch without an error. */
@@ -79,8 +84,8 @@ export interface WatchOptions extends StatusOptions {
 /** A subscription that lasted this long resets the backoff, even if nothing was written meanwhile. */
 const STABLE_MS = 1_000;
 /**
- * How long writes wait for a new watch to subscribe once its start version is known. A burst that overtook the
- * subscription could push that version out of the node's watch buffer.
+ * How long writes wait for a new watch to subscribe once its start version is known. A burst that overtook
+ * the subscription could push that version out of the node's watch buffer.
  */
 const SUBSCRIBE_GRACE_MS = 100;
 
@@ -176,8 +181,8 @@ export class ResumableWatch {
   }
 
   /**
-   * Yields the changes of one version at a time, until the signal is aborted. Streamed changes pass through no other
-   * async generator, since nesting them would cost more than receiving and decoding an event.
+   * Yields the changes of one version at a time, until the signal is aborted. Streamed changes pass through
+   * no other async generator, since nesting them would cost more than receiving and decoding an event.
    *
    * @param maxFailedAttempts also stops after this many consecutive attempts without progress
    * @param signal overrides the constructor's signal
@@ -317,7 +322,10 @@ export class ResumableWatch {
     this.onConnected?.();
   }
 
-  /** Tries every server before failing: a recently restarted node may have buffered fewer changes than the others. */
+  /**
+   * Tries every server before failing: a recently restarted node may have buffered fewer changes than the
+   * others.
+   */
   #onCompacted(compactedVersion: number): void {
     this.#compactedAttempts++;
     if (this.#compactedAttempts > this.#calls.serverCount) {
@@ -333,7 +341,9 @@ export class ResumableWatch {
     return this.#calls.subscribe({ ...this.#watch, afterVersion: this.#version }, { signal, serverIndex });
   }
 
-  /** Yields what has not been delivered yet. The version advances only when the consumer comes back for more. */
+  /**
+   * Yields what has not been delivered yet. The version advances only when the consumer comes back for more.
+   */
   *#receive({ events, progressVersion }: WatchResponse, attempt: Attempt): Generator<WatchPart, void> {
     attempt.report("responded");
     if (attempt.connectedAtMs === Infinity && (events[0]?.compactedVersion ?? 0) === 0) {
@@ -372,7 +382,10 @@ export class ResumableWatch {
   }
 }
 
-/** Whether waiting or switching nodes can cure an error. Any other error, including an unknown one, ends a watch. */
+/**
+ * Whether waiting or switching nodes can cure an error. Any other error, including an unknown one, ends a
+ * watch.
+ */
 export function isRetryable(error: unknown): error is ClientError {
   return error instanceof SlowConsumerError ||
     (error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine"));
@@ -393,8 +406,8 @@ export function isRetryable(error: unknown): error is ClientError {
  */
 export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Disposable {
   /**
-   * Resolves when the watch first connects, or is stopped before that; rejects if it fails before that. From then on the
-   * watch is certain to see the writes of other clients too.
+   * Resolves when the watch first connects, or is stopped before that; rejects if it fails before that. From
+   * then on the watch is certain to see the writes of other clients too.
    */
   readonly ready: Promise<void>;
   readonly #source: ResumableWatch;
@@ -432,7 +445,10 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
     else void this.#fetch();
   }
 
-  /** Whether a node is serving the watch. A disconnection shows once the changes received before it are consumed. */
+  /**
+   * Whether a node is serving the watch. A disconnection shows once the changes received before it are
+   * consumed.
+   */
   get connected(): boolean {
     return this.#subscription !== undefined && this.#source.connected;
   }
@@ -461,8 +477,9 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
   }
 
   /**
-   * Like iterating the watcher, but yields whole revisions (without history, whole versions), so that the loop never sees
-   * half a transaction. With `initial`, the first batch has the complete contents, even if there are none.
+   * Like iterating the watcher, but yields whole revisions (without history, whole versions), so that the
+   * loop never sees half a transaction. With `initial`, the first batch has the complete contents, even if
+   * there are none.
    *
    * @example
    * ```ts ignore
@@ -601,8 +618,9 @@ export function backOff(
 }
 
 /**
- * Lets the watches of one client share their connection attempts. One watch probes the cluster while the others wait.
- * When a node responds they all subscribe; otherwise the next watch probes, with exponential backoff.
+ * Lets the watches of one client share their connection attempts. One watch probes the cluster while the
+ * others wait. When a node responds they all subscribe; otherwise the next watch probes, with exponential
+ * backoff.
  */
 export class Reconnector {
   readonly #platform: ClientPlatform;
@@ -615,8 +633,8 @@ export class Reconnector {
   }
 
   /**
-   * Waits until the caller may subscribe, or its signal is aborted. The caller must report the result to the returned
-   * function; only the first report counts.
+   * Waits until the caller may subscribe, or its signal is aborted. The caller must report the result to the
+   * returned function; only the first report counts.
    */
   async acquire(signal?: AbortSignal): Promise<(result: AttemptResult) => void> {
     if (signal?.aborted || (this.#isProbing && !await this.#wait(signal))) return () => {};

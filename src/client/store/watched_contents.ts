@@ -1,5 +1,6 @@
 /**
- * Tracks the keys that a watch has delivered, so that a read can be turned into the events that its consumer lacks.
+ * Tracks the keys that a watch has delivered, so that a read can be turned into the events that its consumer
+ * lacks.
  *
  * @module
  */

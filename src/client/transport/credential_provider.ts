@@ -5,8 +5,8 @@
  */
 
 /**
- * Returns the current credentials. It is called for each new connection. If it fails or returns invalid credentials,
- * the client uses the last valid ones.
+ * Returns the current credentials. It is called for each new connection. If it fails or returns invalid
+ * credentials, the client uses the last valid ones.
  */
 export type CredentialProvider<Credentials> = () => Credentials | Promise<Credentials>;
 

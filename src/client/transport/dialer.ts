@@ -1,9 +1,10 @@
 /**
  * Opens one socket, however long that takes.
  *
- * An attempt that has not finished after a second may be waiting for a slow name server, and then starting over would
- * never succeed. Or its host was down, and then the kernel retransmits so rarely that a new attempt would notice the
- * recovery much sooner. The client cannot tell which, so the first attempt races against the latest ones.
+ * An attempt that has not finished after a second may be waiting for a slow name server, and then starting
+ * over would never succeed. Or its host was down, and then the kernel retransmits so rarely that a new
+ * attempt would notice the recovery much sooner. The client cannot tell which, so the first attempt races
+ * against the latest ones.
  *
  * @module
  */

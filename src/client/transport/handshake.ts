@@ -54,7 +54,10 @@ export class Handshake {
     unsent.raw(queued);
   }
 
-  /** Whether the node rejected a provider's token, and so every request. A new connection may have a valid one. */
+  /**
+   * Whether the node rejected a provider's token, and so every request. A new connection may have a valid
+   * one.
+   */
   needsNewToken(response: ClientResponse): boolean {
     return typeof this.#source === "function" && !this.#hasResponse && response.type === "ErrorResponse" &&
       response.code === "unauthenticated";

@@ -44,7 +44,9 @@ function mergePages(last: EventPage, page: EventPage): EventPage | undefined {
 export class PageQueue {
   readonly #maxPages: number;
   #pages: Page[] = [];
-  /** The batch that the consumer is working through, in reverse order. It no longer counts towards the limit. */
+  /**
+   * The batch that the consumer is working through, in reverse order. It no longer counts towards the limit.
+   */
   #taken: Page[] = [];
   #end: { readonly error?: unknown } | undefined;
   #hasStarted = false;

@@ -21,7 +21,9 @@ export interface Route extends ServerAddress {
 
 /** A bidirectional byte stream, such as a `Deno.Conn`. */
 export interface ByteStream {
-  /** Fills the start of `buffer`. Resolves to the number of bytes read, or to null at the end of the stream. */
+  /**
+   * Fills the start of `buffer`. Resolves to the number of bytes read, or to null at the end of the stream.
+   */
   read(buffer: Uint8Array): Promise<number | null>;
   /** Writes a prefix of `bytes` and resolves to its length, after which `bytes` may be reused. */
   write(bytes: Uint8Array): Promise<number>;
@@ -81,7 +83,9 @@ export interface ClientPlatform {
   warn?(line: string): void;
   /** Identifies this process in `drafty locks`. */
   describeProcess?(): { readonly host: string | undefined; readonly pid: number } | undefined;
-  /** True if every connection is encrypted, so that a token may be sent to any host. `tlsPlatform()` sets it. */
+  /**
+   * True if every connection is encrypted, so that a token may be sent to any host. `tlsPlatform()` sets it.
+   */
   readonly encrypted?: boolean;
 }
 
@@ -104,9 +108,9 @@ const TIMER_JITTER_MS = 3;
 const CATCH_UP_MS = 5;
 
 /**
- * Like `after()`, for a timeout that a response would cancel. When a frozen or blocked process continues, the runtime
- * runs overdue timers before it reads sockets. A late timer therefore waits once more, briefly, so that the responses
- * that have arrived are read first. A lease's deadline must not use this.
+ * Like `after()`, for a timeout that a response would cancel. When a frozen or blocked process continues, the
+ * runtime runs overdue timers before it reads sockets. A late timer therefore waits once more, briefly, so
+ * that the responses that have arrived are read first. A lease's deadline must not use this.
  */
 export function startTimeout(
   clock: Pick<ClientPlatform, "now" | "after">,

@@ -1,14 +1,16 @@
 /**
  * The receiving half of a connection: decodes packets, and reuses the read buffer when it can.
  *
- * A decoded value points into the read buffer, which the next read would overwrite. So small responses are copied out,
- * while a large one keeps the buffer, and the next read gets a new one.
+ * A decoded value points into the read buffer, which the next read would overwrite. So small responses are
+ * copied out, while a large one keeps the buffer, and the next read gets a new one.
  *
  * @module
  */
 import { ByteArena, type ClientResponse, type Packet, PacketReader } from "../../../packraft/mod.ts";
 
-/** The buffer starts small, since many connections carry one response, and doubles whenever a read fills it. */
+/**
+ * The buffer starts small, since many connections carry one response, and doubles whenever a read fills it.
+ */
 const INITIAL_READ_BYTES = 4 * 1024;
 const MAX_READ_BYTES = 256 * 1024;
 /** Value arenas are small, because one retained value pins its whole block. */

@@ -1,25 +1,27 @@
 /**
- * Decides when a connection gives up on a request or on its node. It does no I/O and reads no clock: the connection
- * reports what happens, and calls `check()` from one timer.
+ * Decides when a connection gives up on a request or on its node. It does no I/O and reads no clock: the
+ * connection reports what happens, and calls `check()` from one timer.
  *
- * A dead node should be left quickly, but leaving a busy one only repeats the work. To tell them apart, a node sends a
- * keepalive every 150 ms while it owes a response. Take a request that is issued at 0 s on an open connection, with an
- * attempt timeout of 1 s and a deadline at 5 s:
+ * A dead node should be left quickly, but leaving a busy one only repeats the work. To tell them apart, a
+ * node sends a keepalive every 150 ms while it owes a response. Take a request that is issued at 0 s on an
+ * open connection, with an attempt timeout of 1 s and a deadline at 5 s:
  *
  * - **Silent node.** Nothing arrives. At 1 s the connection fails, with all its requests.
- * - **Slow node.** Only keepalives arrive. A read that another node can serve expires at 1 s (its `maxWaitMs`), and the
- *   connection stays open. A write needs this node, so it keeps waiting. So does any request while responses to earlier
- *   ones keep arriving, since it is merely queued behind them.
+ * - **Slow node.** Only keepalives arrive. A read that another node can serve expires at 1 s (its
+ *   `maxWaitMs`), and the connection stays open. A write needs this node, so it keeps waiting. So does any
+ *   request while responses to earlier ones keep arriving, since it is merely queued behind them.
  * - **Deadline.** At 5 s the request expires, however alive the node is.
- * - **Paused process.** The client is frozen from 0.1 s to 3 s. The check that was due at 1 s runs before the socket
- *   is read, so the node seems silent. The check sees that it is late, and waits until 3.5 s: a quarter of the time
- *   that is left, and at most one attempt timeout. Only such a pause can take a request past its deadline.
+ * - **Paused process.** The client is frozen from 0.1 s to 3 s. The check that was due at 1 s runs before the
+ *   socket is read, so the node seems silent. The check sees that it is late, and waits until 3.5 s: a
+ *   quarter of the time that is left, and at most one attempt timeout. Only such a pause can take a request
+ *   past its deadline.
  *
- * Had the connection still been opening at 1 s, the request would have left for another node without being sent.
- * Once a response's first page has arrived, other limits apply; see {@linkcode RequestKind}.
+ * Had the connection still been opening at 1 s, the request would have left for another node without being
+ * sent. Once a response's first page has arrived, other limits apply; see {@linkcode RequestKind}.
  *
- * Giving up ends one attempt, not the call, which is retried until its deadline. Whether the attempt can have taken
- * effect does not depend on why it ended, only on whether it was written to the socket; see `connection.ts`.
+ * Giving up ends one attempt, not the call, which is retried until its deadline. Whether the attempt can have
+ * taken effect does not depend on why it ended, only on whether it was written to the socket; see
+ * `connection.ts`.
  *
  * @module
  */
@@ -31,15 +33,18 @@ const MAX_CHECK_INTERVAL_MS = 1_000;
 /** A check this late means that the client process itself was paused. */
 const CLIENT_PAUSE_MS = 50;
 /**
- * Requests wait for this fraction of the attempt timeout at a connection that is already overdue. A call then cycles
- * quickly through the servers, and finds the one that connects first.
+ * Requests wait for this fraction of the attempt timeout at a connection that is already overdue. A call then
+ * cycles quickly through the servers, and finds the one that connects first.
  */
 const OVERDUE_WAIT_FRACTION = 0.25;
 /** A connection that carries only subscriptions is pinged after this much idle time. */
 const SUBSCRIPTION_PROBE_MS = 2_000;
 /** Nodes send a progress notification every five seconds on an idle subscription. */
 const SUBSCRIPTION_TIMEOUT_MS = 12_000;
-/** A response cannot move to another node once it has started, so giving up early on a slow link gains nothing. */
+/**
+ * A response cannot move to another node once it has started, so giving up early on a slow link gains
+ * nothing.
+ */
 const PAGE_TIMEOUT_MS = 60_000;
 
 /** On the platform's monotonic clock. A write's deadline can advance while the write is pending. */
@@ -64,7 +69,10 @@ export function fixedLimits(sinceMs: number, timeoutMs: number): WaitLimits {
   return { sinceMs, maxSilenceMs: timeoutMs, maxWaitMs: timeoutMs, deadline };
 }
 
-/** Every request is a `call` until a page arrives that is not its last. From then on, its call's deadline does not apply. */
+/**
+ * Every request is a `call` until a page arrives that is not its last. From then on, its call's deadline does
+ * not apply.
+ */
 export type RequestKind =
   /** Waits within the limits that it was sent with. */
   | "call"
@@ -139,7 +147,9 @@ export class Timeouts {
     return true;
   }
 
-  /** The socket is connected, but the node must still connect to the target, and then wait for its response. */
+  /**
+   * The socket is connected, but the node must still connect to the target, and then wait for its response.
+   */
   onForwarding(nowMs: number): void {
     this.#lastContactMs = nowMs;
     this.#openByMs = nowMs + 2 * this.attemptTimeoutMs;
@@ -158,7 +168,10 @@ export class Timeouts {
     this.#graceUntilMs = -Infinity;
   }
 
-  /** The latest data held a response or page for this request, so later requests have moved up the node's queue. */
+  /**
+   * The latest data held a response or page for this request, so later requests have moved up the node's
+   * queue.
+   */
   onResponse(number: number): void {
     this.#lastResponseMs = this.#lastContactMs;
     if (number < this.#firstResponded) this.#firstResponded = number;
@@ -183,7 +196,10 @@ export class Timeouts {
     return expiresMs + MIN_CHECK_INTERVAL_MS < this.#nextCheckMs;
   }
 
-  /** Returns in how many milliseconds `check()` must be called for these requests, or undefined if there are none. */
+  /**
+   * Returns in how many milliseconds `check()` must be called for these requests, or undefined if there are
+   * none.
+   */
   planCheck(nowMs: number, requests: readonly TimedRequest[]): number | undefined {
     if (requests.length === 0) {
       this.#nextCheckMs = Infinity;
@@ -201,7 +217,10 @@ export class Timeouts {
     return delayMs;
   }
 
-  /** When to ping the node. Subscriptions get no keepalives, so alone they would take 12 s to notice a dead node. */
+  /**
+   * When to ping the node. Subscriptions get no keepalives, so alone they would take 12 s to notice a dead
+   * node.
+   */
   probeDueMs(requests: readonly TimedRequest[]): number {
     const onlySubscriptions = requests.length > 0 && requests.every(({ kind }) => kind === "subscription");
     return onlySubscriptions ? this.#lastContactMs + SUBSCRIPTION_PROBE_MS : Infinity;
@@ -224,10 +243,11 @@ export class Timeouts {
       const silenceMs = Math.max(this.attemptTimeoutMs, maxSilenceMs);
       const connectionFailsMs = this.#connectionFailsMs(sinceMs, silenceMs);
       if (nowMs >= connectionFailsMs) return { kind: "silent", waitedMs: Math.round(silenceMs) };
-      // If the connection is about to fail too, wait for that. Expiring the request alone would keep the connection,
-      // and the next request would stall on it as well.
+      // If the connection is about to fail too, wait for that. Expiring the request alone would keep the
+      // connection, and the next request would stall on it as well.
       if (expiresMs > nowMs || connectionFailsMs <= expiresMs + MIN_CHECK_INTERVAL_MS) continue;
-      // If silence would have expired the request only later, it ran into `maxWaitMs` or its deadline instead.
+      // If silence would have expired the request only later, it ran into `maxWaitMs` or its deadline
+      // instead.
       const isNodeAlive = this.#hasReceived && this.#lastContactMs + maxSilenceMs > expiresMs;
       expiries.push({ request, waitedMs: Math.round(expiresMs - sinceMs), isNodeAlive });
     }
@@ -242,7 +262,10 @@ export class Timeouts {
     return Math.max(this.#openByMs, this.#graceUntilMs);
   }
 
-  /** When a request that has been waiting since `sinceMs` gives up on the whole connection, if nothing more arrives. */
+  /**
+   * When a request that has been waiting since `sinceMs` gives up on the whole connection, if nothing more
+   * arrives.
+   */
   #connectionFailsMs(sinceMs: number, silenceMs: number): number {
     if (!this.#isOpen) return this.#openWithGraceByMs;
     const silentSinceMs = Math.max(this.#lastContactMs, sinceMs);
@@ -268,14 +291,17 @@ export class Timeouts {
       if (deadlineMs > nowMs) {
         postpone(request, this.#graceUntilMs);
       } else if (deadlineMs + MIN_CHECK_INTERVAL_MS >= this.#nextCheckMs) {
-        // The deadline was not before this check was due, so it passed during the pause. Exceed it, since the response
-        // may be waiting in the socket.
+        // The deadline was not before this check was due, so it passed during the pause. Exceed it, since the
+        // response may be waiting in the socket.
         request.expiresMs = this.#graceUntilMs;
       }
     }
   }
 
-  /** Retrying at a node that makes progress would duplicate work, and lengthen its queue until every request timed out. */
+  /**
+   * Retrying at a node that makes progress would duplicate work, and lengthen its queue until every request
+   * timed out.
+   */
   #allowForProgress(requests: readonly TimedRequest[]): void {
     for (const request of requests) {
       const { sinceMs, maxSilenceMs, maxWaitMs } = request.limits;

@@ -1,6 +1,6 @@
 /**
- * A connection numbers its requests, and sends each number in base 36 as the transaction id, which the response
- * repeats.
+ * A connection numbers its requests, and sends each number in base 36 as the transaction id, which the
+ * response repeats.
  *
  * @module
  */

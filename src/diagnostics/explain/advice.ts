@@ -28,7 +28,10 @@ export type ClusterNotice =
     readonly restored: readonly number[];
     readonly unreachable: readonly number[];
   }
-  /** The quorum depends on a voter whose data directory was superseded. `intact` are the voters that still count. */
+  /**
+   * The quorum depends on a voter whose data directory was superseded. `intact` are the voters that still
+   * count.
+   */
   | { readonly code: "voterSuperseded"; readonly intact: readonly number[] }
   /** Too few voters are reachable, and the others may never return. */
   | { readonly code: "quorumLost" }

@@ -133,7 +133,9 @@ export class ClusterPoller implements Disposable {
     return report === undefined ? { target, ...direct } : { target, report, isForwarded: true };
   }
 
-  /** A target given only by address may be a tunnel, and the only way to reach the members that it reports. */
+  /**
+   * A target given only by address may be a tunnel, and the only way to reach the members that it reports.
+   */
   #findForwardedRoute({ node, address }: Target): Route | undefined {
     const entry = this.#targets.find((target) => target.node === undefined);
     return entry === undefined || node === undefined

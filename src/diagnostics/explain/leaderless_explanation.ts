@@ -44,7 +44,10 @@ export function explainNoLeader(view: ClusterView): string[] {
   ];
 }
 
-/** A running voter without a report may be the leader or part of a quorum, so this draws no conclusion about either. */
+/**
+ * A running voter without a report may be the leader or part of a quorum, so this draws no conclusion about
+ * either.
+ */
 function explainPartialView(view: ClusterView): string[] {
   const { claim } = view;
   return [

@@ -37,7 +37,9 @@ export function explainNotReady(report: NodeReport): string | undefined {
   return `node ${node} receives messages from its leader, node ${leader}, but is far behind or cannot reach it`;
 }
 
-/** The staleness bound is known once the node has applied every write that was acknowledged before it started. */
+/**
+ * The staleness bound is known once the node has applied every write that was acknowledged before it started.
+ */
 function explainCatchUp(
   { node, role, isAgeKnown, lastApplied, lastLogIndex }: NodeReport,
 ): string | undefined {

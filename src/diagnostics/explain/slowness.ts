@@ -35,7 +35,10 @@ export function isDiskHung({ diskWaitMs }: Pick<NodeReport, "diskWaitMs">): bool
   return diskWaitMs >= HUNG_DISK_MS;
 }
 
-/** Such a node may be silent on a working network, because it must persist a new term or vote before it responds. */
+/**
+ * Such a node may be silent on a working network, because it must persist a new term or vote before it
+ * responds.
+ */
 export function isWaitingForDisk({ diskWaitMs, diskLatencyMs }: NodeReport): boolean {
   return diskWaitMs > 0 && Math.max(diskWaitMs, diskLatencyMs) >= SLOW_MS;
 }

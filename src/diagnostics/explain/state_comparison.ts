@@ -1,9 +1,10 @@
 /**
  * Tells whether the leader has checked the state of each follower's current process.
  *
- * Suppose that node 3 is restarted with a new build. The leader found its state equal a second ago, but that was the
- * old process. Each process starts its clock at a random value, and the leader reports the follower's reading at the
- * last match. The match is about the current process only if that reading is close to the follower's current one.
+ * Suppose that node 3 is restarted with a new build. The leader found its state equal a second ago, but that
+ * was the old process. Each process starts its clock at a random value, and the leader reports the follower's
+ * reading at the last match. The match is about the current process only if that reading is close to the
+ * follower's current one.
  *
  * @module
  */
@@ -11,7 +12,10 @@ import type { ClientResponseOf } from "../../../packraft/mod.ts";
 
 type NodeReport = ClientResponseOf<"StatusResponse">;
 
-/** Returns the IDs of the followers in `reports` that `leader` has not found equal to itself since they started. */
+/**
+ * Returns the IDs of the followers in `reports` that `leader` has not found equal to itself since they
+ * started.
+ */
 export function findUncomparedFollowers(leader: NodeReport, reports: readonly NodeReport[]): number[] {
   const uncompared = reports.filter(({ node, clockMs, uptimeMs }) => {
     const follower = leader.followers.find(({ id }) => id === node);

@@ -1,9 +1,9 @@
 /**
  * Finds the members whose wall clocks are wrong, from the offsets that the leader has measured.
  *
- * The leader's own clock may be the wrong one. If both followers are ten minutes behind it, they agree with each other,
- * and the leader is ten minutes ahead. So clocks are judged by the majority. Without one, as with only two readings,
- * all that can be said is that they differ.
+ * The leader's own clock may be the wrong one. If both followers are ten minutes behind it, they agree with
+ * each other, and the leader is ten minutes ahead. So clocks are judged by the majority. Without one, as with
+ * only two readings, all that can be said is that they differ.
  *
  * @module
  */
@@ -11,7 +11,10 @@ import { formatDuration, nodeList } from "../../text/mod.ts";
 import type { NodeReport } from "./cluster_reports.ts";
 import { isUnresponsive } from "./cluster_view.ts";
 
-/** Matches DraftyClockWrong in `deploy/alerts.yml`. A time service keeps a clock within a small fraction of this. */
+/**
+ * Matches DraftyClockWrong in `deploy/alerts.yml`. A time service keeps a clock within a small fraction of
+ * this.
+ */
 const MAX_OFFSET_MS = 5_000;
 
 export interface ClockOffset {
@@ -21,7 +24,10 @@ export interface ClockOffset {
 }
 
 export interface ClockComparison {
-  /** Whether most clocks agree. If so, the offsets are from their median, and otherwise from the most distant clock. */
+  /**
+   * Whether most clocks agree. If so, the offsets are from their median, and otherwise from the most distant
+   * clock.
+   */
   readonly hasMajority: boolean;
   /** The leader and the members in contact with it, sorted by id. Empty if there is nothing to compare. */
   readonly offsets: readonly ClockOffset[];

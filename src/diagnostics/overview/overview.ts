@@ -40,7 +40,10 @@ export interface Overview {
 
 /** A short summary of the cluster's health. */
 export interface Health {
-  /** "healthy" may come with a warning; "degraded" is available, but a member is missing or behind; "down" does not accept writes. */
+  /**
+   * "healthy" may come with a warning; "degraded" is available, but a member is missing or behind; "down"
+   * does not accept writes.
+   */
   readonly status: "healthy" | "degraded" | "down";
   readonly text: string;
 }

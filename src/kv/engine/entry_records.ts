@@ -43,8 +43,8 @@ export interface EntryMetadata {
 }
 
 /**
- * Combines the hash of an entry's bytes with its version, encoding and expiry. Never 0. Snapshots store sums of it,
- * so changing it takes a new format version (`state_pages.ts`).
+ * Combines the hash of an entry's bytes with its version, encoding and expiry. Never 0. Snapshots store sums
+ * of it, so changing it takes a new format version (`state_pages.ts`).
  */
 export function entryDigest(
   bytesDigest: number,

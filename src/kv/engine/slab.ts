@@ -13,7 +13,10 @@
 
 /** Larger allocations get a dedicated page. */
 export const MAX_SHARED_BYTES = 32 * 1024;
-/** The usual size of a page. The first pages of a class are smaller, so that a small store needs little memory. */
+/**
+ * The usual size of a page. The first pages of a class are smaller, so that a small store needs little
+ * memory.
+ */
 const PAGE_BYTES = 256 * 1024;
 const FIRST_PAGE_BYTES = 4 * 1024;
 /** Sizes up to 2^SMALLEST_BITS use the smallest class. */

@@ -1,5 +1,6 @@
 /**
- * The commands on leases. They check ownership when they are applied, because on arrival the state may lag behind the log.
+ * The commands on leases. They check ownership when they are applied, because on arrival the state may lag
+ * behind the log.
  *
  * @module
  */

@@ -85,8 +85,8 @@ interface Records extends OrderedRecords {
 /** The expiring keys of one database. */
 export class ExpiryIndex {
   /**
-   * Part of the wall-clock heap's order. Appending a cutoff needs no reordering, because it covers exactly the earliest
-   * of the keys not covered yet. The list may be cleared only when it covers no key.
+   * Part of the wall-clock heap's order. Appending a cutoff needs no reordering, because it covers exactly
+   * the earliest of the keys not covered yet. The list may be cleared only when it covers no key.
    */
   cutoffs: readonly ExpiryCutoff[] = [];
   readonly #compare: (a: KeyExpiry, b: KeyExpiry) => number;

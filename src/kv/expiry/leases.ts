@@ -2,8 +2,8 @@
  * Leases. Unless its holder renews it, a lease expires after its TTL in replicated time, along with all
  * attached keys.
  *
- * A lease is removed together with its keys. If many expire together, some wait for a later log entry, but their
- * keys are invisible immediately.
+ * A lease is removed together with its keys. If many expire together, some wait for a later log entry, but
+ * their keys are invisible immediately.
  *
  * @module
  */
@@ -14,8 +14,8 @@ import { Heap, type HeapItem } from "./heap.ts";
 const MAX_GRACE_MS = 150_000;
 
 /**
- * Records that wall-clock time had reached `timeMs` before it moved back. Keys written before `beforeVersion` that had
- * expired by then stay expired while they wait for removal.
+ * Records that wall-clock time had reached `timeMs` before it moved back. Keys written before `beforeVersion`
+ * that had expired by then stay expired while they wait for removal.
  */
 export interface ExpiryCutoff {
   readonly beforeVersion: number;
@@ -109,7 +109,9 @@ export class Leases {
     return [...this.#byId.values()];
   }
 
-  /** The active leases as of this call. It copies only numbers, so that a long list can be encoded in slices. */
+  /**
+   * The active leases as of this call. It copies only numbers, so that a long list can be encoded in slices.
+   */
   listActive(now: StoreTime): IteratorObject<{ lease: Lease; expiresAtMs: number; keyCount: number }> {
     const active = this.all().filter((lease) => !lease.isExpired(now));
     const deadlines = active.map(({ expiresAtMs }) => expiresAtMs);
@@ -151,8 +153,9 @@ export class Leases {
   }
 
   /**
-   * Gives etcd's clients time to find a new leader: a whole TTL, plus the length of the outage, because their backoff
-   * grows with it. That time never starts after the original expiry, so elections cannot keep an abandoned lease alive.
+   * Gives etcd's clients time to find a new leader: a whole TTL, plus the length of the outage, because their
+   * backoff grows with it. That time never starts after the original expiry, so elections cannot keep an
+   * abandoned lease alive.
    *
    * @param before the time of the last entry before the election
    */

@@ -10,7 +10,10 @@ import type { KeyValueState } from "../state.ts";
 import { andThen, type CommandWork } from "../work.ts";
 import { compareRanges, comparesTooOften, TransactionPlan } from "./transaction.ts";
 
-/** The changes that a compaction trims itself. Later log entries trim the rest, so that other commands need not wait. */
+/**
+ * The changes that a compaction trims itself. Later log entries trim the rest, so that other commands need
+ * not wait.
+ */
 const COMPACTION_BATCH_SIZE = 2_000;
 
 export function applyTransaction(

@@ -1,6 +1,6 @@
 /**
- * The queries of databases with history, other than range reads. The generators call `getState` only inside other
- * functions, because their own frames would pin the old state after a snapshot install.
+ * The queries of databases with history, other than range reads. The generators call `getState` only inside
+ * other functions, because their own frames would pin the old state after a snapshot install.
  *
  * @module
  */

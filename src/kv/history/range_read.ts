@@ -1,6 +1,6 @@
 /**
- * Reads a range at a position, in slices. History makes a read view unnecessary: between slices a read holds only a
- * key and a position, which stay valid across writes and snapshot installs.
+ * Reads a range at a position, in slices. History makes a read view unnecessary: between slices a read holds
+ * only a key and a position, which stay valid across writes and snapshot installs.
  *
  * @module
  */
@@ -58,7 +58,10 @@ export class RangeRead {
   #count = 0;
   #returnedCount = 0;
   #hasMore = false;
-  /** Once listing has stopped early, `#count` is the range's size at this position, which moves back to `#position`. */
+  /**
+   * Once listing has stopped early, `#count` is the range's size at this position, which moves back to
+   * `#position`.
+   */
   #countPosition: number | undefined;
 
   constructor(read: HistoryRead) {
@@ -71,7 +74,10 @@ export class RangeRead {
     return this.#position;
   }
 
-  /** Returns a read of the same entries. Its bounds are copies, so that a slow response does not retain its request. */
+  /**
+   * Returns a read of the same entries. Its bounds are copies, so that a slow response does not retain its
+   * request.
+   */
   repeat(changes: Partial<Pick<HistoryRead, "select" | "skipCount">>): RangeRead {
     const from = this.#read.from.slice();
     const before = this.#read.before.slice();
@@ -156,7 +162,10 @@ export class RangeRead {
       : { ...this.#rest, from: nextKey(key) };
   }
 
-  /** Takes the current count from the index and undoes later changes, so the cost is independent of the range's size. */
+  /**
+   * Takes the current count from the index and undoes later changes, so the cost is independent of the
+   * range's size.
+   */
   #countBackwards({ entries, log }: History): void {
     if (this.#countPosition === undefined) {
       this.#countPosition = log.end;

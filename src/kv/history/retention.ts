@@ -11,7 +11,10 @@
 import { ByteArena } from "../../../packraft/mod.ts";
 import type { EntryStore, EntryView } from "../engine/entry_store.ts";
 
-/** The default limit, shared by the databases that retain changes. The largest retained revision of each is exempt. */
+/**
+ * The default limit, shared by the databases that retain changes. The largest retained revision of each is
+ * exempt.
+ */
 export const MAX_RETAINED_BYTES = 32 * 1024 * 1024;
 /** That exception ends if no reader has used it for this long. */
 export const MAX_UNREAD_MS = 30_000;

@@ -61,7 +61,9 @@ export function importState({ databases, histories, leases }: KeyValueState, sou
   return version;
 }
 
-/** The database at one revision. Check `isReadable` after every pause. Bytes are valid until the next write. */
+/**
+ * The database at one revision. Check `isReadable` after every pause. Bytes are valid until the next write.
+ */
 export class RevisionView implements Disposable {
   readonly revision: number;
   readonly #release: () => void;
@@ -133,7 +135,10 @@ export class RevisionView implements Disposable {
   }
 }
 
-/** Temporary storage for millions of keys. Unlike an array or a `Map`, it never pauses to sort or rehash, and is not on the heap. */
+/**
+ * Temporary storage for millions of keys. Unlike an array or a `Map`, it never pauses to sort or rehash, and
+ * is not on the heap.
+ */
 export class SortedMap {
   readonly #store = new EntryStore();
 

@@ -46,7 +46,10 @@ export const CREATED = 3;
 export const NO_BYTES: Uint8Array = new Uint8Array();
 const POSITION_BYTES = 8;
 const CHUNK_POSITIONS = 1_024;
-/** The words of a position: its record, the distances of its two links, and how many changes the long one skips. */
+/**
+ * The words of a position: its record, the distances of its two links, and how many changes the long one
+ * skips.
+ */
 const RECORD = 0, PREVIOUS = 1, JUMP = 2, JUMP_COUNT = 3, WORDS = 4;
 
 /** When a change happened. Only `timeMs` can decrease along the log, if the clock is set back. */
@@ -249,7 +252,9 @@ export class UndoLog {
     return target < position && target >= this.readableStart ? target : 0;
   }
 
-  /** Two adjacent jumps of equal length merge into one (Myers, "An applicative random-access stack", 1983). */
+  /**
+   * Two adjacent jumps of equal length merge into one (Myers, "An applicative random-access stack", 1983).
+   */
   #index(position: number, record: number, distance: number): void {
     const number = Math.floor(position / CHUNK_POSITIONS);
     let chunk = this.#chunks.get(number);

@@ -124,14 +124,18 @@ export class HistoryWatches {
     return new WatchCursor(source, after, changed);
   }
 
-  /** Serves a watch query from history if it needs that, or starts before the watch buffer and within the history. */
+  /**
+   * Serves a watch query from history if it needs that, or starts before the watch buffer and within the
+   * history.
+   */
   open(watch: Watch, buffer: Watches, appliedVersion: number, changed: () => void): WatchCursor {
     const history = this.#findHistory(watch.database);
     let after = watch.afterVersion;
     const isBuffered = after >= buffer.log.compactedVersion;
     const isOnlyInHistory = after > 0 && !isBuffered && after >= (history?.trimmed.version ?? Infinity);
     if (!watch.minRevision && !watch.previous && !isOnlyInHistory) return buffer.open(watch, changed);
-    // This node may not have enabled the history yet. The client resubscribes, whereas "compacted" would end its watch.
+    // This node may not have enabled the history yet. The client resubscribes, whereas "compacted" would end
+    // its watch.
     if (history === undefined && after > appliedVersion) {
       const cursor = buffer.open(watch, changed);
       cursor.close();
@@ -144,8 +148,8 @@ export class HistoryWatches {
     const createSource = () => this.#createSource({ ...watch, clock: "version" });
     const isOnlyInBuffer = watch.afterVersion > 0 && isBuffered && after < (history?.trimmed.version ?? 0);
     if (!isOnlyInBuffer) return new WatchCursor(createSource(), after, changed);
-    // It resumes before the history's start, as even an idle watch does if history holds only seconds. Its first change in
-    // the watch buffer decides which of the two serves it.
+    // It resumes before the history's start, as even an idle watch does if history holds only seconds. Its
+    // first change in the watch buffer decides which of the two serves it.
     const cursor = buffer.open(watch, changed);
     cursor.reconsider = (first) => {
       const change = typeof first === "object" ? first : undefined;
@@ -179,7 +183,10 @@ export class HistoryWatches {
     for (const watcher of this.#databases.get(database)?.watchers ?? []) watcher.wake();
   }
 
-  /** Call before and after a snapshot install. Watchers then examine the changes between the two ends of the log. */
+  /**
+   * Call before and after a snapshot install. Watchers then examine the changes between the two ends of the
+   * log.
+   */
   markEnd(): void {
     for (const [database, { index }] of this.#databases) {
       index.notifyAll(this.#findHistory(database)?.log.end ?? 0);
@@ -189,7 +196,8 @@ export class HistoryWatches {
   #createSource(spec: WatchSpec): HistorySource {
     const database = this.#databases.get(spec.database) ?? this.#addDatabase(spec.database);
     const bounds = [...spec.keys, ...spec.ranges.flatMap(({ from, before }) => [from, before])];
-    // V8 hashes a string above 16 kB by its length, so a longer id would be compared with those of all other watches.
+    // V8 hashes a string above 16 kB by its length, so a longer id would be compared with those of all other
+    // watches.
     const isShared = bounds.length <= 2;
     const id = isShared ? [spec.keys.length, ...bounds.map((bytes) => bytes.toBase64())].join() : "";
     const selection = database.selections.get(id) ?? new Selection(database, id, spec, this.#hashSeed);
@@ -292,7 +300,10 @@ export class HistorySource implements ChangeSource<Change> {
     return this.#wantsPrevious && kind !== CREATED && revision > this.#compactedRevision;
   }
 
-  /** The oldest position that `readEvent` uses for the change at `position`. A revision can change a key twice. */
+  /**
+   * The oldest position that `readEvent` uses for the change at `position`. A revision can change a key
+   * twice.
+   */
   findOldestNeeded(position: number): number {
     const { log } = this.#findHistory()!;
     if (!this.#wantsPrevious || position < log.readableStart) return position;
@@ -305,7 +316,8 @@ export class HistorySource implements ChangeSource<Change> {
     let prevKv = this.includesPrevious(change) ? parsePrevious(change) : undefined;
     if (prevKv?.modRevision === change.revision) {
       prevKv = history.get(change.key, this.findOldestNeeded(change.position));
-      if (prevKv?.modRevision === change.revision) prevKv = undefined; // the revision's start has been trimmed
+      // The revision's start has been trimmed.
+      if (prevKv?.modRevision === change.revision) prevKv = undefined;
     }
     return { kind: EVENT_KINDS[change.kind] ?? "set", kv: history.getWritten(change), prevKv };
   }

@@ -4,8 +4,8 @@
  *
  * Changes are packed into chunks, and the oldest chunk is recycled at the limit. Writes can arrive faster
  * than a node sends events, so changes that a connected watcher has not received yet are retained beyond the
- * limit, up to a backlog bound that all watchers share. The largest version does not count towards it, because
- * no watcher can read a version before it is complete.
+ * limit, up to a backlog bound that all watchers share. The largest version does not count towards it,
+ * because no watcher can read a version before it is complete.
  *
  * ```
  * word 0  payload length (low 24 bits), encoding (4 bits), change kind (4 bits)

@@ -1,6 +1,6 @@
 /**
- * The watch cursor of every API: a position in the watch buffer or in a database's undo log. `peek` and `advance` step
- * through the matching changes, which stay in the log until an API encodes them.
+ * The watch cursor of every API: a position in the watch buffer or in a database's undo log. `peek` and
+ * `advance` step through the matching changes, which stay in the log until an API encodes them.
  *
  * @module
  */
@@ -51,7 +51,9 @@ export class WatchCursor<
   Change extends LoggedChange = LoggedChange,
   Source extends ChangeSource<Change> = ChangeSource<Change>,
 > implements Watcher {
-  /** The positions of the first and last change that may be pending. `position` is Infinity if there is none. */
+  /**
+   * The positions of the first and last change that may be pending. `position` is Infinity if there is none.
+   */
   position = Infinity;
   upTo = -1;
   /** Since the last pause. Events don't reset it, because a node takes many without yielding. */
@@ -95,7 +97,10 @@ export class WatchCursor<
     return this.peek();
   }
 
-  /** Moves past the result of `peek`. Returns whether its version or revision may have another matching change. */
+  /**
+   * Moves past the result of `peek`. Returns whether its version or revision may have another matching
+   * change.
+   */
   advance(change: Change): boolean {
     const { source } = this;
     const time = source.getTime(change);

@@ -1,5 +1,6 @@
 /**
- * Encodes a cursor's changes as packraft's watch events, which is the form that the state machine contract asks for.
+ * Encodes a cursor's changes as packraft's watch events, which is the form that the state machine contract
+ * asks for.
  *
  * @module
  */
@@ -19,7 +20,9 @@ const arena = new ByteArena();
 export class WatchSubscription implements Subscription {
   /** The size of the change that the last `next` left unread because of its `maxBytes`, or 0. */
   deferredBytes = 0;
-  /** The version whose last message announced more, or 0. If nothing else matches, an empty message ends it. */
+  /**
+   * The version whose last message announced more, or 0. If nothing else matches, an empty message ends it.
+   */
   #openVersion = 0;
   #hasSentPrevious = false;
 

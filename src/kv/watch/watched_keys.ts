@@ -30,7 +30,8 @@ export class WatchedKeys implements ChangeFilter {
     this.hashes = keys.map((key) => keyHash(hashSeed, key, 0, key.length));
     this.ranges = keys.length + ranges.length === 0
       ? [ALL]
-      : disjoint(ranges.filter(({ from, before }) => isBeforeEnd(from, before))).slice(); // drops spare capacity
+      // Drops spare capacity.
+      : disjoint(ranges.filter(({ from, before }) => isBeforeEnd(from, before))).slice();
     this.afterVersion = afterVersion;
     this.#keys = keys;
     if (lastDatabase.name !== database) lastDatabase = { name: database, bytes: encoder.encode(database) };

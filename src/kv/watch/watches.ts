@@ -247,7 +247,8 @@ class BufferSource implements ChangeSource<Change> {
 
   scan(cursor: WatchCursor): Change | Stop {
     const { log } = this.watches;
-    // A skipped version comes from the exported cluster: the watcher may have seen writes that the backup lacks.
+    // A skipped version comes from the exported cluster: the watcher may have seen writes that the backup
+    // lacks.
     const lostVersion = this.#isCompacted
       ? log.compactedVersion
       : this.watches.findGapEnd(this.watch.afterVersion);

@@ -122,7 +122,10 @@ export class Exchange implements HttpRequest {
     return this.#wakeReader !== undefined;
   }
 
-  /** Whether buffering more of the body would take too much memory. A request that is being read has reserved its own. */
+  /**
+   * Whether buffering more of the body would take too much memory. A request that is being read has reserved
+   * its own.
+   */
   get isOverdrawn(): boolean {
     const { memory } = this;
     if (!memory.isOverdrawn || (this.hasReader && this.response === undefined)) return false;
@@ -281,7 +284,8 @@ export class Exchange implements HttpRequest {
     if (this.isClosed) return;
     this.isClosed = true;
     this.unsent = NO_BYTES;
-    // A cancelled request stays charged while its handler runs. Otherwise rapid resets could start any number of them.
+    // A cancelled request stays charged while its handler runs. Otherwise rapid resets could start any number
+    // of them.
     if (this.response !== undefined) this.#charge(-this.#chargedBytes);
     this.#notifyReader();
     for (const listener of this.#closeListeners) listener();

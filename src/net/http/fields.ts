@@ -17,7 +17,9 @@ const VALUE = /^(?![ \t])[\t -~\x80-\xff]*(?<![ \t])$/;
 const AUTHORITY = /^[\w.~%!$&'()*+,;=:[\]-]*$/;
 /** Allows raw UTF-8, which curl sends. */
 const ORIGIN_FORM = /^\/[!-~\x80-\xff]*$/;
-/** As the authority, etcd's Go client 3.4 can send a URL, and 3.5.0 a list of them. The first stands for all. */
+/**
+ * As the authority, etcd's Go client 3.4 can send a URL, and 3.5.0 a list of them. The first stands for all.
+ */
 const ETCD_ENDPOINTS = /^#initially=\[([^;]*)[;\]]/;
 const URL_SCHEME = /^https?:\/\//;
 const LENGTH = /^\d{1,15}$/;

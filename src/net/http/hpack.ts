@@ -1,6 +1,6 @@
 /**
- * HPACK (RFC 7541), on the static table and Huffman code of `hpack.js`. The package's codec cannot be loaded without
- * permission to read the environment, which nodes do not have (docs/internals/design/http.md).
+ * HPACK (RFC 7541), on the static table and Huffman code of `hpack.js`. The package's codec cannot be loaded
+ * without permission to read the environment, which nodes do not have (docs/internals/design/http.md).
  *
  * @module
  */
@@ -27,7 +27,10 @@ const STATIC_TABLE: readonly Field[] = staticTable.table.map(({ name, value }: F
 }));
 const STATIC_INDEXES = new Map(STATIC_TABLE.map(({ name }, i) => [name, i + 1]));
 
-/** The leading bit of each representation (6), and of a Huffman-coded string (5.2). An integer fills the bits below. */
+/**
+ * The leading bit of each representation (6), and of a Huffman-coded string (5.2). An integer fills the bits
+ * below.
+ */
 const INDEXED = 0x80;
 const INCREMENTAL = 0x40;
 export const SIZE_UPDATE = 0x20;
@@ -47,7 +50,8 @@ export class HpackDecoder {
   #maxTableBytes = MAX_TABLE_BYTES;
 
   /**
-   * Decodes a field block. Fields beyond `MAX_HEADER_BYTES` are counted and update the table, but are not returned.
+   * Decodes a field block. Fields beyond `MAX_HEADER_BYTES` are counted and update the table, but are not
+   * returned.
    *
    * @throws {ConnectionFailure}
    */
@@ -179,7 +183,9 @@ export function encodeFields(output: ByteWriter, fields: Fields): void {
   if (Object.isFrozen(fields)) encodedFields.set(fields, output.view(start).slice());
 }
 
-/** Writes a literal without indexing. Responses have few fields, so compressing them is not worth any state. */
+/**
+ * Writes a literal without indexing. Responses have few fields, so compressing them is not worth any state.
+ */
 export function encodeField(output: ByteWriter, name: string, value: string): void {
   const index = STATIC_INDEXES.get(name) ?? 0;
   writeInteger(output, NEVER_INDEXED, index);

@@ -1,5 +1,6 @@
 /**
- * The server side of HTTP/1.1 (RFC 9112). Pipelined requests are not parsed until the previous response has been sent.
+ * The server side of HTTP/1.1 (RFC 9112). Pipelined requests are not parsed until the previous response has
+ * been sent.
  *
  * @module
  */
@@ -78,7 +79,8 @@ export class Http1Session implements Framing {
     if (exchange !== undefined && !this.#isInBody) {
       // Some clients end a body with a blank line (section 2.2).
       if (end - start === 2 && bytes[start] === CR && bytes[start + 1] === LF) return end;
-      // Reading pauses at the next request, so a close would go unnoticed. A write must then assume the worst.
+      // Reading pauses at the next request, so a close would go unnoticed. A write must then assume the
+      // worst.
       exchange.hasHungUp = true;
       return start;
     }
@@ -92,7 +94,9 @@ export class Http1Session implements Framing {
     }
   }
 
-  /** A client may half-close and wait for its response. For a stream, this is the only sign that it has left. */
+  /**
+   * A client may half-close and wait for its response. For a stream, this is the only sign that it has left.
+   */
   receiveEnd(): void {
     this.#hasInputEnded = this.#isLastRequest = true;
     if (this.#isInBody || this.#exchange?.isOpenEnded) this.close();

@@ -1,6 +1,7 @@
 /**
- * Makes `http-parser-js` strict. By itself it skips malformed field lines, accepts bare line feeds and any chunk size,
- * and resolves conflicting lengths silently. A proxy that disagrees on any of these would allow request smuggling.
+ * Makes `http-parser-js` strict. By itself it skips malformed field lines, accepts bare line feeds and any
+ * chunk size, and resolves conflicting lengths silently. A proxy that disagrees on any of these would allow
+ * request smuggling.
  *
  * @module
  */
@@ -75,7 +76,8 @@ export class RequestParser extends HTTPParser {
 
   override consumeLine(): string | undefined {
     const rest = this.chunk.subarray(this.offset, this.end);
-    // A packraft frame need not contain a line feed, so its sender would wait for a response until it timed out.
+    // A packraft frame need not contain a line feed, so its sender would wait for a response until it timed
+    // out.
     if (
       this.state === "REQUEST_LINE" && this.pendingBytes === 0 &&
       PACKRAFT_MAGIC.every((byte, i) => rest[i] === byte)

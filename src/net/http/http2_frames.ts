@@ -122,7 +122,8 @@ export class FrameReader {
     if (countMissing() === 0) {
       const frame = partial.take();
       this.#onFrame(parseFrame(frame, 0, frame.length));
-      // A full frame is longer than a TLS record, so an upload would leave a copy of itself for the garbage collector.
+      // A full frame is longer than a TLS record, so an upload would leave a copy of itself for the garbage
+      // collector.
       if (frame.length > MAX_PAYLOAD_BYTES) frame.buffer.transfer(0);
     }
     return next;

@@ -58,7 +58,10 @@ export function overloaded(share: Share): HttpError {
   return new HttpError("overloaded", share.describeLimit());
 }
 
-/** Deno KV's clients retry 5xx responses indefinitely, so those are only for what was not applied and never will be. */
+/**
+ * Deno KV's clients retry 5xx responses indefinitely, so those are only for what was not applied and never
+ * will be.
+ */
 export function toHttpError(error: unknown): HttpError {
   if (error instanceof HttpError) return error;
   const message = error instanceof Error ? error.message : String(error);

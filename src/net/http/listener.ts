@@ -27,12 +27,18 @@ import { SlotQueue } from "./slot_queue.ts";
 import { type HttpHost, HttpSession } from "./session.ts";
 import { type Exchange, MAX_OVERDRAFT_RATIO, WRITE_BYTES } from "./exchange.ts";
 
-/** On shutdown, in-flight requests get `GRACE_MS` to finish, and then their responses get `FLUSH_MS` to be sent. */
+/**
+ * On shutdown, in-flight requests get `GRACE_MS` to finish, and then their responses get `FLUSH_MS` to be
+ * sent.
+ */
 const GRACE_MS = 1_000;
 const FLUSH_MS = 500;
 /** Allows about 250 requests per turn, since their asynchronous work is not timed. */
 const REQUEST_COST_BYTES = 12 * 1024;
-/** Requests allowed per connection even if the pool is overdrawn, so that a few clients cannot lock out the rest. */
+/**
+ * Requests allowed per connection even if the pool is overdrawn, so that a few clients cannot lock out the
+ * rest.
+ */
 const RESERVED_REQUESTS = 4;
 /** A gRPC client opens one health watch per connection, and needs no token for it. */
 const MAX_UNAUTHENTICATED_STREAMS = 4;

@@ -1,6 +1,6 @@
 /**
- * Requests and responses as handlers see them, for both HTTP/1.1 and HTTP/2. They are plain objects, because WHATWG
- * `Request`, `Response` and streams cost more than the rest of a small call and have no trailers.
+ * Requests and responses as handlers see them, for both HTTP/1.1 and HTTP/2. They are plain objects, because
+ * WHATWG `Request`, `Response` and streams cost more than the rest of a small call and have no trailers.
  *
  * @module
  */
@@ -20,7 +20,10 @@ export interface ConnectionHandle {
   readonly isMultiplexed?: boolean;
   /** How many of its requests are waiting for their handlers. */
   readonly handlerCount?: number;
-  /** A handler is timed only up to its first `await`, so later work whose cost the client controls must run in it. */
+  /**
+   * A handler is timed only up to its first `await`, so later work whose cost the client controls must run in
+   * it.
+   */
   readonly scheduler: Pick<Scheduler, "run">;
 }
 
@@ -46,16 +49,17 @@ export interface HttpRequest extends RequestHead {
   /** Turns it into a long-lived stream, whose memory in the transport is charged to `memory` instead. */
   keepOpen(memory: Share): void;
   /**
-   * Resolves to the length of the body once all of it has arrived, or to undefined once more than `maxBytes` have or the
-   * request is closed. Unlike `read`, it does not let the client send more.
+   * Resolves to the length of the body once all of it has arrived, or to undefined once more than `maxBytes`
+   * have or the request is closed. Unlike `read`, it does not let the client send more.
    */
   measureBody(maxBytes: number): Promise<number | undefined>;
   /**
-   * Resolves to the body bytes that have arrived, or to undefined at the end. One call may be pending, also while the
-   * response is streaming. Not reading applies backpressure. Rejects with an `HttpError` once the request is closed.
+   * Resolves to the body bytes that have arrived, or to undefined at the end. One call may be pending, also
+   * while the response is streaming. Not reading applies backpressure. Rejects with an `HttpError` once the
+   * request is closed.
    *
-   * @param destination gets the bytes that arrive while this call waits, and the result then omits them. That spares a
-   * large upload several copies. The caller must have reserved the memory.
+   * @param destination gets the bytes that arrive while this call waits, and the result then omits them. That
+   * spares a large upload several copies. The caller must have reserved the memory.
    */
   read(destination?: ByteWriter): Promise<Uint8Array | undefined>;
   /** Whether `read` is known to have returned the whole body. */
@@ -63,20 +67,20 @@ export interface HttpRequest extends RequestHead {
   /** True once the response has been sent, or either side has cancelled the request. */
   readonly isClosed: boolean;
   /**
-   * Whether an HTTP/1 client has closed its side of the connection, or a pipelined request hides whether it has. It may
-   * still be waiting for the response.
+   * Whether an HTTP/1 client has closed its side of the connection, or a pipelined request hides whether it
+   * has. It may still be waiting for the response.
    */
   readonly hasHungUp?: boolean;
   /** Calls `listener` when the request closes, or immediately if it is closed. */
   onClose(listener: () => void): void;
   /**
-   * Like `onClose`, but also when an HTTP/1 client closes its side of the connection, which is the only sign that it
-   * has left a long poll. There can be one listener, and it may be called twice.
+   * Like `onClose`, but also when an HTTP/1 client closes its side of the connection, which is the only sign
+   * that it has left a long poll. There can be one listener, and it may be called twice.
    */
   onHangUp(listener: () => void): void;
   /**
-   * Called whenever part of the response body has been sent. A handler that sets it accounts for the body's memory
-   * itself.
+   * Called whenever part of the response body has been sent. A handler that sets it accounts for the body's
+   * memory itself.
    */
   onProgress: (() => void) | undefined;
   /** Cancels the response, and logs the reason if there is one. Other HTTP/2 streams are unaffected. */
@@ -100,14 +104,21 @@ export interface HttpResponse {
   /** The transport adds Date, Content-Length, Transfer-Encoding and Connection. */
   readonly headers?: Fields;
   /**
-   * An iterable is streamed. Its next chunk is requested once the previous one has been sent, so each stream holds one
-   * chunk, which its handler must account for. If it throws, the stream is reset. Release resources in
-   * {@linkcode HttpRequest.onClose}: a generator that is waiting, or never started, does not run its `finally`.
+   * An iterable is streamed. Its next chunk is requested once the previous one has been sent, so each stream
+   * holds one chunk, which its handler must account for. If it throws, the stream is reset. Release resources
+   * in {@linkcode HttpRequest.onClose}: a generator that is waiting, or never started, does not run its
+   * `finally`.
    */
   readonly body?: string | Uint8Array | ByteParts | AsyncIterable<Uint8Array>;
-  /** Whether a streamed body ends by itself. Like a complete one, it is then sent despite a half-close or shutdown. */
+  /**
+   * Whether a streamed body ends by itself. Like a complete one, it is then sent despite a half-close or
+   * shutdown.
+   */
   readonly isFinite?: boolean;
-  /** Read after the body has ended, so a stream may fill them in late. HTTP/1.1 sends them only after a stream. */
+  /**
+   * Read after the body has ended, so a stream may fill them in late. HTTP/1.1 sends them only after a
+   * stream.
+   */
   readonly trailers?: Fields;
 }
 

@@ -13,7 +13,9 @@ import { PREFACE } from "./http2_frames.ts";
 
 /** No HTTP/1.1 method starts like this. */
 const HTTP2_PREFIX = PREFACE.subarray(0, 3);
-/** A client that was just served may be sending its next request, and could not tell whether that was applied. */
+/**
+ * A client that was just served may be sending its next request, and could not tell whether that was applied.
+ */
 const REUSE_GRACE_MS = 1_000;
 
 /** The server, as its connections see it. */

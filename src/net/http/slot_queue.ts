@@ -1,9 +1,9 @@
 /**
- * Connection limits of the HTTP port. HTTP/1.1 clients open a connection per concurrent call and do not retry if it is
- * closed, so a burst is queued.
+ * Connection limits of the HTTP port. HTTP/1.1 clients open a connection per concurrent call and do not retry
+ * if it is closed, so a burst is queued.
  *
- * A connection takes one of the `http_connections` slots with its first authenticated request.
- * Until then it counts as new, so health checks are served without waiting and a flood can evict no authenticated client.
+ * A connection takes one of the `http_connections` slots with its first authenticated request. Until then it
+ * counts as new, so health checks are served without waiting and a flood can evict no authenticated client.
  *
  * @module
  */
@@ -43,7 +43,9 @@ export class SlotQueue {
     return this.#waiters.size > 0;
   }
 
-  /** Calls `onDone` once the connection has a slot, or with the limit that kept it from getting one in time. */
+  /**
+   * Calls `onDone` once the connection has a slot, or with the limit that kept it from getting one in time.
+   */
   acquire(session: HttpSession, identity: Identity, onDone: Waiter["onDone"]): void {
     const exceededLimit = this.#table.assignSlot(session.connection, identity);
     const isFull =

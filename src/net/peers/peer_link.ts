@@ -28,11 +28,14 @@ const QUIET_MS = 20;
 /** A completed write may still be in the socket buffer. It is assumed to drain at least this fast. */
 const MIN_BYTES_PER_MS = 1_000;
 /**
- * The connect timeout, in multiples of `stallMs`: TLS takes two round trips, and either host may pause. This does not
- * delay recovery from a partition, because TCP repeats its SYN after a second.
+ * The connect timeout, in multiples of `stallMs`: TLS takes two round trips, and either host may pause. This
+ * does not delay recovery from a partition, because TCP repeats its SYN after a second.
  */
 const CONNECT_FACTOR = 2;
-/** The write timeout while the peer keeps responding. A full socket buffer reports progress only every megabyte or so. */
+/**
+ * The write timeout while the peer keeps responding. A full socket buffer reports progress only every
+ * megabyte or so.
+ */
 const SLOW_WRITE_FACTOR = 5;
 /** A rejection is the only thing that a peer ever sends on this connection. */
 const MAX_REJECTION_BYTES = 1024;
@@ -108,7 +111,8 @@ export class PeerLink implements StreamHandler {
     if (this.#inFlightCount > 0) return;
     const nowMs = this.#options.platform.now();
     if (this.#stream !== undefined && this.#isPeerSilent(nowMs)) this.#disconnect();
-    // An old connection stays in use until its replacement is open. On a slow link, the gap would cause an election.
+    // An old connection stays in use until its replacement is open. On a slow link, the gap would cause an
+    // election.
     const needsConnection = this.#stream === undefined || this.#isDueForReplacement(nowMs);
     if (needsConnection && this.#cancelConnect === undefined) this.#connect();
     if (this.#stream !== undefined) this.#write(this.#stream);
@@ -119,7 +123,10 @@ export class PeerLink implements StreamHandler {
     return nowMs - this.#lastContactMs > this.#options.stallMs + 2 * this.#connectMs;
   }
 
-  /** Waits for a lull: switching connections could reorder messages, and the peer rejects out-of-order appends. */
+  /**
+   * Waits for a lull: switching connections could reorder messages, and the peer rejects out-of-order
+   * appends.
+   */
   #isDueForReplacement(nowMs: number): boolean {
     const ageFactor = this.#stream?.verification === undefined ? MAX_AGE_FACTOR : MAX_TLS_AGE_FACTOR;
     return nowMs - this.#openedMs > this.#options.stallMs * ageFactor && nowMs - this.#drainedMs > QUIET_MS;
@@ -245,7 +252,8 @@ export class PeerLink implements StreamHandler {
   #disconnect(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    if (this.#inFlightCount > 0) this.#currentWrite = new ByteWriter(); // the stream may still be using the old buffer
+    // The stream may still be using the old buffer.
+    if (this.#inFlightCount > 0) this.#currentWrite = new ByteWriter();
     this.#inFlightCount = 0;
     this.#stream?.close();
     this.#stream = undefined;

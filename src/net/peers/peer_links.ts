@@ -48,7 +48,10 @@ export interface PeerLinksOptions
    */
   readonly verifyPeer: (stream: ByteStream, node?: number) => string | undefined;
   readonly warnings: Pick<ThrottledLog, "warn">;
-  /** In one-shot mode, called when a connection has written its Raft messages and closed. `address` is HOST:PORT. */
+  /**
+   * In one-shot mode, called when a connection has written its Raft messages and closed. `address` is
+   * HOST:PORT.
+   */
   readonly onOneShot?: (node: number, address: string, messageCount: number) => void;
 }
 

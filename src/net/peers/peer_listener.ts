@@ -119,7 +119,10 @@ class PeerSession extends PacketSession {
   }
 }
 
-/** The key for throttling warnings. It contains only what the CA has signed, since the sender controls the rest. */
+/**
+ * The key for throttling warnings. It contains only what the CA has signed, since the sender controls the
+ * rest.
+ */
 function classifySender({ verification }: ByteStream): string {
   if (verification === undefined) return "plaintext";
   return verification.name === undefined

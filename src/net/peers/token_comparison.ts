@@ -1,6 +1,6 @@
 /**
- * Detects peers whose token files differ from this node's. Token files are not replicated, so a node that missed a
- * copy would otherwise accept a revoked token unnoticed.
+ * Detects peers whose token files differ from this node's. Token files are not replicated, so a node that
+ * missed a copy would otherwise accept a revoked token unnoticed.
  *
  * @module
  */

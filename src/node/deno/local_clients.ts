@@ -32,8 +32,8 @@ export function createLocalPlatform(node: Node, own: ClientAddress = node.addres
 }
 
 /**
- * A token can be passed on to any node, but a certificate cannot. Its holder's connections therefore all go through the
- * local client port, which forwards them as it would for a direct client.
+ * A token can be passed on to any node, but a certificate cannot. Its holder's connections therefore all go
+ * through the local client port, which forwards them as it would for a direct client.
  */
 export function createDelegate(node: Node): Delegate {
   const platform = createLocalPlatform(node);

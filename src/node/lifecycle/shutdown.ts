@@ -137,8 +137,8 @@ export class Shutdown {
   }
 
   /**
-   * Waits for the disk, closes the directory, and calls `onDone` once with any error. After a timeout, the directory
-   * stays locked for as long as a write may still take effect.
+   * Waits for the disk, closes the directory, and calls `onDone` once with any error. After a timeout, the
+   * directory stays locked for as long as a write may still take effect.
    */
   #closeDisk(onDone: (error: unknown) => void): void {
     let hasTimedOut = false;

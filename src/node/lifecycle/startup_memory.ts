@@ -1,6 +1,7 @@
 /**
- * Reports data that does not fit in memory at startup. Otherwise the OOM killer would stop the node at every start
- * without an explanation. Memory is measured, because file sizes say little: tiny keys take ten times their size.
+ * Reports data that does not fit in memory at startup. Otherwise the OOM killer would stop the node at every
+ * start without an explanation. Memory is measured, because file sizes say little: tiny keys take ten times
+ * their size.
  *
  * @module
  */
@@ -24,7 +25,9 @@ export class StartupMemory {
     this.#source = source;
   }
 
-  /** Makes `restore` throw near the limit. A warning could be lost, because loading blocks the log's output. */
+  /**
+   * Makes `restore` throw near the limit. A warning could be lost, because loading blocks the log's output.
+   */
   guard(state: Required<RestorableState>): RestorableState {
     return { machineName: state.machineName, restore: (pages) => state.restore(this.#checkPages(pages)) };
   }

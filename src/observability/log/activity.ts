@@ -24,7 +24,9 @@ interface Traffic {
   /** When the peer's last message arrived; undefined if none has. */
   lastContactMs: number | undefined;
   lastRequestMs: number;
-  /** When the oldest request without a response was sent. Infinity once the peer has been reported as down. */
+  /**
+   * When the oldest request without a response was sent. Infinity once the peer has been reported as down.
+   */
   pendingSinceMs: number | undefined;
 }
 
@@ -67,7 +69,8 @@ export class ActivityTracker {
     traffic.sent[isHeartbeat ? "heartbeats" : CATEGORIES[type]]++;
     if (type !== "AppendEntriesRequest" && type !== "PreVoteRequest") return;
     const nowMs = this.#clock.now();
-    // After a gap in its own requests, as a follower or during a stall, this node knows nothing about the peer.
+    // After a gap in its own requests, as a follower or during a stall, this node knows nothing about the
+    // peer.
     if (nowMs - traffic.lastRequestMs >= this.#downAfterMs) traffic.pendingSinceMs = undefined;
     traffic.lastRequestMs = nowMs;
     const agoMs = nowMs - (traffic.pendingSinceMs ??= nowMs);

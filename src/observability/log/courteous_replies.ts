@@ -1,5 +1,6 @@
 /**
- * The courteous wording that the CLI also prints. It has no imports, so that a client command does not load Raft.
+ * The courteous wording that the CLI also prints. It has no imports, so that a client command does not load
+ * Raft.
  *
  * @module
  */

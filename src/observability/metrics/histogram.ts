@@ -84,7 +84,10 @@ export class Histogram {
     return Math.min(this.#maxMs, this.#boundsMs[bucket] ?? Infinity);
   }
 
-  /** Sample counts for coarser ranges with these ascending lower bounds. The first range includes smaller samples. */
+  /**
+   * Sample counts for coarser ranges with these ascending lower bounds. The first range includes smaller
+   * samples.
+   */
   countsFrom(startsMs: readonly number[]): number[] {
     const counts = startsMs.map(() => 0);
     for (const [bucket, count] of this.#buckets.entries()) {

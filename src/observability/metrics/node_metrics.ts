@@ -35,8 +35,8 @@ export interface RequestTiming {
 export interface TimedRequester {
   timed: RequestTiming | undefined;
   /**
-   * Set for the HTTP APIs. Their writes may be forwarded or attempted twice, and their reads never reach the replica, so
-   * the node that the client called records their outcome, not the replica.
+   * Set for the HTTP APIs. Their writes may be forwarded or attempted twice, and their reads never reach the
+   * replica, so the node that the client called records their outcome, not the replica.
    */
   readonly isTimedByService?: boolean;
 }
@@ -50,14 +50,18 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
   readonly fsyncs = new Histogram();
   readonly applies = new Histogram();
   /**
-   * Each successful request counts once, at the node that served the client, so these also give the throughput.
+   * Each successful request counts once, at the node that served the client, so these also give the
+   * throughput.
    */
   readonly latencies: Readonly<Record<RequestKind, Histogram>> = {
     read: new Histogram(),
     write: new Histogram(),
     other: new Histogram(),
   };
-  /** Kept apart: without a quorum, clients retry and are rejected quickly, which would look like a fast cluster. */
+  /**
+   * Kept apart: without a quorum, clients retry and are rejected quickly, which would look like a fast
+   * cluster.
+   */
   readonly failures = new Histogram();
   readonly elections = new LabeledCounter();
   readonly votesRejected = new LabeledCounter();

@@ -1,6 +1,6 @@
 /**
- * Deletes large files without holding up the log. The kernel takes about 0.5 ms per megabyte freed, so deleting a
- * snapshot of a few hundred megabytes would delay every write behind it.
+ * Deletes large files without holding up the log. The kernel takes about 0.5 ms per megabyte freed, so
+ * deleting a snapshot of a few hundred megabytes would delay every write behind it.
  *
  * A file is freed when its last link and last descriptor are gone. That final step must not be `close`, which
  * is always synchronous.
@@ -39,7 +39,8 @@ export class GarbageFiles {
     if (left > 0) return void this.#readers.set(path, left);
     this.#readers.delete(path);
     const inodes = this.#deferred.get(path);
-    // A transfer can take minutes, during which a backup whose only snapshot has this name may have been restored.
+    // A transfer can take minutes, during which a backup whose only snapshot has this name may have been
+    // restored.
     const isStillGarbage = inodes !== undefined && inodes === await readInodes(path);
     if (this.#deferred.delete(path) && isStillGarbage) this.#removeLater(path);
   }

@@ -22,8 +22,8 @@ export function isIpAddress(host: string): boolean {
 }
 
 /**
- * An older entry is refreshed on its next use, even if connecting succeeds: after pods swap addresses, the wrong node
- * accepts the connection.
+ * An older entry is refreshed on its next use, even if connecting succeeds: after pods swap addresses, the
+ * wrong node accepts the connection.
  */
 const STALE_MS = 1_000;
 /** Bounds the cache, since senders can advertise any host name. */

@@ -1,6 +1,6 @@
 /**
- * An outgoing HTTP health check. It does not use `fetch`, which cannot be told to ignore `HTTP_PROXY`: a node would ask
- * the company's proxy about its peers, and conclude that none is ready.
+ * An outgoing HTTP health check. It does not use `fetch`, which cannot be told to ignore `HTTP_PROXY`: a node
+ * would ask the company's proxy about its peers, and conclude that none is ready.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
- * Keeps local traffic away from HTTP proxies. With `HTTP_PROXY` set, Deno's `fetch`, `Deno.openKv`, curl and Python send
- * even a request for 127.0.0.1 to the proxy, which cannot reach it. Nodes and clients use plain sockets and are not
- * affected. The demo, the tools and the tests do use those programs.
+ * Keeps local traffic away from HTTP proxies. With `HTTP_PROXY` set, Deno's `fetch`, `Deno.openKv`, curl and
+ * Python send even a request for 127.0.0.1 to the proxy, which cannot reach it. Nodes and clients use plain
+ * sockets and are not affected. The demo, the tools and the tests do use those programs.
  *
  * @module
  */
@@ -9,7 +9,9 @@
 /** A value for `NO_PROXY`. Deno does not apply `*` to IP addresses. */
 export const LOOPBACK_HOSTS = "localhost,127.0.0.1,::1";
 
-/** Applies to this process and its children. Call it before the first `fetch`. Downloads still use the proxy. */
+/**
+ * Applies to this process and its children. Call it before the first `fetch`. Downloads still use the proxy.
+ */
 export function bypassProxyForLoopback(): void {
   if (Deno.permissions.querySync({ name: "env" }).state !== "granted") return;
   const exempt = Deno.env.get("NO_PROXY") || Deno.env.get("no_proxy") || "";

@@ -1,6 +1,7 @@
 /**
  * Feeds a connection accepted by Deno to `node:tls` through public APIs only, for a Deno on which
- * `workarounds/socket_adoption.ts` no longer works. Every byte passes through JavaScript once more, so it is slower.
+ * `workarounds/socket_adoption.ts` no longer works. Every byte passes through JavaScript once more, so it is
+ * slower.
  *
  * ```text
  * Deno.TcpConn ⇄ SocketBridge (ciphertext) ⇄ TLSSocket (plaintext) ⇄ NetStream
@@ -44,7 +45,9 @@ export class SocketBridge extends Duplex {
     }
   }
 
-  /** Call with the stream that the node reads: the TLS socket once it is secure, or for plaintext this bridge. */
+  /**
+   * Call with the stream that the node reads: the TLS socket once it is secure, or for plaintext this bridge.
+   */
   attach(socket: Readable): void {
     socket.on("data", () => this.#bytesWithoutData = 0);
     socket.once("close", () => this.destroy());

@@ -1,9 +1,10 @@
 /**
  * Tries a node's TLS files in a handshake with themselves, in memory.
  *
- * Files can be valid and still not work: Deno rejects every certificate of a CA that has a URI name constraint, for
- * example. Existing connections survive a reload, so such files would seem fine and break the cluster weeks later.
- * No peer takes part, because one that is down or has other files says nothing about these.
+ * Files can be valid and still not work: Deno rejects every certificate of a CA that has a URI name
+ * constraint, for example. Existing connections survive a reload, so such files would seem fine and break the
+ * cluster weeks later. No peer takes part, because one that is down or has other files says nothing about
+ * these.
  *
  * @module
  */
@@ -21,7 +22,9 @@ import { TlsIdentity } from "./tls.ts";
 /** A dynamic import, so that CLI commands that don't use TLS never load it. */
 const { duplexPair } = await import("node:stream");
 
-/** Deno accepts a handshake message of 64 KiB. This leaves space for the framing and the messages around it. */
+/**
+ * Deno accepts a handshake message of 64 KiB. This leaves space for the framing and the messages around it.
+ */
 const MAX_CHAIN_BYTES = 60_000;
 /** The handshake takes milliseconds, but Deno does not report every failure. */
 const TIMEOUT_MS = 30_000;

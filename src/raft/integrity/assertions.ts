@@ -1,8 +1,9 @@
 /**
- * Assertions of Raft's cheap invariants. They stay enabled in production, because a cluster tolerates a stopped node but
- * not one that keeps voting and replicating from corrupt state.
+ * Assertions of Raft's cheap invariants. They stay enabled in production, because a cluster tolerates a
+ * stopped node but not one that keeps voting and replicating from corrupt state.
  *
- * They inspect only local state. Handlers must reject invalid input first, or one message could stop every node.
+ * They inspect only local state. Handlers must reject invalid input first, or one message could stop every
+ * node.
  *
  * @module
  */
@@ -33,7 +34,9 @@ export class InvariantError extends Error {
   }
 }
 
-/** Compares the state with the previous check, which covers every assignment without instrumenting each one. */
+/**
+ * Compares the state with the previous check, which covers every assignment without instrumenting each one.
+ */
 export class InvariantChecker {
   readonly #state: CheckedState;
   #term: number;
@@ -64,7 +67,9 @@ export class InvariantChecker {
   }
 }
 
-/** Call before removing the entries after `after`. A later check would miss it once replacements are appended. */
+/**
+ * Call before removing the entries after `after`. A later check would miss it once replacements are appended.
+ */
 export function assertMayTruncate(state: CheckedState, after: number): void {
   if (after >= state.commitIndex) return;
   throw new InvariantError("committedRetained", `truncating committed entry ${after + 1}`, state);

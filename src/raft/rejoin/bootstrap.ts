@@ -50,9 +50,9 @@ export function maybeAbortForcedBootstrap(
 }
 
 /**
- * Prior state is anything committed without this server, or written before its first vote. Later entries belong
- * to the bootstrap it took part in. If they counted, two of three nodes would deadlock after one missed the
- * first append.
+ * Prior state is anything committed without this server, or written before its first vote. Later entries
+ * belong to the bootstrap it took part in. If they counted, two of three nodes would deadlock after one
+ * missed the first append.
  */
 function showsPriorState(message: PeerMessage, firstVoteTerm: number): boolean {
   const isOld = (term: number) => term > 0 && (firstVoteTerm === 0 || term < firstVoteTerm);

@@ -28,8 +28,8 @@
  *
  * `tests/stress/spec/rejoin.pml` specifies this part of the protocol. Change them together.
  *
- * Admission requires a quorum without this server. In two cases there is none, and the server needs a response
- * from every voter instead:
+ * Admission requires a quorum without this server. In two cases there is none, and the server needs a
+ * response from every voter instead:
  *
  * - *A new cluster* (`bootstrap.ts`): all report that they have no prior state.
  * - *A moved or restored cluster* (`moved_cluster.ts`): each resumes from its files and must catch up with
@@ -165,8 +165,8 @@ export function handleRejoinRequest(state: ServerState, from: NodeId, request: R
  * Appends a configuration that gives `node` a new incarnation with the request's nonce. The old incarnation
  * stops counting immediately, so a quorum without the member must commit the entry.
  *
- * Delayed requests are ignored, because the member may be healthy and needed for the quorum. Each response carries
- * the leader's term and heartbeat round, and the next request echoes both, which bounds its age.
+ * Delayed requests are ignored, because the member may be healthy and needed for the quorum. Each response
+ * carries the leader's term and heartbeat round, and the next request echoes both, which bounds its age.
  */
 function maybeAppendIncarnation(state: ServerState, node: NodeId, request: RejoinRequest): void {
   const { round } = request;
@@ -192,9 +192,9 @@ function maybeAppendIncarnation(state: ServerState, node: NodeId, request: Rejoi
 }
 
 /**
- * Whether a quorum that excludes `node` has acknowledged a heartbeat sent after its request; the first call starts the
- * check. Without such a quorum (with two voters there never is one) the entry could not commit, yet it would fence off
- * a data directory that may come back intact.
+ * Whether a quorum that excludes `node` has acknowledged a heartbeat sent after its request; the first call
+ * starts the check. Without such a quorum (with two voters there never is one) the entry could not commit,
+ * yet it would fence off a data directory that may come back intact.
  */
 function confirmQuorumWithout(
   state: ServerState,
@@ -245,7 +245,8 @@ function isDuplicate(state: ServerState, node: NodeId, round: number): boolean {
   const member = findMember(state.configuration, node);
   if (member === undefined || member.admission === round) return false;
   const hasJoined = member.admission > 0 || member.incarnation === 0;
-  // Not the adaptive timeout: the requester exits if its dead predecessor appears active for ten configured ones.
+  // Not the adaptive timeout: the requester exits if its dead predecessor appears active for ten configured
+  // ones.
   const { max } = state.options.electionTimeoutMs;
   const { lastContactMs = -Infinity, roundTripMs = 0 } = state.role.progress.get(node) ?? {};
   return hasJoined && state.nowMs - lastContactMs <= max + Math.min(roundTripMs, 2 * max);

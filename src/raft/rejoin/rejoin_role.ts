@@ -62,8 +62,8 @@ export function learnersToQuery(state: ServerState, role: Rejoining): NodeId[] {
 }
 
 /**
- * Whether a configured election timeout has passed, by which time any unknown members would have made contact,
- * however long their own timeouts are (`announcementDueMs`).
+ * Whether a configured election timeout has passed, by which time any unknown members would have made
+ * contact, however long their own timeouts are (`announcementDueMs`).
  */
 export function hasWaited(state: ServerState, role: Rejoining): boolean {
   return state.nowMs - role.startedMs >= state.options.electionTimeoutMs.max;

@@ -180,8 +180,9 @@ function updateOffset(state: ServerState, transfer: SnapshotTransfer, offset: nu
     return;
   }
   if (offset > 0 && offset < transfer.offset && transfer.sentMs !== undefined) {
-    // Probably a delayed response, since a follower that starts over asks for offset 0. If each one caused a chunk,
-    // duplicates would multiply with every round trip. If it is current after all, the retransmission starts there.
+    // Probably a delayed response, since a follower that starts over asks for offset 0. If each one caused a
+    // chunk, duplicates would multiply with every round trip. If it is current after all, the retransmission
+    // starts there.
     transfer.offset = offset;
     return;
   }

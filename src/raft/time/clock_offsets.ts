@@ -1,10 +1,10 @@
 /**
  * Measures how far a follower's wall clock is from the leader's, for diagnostics only.
  *
- * A reading is out of date when it arrives, so on a slow link a correct clock looks slow. But the follower read its
- * clock at some point during the round trip. Suppose that the leader sends a heartbeat at 12:00:00 and gets the response
- * at 12:00:08. Any reading between those two times may be correct, and counts as an offset of 0. A reading of 11:50:00
- * is at least ten minutes behind.
+ * A reading is out of date when it arrives, so on a slow link a correct clock looks slow. But the follower
+ * read its clock at some point during the round trip. Suppose that the leader sends a heartbeat at 12:00:00
+ * and gets the response at 12:00:08. Any reading between those two times may be correct, and counts as an
+ * offset of 0. A reading of 11:50:00 is at least ten minutes behind.
  *
  * @module
  */
@@ -26,8 +26,8 @@ export class ClockOffset {
   }
 
   /**
-   * The least by which the follower's clock is ahead; negative if it is behind. Undefined until two round trips are
-   * complete, because a process that is paused just after reading its clock spoils one sample.
+   * The least by which the follower's clock is ahead; negative if it is behind. Undefined until two round
+   * trips are complete, because a process that is paused just after reading its clock spoils one sample.
    */
   get aheadMs(): number | undefined {
     const previousMs = this.#previousMs;

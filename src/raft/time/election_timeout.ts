@@ -5,9 +5,9 @@
  * each election times out before its votes arrive. The configured range is therefore only the timeout's
  * minimum.
  *
- * It doubles when there is evidence that it is too short: an election failed, a vote took longer to write, or a peer
- * that seemed dead was only late. Unanswered pre-votes are no such evidence, so a cluster recovers from an outage at
- * full speed. After each calm period, it shrinks to what the delays in that period needed.
+ * It doubles when there is evidence that it is too short: an election failed, a vote took longer to write, or
+ * a peer that seemed dead was only late. Unanswered pre-votes are no such evidence, so a cluster recovers
+ * from an outage at full speed. After each calm period, it shrinks to what the delays in that period needed.
  *
  * Each server adapts on its own. Safety never depends on a timeout, so they need not agree.
  *
@@ -55,7 +55,8 @@ export class ElectionTimeout {
 
   /** Records for how long a working leader and its followers were out of contact. */
   recordDelay(delayMs: number, monotonicMs: number): void {
-    if (delayMs > this.#configured.max * this.#maxScale) return; // an outage, which no timeout would have covered
+    // An outage, which no timeout would have covered.
+    if (delayMs > this.#configured.max * this.#maxScale) return;
     if (delayMs >= this.minMs) return this.lengthen(monotonicMs);
     this.#longestDelayMs = Math.max(this.#longestDelayMs, delayMs);
     if (monotonicMs - this.#calmSinceMs < CALM_MS) return;
@@ -64,8 +65,8 @@ export class ElectionTimeout {
   }
 
   /**
-   * Records a message between the leader of `term` and a follower. Even after a new election, a late one reveals a
-   * false alarm, because a restarted node would no longer lead that term.
+   * Records a message between the leader of `term` and a follower. Even after a new election, a late one
+   * reveals a false alarm, because a restarted node would no longer lead that term.
    */
   recordContact(term: number, monotonicMs: number): void {
     for (const contact of this.#contacts) {

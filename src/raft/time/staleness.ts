@@ -119,16 +119,17 @@ export function isOutOfSync({ currentMs = 0, excusedMs, monotonicMs, options }: 
 }
 
 /**
- * Whether there has been no leader for so long that the local state is the best there is. Unlike staleness, lag alone
- * never causes this. The wait is capped, because a node's own full disk also lengthens its election timeout.
+ * Whether there has been no leader for so long that the local state is the best there is. Unlike staleness,
+ * lag alone never causes this. The wait is capped, because a node's own full disk also lengthens its election
+ * timeout.
  */
 export function isCutOff(state: ServerState): boolean {
   return state.nowMs - state.leaderSeenMs > Math.min(cutOffMs(state), outOfSyncMs(state.options));
 }
 
 /**
- * Whether it has had no leader for longer than even a slow election takes, or hears from one without keeping up, as over
- * a link that works in one direction.
+ * Whether it has had no leader for longer than even a slow election takes, or hears from one without keeping
+ * up, as over a link that works in one direction.
  */
 export function hasLostLeader(state: ServerState): boolean {
   const behindMs = isOutOfSync(state) ? stalenessMs(state) ?? state.monotonicMs : 0;

@@ -26,9 +26,9 @@ const COMMIT_WAIT_DECAY = 0.8;
 const NO_HEADERS: { readonly headers?: Uint8Array } = {};
 
 /**
- * Advances the local clock. A leader stays in office while a quorum's disks hang, so it leaves out the time for which
- * a commit is overdue. Commits that are slow but steady are not overdue. The same goes for a long apply, because
- * a lease holder renews again only after the response to its last renewal.
+ * Advances the local clock. A leader stays in office while a quorum's disks hang, so it leaves out the time
+ * for which a commit is overdue. Commits that are slow but steady are not overdue. The same goes for a long
+ * apply, because a lease holder renews again only after the response to its last renewal.
  */
 export function advanceElapsedTime(state: ServerState, passedMs: number, applyWaitMs: number): void {
   const { clocks, role } = state;
@@ -60,8 +60,8 @@ export function recordWorkingLeader({ clocks, commitIndex, log, electionTimeout 
 /** Returns timestamp headers for the next entry, or none if less than 1 ms has passed since the last. */
 export function takeTimestamp(state: ServerState): { readonly headers?: Uint8Array } {
   const { clocks, options: { encodeTimestamp } } = state;
-  // In a stall, or while a commit is overdue, only wall time advances. Without a timestamp, a job's delay would count
-  // from an earlier entry's time and end early.
+  // In a stall, or while a commit is overdue, only wall time advances. Without a timestamp, a job's delay
+  // would count from an earlier entry's time and end early.
   const sinceMs = Math.max(clocks.runningMs - clocks.stampedMs, clocks.uptimeMs - clocks.wallStampedMs);
   if (encodeTimestamp === undefined || sinceMs < 1) return NO_HEADERS;
   clocks.wallStampedMs = clocks.uptimeMs;

@@ -1,10 +1,11 @@
 /**
  * Estimates each node's wall clock from the readings in its messages.
  *
- * A reading is out of date by however long its message took. Suppose that a leader stalls from 12:00:00 to 12:00:01,
- * and then finds responses that say 12:00:00 in its sockets. If it logged that time, a job that it enqueues next, with
- * a delay of 2 s, would run after 1 s. A delay can only make a clock look slow, so the estimate comes from the recent
- * reading that is furthest ahead: here, one from before the stall, plus the second that has passed since.
+ * A reading is out of date by however long its message took. Suppose that a leader stalls from 12:00:00 to
+ * 12:00:01, and then finds responses that say 12:00:00 in its sockets. If it logged that time, a job that it
+ * enqueues next, with a delay of 2 s, would run after 1 s. A delay can only make a clock look slow, so the
+ * estimate comes from the recent reading that is furthest ahead: here, one from before the stall, plus the
+ * second that has passed since.
  *
  * @module
  */

@@ -36,8 +36,8 @@ export function respondToQuery(
 }
 
 /**
- * Streams a snapshot from memory. Only for the key-value store: other state machines need not support concurrent
- * snapshots, or a restore during one.
+ * Streams a snapshot from memory. Only for the key-value store: other state machines need not support
+ * concurrent snapshots, or a restore during one.
  */
 export function respondToBackup(
   { raft, store, options: { clusterId } }: ReplicaState,

@@ -61,7 +61,8 @@ export class ReadRequests<Requester> {
     // A read for the leader gets a redirect instead.
     if (request.mode !== "leader" && serving.cannotServe) return respond(requester, [behindBecauseOfDisk()]);
     if (request.mode === "stale" && !store.slicer.isPaused) {
-      // Copying the keys of gets that never wait would spread pending keys over many arena chunks and pin them all.
+      // Copying the keys of gets that never wait would spread pending keys over many arena chunks and pin
+      // them all.
       return this.#serveStale(requester, request.type === "GetRequest" ? request : this.#copy(request));
     }
     if (overload !== undefined) respond(requester, [overload]);

@@ -68,7 +68,8 @@ export class Requests<Requester> {
         if (this.#rejectIfWrongMachine(requester, request)) return;
         return this.#subscribe(requester, request.query.slice());
       case "UnsubscribeRequest":
-        return this.#state.respond(requester, [{ type: "UnsubscribeResponse" }]); // normally intercepted by the node
+        // Normally intercepted by the node.
+        return this.#state.respond(requester, [{ type: "UnsubscribeResponse" }]);
       case "PutRequest":
       case "PutManyRequest":
       case "DeleteRequest":
@@ -96,7 +97,10 @@ export class Requests<Requester> {
     for (const handler of [this.writes, this.reads, this.cluster]) yield* handler.pending();
   }
 
-  /** Wakes idle subscriptions when the node becomes isolated, so that they fail and their clients switch nodes. */
+  /**
+   * Wakes idle subscriptions when the node becomes isolated, so that they fail and their clients switch
+   * nodes.
+   */
   handOverWatchersIfIsolated(): void {
     const isIsolated = this.#streams.size > 0 && this.#isIsolated();
     if (isIsolated && !this.#wasIsolated) this.#streams.forEach((stream) => stream.wake());

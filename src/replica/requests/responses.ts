@@ -139,7 +139,9 @@ export function notLeader(
     : { type: "RedirectResponse", leader: view.leader, host: address.host, clientPort: address.clientPort };
 }
 
-/** The response of an empty node that has seen no sign of an existing cluster; undefined for any other node. */
+/**
+ * The response of an empty node that has seen no sign of an existing cluster; undefined for any other node.
+ */
 function bootstrapping({ roleState }: RaftView): ClientResponse | undefined {
   if (roleState.name !== "rejoining" || roleState.diskState !== "empty") return undefined;
   if (roleState.responses.values().some(({ term }) => term > 0)) return undefined;

@@ -24,7 +24,9 @@ const RESPONSE_BYTES = 64 * 1024;
 
 type WatchableMachine = StateMachine & Required<Pick<StateMachine, "subscribe">>;
 
-/** The key-value store's subscriptions can leave an event unread. Those of other state machines ignore this. */
+/**
+ * The key-value store's subscriptions can leave an event unread. Those of other state machines ignore this.
+ */
 interface DeferringSubscription extends Subscription {
   next(maxBytes?: number): Uint8Array | undefined;
   readonly deferredBytes?: number;
@@ -122,8 +124,8 @@ export class WatchStream {
   }
 
   /**
-   * Call after reading from `subscription`. Returns the version up to which everything has been read, 0 if more is
-   * pending, or the error that ends the stream.
+   * Call after reading from `subscription`. Returns the version up to which everything has been read, 0 if
+   * more is pending, or the error that ends the stream.
    */
   finishRead(isDrained: boolean, eventCount: number): number | ClientResponse {
     this.#hasEvents = !isDrained;
@@ -154,7 +156,9 @@ export class WatchStream {
     this.onClose();
   }
 
-  /** Requests a call to `take`, because there are new events or the node has lost contact with its cluster. */
+  /**
+   * Requests a call to `take`, because there are new events or the node has lost contact with its cluster.
+   */
   wake(): void {
     // Waking a closed stream would resend its final response and release its memory budget twice.
     if (this.#hasEvents || this.#isClosed) return;

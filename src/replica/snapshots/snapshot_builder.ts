@@ -6,8 +6,8 @@
  * these never write more than the log does. Peak disk usage is twice the state, plus the log since the
  * last snapshot, plus the active segment.
  *
- * A snapshot is also due when the state has shrunk by more than half, because deletes barely grow the log, and when
- * writes pause and replaying the log would cost more than the snapshot, so that a restart is quick.
+ * A snapshot is also due when the state has shrunk by more than half, because deletes barely grow the log,
+ * and when writes pause and replaying the log would cost more than the snapshot, so that a restart is quick.
  *
  * @module
  */
@@ -33,9 +33,14 @@ const RETRY_MS = 5_000;
 const MIN_SAVED_BYTES = 4 * 1024 * 1024;
 /** Roughly what an item adds to the log besides its content, so that deleting many tiny keys counts too. */
 const ITEM_OVERHEAD_BYTES = 32;
-/** Replaying a command, or one write of a transaction, takes about as long as writing this much of a snapshot. */
+/**
+ * Replaying a command, or one write of a transaction, takes about as long as writing this much of a snapshot.
+ */
 const WRITE_REPLAY_BYTES = 2_048;
-/** Writes count as paused if an interval adds less replay than this, about 250 writes. Few clusters are ever idle. */
+/**
+ * Writes count as paused if an interval adds less replay than this, about 250 writes. Few clusters are ever
+ * idle.
+ */
 const PAUSE = { intervalMs: 1_000, maxBytes: 512 * 1024 };
 
 interface Job {
@@ -232,7 +237,10 @@ export class SnapshotBuilder<Requester = never> {
     this.#reclaimLog();
   }
 
-  /** Schedules a snapshot that replaces the whole log. Only whole segments are removed, so the log rotates first. */
+  /**
+   * Schedules a snapshot that replaces the whole log. Only whole segments are removed, so the log rotates
+   * first.
+   */
   #reclaimLog(): void {
     const { lastApplied } = this.#state.store;
     this.#state.disk.exclusive(
@@ -252,7 +260,8 @@ export class SnapshotBuilder<Requester = never> {
   #start(): void {
     const index = this.#state.store.lastApplied;
     const isInstalling = index > this.#state.raft.view().lastApplied; // a peer's snapshot is not durable yet
-    if (this.#state.store.slicer.isPaused || isInstalling) return; // `maybeStart` tries again after every flush
+    // `maybeStart` tries again after every flush.
+    if (this.#state.store.slicer.isPaused || isInstalling) return;
     const term = this.#state.raft.view().log.termAt(index);
     if (term === undefined) throw new Error(`applied entry ${index} is not in the log`);
     const job = this.#job = {
@@ -294,7 +303,10 @@ export class SnapshotBuilder<Requester = never> {
     this.#attemptedReplayBytes = 0;
   }
 
-  /** Runs a step, unless the job is aborted first. A blocked write fails the snapshot; any other error is fatal. */
+  /**
+   * Runs a step, unless the job is aborted first. A blocked write fails the snapshot; any other error is
+   * fatal.
+   */
   #run<Result>(job: Job, queue: DiskQueue, step: DiskTask<Result>, onDone?: (result: Result) => void): void {
     job.isWaitingForDisk = true;
     queue(this.#attempt(job, step), (outcome) => {

@@ -168,7 +168,9 @@ export class SnapshotInstaller {
       : [`failed to install the leader's snapshot: ${rejected.reason}`];
   }
 
-  /** Stores a chunk and reports the next offset to the Raft core. After the last chunk, installs the snapshot. */
+  /**
+   * Stores a chunk and reports the next offset to the Raft core. After the last chunk, installs the snapshot.
+   */
   handle(chunk: ChunkToStore): void {
     const { from, request } = chunk;
     const { raft, emit } = this.#state;

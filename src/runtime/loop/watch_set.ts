@@ -1,6 +1,6 @@
 /**
- * Watch delivery, for every API. A stream has one set of watches, and takes messages from it only while it can send them.
- * Until then a watch is just a position in a log, so a slow client needs no queue.
+ * Watch delivery, for every API. A stream has one set of watches, and takes messages from it only while it
+ * can send them. Until then a watch is just a position in a log, so a slow client needs no queue.
  *
  * @module
  */
@@ -76,8 +76,8 @@ export class WatchSet<Id, Message, Member extends Watch<Message> = Watch<Message
   }
 
   /**
-   * Reads the first ready watch. "paused" asks for another call; after undefined, `wake` will be called. Run it as a
-   * reader of the scheduler, so that no command is partly applied.
+   * Reads the first ready watch. "paused" asks for another call; after undefined, `wake` will be called. Run
+   * it as a reader of the scheduler, so that no command is partly applied.
    */
   take(): Message | "paused" | undefined {
     const watch = this.#ready.first;

@@ -1,13 +1,15 @@
 /**
  * Divides a node's memory limit among everything that can grow.
  *
- * The kernel kills a process that exceeds its container's limit. Bounding each buffer is not enough to prevent that,
- * because the buffers fill up together: under bulk writes, requests queue up while a watcher and a follower fall behind.
- * The bounds must therefore add up to less than the limit, and `divideMemory` is the one place that chooses them.
+ * The kernel kills a process that exceeds its container's limit. Bounding each buffer is not enough to
+ * prevent that, because the buffers fill up together: under bulk writes, requests queue up while a watcher
+ * and a follower fall behind. The bounds must therefore add up to less than the limit, and `divideMemory` is
+ * the one place that chooses them.
  *
- * It first sets aside what the runtime, garbage, watchers and replication need. The store then gets as large a quota as
- * fits next to the smallest pools, up to a quarter of the limit, and the pools get what is left.
- * `docs/operating/memory.md` shows the result for several hosts, and `deno task stress memory` checks it in a cgroup.
+ * It first sets aside what the runtime, garbage, watchers and replication need. The store then gets as large
+ * a quota as fits next to the smallest pools, up to a quarter of the limit, and the pools get what is left.
+ * `docs/operating/memory.md` shows the result for several hosts, and `deno task stress memory` checks it in a
+ * cgroup.
  *
  * @module
  */
@@ -25,26 +27,34 @@ const LARGE_HOST_BYTES = 2_048 * MIB;
 /** Deno, the compiled code and the heap of a warm node without data. */
 const RUNTIME_BYTES = 96 * MIB;
 /**
- * Dead buffers and closed sockets that await the garbage collector, and freed memory that the allocator keeps. With many
- * small objects, this holds only because `V8_FLAGS` limits the heap's growth.
+ * Dead buffers and closed sockets that await the garbage collector, and freed memory that the allocator
+ * keeps. With many small objects, this holds only because `V8_FLAGS` limits the heap's growth.
  */
 const MIN_GARBAGE_BYTES = 160 * MIB;
 /** Both grow with the amount of live memory. */
 const GARBAGE_FRACTION = 1 / 8;
-/** Left unassigned, for what the kernel charges to the container: page tables, sockets and unwritten file pages. */
+/**
+ * Left unassigned, for what the kernel charges to the container: page tables, sockets and unwritten file
+ * pages.
+ */
 const KERNEL_BYTES = 16 * MIB;
 /** The data, and a second copy of what is overwritten while a snapshot or an export reads it. */
 const MEMORY_PER_STORED_BYTE = 2;
 
 const MAX_QUOTA_FRACTION = 1 / 4;
 const MIN_QUOTA_BYTES = 16 * MB;
-/** Expiring keys and watches have objects on V8's heap, whose limit is 2 to 4 GB however large the host is. */
+/**
+ * Expiring keys and watches have objects on V8's heap, whose limit is 2 to 4 GB however large the host is.
+ */
 const MAX_QUOTA_BYTES = 4_000 * MB;
 const MAX_POOL_BYTES = 2_600 * MIB;
 /** For a process that may not query its host. */
 const FALLBACK_QUOTA_BYTES = 1_000 * MB;
 const FALLBACK_POOL_BYTES = 512 * MIB;
-/** A peer's queue holds a full replication window and this much more, or it would drop appends during a catch-up. */
+/**
+ * A peer's queue holds a full replication window and this much more, or it would drop appends during a
+ * catch-up.
+ */
 const QUEUE_MARGIN_BYTES = 4 * MIB;
 /** A smaller cluster is sized as one of three, since it may grow without a restart. */
 const MIN_PEERS = 2;
@@ -52,7 +62,9 @@ const MIN_PEERS = 2;
 export interface MemoryBudget {
   /** Infinity if unknown. */
   readonly limitBytes: number;
-  /** The most that each use of memory may take, in bytes. The other fields are the bounds that enforce this. */
+  /**
+   * The most that each use of memory may take, in bytes. The other fields are the bounds that enforce this.
+   */
   readonly parts: Readonly<
     Record<"runtime" | "garbage" | "store" | "pools" | "watchBuffers" | "replication", number>
   >;
@@ -71,8 +83,8 @@ export interface MemoryBudget {
 type MemorySettings = Pick<ClusterConfig, "quotaBytes" | "watchBufferBytes" | "limits" | "nodes">;
 
 /**
- * A setting overrides its part, and the quota or the pools make way for it if they can. If they cannot, the parts exceed
- * the limit, which {@linkcode describeMemoryShortage} reports.
+ * A setting overrides its part, and the quota or the pools make way for it if they can. If they cannot, the
+ * parts exceed the limit, which {@linkcode describeMemoryShortage} reports.
  *
  * @param hostBytes the memory available to the process, or 0 if unknown
  */
@@ -129,7 +141,10 @@ export function divideMemory(hostBytes: number, settings: MemorySettings): Memor
   };
 }
 
-/** A follower sends no entries, so its unapplied ones get the part for replication, and what its data leaves unused. */
+/**
+ * A follower sends no entries, so its unapplied ones get the part for replication, and what its data leaves
+ * unused.
+ */
 export function computeMaxUnappliedBytes({ limitBytes, parts }: MemoryBudget, storedBytes: number): number {
   const unassignedBytes = limitBytes - sumParts(parts);
   return parts.replication + Math.max(0, unassignedBytes + parts.store - estimateStoreBytes(storedBytes));
@@ -152,7 +167,9 @@ export function describeMemoryShortage({ limitBytes, parts }: MemoryBudget): str
     `raise its memory limit, or lower storage.quota_bytes, limits.memory_bytes or cluster.watch_buffer_bytes ${guide}`;
 }
 
-/** Returns the quota with its startup message. Simulated hosts have no memory size, and therefore no default. */
+/**
+ * Returns the quota with its startup message. Simulated hosts have no memory size, and therefore no default.
+ */
 export function resolveQuota(
   settings: MemorySettings,
   hostBytes: number | undefined,

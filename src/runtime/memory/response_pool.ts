@@ -16,7 +16,9 @@ import type { Timers } from "../platform.ts";
 import { type Account, Pool, selectGreediest, type Share } from "./pool.ts";
 import { formatSize } from "../../text/mod.ts";
 
-/** Stalls are counted in sweeps rather than by the clock, so that a pause of this process evicts no reader. */
+/**
+ * Stalls are counted in sweeps rather than by the clock, so that a pause of this process evicts no reader.
+ */
 const SWEEP_MS = 1_000;
 
 export class ResponsePool extends Pool {
@@ -47,9 +49,10 @@ export class ResponsePool extends Pool {
   }
 
   /**
-   * A view retains the values that are overwritten while it is read, and writes cannot wait for a timeout. Together,
-   * readers may retain one full copy (as a snapshot does) and a quarter of this pool. Beyond that, the oldest of the token
-   * with the most is evicted. The last reader is exempt, so that a large, busy store can still be exported.
+   * A view retains the values that are overwritten while it is read, and writes cannot wait for a timeout.
+   * Together, readers may retain one full copy (as a snapshot does) and a quarter of this pool. Beyond that,
+   * the oldest of the token with the most is evicted. The last reader is exempt, so that a large, busy store
+   * can still be exported.
    */
   limitViews(getRetainedBytes: () => number): void {
     const limitBytes = Math.floor(this.capacity / 4);
@@ -74,7 +77,8 @@ export class ResponsePool extends Pool {
   };
 
   #evictStalled(share: Share): void {
-    // Decided first: an eviction wakes the waiters, who would then wait again behind the remaining slow readers.
+    // Decided first: an eviction wakes the waiters, who would then wait again behind the remaining slow
+    // readers.
     const isBlocking = share.hasWaiters || !share.hasCapacity;
     const areEventsLimited = !share.events.canStart(1);
     // The timeout must be exceeded, because the first sweep may run just after a chunk was read.

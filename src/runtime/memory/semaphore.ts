@@ -61,15 +61,19 @@ export class Semaphore {
     });
   }
 
-  /** Acquires (positive) or releases (negative) unconditionally, to account for memory that is already allocated. */
+  /**
+   * Acquires (positive) or releases (negative) unconditionally, to account for memory that is already
+   * allocated.
+   */
   adjust(delta: number): void {
     this.#used += delta;
     if (delta < 0) this.wakeWaiters();
   }
 
   /**
-   * Calls `wake` when `weight` fits, without acquiring it, in FIFO order with urgent waiters first. It runs inside the
-   * releasing call, so it should only acquire and schedule. Returns a function that cancels the wait.
+   * Calls `wake` when `weight` fits, without acquiring it, in FIFO order with urgent waiters first. It runs
+   * inside the releasing call, so it should only acquire and schedule. Returns a function that cancels the
+   * wait.
    */
   whenAvailable(wake: () => void, weight: number | (() => number) = 1, urgent = false): () => void {
     const getWeight = typeof weight === "number" ? () => weight : weight;

@@ -32,7 +32,9 @@ const database = ETCD_DATABASE;
 const DEFAULT_TTL_SECONDS = 60;
 /** A waiter outlasts any outage. */
 const THROUGH_OUTAGES = { timeoutMs: 7 * 24 * 3_600_000 };
-/** No pool is charged for a cancelled call, so new ones wait while this many are still leaving their queues. */
+/**
+ * No pool is charged for a cancelled call, so new ones wait while this many are still leaving their queues.
+ */
 const MAX_LEAVING = 1_024;
 const RETRY_MS = 100;
 
@@ -100,7 +102,8 @@ export class Elections {
     while (!written.succeeded && !written.responses[0]?.txn?.succeeded) {
       // If an outage has delayed this call, the key belongs to the retry that replaced it.
       signal.throwIfAborted();
-      // A retry keeps its place. It writes the key again, so that the cancelled call that it replaces cannot delete it.
+      // A retry keeps its place. It writes the key again, so that the cancelled call that it replaces cannot
+      // delete it.
       const put = { key, lease, value, ignoreValue: value === undefined };
       // An outage can delay this write too, and it must not overwrite what its caller has written since.
       const isUnchanged: Compare = {
@@ -121,7 +124,8 @@ export class Elections {
       return { revision: value === undefined ? turnRevision : revision, leader }; // as in etcd
     } catch (error) {
       const remove = [{ deleteRange: { key } }];
-      // An earlier call may have told the client that it has won, so a repeated one only ever removes a waiting key.
+      // An earlier call may have told the client that it has won, so a repeated one only ever removes a
+      // waiting key.
       const isFirst: Compare = {
         ...queue,
         target: "createRevision",
@@ -188,8 +192,8 @@ export class Elections {
   }
 
   /**
-   * Sends the leader, and then each new leader or value, until `signal` is aborted. An observer that is slower than
-   * compaction skips to the current leader.
+   * Sends the leader, and then each new leader or value, until `signal` is aborted. An observer that is
+   * slower than compaction skips to the current leader.
    *
    * @param trySend resolves to false if there is no memory for the message
    */
@@ -225,7 +229,10 @@ export class Elections {
     return this.#store.authorize("readHistory", toHistoryRead(database, request, 0)).fields;
   }
 
-  /** Unlike a sorted range, it holds one entry however long the queue is. A compacted revision means the current one. */
+  /**
+   * Unlike a sorted range, it holds one entry however long the queue is. A compacted revision means the
+   * current one.
+   */
   async #find(which: "oldest" | "newest", request: RangeRequest, options: ReadOptions): Promise<Found> {
     const { reader } = this.#store;
     const scan = new RangeRead(this.#authorize(request));

@@ -1,6 +1,6 @@
 /**
- * The events of one watch response. If they are too many, or the stream cannot be charged for them, they are only
- * measured here and read again while the response is sent.
+ * The events of one watch response. If they are too many, or the stream cannot be charged for them, they are
+ * only measured here and read again while the response is sent.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * etcd's writes and their responses. Omitted fields have protobuf's defaults. `Kv` is the caller's form of entries.
+ * etcd's writes and their responses. Omitted fields have protobuf's defaults. `Kv` is the caller's form of
+ * entries.
  *
  * @module
  */

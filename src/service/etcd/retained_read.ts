@@ -1,6 +1,6 @@
 /**
- * Reads from a fixed position of etcd's history at the pace of a client. The node retains what such a read needs
- * across compactions, within the bounds in `src/kv/history/retention.ts`.
+ * Reads from a fixed position of etcd's history at the pace of a client. The node retains what such a read
+ * needs across compactions, within the bounds in `src/kv/history/retention.ts`.
  *
  * @module
  */
@@ -50,7 +50,9 @@ export class RetainedRead<Item> implements Disposable {
     this.#release = store.reader.machine.retainHistory(ETCD_DATABASE, position);
   }
 
-  /** Converts the next items in the step that reads them. Resolves to undefined at the end. Fails like `take`. */
+  /**
+   * Converts the next items in the step that reads them. Resolves to undefined at the end. Fails like `take`.
+   */
   async next<Result extends object>(
     convert: (items: readonly Item[]) => Result,
   ): Promise<Result | undefined> {
@@ -64,7 +66,9 @@ export class RetainedRead<Item> implements Disposable {
     }
   }
 
-  /** Reads a slice now. @throws ClientError with the reason "compacted" if the position is no longer retained */
+  /**
+   * Reads a slice now. @throws ClientError with the reason "compacted" if the position is no longer retained
+   */
   take(): readonly Item[] | undefined {
     if (this.#release === undefined) throw clientClosed();
     const history = this.#store.machine.histories.get(ETCD_DATABASE)!;

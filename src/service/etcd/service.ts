@@ -1,5 +1,6 @@
 /**
- * etcd's KV and Lease services. A request that etcd would reject throws a `RejectedError` with a `HistoryReason`.
+ * etcd's KV and Lease services. A request that etcd would reject throws a `RejectedError` with a
+ * `HistoryReason`.
  *
  * @module
  */
@@ -98,7 +99,10 @@ export class EtcdService<Kv> {
     return (await this.txn({ success: [{ deleteRange }] }, options)).responses[0]!.deleteRange!;
   }
 
-  /** If the keys in a write's response cannot be read, it throws an `OutcomeUnknownError` with the reason "responseLost". */
+  /**
+   * If the keys in a write's response cannot be read, it throws an `OutcomeUnknownError` with the reason
+   * "responseLost".
+   */
   async txn(request: TxnRequest, options: EtcdOptions<Kv> = {}): Promise<TxnResponse<Kv>> {
     const { comparisons, operations, hasWrites, needsQuorum } = new FlatTransaction(request);
     const transaction = { database, comparisons, operations, writable: this.#claimRanges(operations) };
@@ -175,7 +179,8 @@ export class EtcdService<Kv> {
   /**
    * The TTL is -1 if the lease does not exist.
    *
-   * @param keys whether to list the attached keys. A scoped identity must pass ranges that it may read instead of true.
+   * @param keys whether to list the attached keys. A scoped identity must pass ranges that it may read
+   * instead of true.
    */
   async timeToLive(
     id: bigint,
@@ -220,8 +225,8 @@ export class EtcdService<Kv> {
   }
 
   /**
-   * Runs `encode` on the current revision, one step per slice, and passes its output to `write`. Needs access to the
-   * whole database. Exports on a node take turns, because each needs memory for every key.
+   * Runs `encode` on the current revision, one step per slice, and passes its output to `write`. Needs access
+   * to the whole database. Exports on a node take turns, because each needs memory for every key.
    *
    * @param onLocal called if there is no quorum, so that the revision is only the latest that this node has
    */
@@ -267,7 +272,10 @@ export class EtcdService<Kv> {
     }
   }
 
-  /** A command's `writable` field. To keep the log small, it is empty if all the leases are known to have owners. */
+  /**
+   * A command's `writable` field. To keep the log small, it is empty if all the leases are known to have
+   * owners.
+   */
   #claimRanges(uses: readonly { readonly lease: bigint }[]): KeyRange[] {
     const isNeeded = uses.some(({ lease }) => lease !== 0n && !this.#store.machine.hasLeaseOwner(lease));
     return isNeeded ? listCoveredRanges(this.#store.identity, database).slice(0, MAX_WATCHED) : [];

@@ -117,8 +117,8 @@ export class FlatTransaction {
 }
 
 /**
- * Rejects a branch that may write a key twice. It lets the same cases through as etcd: an unbounded delete overlaps
- * nothing, and a nested delete does not overlap the puts of earlier nested transactions.
+ * Rejects a branch that may write a key twice. It lets the same cases through as etcd: an unbounded delete
+ * overlaps nothing, and a nested delete does not overlap the puts of earlier nested transactions.
  */
 function collectWrites(
   branch: readonly RequestOp[] = [],
@@ -147,7 +147,10 @@ function collectWrites(
   return { puts, deletes };
 }
 
-/** Strings are compared natively. Comparing hundreds of long keys pairwise as bytes would block the event loop. */
+/**
+ * Strings are compared natively. Comparing hundreds of long keys pairwise as bytes would block the event
+ * loop.
+ */
 function toText(key: Uint8Array): string {
   return Reflect.apply(String.fromCharCode, null, key.subarray(0, MAX_KEY_BYTES + 1));
 }
@@ -160,7 +163,9 @@ export interface PendingRead<Kv> {
   readonly fill: (response: RangeResponse<Kv>) => void;
 }
 
-/** Follows the branches that the store took. `response` is complete once every one of `reads` has been filled. */
+/**
+ * Follows the branches that the store took. `response` is complete once every one of `reads` has been filled.
+ */
 export class ResponseBuilder<Kv> {
   readonly reads: PendingRead<Kv>[] = [];
   readonly response: TxnResponse<Kv>;

@@ -40,7 +40,10 @@ export interface WatchMessage<Event> extends BatchEvents<Event> {
 export interface WatchSink<Event extends { readonly length: number }> extends EventSink<Event> {
   /** Asks for a call to `take`. It may run during an apply, so it must only schedule. */
   readonly wake: () => void;
-  /** Accounts for unsent events, or for watches. Returns false, and charges nothing, if an increase does not fit. */
+  /**
+   * Accounts for unsent events, or for watches. Returns false, and charges nothing, if an increase does not
+   * fit.
+   */
   tryCharge(eventBytes: number, watchBytes?: number): boolean;
   /** Whether memory is so low that a response should end with its current revision. */
   shouldFlush?(): boolean;
@@ -53,7 +56,10 @@ interface CreateRequest extends WatchRequest {
   readonly fragment?: boolean;
 }
 
-/** Make one request at a time: clients match responses by order. A request resolves once its response has been taken. */
+/**
+ * Make one request at a time: clients match responses by order. A request resolves once its response has been
+ * taken.
+ */
 export class WatchSession<Event extends { readonly length: number }> {
   readonly store: StoreService;
   readonly sink: WatchSink<Event>;
@@ -122,7 +128,10 @@ export class WatchSession<Event extends { readonly length: number }> {
     if (this.set.remove(watchId)) await this.#send({ watchId, canceled: true });
   }
 
-  /** Clients resume every watch from the response's revision, so it must match exactly what they have received. */
+  /**
+   * Clients resume every watch from the response's revision, so it must match exactly what they have
+   * received.
+   */
   async requestProgress(): Promise<void> {
     this.store.authorize("historyStatus", { database: ETCD_DATABASE });
     await this.store.reader.read({ orLocal: true }, () => {

@@ -1,6 +1,6 @@
 /**
- * Requests from the node's own process. They need no frames, and share the client port's authorization, audit log
- * and request pool.
+ * Requests from the node's own process. They need no frames, and share the client port's authorization, audit
+ * log and request pool.
  *
  * @module
  */
@@ -43,7 +43,9 @@ export interface ServiceBackend {
     limits: WriteLimits,
     onOutcome: OnOutcome,
   ): void;
-  /** Records a successful request of this node's own callers in the metrics. Each API records its failures. */
+  /**
+   * Records a successful request of this node's own callers in the metrics. Each API records its failures.
+   */
   recordLatency(kind: "read" | "write", durationMs: number): void;
   /** See `Replica.readIndex`. */
   readIndex(onDone: (failure: string | undefined) => void): () => boolean;
@@ -173,8 +175,9 @@ export class RequestDispatcher implements ServiceBackend {
     const holder = principal &&
       { name: principal.name, role: principal.isAdmin ? "admin" : "write" } as const;
     const memory = requestMemory.capacity.requests.share(holder);
-    // A local write was accepted by its API, and holds memory in this share until it commits. Rejecting it frees nothing:
-    // a dozen large ones that overdraw the share together would block each other until they time out.
+    // A local write was accepted by its API, and holds memory in this share until it commits. Rejecting it
+    // frees nothing: a dozen large ones that overdraw the share together would block each other until they
+    // time out.
     const rejection = origin === "forwarded" ? requestMemory.checkOverdraft(memory, bytes) : undefined;
     if (rejection !== undefined) return respond(rejection);
     const account = Account.open(memory, bytes);

@@ -13,7 +13,10 @@ import type { Capacity, Share, ThrottledLog } from "../../runtime/mod.ts";
 
 /** Estimated memory per request, excluding its key and value. */
 const REQUEST_OVERHEAD_BYTES = 256;
-/** Each connection may have one such request even if the request pool is full. The connection limit bounds them. */
+/**
+ * Each connection may have one such request even if the request pool is full. The connection limit bounds
+ * them.
+ */
 export const SMALL_REQUEST_BYTES = 4 * 1024;
 
 export class RequestMemory {
@@ -24,8 +27,8 @@ export class RequestMemory {
   }
 
   /**
-   * The request pool can be overdrawn: each connection finishes the request it is reading, and each new connection reads
-   * one. If it is far overdrawn, large requests are rejected.
+   * The request pool can be overdrawn: each connection finishes the request it is reading, and each new
+   * connection reads one. If it is far overdrawn, large requests are rejected.
    */
   checkOverdraft(memory: Share, bytes: number): ClientResponse | undefined {
     return bytes > SMALL_REQUEST_BYTES && memory.isOverdrawn ? busy(this.logLimit(memory)) : undefined;

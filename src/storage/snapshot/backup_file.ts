@@ -1,5 +1,6 @@
 /**
- * A backup is a snapshot file (`snapshot_format.ts`) that belongs to no data directory: its directory id is zero.
+ * A backup is a snapshot file (`snapshot_format.ts`) that belongs to no data directory: its directory id is
+ * zero.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * A sparse index from log entries to file offsets, used to read evicted entries for replay and lagging followers.
+ * A sparse index from log entries to file offsets, used to read evicted entries for replay and lagging
+ * followers.
  *
  * One offset per entry would use much of the memory that eviction saves, so the index tracks *extents*:
  * consecutive entries stored consecutively in one segment. A read scans from the start of an extent or from

@@ -16,8 +16,8 @@ export type RecordContent =
   | { readonly type: "sealed"; readonly lastIndex: number; readonly mark: Mark };
 
 /**
- * The records after the last one that proves its predecessors durable. Reading them proves nothing: after a failed
- * fsync, Linux serves them from the page cache, but never writes them.
+ * The records after the last one that proves its predecessors durable. Reading them proves nothing: after a
+ * failed fsync, Linux serves them from the page cache, but never writes them.
  */
 export interface LastBatch {
   /** Where they start in the last segment. */

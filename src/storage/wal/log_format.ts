@@ -178,7 +178,10 @@ export class RecordFormat {
       crc32(bytes, header.crc, offset + RECORD_HEADER_BYTES, crcOffset);
   }
 
-  /** Returns a view of an intact record's body. Removes the whitening in place, so a record can be taken only once. */
+  /**
+   * Returns a view of an intact record's body. Removes the whitening in place, so a record can be taken only
+   * once.
+   */
   takeBody(bytes: Uint8Array, offset: number, header: RecordHeader, base = 0): Uint8Array {
     const start = offset + RECORD_HEADER_BYTES;
     const end = offset + recordBytes(header.bodyBytes);

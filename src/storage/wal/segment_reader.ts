@@ -32,8 +32,8 @@
  * would need the secret directory id, and could at worst turn a truncation into a damage report. Zeros in a
  * value never look like a missing sector.
  *
- * These rules see only the segment. If its end is zeroed or cut off later, the witnesses go with it, and the rest looks
- * like a torn tail or a shorter log. `checkpoint.ts` detects that.
+ * These rules see only the segment. If its end is zeroed or cut off later, the witnesses go with it, and the
+ * rest looks like a torn tail or a shorter log. `checkpoint.ts` detects that.
  *
  * @module
  */
@@ -81,7 +81,10 @@ export class SegmentReader {
   readonly #format: RecordFormat;
   readonly #file: SegmentSource;
   readonly #sizeBytes: number;
-  /** A window of the file that starts at offset `#base`. It is never reused, because record bodies point into it. */
+  /**
+   * A window of the file that starts at offset `#base`. It is never reused, because record bodies point into
+   * it.
+   */
   #bytes = new Uint8Array();
   #view = new DataView(this.#bytes.buffer);
   #base = 0;
@@ -161,7 +164,10 @@ export class SegmentReader {
     this.#offset = end;
   }
 
-  /** Moves the window over the file range [`from`, `to`), as far as it exists. Returns `from` relative to the window. */
+  /**
+   * Moves the window over the file range [`from`, `to`), as far as it exists. Returns `from` relative to the
+   * window.
+   */
   #load(from: number, to: number): number {
     if (from < this.#base || Math.min(to, this.#sizeBytes) > this.#base + this.#bytes.length) {
       // Including the next header avoids reading the start of each large record twice.
@@ -179,7 +185,10 @@ export class SegmentReader {
     return this.#format.readHeader(this.#bytes, this.#view, at, this.#base);
   }
 
-  /** The aligned offset from which the file holds only zeros. A record's last aligned word contains its end marker. */
+  /**
+   * The aligned offset from which the file holds only zeros. A record's last aligned word contains its end
+   * marker.
+   */
   #findUnusedSpace(): number {
     for (let to = this.#sizeBytes; to > FILE_HEADER_BYTES; to -= WINDOW_BYTES) {
       const from = Math.max(FILE_HEADER_BYTES, to - WINDOW_BYTES);
@@ -246,7 +255,8 @@ export class SegmentReader {
         problem: `the sector at byte ${missing} of the ${what} at byte ${offset} is missing`,
       };
     }
-    // A write into preallocated space can be interrupted inside a sector, and leaves no end of file to show it.
+    // A write into preallocated space can be interrupted inside a sector, and leaves no end of file to show
+    // it.
     if (partEnd > this.endBytes && partEnd < this.#sizeBytes) {
       return { kind: "torn", problem: `the ${what} at byte ${offset} ends in unused space` };
     }

@@ -4,9 +4,9 @@
  *
  * - **Append** writes a batch with one call, into space that was filled with zeros earlier.
  * - **Sync** makes the appended batches durable with one fsync. Only then may the node acknowledge them.
- * - **Rotate** starts a new segment when the active one is full. Its header says where the previous segment ends, so
- *   rotating is also how the log recovers from a crash, discards a damaged suffix and resets after a snapshot. It is a
- *   single rename, so a crash leaves either the old log or the new one.
+ * - **Rotate** starts a new segment when the active one is full. Its header says where the previous segment
+ *   ends, so rotating is also how the log recovers from a crash, discards a damaged suffix and resets after a
+ *   snapshot. It is a single rename, so a crash leaves either the old log or the new one.
  * - **Drop** removes the segments that a snapshot covers.
  *
  * @module
@@ -157,7 +157,9 @@ export class WriteAheadLog {
     return this.#current?.file;
   }
 
-  /** How far the log is known to be durable. A damaged or restored log has no such position until it rotates. */
+  /**
+   * How far the log is known to be durable. A damaged or restored log has no such position until it rotates.
+   */
   get durable(): DurablePosition | undefined {
     return this.#durable;
   }
@@ -193,7 +195,9 @@ export class WriteAheadLog {
     this.#onSynced();
   }
 
-  /** Starts a new segment, unless the active one has no entries or writes are blocked. Returns the last index. */
+  /**
+   * Starts a new segment, unless the active one has no entries or writes are blocked. Returns the last index.
+   */
   *rotate(): DiskTask<number> {
     const hasEntries = (this.#current?.firstIndex ?? Infinity) <= this.#last.index;
     if (hasEntries && !this.#mustRotate) yield* this.#tryStartSegment();
@@ -201,9 +205,9 @@ export class WriteAheadLog {
   }
 
   /**
-   * Starts a new segment if the active one must not be appended to, for example because it is damaged. The segment and
-   * `hardState` are published atomically. Otherwise a crash in between would leave a log that looks intact and has no
-   * trace of the data loss.
+   * Starts a new segment if the active one must not be appended to, for example because it is damaged. The
+   * segment and `hardState` are published atomically. Otherwise a crash in between would leave a log that
+   * looks intact and has no trace of the data loss.
    *
    * @throws StorageBlockedError, StorageIoError
    */
@@ -230,8 +234,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Makes a recovered log ready for appends. Returns false if the disk is too full to make the last batch durable;
-   * the next batch then does.
+   * Makes a recovered log ready for appends. Returns false if the disk is too full to make the last batch
+   * durable; the next batch then does.
    */
   *resume(): DiskTask<boolean> {
     const file = this.#current?.file;
@@ -243,8 +247,9 @@ export class WriteAheadLog {
   }
 
   /**
-   * Extends the segment with zeros. An fsync after overwriting them changes no metadata, and so saves the second
-   * device flush of a journal commit. `fallocate` would not, because the first write to its extents is journaled.
+   * Extends the segment with zeros. An fsync after overwriting them changes no metadata, and so saves the
+   * second device flush of a journal commit. `fallocate` would not, because the first write to its extents is
+   * journaled.
    *
    * A full disk is not an error: a later batch finds out for itself. @throws StorageIoError
    */
@@ -315,7 +320,10 @@ export class WriteAheadLog {
     this.#isClosed = true;
   }
 
-  /** A log without a segment must rotate before it writes. Carrying on would acknowledge entries that are in no file. */
+  /**
+   * A log without a segment must rotate before it writes. Carrying on would acknowledge entries that are in
+   * no file.
+   */
   #requireSegment() {
     if (this.#current === undefined) throw new Error("the write-ahead log has no active segment");
     return this.#current;
@@ -323,7 +331,8 @@ export class WriteAheadLog {
 
   #onSynced(): void {
     this.#syncedBytes = this.#endBytes;
-    // An fsync proves nothing about a recovered batch, whose pages an earlier, failed one may have marked clean.
+    // An fsync proves nothing about a recovered batch, whose pages an earlier, failed one may have marked
+    // clean.
     if (this.#lastBatch !== undefined) return;
     this.#durable = { segment: this.#requireSegment().sequence, offset: this.#endBytes, crc: this.#crc };
   }
@@ -404,7 +413,8 @@ export class WriteAheadLog {
       yield* io(file, "truncate", this.#endBytes);
     } catch (error) {
       if (!(error instanceof FileSystemError && isShortage(error.code))) throw error;
-      // On a copy-on-write file system, even this needs space. The next segment's header can end this one instead.
+      // On a copy-on-write file system, even this needs space. The next segment's header can end this one
+      // instead.
       this.#mustRotate = true;
     }
     // The truncation must be durable before the range is rewritten, or a crash could mix old and new bytes.
@@ -424,8 +434,9 @@ export class WriteAheadLog {
   }
 
   /**
-   * Starts a segment whose first record is `hardState`. A recovered batch that may not be durable is copied into it,
-   * and the header invalidates the original. Rewriting it in place would reuse blocks whose allocation may have failed.
+   * Starts a segment whose first record is `hardState`. A recovered batch that may not be durable is copied
+   * into it, and the header invalidates the original. Rewriting it in place would reuse blocks whose
+   * allocation may have failed.
    *
    * @throws StorageBlockedError; the log is then unchanged
    */

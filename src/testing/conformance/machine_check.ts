@@ -19,7 +19,10 @@ export interface StateMachineSamples {
   readonly queries: readonly Uint8Array[];
   /** Queries for `subscribe`. Defaults to `queries`. */
   readonly subscriptionQueries?: readonly Uint8Array[];
-  /** The number of random command sequences. Defaults to 20. Sequences with oversized inputs always run as well. */
+  /**
+   * The number of random command sequences. Defaults to 20. Sequences with oversized inputs always run as
+   * well.
+   */
   readonly sequences?: number;
 }
 

@@ -55,8 +55,8 @@ function longSequence(samples: readonly Uint8Array[], seed: number): Uint8Array[
 }
 
 /**
- * Sequences in which one command may return what others have stored, as a queue's pop does. Each sample is padded at
- * several offsets, because padding at the end would only make a format such as JSON invalid.
+ * Sequences in which one command may return what others have stored, as a queue's pop does. Each sample is
+ * padded at several offsets, because padding at the end would only make a format such as JSON invalid.
  */
 export function* largeResultSequences(samples: readonly Uint8Array[]): Generator<Uint8Array[]> {
   for (const sample of samples) {

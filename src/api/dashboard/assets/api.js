@@ -24,7 +24,10 @@ export class ApiError extends Error {
   }
 }
 
-/** JSON that a request carries as the user typed it. Parsing it here would round a 64-bit id before the node can object. */
+/**
+ * JSON that a request carries as the user typed it. Parsing it here would round a 64-bit id before the node
+ * can object.
+ */
 export class JsonText {
   /** @param {string} text @throws {SyntaxError} unless it is one JSON value */
   constructor(text) {
@@ -53,7 +56,9 @@ export function hasToken() {
   return sessionStorage.getItem(TOKEN_KEY) !== null;
 }
 
-/** Appends the parameters that are not empty. @param {string} path @param {Record<string, unknown>} parameters */
+/**
+ * Appends the parameters that are not empty. @param {string} path @param {Record<string, unknown>} parameters
+ */
 export function withQuery(path, parameters) {
   const fields = Object.entries(parameters).filter(([, value]) => value)
     .map(([name, value]) => `${name}=${encodeURIComponent(`${value}`).replaceAll("%2F", "/")}`);
@@ -172,7 +177,10 @@ export function useLiveData(id, source) {
   return { data: undefined, ...state.id === id && state };
 }
 
-/** Reads a value again after each event. @template T @param {EventTarget} target @param {string} type @param {() => T} read */
+/**
+ * Reads a value again after each event. @template T @param {EventTarget} target @param {string} type @param
+ * {() => T} read
+ */
 export function useEventValue(target, type, read) {
   const [value, setValue] = useState(read);
   useEffect(() => {

@@ -11,7 +11,9 @@ import { duration, pluralize } from "./format.js";
 import { card, placeholder } from "./widgets.js";
 /** @import { LoadSample, Overview } from "../api_types.ts" */
 
-/** @typedef {{ title: string, unit: string, series: Record<string, string>, colours?: string[] }} ChartKind */
+/**
+ * @typedef {{ title: string, unit: string, series: Record<string, string>, colours?: string[] }} ChartKind
+ */
 /** @typedef {Omit<ChartKind, "series"> & { series: Record<string, keyof LoadSample> }} LoadChartKind */
 
 const HEIGHT_PX = 150;
@@ -126,7 +128,10 @@ function createOptions({ unit, series, colours: variables = COLOURS }, element, 
   const [text, line, mark = "", ...colours] = ["--soft", "--line", "--amber", ...variables]
     .map((variable) => resolveColour(element, variable));
   const format = (/** @type {number} */ value) => NUMBER.format(value) + unit;
-  /** Shows the value under the cursor, or else the latest. @param {(value: number) => string} format @returns {uPlot.Series.Value} */
+  /**
+   * Shows the value under the cursor, or else the latest. @param {(value: number) => string} format @returns
+   * {uPlot.Series.Value}
+   */
   const legendValue = (format) => (chart, _, column, at) => {
     const value = chart.data?.[column]?.at(at ?? -1) ?? null;
     return value === null ? "–" : format(value);

@@ -1,5 +1,6 @@
 /**
- * Dialogs that create, edit and delete a key. Every write is conditional on the version that the user has seen.
+ * Dialogs that create, edit and delete a key. Every write is conditional on the version that the user has
+ * seen.
  *
  * @module
  */
@@ -22,11 +23,16 @@ import { ActionDialog, field } from "./widgets.js";
 /** @import { Route } from "./key_format.js" */
 /** @import { App } from "./widgets.js" */
 
-/** After a conflict, shows the current value and makes the next attempt conditional on that. @param {Entry | undefined} entry */
+/**
+ * After a conflict, shows the current value and makes the next attempt conditional on that. @param {Entry |
+ * undefined} entry
+ */
 function useConditionalWrite(entry) {
   const [conflict, setConflict] = useState(/** @type {{ current: Entry | null } | null} */ (null));
   const current = conflict ? conflict.current : entry;
-  /** @param {string} db @param {Key} key @param {object} write @returns {Promise<boolean>} false on a conflict */
+  /**
+   * @param {string} db @param {Key} key @param {object} write @returns {Promise<boolean>} false on a conflict
+   */
   const commit = async (db, key, write) => {
     const checks = [{ key: "set" in write ? write.set : key, version: current?.version ?? null }];
     try {
@@ -50,7 +56,10 @@ function useConditionalWrite(entry) {
   return { commit, notice, current, clearConflict: () => setConflict(null) };
 }
 
-/** Holds back the first attempt to replace JSON with text that its readers could not parse. @param {Entry | null | undefined} current */
+/**
+ * Holds back the first attempt to replace JSON with text that its readers could not parse. @param {Entry |
+ * null | undefined} current
+ */
 function useJsonWarning(current) {
   const [problem, setProblem] = useState("");
   const wasJson = current?.json !== undefined ||
@@ -94,7 +103,9 @@ export function DeleteDialog({ app, db, entry }) {
   );
 }
 
-/** Writes a past value again. @param {{ app: App, route: Route, entry: Entry, current: Entry | null }} props */
+/**
+ * Writes a past value again. @param {{ app: App, route: Route, entry: Entry, current: Entry | null }} props
+ */
 export function RestoreDialog({ app, route, entry, current }) {
   const { key, value, json, u64, v8, expires_at } = entry;
   const { commit, notice } = useConditionalWrite(current ?? undefined);
@@ -135,7 +146,10 @@ export function RestoreDialog({ app, route, entry, current }) {
   );
 }
 
-/** Edits `entry`, or creates a key if there is none. @param {{ app: App, route: Route, entry?: Entry, loadedMs?: number }} props */
+/**
+ * Edits `entry`, or creates a key if there is none. @param {{ app: App, route: Route, entry?: Entry,
+ * loadedMs?: number }} props
+ */
 export function Editor({ app, route, entry, loadedMs }) {
   const { commit, notice, current, clearConflict } = useConditionalWrite(entry);
   const json = useJsonWarning(current);
@@ -220,7 +234,10 @@ export function Editor({ app, route, entry, loadedMs }) {
   );
 }
 
-/** The key's folder, or the token's scope if that is narrower. @param {App} app @param {string} db @param {Key} key */
+/**
+ * The key's folder, or the token's scope if that is narrower. @param {App} app @param {string} db @param
+ * {Key} key
+ */
 function findFolder({ identity }, db, key) {
   const folder = listPrefixes(key).at(-2) ?? parseKey(db, "");
   const scope = identity.scopes?.find((scope) => (scope.db ?? "") === db && startsWith(key, scope.prefix));

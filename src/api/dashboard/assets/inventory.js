@@ -71,7 +71,10 @@ export function Locks(app) {
   );
 }
 
-/** @template Row @param {App} app @param {string} title @param {string} emptyText @param {(rows: Row[]) => import("preact").ComponentChildren} render */
+/**
+ * @template Row @param {App} app @param {string} title @param {string} emptyText @param {(rows: Row[]) =>
+ * import("preact").ComponentChildren} render
+ */
 export function useInventory(app, title, emptyText, render) {
   const { identity, query, paused } = app;
   const name = title.toLowerCase();
@@ -131,7 +134,10 @@ function formatContender({ value, host, pid, lease, etcd_lease }) {
   return [value, host, pid && `pid ${pid}`].filter(Boolean).join(", ") || `lease ${etcd_lease ?? lease}`;
 }
 
-/** @param {App} app @param {Pick<Lock["holder"], "lease" | "etcd_lease">} ids @param {string} label @param {string} title @param {string} warning */
+/**
+ * @param {App} app @param {Pick<Lock["holder"], "lease" | "etcd_lease">} ids @param {string} label @param
+ * {string} title @param {string} warning
+ */
 function revokeButton(app, { lease, etcd_lease }, label, title, warning) {
   const run = () =>
     request(`leases/${lease}`, { method: "DELETE" }).then(() => `Lease ${etcd_lease ?? lease} was revoked.`);

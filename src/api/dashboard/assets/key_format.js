@@ -6,7 +6,10 @@
 import { withQuery } from "./api.js";
 /** @import { Key } from "../api_types.ts" */
 
-/** @typedef {{ db: string, prefix: Key, key?: Key, search?: string, cursor?: string, revision?: number }} Route */
+/**
+ * @typedef {{ db: string, prefix: Key, key?: Key, search?: string, cursor?: string, revision?: number }}
+ * Route
+ */
 
 /** A key can be 2,000 folders deep, and listing them all would freeze the page. */
 const MAX_PREFIXES = 16;
@@ -21,7 +24,10 @@ export function formatKey(key) {
   return typeof key === "string" && !/^["{\s]|\s$|\p{Cc}/u.test(key) ? key : JSON.stringify(key);
 }
 
-/** The inverse of `formatKey`. A tuple of strings can also be a path. @param {string} db @param {string} text @returns {Key} */
+/**
+ * The inverse of `formatKey`. A tuple of strings can also be a path. @param {string} db @param {string}
+ * text @returns {Key}
+ */
 export function parseKey(db, text) {
   const json = tryParseJson(text);
   const isHex = (/** @type {unknown} */ hex) => typeof hex === "string" && /^([0-9a-f]{2})+$/i.test(hex);
@@ -33,8 +39,8 @@ export function parseKey(db, text) {
 }
 
 /**
- * A new key for a write. `parseKey` is for browsing, and drops a final slash or rounds a number. This leaves the text
- * for the node to parse, which rejects both.
+ * A new key for a write. `parseKey` is for browsing, and drops a final slash or rounds a number. This leaves
+ * the text for the node to parse, which rejects both.
  *
  * @param {string} db @param {string} text @returns {Key}
  */
@@ -69,7 +75,10 @@ function fromHex(hex) {
   }
 }
 
-/** The longest prefixes of a key that end a folder, followed by the key itself. @param {Key} key @returns {Key[]} */
+/**
+ * The longest prefixes of a key that end a folder, followed by the key itself. @param {Key} key @returns
+ * {Key[]}
+ */
 export function listPrefixes(key) {
   const list = (/** @type {unknown[]} */ parts) =>
     [...parts.keys()].slice(-MAX_PREFIXES).map((at) => parts.slice(0, at + 1));
@@ -104,7 +113,9 @@ export function toParameter(key) {
     : { text: toHex(key), key_encoding: "hex" };
 }
 
-/** @param {"kv" | "watch" | "history"} resource @param {Key} key @param {Record<string, unknown>} parameters */
+/**
+ * @param {"kv" | "watch" | "history"} resource @param {Key} key @param {Record<string, unknown>} parameters
+ */
 export function formatKeyPath(resource, key, parameters) {
   const { text, key_encoding } = toParameter(key);
   return withQuery(`${resource}/${encodeURIComponent(text)}`, { ...parameters, key_encoding });

@@ -1,5 +1,6 @@
 /**
- * Dashboard entry point: sign-in, the header, and routing. The URL's fragment selects a view and its parameters.
+ * Dashboard entry point: sign-in, the header, and routing. The URL's fragment selects a view and its
+ * parameters.
  *
  * @module
  */
@@ -77,7 +78,10 @@ function SignIn({ authenticate }) {
   );
 }
 
-/** @param {{ status: keyof typeof TITLE_SYMBOLS, text: string, cluster?: string, children?: ComponentChildren }} props */
+/**
+ * @param {{ status: keyof typeof TITLE_SYMBOLS, text: string, cluster?: string, children?: ComponentChildren
+ * }} props
+ */
 function Header({ status, text, cluster, children }) {
   const suffix = cluster && cluster !== "drafty" ? ` ${cluster}` : "";
   const title = `${TITLE_SYMBOLS[status]}${text} · drafty${suffix}`;

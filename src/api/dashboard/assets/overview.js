@@ -37,7 +37,10 @@ export function ClusterOverview(app) {
   ];
 }
 
-/** @param {string} title @param {"" | "degraded" | "down"} status @param {string} value @param {string} detail @param {ComponentChildren} [meter] */
+/**
+ * @param {string} title @param {"" | "degraded" | "down"} status @param {string} value @param {string}
+ * detail @param {ComponentChildren} [meter]
+ */
 function tile(title, status, value, detail, meter) {
   return card(
     `tile ${status}`,

@@ -70,7 +70,10 @@ function apiPath({ db, name }, operation, parameters = {}) {
   return withQuery(`queues/${encodeURIComponent(name)}/${operation}`, { db, ...parameters });
 }
 
-/** Names the queues that are nearly full or have failed messages, among those that the viewer can read. @param {App} app */
+/**
+ * Names the queues that are nearly full or have failed messages, among those that the viewer can read. @param
+ * {App} app
+ */
 export function QueueNotices({ paused }) {
   const { data: queues = [] } = useLiveData("notices", { load: loadQueues, pollMs: NOTICE_POLL_MS, paused });
   const full = queues.filter(isNearlyFull);
@@ -184,8 +187,8 @@ function QueueList(app) {
 }
 
 /**
- * Says so if nobody is taking the ready messages. One reading cannot tell, because a worker that is between two jobs
- * holds no claim. The notice therefore waits, and starts again whenever a count shows progress.
+ * Says so if nobody is taking the ready messages. One reading cannot tell, because a worker that is between
+ * two jobs holds no claim. The notice therefore waits, and starts again whenever a count shows progress.
  *
  * @param {App} app @param {Queue} queue
  */
@@ -337,7 +340,9 @@ function activityChart(queue, minutes) {
   );
 }
 
-/** One line, which unfolds into the whole payload. @param {{ queue: QueueName, message: QueuedMessage }} props */
+/**
+ * One line, which unfolds into the whole payload. @param {{ queue: QueueName, message: QueuedMessage }} props
+ */
 function FoldedPayload({ queue, message: { id, preview } }) {
   const [isOpen, setOpen] = useState(false);
   const { data, error } = useLiveData(id, {

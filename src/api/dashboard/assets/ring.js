@@ -118,7 +118,10 @@ function links({ nodes, leader, broken_links }, centres) {
   ];
 }
 
-/** @param {Map<number, Point>} centres @param {number} from @param {number} to @returns {[Point, Point, Point]} */
+/**
+ * @param {Map<number, Point>} centres @param {number} from @param {number} to @returns {[Point, Point,
+ * Point]}
+ */
 function curve(centres, from, to) {
   const a = centres.get(from) ?? CENTRE;
   const b = centres.get(to) ?? CENTRE;
@@ -197,7 +200,9 @@ function animateMessages(group, before, now) {
   }
 }
 
-/** @param {Element} group @param {[Point, Point, Point]} path @param {string} category @param {number} delayMs */
+/**
+ * @param {Element} group @param {[Point, Point, Point]} path @param {string} category @param {number} delayMs
+ */
 function launch(group, path, category, delayMs) {
   const dot = document.createElementNS("http://www.w3.org/2000/svg", "circle");
   dot.setAttribute("class", `message ${category}`);

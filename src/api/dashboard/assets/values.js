@@ -19,7 +19,10 @@ const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:]+/g;
 
 const removeSpaces = (/** @type {string} */ text) => text.replaceAll(/\s/g, "");
 
-/** By name, how each type's text becomes the fields of a write. @satisfies {Record<string, (text: string, db: string) => object>} */
+/**
+ * By name, how each type's text becomes the fields of a write. @satisfies {Record<string, (text: string, db:
+ * string) => object>}
+ */
 export const VALUE_TYPES = {
   "Text (UTF-8 bytes)": (value) => ({ value }),
   "Binary (hex)": (text) => ({ value: { hex: removeSpaces(text) } }),
@@ -93,7 +96,10 @@ export function Value({ entry }) {
   }, [entry]);
 }
 
-/** Indents the original tokens, because parsing would round large numbers and reorder fields. @param {string} json */
+/**
+ * Indents the original tokens, because parsing would round large numbers and reorder fields. @param {string}
+ * json
+ */
 function highlightJson(json) {
   let depth = 0;
   const newline = () => `\n${"  ".repeat(Math.min(depth, MAX_INDENT))}`;

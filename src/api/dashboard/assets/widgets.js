@@ -23,8 +23,8 @@ import { ApiError } from "./api.js";
  * @property {string} title
  * @property {string} label of the submit button
  * @property {boolean} [destructive]
- * @property {(fields: Record<string, string>) => Promise<string | undefined>} run resolves to a success message, or to
- *   undefined after a conflict, which keeps the dialog open
+ * @property {(fields: Record<string, string>) => Promise<string | undefined>} run resolves to a success
+ *   message, or to undefined after a conflict, which keeps the dialog open
  */
 
 /** @param {string} name @param {string} title @param {ComponentChildren[]} children */
@@ -103,7 +103,10 @@ export function table(rows, getKey, columns) {
   );
 }
 
-/** A button that runs an action after confirmation. @param {App} app @param {Action} action @param {string} text @param {ComponentChildren[]} more */
+/**
+ * A button that runs an action after confirmation. @param {App} app @param {Action} action @param {string}
+ * text @param {ComponentChildren[]} more
+ */
 export function actionButton(app, action, text, ...more) {
   const show = () => app.showDialog(h(ActionDialog, { app, ...action }, h("p", null, text), ...more));
   return button(action.label, show, action.destructive);

@@ -1,8 +1,9 @@
 /**
- * Accounts for one token's watches and other long-lived streams, of any protocol, and ends them when it is revoked.
+ * Accounts for one token's watches and other long-lived streams, of any protocol, and ends them when it is
+ * revoked.
  *
- * What a stream holds while it is idle is charged to one pool, and its unsent events to another. A token that has as
- * many watches as it may therefore still receives their events.
+ * What a stream holds while it is idle is charged to one pool, and its unsent events to another. A token that
+ * has as many watches as it may therefore still receives their events.
  *
  * @module
  */
@@ -59,7 +60,10 @@ export class Streams {
     for (const { end } of this.#open) end(reason);
   }
 
-  /** Ends all streams because their token was revoked. A client that never drains them would hold memory forever. */
+  /**
+   * Ends all streams because their token was revoked. A client that never drains them would hold memory
+   * forever.
+   */
   revoke(reason: ClientError): void {
     this.close(reason);
     for (const { output } of this.#open) output?.limitStall(this.#idleTimeoutMs);

@@ -1,13 +1,14 @@
 /**
  * Bounds the memory of HTTP responses and events that have been produced but not yet sent.
  *
- * Suppose that 500 clients with one token each request a page of 1 MB, and read it slowly. Building all the pages would
- * take 500 MB. Checking for free memory first is not enough: a page's size is known only once it has been built, which
- * takes several asynchronous steps, so all 500 would pass the check before the first was charged.
+ * Suppose that 500 clients with one token each request a page of 1 MB, and read it slowly. Building all the
+ * pages would take 500 MB. Checking for free memory first is not enough: a page's size is known only once it
+ * has been built, which takes several asynchronous steps, so all 500 would pass the check before the first
+ * was charged.
  *
- * A token's large responses therefore take turns. One is built at a time, and only while half of the token's share of the
- * response pool is free. With a share of 16 MB, eight pages are built. The other requests wait, holding almost nothing,
- * and each page that a client finishes reading lets the next be built.
+ * A token's large responses therefore take turns. One is built at a time, and only while half of the token's
+ * share of the response pool is free. With a share of 16 MB, eight pages are built. The other requests wait,
+ * holding almost nothing, and each page that a client finishes reading lets the next be built.
  *
  * ```text
  *  acquire()            its turn             reserve(size)            release(), or the request closes
@@ -19,12 +20,14 @@
  *
  * There are three shortcuts:
  *
- * - If the size is known in advance, `acquire(size)` charges it when its turn comes, and passes the turn on at once.
+ * - If the size is known in advance, `acquire(size)` charges it when its turn comes, and passes the turn on
+ *   at once.
  * - A response of up to 16 KiB takes no turn. The transport accounts for it.
  * - Watch events take no turn either. They have their own part of the share, for which `acquireEvents` waits.
  *
- * `Outputs` has a `ResponseQueue` for each token, and opens an `Output` for each request. `ResponsePool` decides on
- * evictions. On HTTP/2, one cancels only its stream: clients would resend the writes on a closed connection.
+ * `Outputs` has a `ResponseQueue` for each token, and opens an `Output` for each request. `ResponsePool`
+ * decides on evictions. On HTTP/2, one cancels only its stream: clients would resend the writes on a closed
+ * connection.
  *
  * @module
  */
@@ -32,7 +35,10 @@ import { Account, type Clock, type ResponsePool, type Share } from "../../../run
 import { REQUEST_TIMEOUT_MS, type ResponsePermit, SMALL_RESPONSE_BYTES } from "../../../service/mod.ts";
 import { type ConnectionHandle, HttpError, type HttpRequest } from "../../../net/http/mod.ts";
 
-/** A connection whose large responses hold this much of the pool is skipped, so one slow client cannot take every turn. */
+/**
+ * A connection whose large responses hold this much of the pool is skipped, so one slow client cannot take
+ * every turn.
+ */
 const CONNECTION_FRACTION = 1 / 8;
 /** A larger response counts as this much of its share: a list of 100,000 leases must not block all others. */
 const MAX_RESPONSE_FRACTION = 1 / 4;
@@ -242,7 +248,10 @@ export class Output implements ResponsePermit {
     this.#chargeAccount(countBlockBytes(this.#eventBytes += deltaBytes) - before);
   }
 
-  /** Declares that the response reads from a read view, which ends with the request. See `ResponsePool.limitViews`. */
+  /**
+   * Declares that the response reads from a read view, which ends with the request. See
+   * `ResponsePool.limitViews`.
+   */
   holdView(close: () => void): void {
     const { viewReaders } = this.#queue.pool;
     const account = this.#getAccount();
@@ -255,11 +264,15 @@ export class Output implements ResponsePermit {
 
   /** Cancels the stream if it stays unread for this long, even if nothing waits for its memory. */
   limitStall(maxStallMs: number): void {
-    if (this.#getAccount().maxStallMs === Infinity) this.#chargeAccount(1); // only an account that holds something can stall
+    // Only an account that holds something can stall.
+    if (this.#getAccount().maxStallMs === Infinity) this.#chargeAccount(1);
     Object.assign(this.#getAccount(), { maxStallMs, stalledMs: 0 });
   }
 
-  /** A body whose next chunk is read once the previous one has been sent. It ends when `read` returns none or fails. */
+  /**
+   * A body whose next chunk is read once the previous one has been sent. It ends when `read` returns none or
+   * fails.
+   */
   stream(read: () => Promise<Uint8Array | undefined>): AsyncIterable<Uint8Array> {
     // Not a generator, which would retain the previous chunk while it waits.
     const next = async (): Promise<IteratorResult<Uint8Array>> => {

@@ -1,5 +1,6 @@
 /**
- * A 2 MB protobuf message can hold a million fields, which would take a second to decode, so they are counted first.
+ * A 2 MB protobuf message can hold a million fields, which would take a second to decode, so they are counted
+ * first.
  *
  * @module
  */
@@ -7,10 +8,11 @@ import { type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 
 /**
- * Counts fields and list items at all levels, until there are more than `maxCount`. Returns Infinity beyond `maxDepth`.
+ * Counts fields and list items at all levels, until there are more than `maxCount`. Returns Infinity beyond
+ * `maxDepth`.
  *
- * The library ignores wire types and lets a field overrun its parent. Both throw here, so that it cannot find fields
- * that were not counted.
+ * The library ignores wire types and lets a field overrun its parent. Both throw here, so that it cannot find
+ * fields that were not counted.
  */
 export function countFields(
   schema: DescMessage,

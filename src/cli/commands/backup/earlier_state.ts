@@ -49,7 +49,9 @@ export interface EarlierState {
   readonly revision?: number;
   /** Set if the source is the cluster's history, which the revert's own writes can evict. */
   readonly livePoint?: PointInTime;
-  /** The source records neither encodings nor drafty's TTLs, so a key with the same value counts as unchanged. */
+  /**
+   * The source records neither encodings nor drafty's TTLs, so a key with the same value counts as unchanged.
+   */
   readonly hasOnlyValues?: boolean;
 }
 
@@ -163,7 +165,8 @@ export function readFromSavedHistory(
 function loadBackup(path: string, io: ClientContext["io"]) {
   const store = new Store();
   const summary = readBackup(path, io, store);
-  store.machine.advanceTime({ index: summary.lastIndex, ...store.time }); // makes TTLs relative to `writtenMs`
+  // Makes TTLs relative to `writtenMs`.
+  store.machine.advanceTime({ index: summary.lastIndex, ...store.time });
   return { ...summary, machine: store.machine };
 }
 

@@ -34,8 +34,8 @@ export function parseOutputPath(word = "-"): string {
 }
 
 /**
- * Confirms before it replaces a file. Follows symlinks and writes directly to pipes and devices, because a rename would
- * replace them.
+ * Confirms before it replaces a file. Follows symlinks and writes directly to pipes and devices, because a
+ * rename would replace them.
  */
 export async function openOutput(requestedPath: string, { io, confirm }: Output): Promise<FileOutput> {
   if (requestedPath === "-") return { write: (data) => io.out(data), finish() {}, [Symbol.dispose]() {} };

@@ -75,7 +75,10 @@ function createPlatform({ ca, cert, key }: Paths, cluster: string, optional = fa
   return tlsPlatform(load, cluster, runtimePlatform(), optional);
 }
 
-/** Rejects a file of another kind now. Otherwise every connection would fail, and the nodes would seem to be down. */
+/**
+ * Rejects a file of another kind now. Otherwise every connection would fail, and the nodes would seem to be
+ * down.
+ */
 function readPem(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): string {
   let text: string;
   try {

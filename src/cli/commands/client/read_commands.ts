@@ -158,7 +158,9 @@ async function suggestEtcdDatabase(
   return entry && `it exists in the database that etcd clients use; add --db ${ETCD_DATABASE}`;
 }
 
-/** If there are no plain keys, points to the databases, so that Deno KV users don't think their data is lost. */
+/**
+ * If there are no plain keys, points to the databases, so that Deno KV users don't think their data is lost.
+ */
 async function suggestDatabases(client: Client): Promise<Result> {
   if (await client.count().catch(ignoreForbidden) !== 0) return {};
   const databases = await client.databases().catch(ignoreForbidden) ?? [];

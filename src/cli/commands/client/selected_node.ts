@@ -1,5 +1,6 @@
 /**
- * What happens when the node that `--node` selected is down. Most commands go to the others, and the rest name it.
+ * What happens when the node that `--node` selected is down. Most commands go to the others, and the rest
+ * name it.
  *
  * @module
  */
@@ -12,14 +13,17 @@ import type { Connection } from "./connection.ts";
 import type { Credentials } from "./credentials.ts";
 
 /**
- * Whether a command must not fall back to another node if the selected one is down. A write means the same at any node,
- * but `get --stale --node 2` asks for the state of node 2.
+ * Whether a command must not fall back to another node if the selected one is down. A write means the same at
+ * any node, but `get --stale --node 2` asks for the state of node 2.
  */
 export function staysOnNode({ command, args }: Pick<Invocation, "command" | "args">): boolean {
   return command.isAboutNode === true || ("stale" in args && args.stale === true);
 }
 
-/** Runs a command. If it stays on its node and cannot reach it, the error names that node instead of the cluster. */
+/**
+ * Runs a command. If it stays on its node and cannot reach it, the error names that node instead of the
+ * cluster.
+ */
 export async function runOnConnection(invocation: Invocation, io: CliIo, connection: Connection) {
   try {
     return await runCommand(invocation, io, connection);

@@ -1,6 +1,6 @@
 /**
- * The option with which `drafty restore` and `drafty recover` load a snapshot that fails verification. One corrupted
- * value must not make all the others unreachable.
+ * The option with which `drafty restore` and `drafty recover` load a snapshot that fails verification. One
+ * corrupted value must not make all the others unreachable.
  *
  * @module
  */

@@ -46,7 +46,9 @@ export function parseDirectory(command: string, word: string | undefined): strin
   throw new UsageError(`${command} requires a node's data directory, such as data/1`);
 }
 
-/** etcd's directory, or a parent such as `data`, would otherwise be reported as full of unrecognized files. */
+/**
+ * etcd's directory, or a parent such as `data`, would otherwise be reported as full of unrecognized files.
+ */
 function rejectWrongDirectory(command: string, path: string): void {
   if (isNodeDirectory(path)) return;
   if (listDirectory(`${path}/member`).includes("snap")) {

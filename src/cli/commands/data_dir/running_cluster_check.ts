@@ -1,13 +1,14 @@
 /**
  * Keeps `drafty restore` from creating a second cluster beside the one that the backup came from.
  *
- * Suppose that one of three nodes loses its disk, and the operator restores last night's backup there. That node would
- * lead a new cluster of one, serve old data, and accept writes that the other two never see.
+ * Suppose that one of three nodes loses its disk, and the operator restores last night's backup there. That
+ * node would lead a new cluster of one, serve old data, and accept writes that the other two never see.
  *
- * Suppose instead that the operator restores on every node, as is usual with etcd. That would make three clusters.
+ * Suppose instead that the operator restores on every node, as is usual with etcd. That would make three
+ * clusters.
  *
- * A restore is also the last resort after a disaster, when nothing else may work. So only a leader of the backup's own
- * cluster prevents it, and every failure to find out is a warning.
+ * A restore is also the last resort after a disaster, when nothing else may work. So only a leader of the
+ * backup's own cluster prevents it, and every failure to find out is a warning.
  *
  * @module
  */
@@ -30,7 +31,8 @@ const WAYS_ON =
   "to take the whole cluster back to the backup, stop all old nodes first";
 
 /**
- * Asks the configured nodes for their status. Returns a warning, since a node that does not respond may still run.
+ * Asks the configured nodes for their status. Returns a warning, since a node that does not respond may still
+ * run.
  *
  * @param uid of the backup's cluster; undefined for an etcd snapshot
  * @param path the directory to restore into

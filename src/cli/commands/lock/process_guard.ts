@@ -1,18 +1,19 @@
 /**
  * A guard process that kills a program and its descendants when this process dies, even by SIGKILL.
  *
- * The guard reads a pipe whose write end only this process holds, so the kernel reports our death as end of file. It is
- * a shell script rather than a second drafty: it starts in a millisecond, may read /proc, and is the same from source,
- * bundled or compiled. A process group would be simpler, but would take the terminal away from the program.
+ * The guard reads a pipe whose write end only this process holds, so the kernel reports our death as end of
+ * file. It is a shell script rather than a second drafty: it starts in a millisecond, may read /proc, and is
+ * the same from source, bundled or compiled. A process group would be simpler, but would take the terminal
+ * away from the program.
  *
  * @module
  */
 import { SHELL, WALK_SCRIPT } from "./process_tree.ts";
 
 /**
- * Each input line replaces the list of root processes. All processes are stopped before any is killed: otherwise they
- * could fork during the walk, or be reparented out of its reach. The marker variable ($1) finds those already orphaned,
- * and the program itself if we died before reporting its pid.
+ * Each input line replaces the list of root processes. All processes are stopped before any is killed:
+ * otherwise they could fork during the walk, or be reparented out of its reach. The marker variable ($1)
+ * finds those already orphaned, and the program itself if we died before reporting its pid.
  */
 const GUARD_SCRIPT = `
 trap '' HUP INT QUIT TERM USR1 USR2 ALRM
@@ -34,7 +35,10 @@ kill -s KILL $found
 `;
 
 export class ProcessGuard {
-  /** Set this variable in the program's environment. The name is unique so that nested locks don't overwrite it. */
+  /**
+   * Set this variable in the program's environment. The name is unique so that nested locks don't overwrite
+   * it.
+   */
   readonly marker: string = `DRAFTY_GUARD_${crypto.randomUUID().replaceAll("-", "")}`;
   readonly #process: Deno.ChildProcess;
   readonly #input: WritableStreamDefaultWriter<Uint8Array>;
@@ -68,7 +72,8 @@ export class ProcessGuard {
   }
 
   #send(line: string): void {
-    this.#input.write(new TextEncoder().encode(`${line}\n`)).catch(() => {}); // the guard may have been killed
+    // The guard may have been killed.
+    this.#input.write(new TextEncoder().encode(`${line}\n`)).catch(() => {});
   }
 
   async #close(): Promise<void> {

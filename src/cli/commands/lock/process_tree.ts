@@ -7,11 +7,13 @@
 export const SHELL = "/bin/sh";
 
 /**
- * Defines `walk PID...`, which calls `visit PID` for each live process and its descendants, parents first, and collects
- * them in `$found`. It is a shell script because Deno only allows reading /proc with --allow-all. On Linux it uses only
- * builtins. The `children` files are a kernel option; without them it scans all processes.
+ * Defines `walk PID...`, which calls `visit PID` for each live process and its descendants, parents first,
+ * and collects them in `$found`. It is a shell script because Deno only allows reading /proc with
+ * --allow-all. On Linux it uses only builtins. The `children` files are a kernel option; without them it
+ * scans all processes.
  *
- * `walk_marked NAME` walks the processes that have that environment variable, including orphans. It needs `grep`.
+ * `walk_marked NAME` walks the processes that have that environment variable, including orphans. It needs
+ * `grep`.
  */
 export const WALK_SCRIPT = `
 found=

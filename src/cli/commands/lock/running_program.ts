@@ -60,7 +60,8 @@ export class RunningProgram {
     const { code, signal } = await this.#child.status;
     await this.#forwarding;
     if (signal === null || (this.#terminating.length > 0 && !this.#forwarded.has(signal))) return code;
-    // A signal to the process group (Ctrl-C) kills the program before we can list its children; the marker finds them.
+    // A signal to the process group (Ctrl-C) kills the program before we can list its children; the marker
+    // finds them.
     this.#roots = await findLiveProcesses(
       this.#forwarded.has(signal) ? this.#knownPids : [],
       this.#guard.marker,

@@ -66,7 +66,10 @@ async function runPlayground({ args, io }: Context<typeof OPTIONS>): Promise<num
   return 0;
 }
 
-/** Any web project may have an `index.html` or a `main.js`. Only those of an earlier playground may be replaced. */
+/**
+ * Any web project may have an `index.html` or a `main.js`. Only those of an earlier playground may be
+ * replaced.
+ */
 async function requireNoOtherSite(folder: string, site: Site): Promise<void> {
   const read = (name: string) => Deno.readTextFile(`${folder}/${name}`).catch(() => undefined);
   if ((await read("index.html"))?.includes("<title>drafty playground</title>")) return;

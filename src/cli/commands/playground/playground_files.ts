@@ -6,7 +6,10 @@
  */
 import { UsageError } from "../../errors.ts";
 
-/** {@linkcode embedPlayground} replaces this string. Compression keeps the program, which every node loads, small. */
+/**
+ * {@linkcode embedPlayground} replaces this string. Compression keeps the program, which every node loads,
+ * small.
+ */
 const GZIP_BASE64 = "<playground files>";
 
 /** Returns the text of each file by name. */

@@ -1,6 +1,6 @@
 /**
- * Startup warnings about the process. Unlike `deno run`, a compiled program does not raise its soft open file limit,
- * and ignores DENO_V8_FLAGS.
+ * Startup warnings about the process. Unlike `deno run`, a compiled program does not raise its soft open file
+ * limit, and ignores DENO_V8_FLAGS.
  *
  * @module
  */

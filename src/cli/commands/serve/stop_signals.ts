@@ -62,8 +62,9 @@ export class StopSignals implements Disposable {
       this.#listeners.use(onSignal(signal, listener));
     listen("SIGTERM", () => this.#handleSignal("SIGTERM"));
     listen("SIGINT", () => this.#handleSignal("SIGINT"));
-    // A node whose window has closed would hold its ports unseen. Under `nohup` or a service manager it logs elsewhere,
-    // and carries on. The kernel and the shell may both send the signal, so a second one does not force an exit.
+    // A node whose window has closed would hold its ports unseen. Under `nohup` or a service manager it logs
+    // elsewhere, and carries on. The kernel and the shell may both send the signal, so a second one does not
+    // force an exit.
     const logsToTerminal = Deno.stderr.isTerminal();
     listen("SIGHUP", () => {
       if (logsToTerminal) this.#received.resolve("SIGHUP");
