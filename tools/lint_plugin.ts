@@ -3,8 +3,14 @@
  *
  * @module
  */
+import { relative } from "node:path";
+import { fileURLToPath } from "node:url";
+
+const ROOT = fileURLToPath(new URL("..", import.meta.url));
 
 export const MAX_FUNCTION_LINES = 100;
+/** The `lineWidth` in `deno.json`. `deno fmt` applies it to code, but does not wrap comments. */
+export const MAX_COMMENT_COLUMNS = 110;
 
 const MAY_RETURN_NOTHING = /\b(void|undefined|unknown|Generator)\b|\b(Sliced|DiskTask)$/;
 
@@ -13,6 +19,14 @@ function findReturnTypeIfLast(statement: Deno.lint.SwitchStatement): Deno.lint.N
   const block = statement.parent;
   if (block.type !== "BlockStatement" || block.body.at(-1) !== statement) return undefined;
   return (block.parent as { returnType?: Deno.lint.Node }).returnType;
+}
+
+/** URLs, table rows and fenced code cannot be wrapped, so they never count as too wide. */
+function isTooWide(commentLines: string): boolean {
+  const prose = commentLines.replace(/```[^]*?```/g, "");
+  return prose.split("\n").some((line) =>
+    line.length > MAX_COMMENT_COLUMNS && !/:\/\/|^[\s*/]*\|/.test(line)
+  );
 }
 
 const plugin: Deno.lint.Plugin = {
@@ -36,6 +50,22 @@ const plugin: Deno.lint.Plugin = {
             message:
               "a new kind would be skipped silently; add `default: VALUE satisfies never`, or another default",
           });
+        },
+      }),
+    },
+    "comment-width": {
+      create: (context) => ({
+        Program() {
+          if (!/^(src|packraft)[\\/]/.test(relative(ROOT, context.filename))) return;
+          const { text } = context.sourceCode;
+          for (const { range } of context.sourceCode.getAllComments()) {
+            const lineStart = text.lastIndexOf("\n", range[0]) + 1;
+            if (!isTooWide(text.slice(lineStart, range[1]))) continue;
+            context.report({
+              range,
+              message: `comment is wider than ${MAX_COMMENT_COLUMNS} columns; wrap it`,
+            });
+          }
         },
       }),
     },
