@@ -105,8 +105,8 @@ export async function parseArguments<O extends Options>(
     if (name === "token") throw new UsageError(TOKEN_OPTION_MESSAGE);
     const hint = names.includes(name) ? `did you mean --${name}?` : await findHint?.(name);
     const match = hint === undefined ? await suggestion(name, known, "--") : `; ${hint}`;
-    // `--tll` is probably a typo of the option that it resembles. `-x` may be data even if it resembles one,
-    // because options have two dashes.
+    // Suggest `--` only if the word may be a key or value. `--tll` resembles an option, so it is probably a
+    // typo. `-x` may be data even if it resembles an option, because options have two dashes.
     const mayBeData = takesData && hint === undefined && (match === "" || !spelling.startsWith("--"));
     const escape = mayBeData ? "; if it is a key or value, put -- before it, after any options" : "";
     throw new UsageError(`unknown option ${spelling}${escape}${match || `; see ${helpPage}`}`);
@@ -127,7 +127,8 @@ function parseValues(given: Record<string, (string | boolean)[]>, known: readonl
     if (all[0] === true) values[key] = true;
     const texts = all.filter((text) => typeof text === "string").map(unescapeArgument);
     if (texts.includes("")) throw new UsageError(`--${name} requires a value: --${name} ${value}`);
-    // --config selects a cluster, so a variable must not redirect the command to another one.
+    // Ignore DRAFTY_SERVER if --config is given, so that the variable cannot redirect the command to another
+    // cluster.
     const usesVariable = variable && texts.length === 0 && !(name === "server" && given.config?.length);
     const text = usesVariable ? environmentVariable(variable) : texts.join("\0");
     if (!text) continue;
@@ -145,9 +146,10 @@ function escapeArgument(arg: string, known: readonly NamedOption[]): string {
   if (!arg.startsWith("--")) return MARK + arg;
   const [spelling = "", ...rest] = arg.split("=");
   const option = known.find(({ name }) => `--${name}` === spelling.toLowerCase());
-  if (option === undefined) return `--${MARK}${arg}`; // otherwise `--no-json=1` would mean `--json`
+  // Mark an unknown option too, or `parseArgs` would take `--no-json=1` for the known option `--json`.
+  if (option === undefined) return `--${MARK}${arg}`;
   if (rest.length === 0) return `--${option.name}`;
-  // `parseArgs` would treat any value but `false` as true.
+  // Reject a value for a boolean flag: `parseArgs` would treat any value but `false` as true.
   if (option.value === undefined) {
     throw new UsageError(`--${option.name} takes no value; remove "=${rest.join("=")}"`);
   }

@@ -18,7 +18,7 @@ export async function findCandidates(
   before: readonly string[],
   prefix: string,
 ): Promise<Candidates> {
-  // Loading every command would be noticeable, so that is done only until one is named.
+  // Loading all commands is noticeably slow, so once the line names a command, load only that one.
   const isNamed = before[0] !== "client" && firstWords(table).includes(before[0] ?? "");
   const commands = await loadCommands(table, isNamed ? before[0] : undefined);
   const valued = new Map(

@@ -12,7 +12,7 @@ export function environmentVariable(variable: string): string | undefined {
     return state === "granted" ? Deno.env.get(variable) || undefined : undefined;
   } catch (error) {
     if (!(error instanceof Deno.errors.InvalidData)) throw error;
-    // Deno's message quotes the value, which may be a token.
+    // Replace Deno's error, because its message quotes the value, which may be a token.
     throw new UsageError(`${variable} is not valid UTF-8; correct or unset it`);
   }
 }

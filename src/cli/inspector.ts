@@ -23,8 +23,9 @@ export function closeInspectorOnSignal(): void {
 }
 
 function closeInspector(): void {
-  if (Deno.build.standalone) return; // a compiled executable opens none
-  // Synchronous, unlike import(): the event loop must not get the chance to serve a debugger session.
+  if (Deno.build.standalone) return; // a compiled executable opens no inspector
+  // Load the module synchronously. Awaiting import() would let the event loop serve a debugger session before
+  // the inspector is closed.
   const { close } = globalThis.process.getBuiltinModule("node:inspector");
   close();
   for (const delayMs of RETRY_DELAYS_MS) setTimeout(close, delayMs);

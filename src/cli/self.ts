@@ -46,7 +46,8 @@ export function selfCommand(args: readonly string[]): CommandLine {
 export function displayCommand(): string {
   const { pathname } = new URL(Deno.mainModule);
   if (Deno.build.standalone) return displayPath(withSlashes(Deno.execPath()));
-  // On Windows, a launcher next to the bundle runs it, and the path looks like /C:/shop/drafty.bundle.
+  // On Windows, the main module looks like /C:/shop/drafty.bundle. Users run the launcher next to it, which
+  // has the same name without ".bundle".
   const launcher = /^\/(.*)\.bundle$/.exec(decodeURIComponent(pathname))?.[1];
   if (launcher !== undefined) {
     return launcher.includes("/node_modules/") ? "npx --no-install @drafty/server" : displayPath(launcher);

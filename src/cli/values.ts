@@ -28,7 +28,8 @@ export function integer(min: number, max = Number.MAX_SAFE_INTEGER): Parser<numb
 /** Parses a duration such as `500ms`, `1.5s` or `30d` and rounds it up to whole milliseconds. */
 export function duration(minMs = 1, maxMs = MAX_TTL_MS): Parser<number> {
   return (text, source) => {
-    // Without the precision, 1.1h would be rounded up from 3960000.0000000005.
+    // Remove floating-point error before rounding up: 1.1h is 3960000.0000000005 ms, which would
+    // become 3960001.
     const ms = text === "0" ? 0 : Math.ceil(Number(durationToMs(text).toPrecision(15)));
     if (ms >= minMs && ms <= maxMs) return ms;
     rejectValue(text, source, `a duration from ${minMs}ms to ${toDurationText(maxMs)}, such as 500ms or 5s`);
@@ -59,7 +60,8 @@ export function parseGuid(text: string, source: string): Uint8Array {
 
 export function parseServerAddress(text: string, source: string): ServerAddress {
   const { host, ports: [port = DEFAULT_CLIENT_PORT, extra] = [] } = splitAddress(text) ?? {};
-  // A number alone is a port or a node ID, although it would resolve as an IP address.
+  // Reject a host that is only digits. The user meant a port or a node ID, but it would resolve as an IP
+  // address.
   if (host !== undefined && /\D/.test(host) && isPort(port) && extra === undefined) return { host, port };
   rejectValue(text, source, "HOST[:PORT], such as 127.0.0.1:9001 or [::1]:9001");
 }

@@ -31,7 +31,8 @@ export class Table {
       const longer = known.filter((name) => key.length > 2 && name.includes(key));
       const near = longer.length > 0 ? formatChoices(longer) : closest(key, known);
       const isNear = longer.length > 0 || distance(key, near) <= Math.max(2, key.length / 2);
-      // Never suggest "insecure" for "secure", or one port's connection limit for another kind of connection.
+      // Suppress suggestions that are spelled alike but mean something else: "insecure" for "secure", or
+      // "http_connections" for "peer_connections".
       const isMisleading = near === `in${key}` || (key.endsWith("_connections") && distance(key, near) > 2);
       const hint = isNear && !isMisleading ? `did you mean ${near}?` : `expected one of: ${known.join(", ")}`;
       throw this.#error(this.#pathOf(key), `unknown ${kind} ${this.#pathOf(key)}; ${hint}`);

@@ -134,7 +134,8 @@ function parseElectionTimeout(
 ): ClusterConfig["electionTimeoutMs"] {
   const key = "election_timeout_ms";
   const minimum = Math.ceil(heartbeatMs * MIN_HEARTBEATS_PER_ELECTION_TIMEOUT);
-  // The default is derived from the heartbeat interval: [225, 270] for 90 ms.
+  // If unset, use the preset's timeout, unless it is too short for this heartbeat. Otherwise use 2.5 to 3
+  // heartbeats: [225, 270] for a heartbeat of 90 ms.
   if (!cluster.has(key) && defaultValue !== undefined && defaultValue.min >= minimum) return defaultValue;
   if (!cluster.has(key)) return { min: minimum, max: Math.ceil(heartbeatMs * 3) };
   const [min, max] = cluster.integerPair(key, {
@@ -168,7 +169,7 @@ function parseEtcdVersion(cluster: Table): string {
 
 function parseDirectory(storage: Table): string {
   const path = storage.text("directory", MAX_PATH_BYTES);
-  // This would create a directory named "~", which invites a disastrous "rm -r ~".
+  // Reject a leading "~". It would create a directory named "~", which invites a disastrous "rm -r ~".
   if (!/^~(\/|$)/.test(path)) return path;
   throw storage.invalid("directory", "starts with ~, which only a shell expands; use an absolute path");
 }
@@ -254,7 +255,7 @@ function parseHost(table: Table, key: "host" | "listen"): string {
   }
   const isName = /^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$/.test(host);
   const isIpv6 = /^[0-9A-Fa-f:.]+$/.test(host) && URL.canParse(`http://[${host}]`);
-  // Resolvers expand abbreviated addresses: 192.168.1 would mean 192.168.0.1.
+  // Reject abbreviated IPv4 addresses, which resolvers expand: 192.168.1 would mean 192.168.0.1.
   const isBadIpv4 = /^[\d.]+$/.test(host) && !isWildcardAddress(host) &&
     !/^((25[0-5]|(2[0-4]|1?\d)?\d)(\.|$)){4}$/.test(host);
   if ((!isName && !isIpv6) || isBadIpv4) {

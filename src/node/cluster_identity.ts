@@ -78,8 +78,9 @@ export class ClusterIdentity {
 
   /** Records a message from a foreign node. Returns the fatal error if this node is the misplaced one. */
   recordForeign(sender: PeerEnvelope, { type }: Pick<PeerMessage, "type">, nowMs: number): Error | undefined {
-    // After a restore, old nodes may return on other hosts and ask for votes under the IDs of this node's
-    // peers. Only a notice, a response to this node's own message, shows that its sender is at a peer's
+    // If the sender has this cluster's name but another UID, count only its rejection notices. After a
+    // restore, nodes of the old cluster may come back on other hosts and request votes under the IDs of this
+    // node's peers. A notice responds to this node's own message, so it proves that the sender is at a peer's
     // address.
     const { advertised } = this;
     const hasOtherUid = sender.clusterId === advertised.clusterId && !isSameCluster(sender, advertised);

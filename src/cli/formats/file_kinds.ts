@@ -39,7 +39,7 @@ export type FileKind = keyof typeof FILE_KINDS;
 export function checkFileKind(path: string, accepted: readonly FileKind[]): FileKind | undefined {
   const start = new Uint8Array(START_BYTES);
   try {
-    // Reading a pipe would consume its data.
+    // Inspect only regular files. Reading from a pipe would consume its data.
     if (path === "-" || !Deno.statSync(path).isFile) return undefined;
     using file = Deno.openSync(path);
     file.readSync(start);

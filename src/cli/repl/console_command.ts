@@ -73,10 +73,12 @@ async function runConsole({ args, io, words }: Context<typeof OPTIONS>): Promise
   if (words.length > 0) return await runLines(session, [words.join(" ")], io);
   if (io.terminal === undefined) return await runLines(session, readLines(io.stream()), io);
   const { runInteractiveConsole } = await import("./console_prompt.ts");
-  // A first TLS handshake can exceed the attached timeout on a busy host. The terminal is not held yet.
+  // Connect first, with a longer timeout: on a busy host, the first TLS handshake can exceed an attached
+  // console's short timeout. Waiting is harmless here, as the console has not taken over the terminal yet.
   if (isAttached) await client.status({ timeoutMs: CONNECT_TIMEOUT_MS });
   const { terminal } = io;
-  // A shell restores the terminal when its child is killed, but here its child is the node, not the console.
+  // An attached console must leave raw mode itself when it is killed. A shell restores the terminal only when
+  // its own child is killed, and that is the node, not this console.
   using _signals = isAttached ? onExitSignal(() => terminal.setRaw(false)) : undefined;
   return await runInteractiveConsole(session, terminal, isAttached);
 }

@@ -31,8 +31,8 @@ export async function runInteractiveConsole(
   using editor = await LineEditor.open(terminal, {
     complete: (input) => Promise.resolve(completeConsoleLine(input)),
     interrupted: () => interruption.resolve(isAttached ? EXIT_CODES.success : EXIT_INTERRUPTED),
-    // Suspending only the console would leave the terminal unusable, because the shell is waiting for the
-    // node.
+    // Disable Ctrl-Z in an attached console. The shell is waiting for the node, so suspending only the
+    // console would leave the terminal unusable.
     ...(isAttached
       ? {
         suspended: () => editor.print("cannot suspend; Ctrl-D closes this console, quit stops the node\n"),
@@ -117,7 +117,8 @@ class ConsolePrompt implements Disposable {
 
   #handleEof(): number {
     if (!this.#isAttached) return EXIT_CODES.success;
-    // No shell prompt follows, so without this message the terminal would seem to hang.
+    // The node keeps running, so no shell prompt follows. Without this message the terminal would seem to
+    // hang.
     this.#show("\nconsole closed; the node is still running (Ctrl-C stops it)\n");
     return EXIT_CODES.failure;
   }

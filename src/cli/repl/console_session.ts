@@ -36,7 +36,8 @@ export class ConsoleSession {
       this.#recordSwitch(line);
       return response;
     } catch (error) {
-      // A rejected command leaves the connection open.
+      // The connection may be lost, so resend the tracing switches before the next command. A RequestError
+      // only rejects the command and leaves the connection open.
       if (error instanceof ClientError && !(error instanceof RequestError)) this.#areSwitchesSet = false;
       throw error;
     }
@@ -49,7 +50,8 @@ export class ConsoleSession {
 
   #recordSwitch(line: string): void {
     const name = SWITCH.exec(line)?.[1];
-    // Without a value the command is a toggle, which is not idempotent and cannot be replayed.
+    // Remember the line to replay it after a reconnect. Without "on" or "off" it is a toggle, which cannot be
+    // replayed safely, so the setting is forgotten instead.
     if (name === undefined) return;
     if (line.trim() === name) this.#switches.delete(name);
     else this.#switches.set(name, line);

@@ -54,7 +54,7 @@ export class LineEditor implements Disposable {
   #resolveLine: ((line: string | undefined) => void) | undefined;
 
   static async open(terminal: Terminal, options: LineEditorOptions = {}): Promise<LineEditor> {
-    // Imported lazily, because they load Deno's entire Node compatibility layer.
+    // Imported lazily, because these modules load Deno's entire Node compatibility layer.
     const [{ createInterface }, { PassThrough, Writable }] = await Promise.all([
       import("node:readline"),
       import("node:stream"),
@@ -109,7 +109,7 @@ export class LineEditor implements Disposable {
     readline.on("history", (history) => {
       if (!belongsInHistory(history[0] ?? "")) history.shift();
     });
-    // A resize rewraps the line, which invalidates readline's row count.
+    // Redraw after a resize: the terminal rewraps the line, which invalidates readline's row count.
     this.#removeResizeListener = terminal.onResize?.(() => this.print("")) ?? (() => {});
     void this.#listen();
   }
@@ -161,7 +161,8 @@ export class LineEditor implements Disposable {
         this.#interrupted();
       }
     }
-    // Don't close readline's input: it would submit a partial line, such as "delete user" for "delete users".
+    // At end of input, close the editor rather than readline's input stream. Ending the stream would submit a
+    // half-typed line, such as "delete user" for "delete users".
     this.#close();
   }
 

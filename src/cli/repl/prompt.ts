@@ -86,8 +86,8 @@ async function runLines(session: PromptSession, io: CliIo, isJson: boolean): Pro
     count++;
     const exitCode = await runLine(line, session, io, isJson, `line ${count}: `).catch((error) => {
       if (!(error instanceof ClosedPipe)) throw error;
-      // Other commands exit with 0 on a closed pipe. Here that would report success for writes that never
-      // ran.
+      // Other commands exit with 0 when standard output is closed. A script must fail instead, or it would
+      // report success although its remaining lines never ran.
       throw new CommandError(
         "ioFailed",
         `line ${count}: standard output was closed, so the remaining lines were not run; read all ` +
@@ -114,7 +114,7 @@ async function runInteractive(
     complete: (input) => completeLine(input, session),
     interrupted: () => session.interrupt() || editor.print("press Ctrl-D or type exit to quit\n"),
   });
-  // Otherwise a signal would leave the terminal without echo.
+  // Restore the terminal if a signal ends the process, or it would be left without echo.
   using _ = onExitSignal(() => editor[Symbol.dispose]());
   editor.print(wrapForOutput(io, `drafty ${VERSION}: type help for commands, Ctrl-D to quit`));
   session.watch((message) => editor.print(wrapForOutput(io, message)), true);

@@ -42,7 +42,8 @@ export class PromptHistory {
     if (path === undefined || !belongsInHistory(line)) return;
     ignoreErrors(() => {
       Deno.mkdirSync(path.replace(/[^/]*$/, "") || ".", { recursive: true, mode: 0o700 });
-      // Deno.writeTextFile would change the mode of an existing file, and that may be a link to /dev/null.
+      // Open the file instead of using Deno.writeTextFile, which would also change the mode of an existing
+      // file. The path may be a link to /dev/null.
       using file = Deno.openSync(path, { append: true, create: true, mode: READABLE_BY_OWNER });
       writeAllSync(file, new TextEncoder().encode(`${line.trimEnd()}\n`));
     });
@@ -50,7 +51,7 @@ export class PromptHistory {
 }
 
 function loadLines(path: string): string[] {
-  // The REPL never saves control characters, so lines that contain them are untrusted.
+  // Drop lines with control characters. The REPL never saves those, so another program wrote them.
   const lines = Deno.readTextFileSync(path).split(/\r?\n/).filter((line) =>
     belongsInHistory(line) && !/\p{Cc}/u.test(line)
   )

@@ -69,7 +69,8 @@ export function tokenize(line: string): Word[] {
     while (isBlank(line[i])) i++;
     if (i >= line.length) return words;
     const start = i;
-    // Computed once per word: matching per character is quadratic and takes minutes for a long value.
+    // In --name="a b", a quote may also open after the "=". Find that position once per word: matching at
+    // every character is quadratic and takes minutes for a long value.
     const valueStart = start + (/^--[\w-]+=/.exec(line.slice(start))?.[0].length ?? 0);
     let text = "";
     let openQuote: string | undefined;

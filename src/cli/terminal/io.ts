@@ -50,7 +50,8 @@ export class IoError extends CommandError {
 
   constructor(what: string, cause: unknown, hint: string) {
     const message = cause instanceof Error ? cause.message : String(cause);
-    // Deno's message suggests an --allow flag, which drafty does not accept.
+    // Replace Deno's message for a missing permission. It suggests an --allow flag, which drafty does not
+    // accept.
     const reason = cause instanceof Deno.errors.NotCapable ? "not allowed by Deno's permissions" : message;
     super("ioFailed", `${what}: ${reason.replace(/ \(os error \d+\).*$/s, "")}; ${hint}`, { cause });
   }
@@ -111,7 +112,7 @@ export function processIo(): CliIo {
     prompt(message) {
       this.err(message);
       const answer = readLineSync(Deno.stdin);
-      // Unlike Enter, Ctrl-D leaves the cursor after the question.
+      // Unlike Enter, Ctrl-D leaves the cursor on the prompt's line, so start a new line.
       if (answer === undefined && Deno.stdin.isTerminal()) this.err("\n");
       return answer;
     },

@@ -25,7 +25,7 @@ export function processTerminal(write: (text: string) => void): Terminal {
       try {
         write(text);
       } catch {
-        // The terminal hung up, which is handled as EOF on the input.
+        // The terminal has hung up. Ignore that here, because the input side handles it as EOF.
       }
     },
     setRaw: (isRaw) => Deno.stdin.setRaw(isRaw),
@@ -45,7 +45,8 @@ export function processTerminal(write: (text: string) => void): Terminal {
  */
 export async function isInForeground(): Promise<boolean> {
   try {
-    // Deno has no API for this, and restricts access to /proc.
+    // Ask `ps`, whose state has a "+" for a foreground process. Deno has no API for this, and restricts
+    // access to /proc.
     const args = ["-o", "stat=", "-p", `${Deno.pid}`];
     const { success, stdout } = await new Deno.Command("ps", { args, stdin: "null", stderr: "null" })
       .output();

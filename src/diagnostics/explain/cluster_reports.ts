@@ -63,7 +63,8 @@ export class ClusterPoller implements Disposable {
 
   /** Polls the targets and all members. Wait for one poll to finish before starting the next. */
   async poll(): Promise<ClusterReports> {
-    // Members from the previous poll keep the cluster visible when the targets go down.
+    // Also poll the members that the previous poll found, so that the cluster stays visible if the initial
+    // targets go down.
     const remembered = unknownMembers(this.#previous, this.#previous.slice(0, this.#targets.length));
     const results = await this.#pollEach([...this.#targets, ...remembered]);
     for (let next; (next = unknownMembers(results, results)).length > 0;) {
@@ -82,7 +83,8 @@ export class ClusterPoller implements Disposable {
         this.#previous.map(async (result) => {
           if (result.report === undefined) return result;
           const latest = await this.#pollOne(result.target);
-          // A load balancer can pick another node each time.
+          // Keep the old result if a different node responded. The address may be a load balancer that picks
+          // another node each time.
           return latest.report === undefined || latest.report.node === result.report.node ? latest : result;
         }),
       ),
@@ -98,7 +100,8 @@ export class ClusterPoller implements Disposable {
       findUncomparedFollowers(report, cluster.reports).length > 0
     );
     if (areLagging) await new Promise((resolve) => setTimeout(resolve, CATCH_UP_MS));
-    // An election may have happened while waiting for unreachable nodes.
+    // Poll again after errors too: an election may have happened while the first poll waited for unreachable
+    // nodes.
     if (areLagging || this.errors.length > 0) cluster = await this.refresh();
     const rejection = this.errors.find((error) => error instanceof UnauthenticatedError);
     if (cluster.reports.length === 0 && rejection !== undefined) throw rejection;
@@ -126,7 +129,8 @@ export class ClusterPoller implements Disposable {
       if (result.report !== undefined) return { target, ...result, isForwarded: true };
     }
     const direct = await this.#pollAt(target.address);
-    // From here, an advertised address may lead to some other server.
+    // A rejection normally proves that the node was reached. "wrongPort" does not: from this host, the node's
+    // advertised address may lead to some other server, so try the forwarded route.
     const isRejected = isRejection(direct.cause) && direct.cause !== "wrongPort";
     if (direct.report !== undefined || isRejected) return { target, ...direct };
     const { report } = await this.#pollAt(route);
@@ -241,7 +245,8 @@ function findUnreachable(results: readonly PollResult[], reports: readonly NodeR
   const polled = [...new Set(results.map(({ target }) => target))];
   const members = newestConfiguration(reports)?.members.map(toTarget) ?? [];
   const responded = new Set(reports.map(({ node }) => node));
-  // Membership addresses come last and win, because they are newer than the configuration file's.
+  // If a node is in both lists, the map keeps its address from the membership, which is newer than the
+  // configuration file's.
   const unresponsive = [...polled, ...members].filter(({ node }) =>
     node !== undefined && !responded.has(node)
   );

@@ -231,7 +231,8 @@ function explainLeaderView(view: ClusterView, leader: NodeReport, report: NodeRe
  * other explanation or advice would be wrong.
  */
 export function explainMixedClusters(reports: readonly NodeReport[]): string[] {
-  // During bootstrap, each leader generates a new uid until one is committed.
+  // Compare only committed uids. During bootstrap, each new leader generates another uid until one is
+  // committed.
   const certain = reports.filter(({ isConfigurationCommitted }) => isConfigurationCommitted);
   const clusters = Map.groupBy(certain, ({ configuration }) => configuration.clusterUid);
   clusters.delete("");

@@ -18,7 +18,8 @@ export function explainNoLeader(view: ClusterView): string[] {
   const candidates = members.filter(isCandidate);
   const pendingBootstrap = explainPendingBootstrap(view);
   const noQuorum = pendingBootstrap ?? explainNoQuorum(view);
-  // The reported leader is unreachable from here. It may be running, or have failed unnoticed.
+  // The nodes name a leader that sent no report. It may be running but unreachable from this host, or have
+  // failed without its followers noticing yet.
   const isUncertain = claim !== undefined && view.findReport(claim.leader) === undefined;
   const headline = claim === undefined
     ? [`there is no leader: ${noQuorum ?? describeElection(candidates)}`]
@@ -33,7 +34,8 @@ export function explainNoLeader(view: ClusterView): string[] {
     ...explainMissing(view, unreachable),
     ...candidates.map((report) => explainCandidate(view, report)),
     ...explainMoved(view, candidates),
-    // The headline already covers nodes that are waiting to bootstrap.
+    // Explain the remaining members. Skip those that the lines above cover: candidates, nodes that named the
+    // leader, and empty nodes that are waiting to bootstrap.
     ...members.filter((report) => !isCandidate(report) && !claim?.by.includes(report))
       .filter((report) => pendingBootstrap === undefined || !hasEmptyDisk(report))
       .flatMap((report) => explainOther(view, report)),

@@ -60,7 +60,7 @@ export function explainFollower(view: ClusterView, leader: NodeReport, follower:
       joinAt: formatClientAddress(view, leader.node),
       machine: leader.machine,
     });
-    // It may have started and then exited because its version is too old.
+    // Mention the required version, because the learner may have started and then exited for being too old.
     const version = leader.configuration.levels?.at(-1);
     const needs = version === undefined ? "" : ` and requires version ${version} or later`;
     return `node ${id} is a learner that has not started yet${needs}: ${advice}`;

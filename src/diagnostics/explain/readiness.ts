@@ -50,7 +50,8 @@ function explainCatchUp(
 /** Followers with full disks still respond, so a leader can have a quorum and yet commit nothing. */
 function explainCommitStall(report: NodeReport): string | undefined {
   const { node, commitIndex, oldestWriteIndex, oldestWriteMs } = report;
-  // On disks that are slow but steady, a write also waits for the fsyncs ahead of it.
+  // Extend the limit by a few typical fsync times, so that slow but working disks don't count as a stall. A
+  // write waits for the fsyncs ahead of it as well as for its own.
   const usualMs = Math.max(report.diskLatencyMs, ...report.followers.map(({ ackMs }) => ackMs));
   const limitMs = COMMIT_STALL_MS + 4 * Math.min(usualMs, HUNG_DISK_MS);
   if (

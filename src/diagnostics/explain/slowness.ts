@@ -53,7 +53,8 @@ export function findSlowness(view: ClusterView, node: number): Slowness[] {
   const { diskLatencyMs = 0, diskWaitMs = 0, pauseMs = 0 } = view.findReport(node) ?? {};
   const disk = findSlowDisk({ diskLatencyMs, diskWaitMs });
   const roundTripMs = findRoundTripMs(view, node) ?? 0;
-  // A pause at either end also delays a heartbeat.
+  // Blame the network only if the round trip is well above the event loop pauses of this node and of the
+  // leader, because those delay heartbeats too.
   const isLinkAtFault = roundTripMs > 2 * Math.max(pauseMs, view.leader?.pauseMs ?? 0);
   const delays: Slowness[] = [
     { kind: disk?.isHung ? "hungDisk" : "disk", delayMs: disk?.delayMs ?? 0 },

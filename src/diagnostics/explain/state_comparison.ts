@@ -20,7 +20,8 @@ export function findUncomparedFollowers(leader: NodeReport, reports: readonly No
   const uncompared = reports.filter(({ node, clockMs, uptimeMs }) => {
     const follower = leader.followers.find(({ id }) => id === node);
     if (follower === undefined) return false;
-    // Either of the two reports may be the newer one.
+    // The last match was with an earlier process if it is further from the follower's current clock than the
+    // follower's uptime. Use the absolute difference, since either report may be the newer one.
     return follower.matchedClockMs === 0 || Math.abs(clockMs - follower.matchedClockMs) > uptimeMs;
   });
   return uncompared.map(({ node }) => node);

@@ -61,7 +61,8 @@ export class ClusterWatcher {
     }
     return this.#next ??= this.#refresh().finally(() => {
       this.#next = undefined;
-      if (this.#isClosed) this.close(); // the poll in flight may have reconnected
+      // If the watcher was closed during this poll, close it again: the poll may have opened new connections.
+      if (this.#isClosed) this.close();
     });
   }
 
@@ -79,7 +80,8 @@ export class ClusterWatcher {
   async #refresh(): Promise<Overview> {
     const { platform, wallNow, advise } = this.#options;
     if (!this.#cluster?.reports.length) {
-      // Under write load every follower lacks the newest entries. Only a second poll shows which ones lag.
+      // Without earlier reports, poll twice. Under write load every follower lacks the newest entries, so
+      // only a second poll shows which followers really lag.
       await this.#poller.poll();
       await new Promise<void>((resolve) => platform.after(CATCH_UP_MS, resolve));
     }

@@ -97,7 +97,7 @@ function createNetworkPlatform(
 ): ClientPlatform {
   if (tls === undefined || certificate === undefined) return runtimePlatform();
   const { optional } = tls;
-  // Use the CAs that the node has loaded. The file on disk may be invalid.
+  // Use the CAs that the node has loaded instead of rereading the file, which may have become invalid since.
   return tlsPlatform({
     optional,
     get ca() {

@@ -35,7 +35,8 @@ export function logConfiguration(log: Log, { config, advise }: NodeOptions, fact
   if (quota !== undefined) {
     log(quota.message, { level: "info", fields: { event: "storage_quota", quota_bytes: quota.bytes } });
   }
-  // A UID mismatch is detected only on commit, which the last node left of a new cluster never sees.
+  // Warn now that expected_uid prevents bootstrapping. The mismatch itself is detected only when an entry
+  // commits, and once the other nodes have exited because of it, the last node never sees a commit.
   if (config.expectedUid !== undefined && !hasClusterUid) {
     log(formatExpectedUidNotice(config), namedEvent("cluster_pinned"));
   }

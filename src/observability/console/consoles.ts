@@ -100,7 +100,7 @@ export class Consoles<Connection extends object> {
     words: readonly string[],
   ): readonly string[] {
     if (command === undefined) {
-      // A command of one of drafty's ancestors; see docs/learn/ancestors.md.
+      // "youre_the_leader" was a command in a project that drafty derives from; see docs/learn/ancestors.md.
       const hint = word === "youre_the_leader" ? "use new-state leader" : "type help for a list";
       throw new ConsoleError(`unknown command "${word}"; ${hint}`);
     }

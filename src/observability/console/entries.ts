@@ -35,7 +35,8 @@ export function formatEntries(
 ): string[] {
   const { log, snapshot } = replica.view();
   const wanted = Math.max(1, from);
-  // Entries covered by the snapshot may have been compacted.
+  // Start at the first entry that is still available. Entries that the snapshot covers may have been
+  // compacted, unless they are still in memory.
   const first = Math.max(wanted, Math.min(snapshot.index, log.loadedAfter) + 1);
   const readable = first > log.loadedAfter
     ? log.lastIndex

@@ -69,12 +69,12 @@ export class ActivityTracker {
     traffic.sent[isHeartbeat ? "heartbeats" : CATEGORIES[type]]++;
     if (type !== "AppendEntriesRequest" && type !== "PreVoteRequest") return;
     const nowMs = this.#clock.now();
-    // After a gap in its own requests, as a follower or during a stall, this node knows nothing about the
-    // peer.
+    // Restart the wait for a response if this node has sent no requests for a while, because it was a
+    // follower or was stalled. The peer's silence during that time proves nothing.
     if (nowMs - traffic.lastRequestMs >= this.#downAfterMs) traffic.pendingSinceMs = undefined;
     traffic.lastRequestMs = nowMs;
     const agoMs = nowMs - (traffic.pendingSinceMs ??= nowMs);
-    // A member that has never responded may not have been started yet.
+    // Don't report lost contact with a member that has never responded. It may not have been started yet.
     if (agoMs < this.#downAfterMs || traffic.lastContactMs === undefined) return;
     traffic.pendingSinceMs = Infinity;
     this.#record("peerDown", `lost contact with node ${to}`, { peer: to, agoMs });
@@ -83,7 +83,8 @@ export class ActivityTracker {
   received(from: number, { type }: PeerMessage): void {
     const nowMs = this.#clock.now();
     const traffic = this.#trafficWith(from);
-    // Recorded after any long gap, because it may have been an earlier leader that saw the peer go down.
+    // Record that the peer is up after any long silence, even if this node never recorded it as down. An
+    // earlier leader may have done so.
     if (
       traffic.lastRequestMs > -Infinity && nowMs - (traffic.lastContactMs ?? -Infinity) >= this.#downAfterMs
     ) {

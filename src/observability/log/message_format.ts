@@ -202,7 +202,8 @@ export function formatClientResponse(response: ClientResponse): string {
     case "ClaimResponse":
       return `applied at entry ${response.index}: ${previewBytes(response.result)}`;
     case "QueryResponse": {
-      // Not their number, which reads as a number of keys although one result can hold many.
+      // Show the size of the results, not their count. A count would be read as a number of keys, but one
+      // result can hold many.
       const sizeBytes = response.results.reduce((sum, { length }) => sum + length, 0);
       return `${formatSize(sizeBytes)} of results${response.more ? ", more to come" : ""}`;
     }

@@ -152,7 +152,8 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
       timed.servedCount = 0;
     }
     if (this.#queuedMs !== undefined && (log.role !== "leader" || log.lastLogIndex > this.#lastLogIndex)) {
-      // A flush proposes either all queued writes or none.
+      // The leader's log has grown, and a flush proposes either all queued writes or none, so record the
+      // queueing time for all of them.
       if (log.role === "leader") this.queue.add(startMs - this.#queuedMs, this.#queuedCount);
       this.#queuedMs = undefined;
       this.#queuedCount = 0;
@@ -193,7 +194,7 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
     if (leader === 0) return;
     this.leaderChanges++;
     const nowMs = this.#options.now();
-    // The time before the first leader is not a gap.
+    // Record how long the node was without a leader, except for the time before its first leader.
     if (this.#leader !== 0 && this.#leaderContactMs !== undefined) {
       this.recent.recordGap(nowMs - this.#leaderContactMs, leader, term);
     }

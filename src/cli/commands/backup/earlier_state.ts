@@ -65,9 +65,10 @@ export function toRead({ database, from, before }: Scope): Read {
 export function parseTarget(text: string, nowMs: number): PointInTime | Date {
   if (/^[0-9a-f]{16}0000$/.test(text)) return text;
   if (/^[1-9]\d{0,14}$/.test(text)) return { revision: Number(text) };
-  // The zone is required, because logs are in UTC and people often are not.
+  // Require a time zone: a time could be meant as UTC, like those in logs, or as local time.
   const date = /^(\d{4}-\d\d-\d\d)[T ][\d:.]+(Z|[+-]\d\d:\d\d)$/.exec(text)?.[1];
-  const isTime = date && new Date(date).toJSON()?.startsWith(date); // February 30 would become a day in March
+  // Reject impossible dates. `Date` would turn February 30 into a day in March.
+  const isTime = date && new Date(date).toJSON()?.startsWith(date);
   const timeMs = isTime ? Date.parse(text) : Math.round(nowMs - durationToMs(text));
   if (timeMs <= nowMs) return new Date(Math.max(0, timeMs));
   throw new UsageError(
@@ -165,7 +166,7 @@ export function readFromSavedHistory(
 function loadBackup(path: string, io: ClientContext["io"]) {
   const store = new Store();
   const summary = readBackup(path, io, store);
-  // Makes TTLs relative to `writtenMs`.
+  // Advance the store's clock to the time of the backup, so that the remaining TTLs count from that time.
   store.machine.advanceTime({ index: summary.lastIndex, ...store.time });
   return { ...summary, machine: store.machine };
 }
@@ -175,7 +176,7 @@ function readFromEtcdSnapshot(
   { database, from, before }: Scope,
   path: string,
 ): Omit<EarlierState, "option"> {
-  // Any other database would look empty in the file, and so lose its keys.
+  // Reject other databases. They would look empty in the snapshot, so a revert would delete all their keys.
   if (database !== ETCD_DATABASE) {
     throw new UsageError(`${path} is an etcd snapshot, which has only the database etcd; use --db etcd`);
   }
@@ -184,7 +185,7 @@ function readFromEtcdSnapshot(
     const entries: EarlierEntry[] = [];
     for (const { key, value, lease } of state.entries) {
       if (compareBytes(key, from) < 0 || (before.length > 0 && compareBytes(key, before) >= 0)) continue;
-      // A view would retain its whole page of the file.
+      // Copy the bytes. A view of them would keep a whole page of the snapshot file in memory.
       const copy = { key: key.slice(), value: value.slice() };
       entries.push({ ...copy, encoding: "bytes", version: 0, expiresAtMs: 0, leased: leases.has(lease) });
     }

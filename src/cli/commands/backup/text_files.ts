@@ -46,7 +46,7 @@ export async function openOutput(requestedPath: string, { io, confirm }: Output)
       describe: () => `This replaces ${requestedPath} (${formatSize(size)}). ${IRREVERSIBLE}`,
     });
   }
-  // The pid keeps concurrent exports to the same path apart.
+  // The pid gives concurrent exports to the same path separate temporary files.
   const tempPath = `${path}.${Deno.pid}.unfinished`;
   const options = { write: true, create: true, truncate: true, mode: 0o600 };
   const file = wrapIoErrors(requestedPath, () => Deno.openSync(isFile ? tempPath : path, options));
@@ -54,10 +54,12 @@ export async function openOutput(requestedPath: string, { io, confirm }: Output)
     try {
       Deno.removeSync(tempPath);
     } catch {
-      // It was renamed, or else this must not mask the original error.
+      // Either `finish` has already renamed the file, or an earlier error is being reported and must not be
+      // masked.
     }
   };
-  // A listener could not run while a write to a pipe blocks.
+  // Handle signals only for regular files. A write to a pipe can block, and then a signal listener could not
+  // run, so Ctrl-C would have no effect.
   const onSignals = isFile ? onExitSignal(removeTempFile) : undefined;
   return {
     write(data) {

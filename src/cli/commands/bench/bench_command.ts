@@ -136,7 +136,8 @@ class Bench {
 
   async #waitForLeader(): Promise<void> {
     const { servers, connectTimeoutMs, credentials } = this.#target;
-    // A temporary cluster is just starting, and `explain` would not find it.
+    // Print no "waiting for the cluster" notice for a temporary cluster. The wait is expected, and
+    // `drafty explain`, which the notice suggests, would not find that cluster.
     const isQuiet = this.#options.isJson || this.#target.directory !== undefined;
     using client = new RpcClient({ ...credentials, servers, timeoutMs: connectTimeoutMs }, {
       onWaiting: isQuiet ? undefined : createWaitNotice(this.#io),

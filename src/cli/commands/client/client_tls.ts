@@ -16,7 +16,9 @@ const VARIABLES = { ca: "DRAFTY_TLS_CA", cert: "DRAFTY_TLS_CERT", key: "DRAFTY_T
 
 type Paths = Partial<Pick<TlsConfig, "ca" | "cert" | "key">>;
 
-/** The client certificate comes only from the environment: those in the configuration belong to nodes. */
+/**
+ * The client certificate comes only from the environment: the configuration's certificates belong to nodes.
+ */
 export function clientPlatform(
   args: ClientArguments,
   tls: TlsConfig | undefined,
@@ -25,7 +27,8 @@ export function clientPlatform(
   const configured = tls === undefined ? {} : { ca: tls.ca };
   const overrides = Object.entries(VARIABLES).flatMap(([name, variable]) => {
     const path = (name === "ca" ? args.ca : undefined) ?? environmentVariable(variable);
-    // In a node's container, the variables may name the node's own certificate.
+    // Ignore a cert or key path that contains the "{node}" placeholder. In a node's container, these
+    // variables may name the node's own certificate, which is not meant for clients.
     return path === undefined || (name !== "ca" && path.includes("{node}")) ? [] : [[name, path]];
   });
   const paths: Paths = { ...configured, ...Object.fromEntries(overrides) };

@@ -33,7 +33,7 @@ export function createFileProvider(path: string, read: (path: string) => string)
     try {
       if (Deno.statSync(path).isFile) text = read(path);
     } catch {
-      // The file is being replaced.
+      // The file is probably being replaced. Keep using the previous contents.
     }
     return text;
   };

@@ -20,9 +20,11 @@ export async function runConnected(invocation: Invocation, io: CliIo): Promise<n
   const args: ClientArguments = invocation.args;
   const { node } = args;
   const nodeAddress = node === undefined ? undefined : await lookUpMemberAddress(args, node, io);
-  // Long-running commands show their own progress, or hand the terminal to another program.
+  // No spinner for long-running commands: they show their own progress, or hand the terminal to another
+  // program.
   using spinner = command.longRunning === true ? undefined : showWaiting(io);
-  // Only `lock` handles signals, and it must never block on standard error.
+  // Buffer standard error for a command that handles signals (only `lock`). A blocking write would keep it
+  // from reacting to them.
   await using errors = command.handlesSignals === true ? new BufferedStderr(io) : undefined;
   const commandIo = spinner?.io ?? errors?.io ?? io;
   let reportedLeader: number | undefined;
@@ -34,7 +36,8 @@ export async function runConnected(invocation: Invocation, io: CliIo): Promise<n
     timeoutMs: command.timeoutMs,
     oneShot: command.longRunning !== true,
     onRedirect(leader) {
-      // A redirect is routine. It interests only those who chose a node, or who are watching how Raft works.
+      // Redirects to the leader are routine. Report them only if the user selected a node, or is studying
+      // Raft (the `client` prefix or polite mode).
       const isOfInterest = invocation.hasClientPrefix || node !== undefined || connection.isPolite;
       if (!isOfInterest || args.json || leader === reportedLeader) return;
       commandIo.err(`${connection.isPolite ? notTheLeader(leader) : `redirecting to node ${leader}`}\n`);

@@ -57,12 +57,13 @@ ${TUPLES}`,
     }
     const { initial, previous } = args;
     let { after, limit = Infinity } = args;
-    // The watch itself would retry a wrong address indefinitely.
+    // Make one ordinary request first, which fails if the address is wrong. The watch itself would retry
+    // indefinitely.
     if (typeof after !== "string") {
       const { version } = await client.getRanges([]);
       if (!initial) after ??= version;
     }
-    // Readiness signal for scripts: no event after this line is missed.
+    // Scripts can wait for this note: once it is printed, the watch misses no change.
     const announce = (point: PointInTime) => {
       const text = typeof point === "string" ? `version ${point}` : `revision ${point.revision}`;
       print({ note: `watching for changes after ${text}`, noteFields: { after: point } });
@@ -76,7 +77,8 @@ ${TUPLES}`,
     };
     using watcher = openDatabase(context, database).watch(selector, { initial, after, previous, onStatus });
     await watcher.ready;
-    // The notices would repeat what `onStatus` has said, every few seconds for as long as an outage lasts.
+    // Mute the client's "waiting for the cluster" notices. `onStatus` already reports an outage, and they
+    // would repeat that every few seconds.
     using _muted = context.muteWaitNotices();
     if (after !== undefined) announce(after);
     for await (const batch of watcher.batches()) {

@@ -152,7 +152,9 @@ expiry. Overflow or a value that is not an integer is an error, and changes noth
     const expiry = {
       ttlMs: args.ttl,
     };
-    const value = await store.increment(bytes, by as bigint, expiry); // either overload will do
+    // `by` may also be a number. The cast only selects an overload, and the result is printed the same way
+    // for both.
+    const value = await store.increment(bytes, by as bigint, expiry);
     return { json: { ok: true, value: `${value}` }, text: `${value}\n` };
   },
 });
@@ -184,7 +186,7 @@ async function write(
   const { args, print, words: [word = ""] } = context;
   const key = parseKey(args, word);
   const value = parseValue(args, key.database, input);
-  // Other stores use version 0 to mean that the key does not exist.
+  // Warn about --if-version 0. In other stores it means "the key does not exist", but here it never matches.
   if (/^0+$/.test(args.ifVersion ?? "")) {
     print({ note: "version 0 never matches; use --if-absent to write only if the key does not exist" });
   }

@@ -73,7 +73,8 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
   const store = openDatabase(context, db);
   const signals = new SignalRelay();
   try {
-    // An unreachable cluster is an error even without --max-wait, since the address may be wrong.
+    // This lookup has a timeout even if the wait for the lock has none, so that a wrong address fails instead
+    // of waiting forever.
     const holder = await store.lockHolder(name, {
       signal: signals.cancelled,
       timeoutMs: Math.max(timeoutMs ?? 0, context.timeoutMs),
@@ -114,9 +115,11 @@ async function lock(context: ClientContext<typeof OPTIONS>): Promise<number> {
 
 /** Says why the lock stays taken if it cannot be released, since the next holder then has to wait. */
 async function release({ io, calls, showClientWarnings }: ClientContext, held: Lock): Promise<void> {
-  showClientWarnings((line) => io.err(`${line}\n`)); // the client reports a release that the cluster rejects
+  // Show the client's warnings, which is how it reports that the cluster rejected the release.
+  showClientWarnings((line) => io.err(`${line}\n`));
   await held.release();
-  // In an outage the client would keep trying, but this process is about to exit.
+  // A lease that is still listed could not be revoked. The client would keep retrying, but this process is
+  // about to exit, so tell the user.
   if (calls.leasesToRevokeOnClose.size > 0) {
     io.err(
       `drafty: gave up releasing ${held.name}: the cluster is unavailable, so the lock is left to expire\n`,

@@ -72,7 +72,7 @@ export class ProcessGuard {
   }
 
   #send(line: string): void {
-    // The guard may have been killed.
+    // Ignore a failed write: the guard process may have been killed.
     this.#input.write(new TextEncoder().encode(`${line}\n`)).catch(() => {});
   }
 

@@ -83,7 +83,7 @@ export function killAll(pids: readonly number[], signal: Deno.Signal): number[] 
     try {
       Deno.kill(pid, signal);
     } catch (error) {
-      // Any other error means that the process has already exited.
+      // Ignore errors other than PermissionDenied: they mean that the process has already exited.
       if (error instanceof Deno.errors.PermissionDenied) denied.push(pid);
     }
   }

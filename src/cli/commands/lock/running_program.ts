@@ -60,13 +60,15 @@ export class RunningProgram {
     const { code, signal } = await this.#child.status;
     await this.#forwarding;
     if (signal === null || (this.#terminating.length > 0 && !this.#forwarded.has(signal))) return code;
-    // A signal to the process group (Ctrl-C) kills the program before we can list its children; the marker
-    // finds them.
+    // Find the program's orphans. A signal to the whole process group (Ctrl-C) kills the program before its
+    // children can be listed, so also search for processes that have the guard's marker variable in their
+    // environment.
     this.#roots = await findLiveProcesses(
       this.#forwarded.has(signal) ? this.#knownPids : [],
       this.#guard.marker,
     );
-    this.#signal(this.#roots, "SIGTERM"); // the background jobs of a shell ignore SIGINT
+    // Always send SIGTERM, whichever signal killed the program: the background jobs of a shell ignore SIGINT.
+    this.#signal(this.#roots, "SIGTERM");
     for (let polls = 1; this.#roots.length > 0; polls++) {
       this.#updateGuard();
       if (polls === QUIET_POLLS) onWaiting(this.#roots);

@@ -53,7 +53,8 @@ async function runPlayground({ args, io }: Context<typeof OPTIONS>): Promise<num
   const folder = args.dir;
   if (folder !== undefined) {
     await requireNoOtherSite(folder, site);
-    await Deno.mkdir(folder, { recursive: true }).catch(() => {}); // saving reports the problem
+    // Ignore a failure here: `io.save` below then fails and reports it.
+    await Deno.mkdir(folder, { recursive: true }).catch(() => {});
     for (const [name, text] of site) io.save(`${folder}/${name}`, new TextEncoder().encode(text));
     io.out(`Wrote ${site.size} files to ${folder}. Serve them over HTTP and open index.html${fragment}\n`);
     return 0;

@@ -35,7 +35,7 @@ async function readPage(): Promise<Record<string, string>> {
       if (error instanceof Deno.errors.NotFound) return [];
       throw error;
     });
-  // Editors' backups are left out, and the order is fixed for a reproducible build.
+  // The pattern excludes editors' backup files. Sorting makes the build reproducible.
   const names = entries.map(({ name }) => name).filter((name) => /^\w+\.(css|html|js)$/.test(name)).sort();
   if (names.length === 0) {
     throw new UsageError(

@@ -44,7 +44,8 @@ export async function createCa(validity: Validity): Promise<KeyPair> {
   const certificate = await X509CertificateGenerator.createSelfSigned({
     ...validityDates(validity),
     serialNumber: serial,
-    // Unique, so that the old and new CA can be distinguished during a rotation.
+    // The serial number makes the name unique, so that the old and new CA can be told apart during a
+    // rotation.
     name: [{ CN: [`drafty CA ${serial.slice(0, 8)}`] }],
     signingAlgorithm: ALGORITHM,
     keys,
@@ -76,7 +77,7 @@ export async function issue(
   const certificate = await X509CertificateGenerator.create({
     ...validityDates(validity),
     serialNumber: serialNumber(),
-    // Informational only: the identity is the SAN URI below.
+    // The subject is only informational. The identity is the URI in the subject alternative name below.
     subject: [{ CN: [name.node === undefined ? "drafty client" : `drafty node ${name.node}`] }],
     issuer: issuer.subjectName.toJSON(),
     signingAlgorithm: ALGORITHM,
@@ -85,7 +86,7 @@ export async function issue(
     extensions: [
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
-      // A client certificate must not be able to impersonate a server.
+      // Only node certificates get serverAuth, so that a client certificate cannot impersonate a server.
       new ExtendedKeyUsageExtension([
         ExtendedKeyUsage.clientAuth,
         ...(isNode ? [ExtendedKeyUsage.serverAuth] : []),

@@ -23,16 +23,17 @@ export function permissionFlags(options: PermissionsOptions): string[] {
   const { config, configPath, storageDirectory, linkedDirectory, node } = options;
   const directories = [storageDirectory, linkedDirectory].filter((path) => path !== undefined);
   const { tokensFile, tls, nodes } = config;
-  // A joining node need not be in the configuration.
+  // Use the given ID without looking it up: a joining node need not be in the configuration.
   const own = node === undefined ? nodes : [{ id: node }];
   const secrets = [tokensFile, options.joinTokenFile, tls?.ca, tls?.cert, tls?.key].filter((path) =>
     path !== undefined
   );
   const secretPaths = own.flatMap(({ id }) => secrets.map((path) => path.replaceAll("{node}", `${id}`)));
-  // The parent directory is opened to fsync the creation of a data directory.
+  // The parent of the data directories must be readable, because a node opens and fsyncs it after creating
+  // its data directory.
   const readable = new Set([configPath, ...directories, ...secretPaths]);
   return [
-    // Permissions are fixed at startup, and a member can be added at any address later.
+    // Allow all hosts: permissions are fixed at startup, and a member can be added at any address later.
     "--allow-net",
     `--allow-read=${[...readable].join(",")}`,
     `--allow-write=${directories.flatMap((path) => own.map(({ id }) => `${path}/${id}`)).join(",")}`,

@@ -40,7 +40,7 @@ function formatPermissions({ args }: Context<typeof OPTIONS>): Result {
   const config = loadConfig(args);
   const { storageDirectory } = config;
   const linkedDirectory = resolveSymlinks(storageDirectory);
-  // Deno would split the path at the comma and grant access to both parts.
+  // Reject commas. Deno would split the path at the comma and grant access to both parts.
   const split = [storageDirectory, linkedDirectory].find((path) => path?.includes(","));
   if (split !== undefined) {
     throw new CommandError(
@@ -56,7 +56,7 @@ function formatPermissions({ args }: Context<typeof OPTIONS>): Result {
     joinTokenFile: environmentVariable("DRAFTY_TOKEN_FILE"),
     node: args.node,
   });
-  // The shell would split the flag.
+  // Reject whitespace. The output is used unquoted in a shell, which would split the flag there.
   const broken = flags.find((flag) => /\s/.test(flag));
   if (broken !== undefined) {
     throw new CommandError("badConfiguration", `${broken}: paths must not contain whitespace`);

@@ -29,7 +29,7 @@ export function minWriteLatencyMs({ fsyncMs, roundTripMs }: HostLimits): number 
 
 /** @param directory must be on the same file system as the nodes' data */
 export async function measureLimits(directory: string, valueBytes: number): Promise<HostLimits> {
-  // An append needs at least one byte, and a write with an empty value still has a key.
+  // Measure with at least one byte, even for empty values: a real write still stores its key.
   const bytes = new Uint8Array(Math.max(1, valueBytes)).fill(0x78);
   return { fsyncMs: measureFsync(directory, bytes), roundTripMs: await measureRoundTrip(bytes) };
 }
@@ -38,7 +38,8 @@ function measureFsync(directory: string, bytes: Uint8Array): number {
   const path = `${directory}/drafty-bench-sync-${crypto.randomUUID()}`;
   const file = Deno.openSync(path, { write: true, createNew: true });
   try {
-    // Like the log, write small values into preallocated space, which saves a journal commit.
+    // Preallocate the file, as the Raft log does. Writes then don't grow it, so an fsync needs no commit of
+    // the file system's journal.
     file.writeSync(new Uint8Array(PREALLOCATED_BYTES));
     file.syncDataSync();
     file.seekSync(0, Deno.SeekMode.Start);

@@ -139,7 +139,7 @@ export async function runLoad({ all }: LoadClients, options: LoadOptions): Promi
         else await client.get(key.bytes);
       } catch (error) {
         succeeded = false;
-        // Any other error is a bug, not a failed request.
+        // Only a ClientError counts as a failed request. Any other error is a bug.
         if (!(error instanceof ClientError)) throw error;
         if (startedMs >= fromMs) {
           errors++;
