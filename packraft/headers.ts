@@ -46,7 +46,7 @@ export function encodeTimestamp({ timeMs, passedMs }: Timestamp): Uint8Array {
   stampWriter.reset();
   stampWriter.varint(timeMs);
   stampWriter.varint(passedMs);
-  const valueBytes = stampWriter.length; // at most 16, so the length prefix is one byte
+  const valueBytes = stampWriter.length; // at most 16, so its varint takes one byte
   const headers = stamps.allocate(2 + valueBytes);
   headers[0] = TIME;
   headers[1] = valueBytes;

@@ -160,10 +160,12 @@ export class PacketReader {
       if (this.#partialBytes < FRAME_HEADER_BYTES) checkHeaderStart(this.#partial, this.#partialBytes);
       else this.#totalBytes = frameBytes(this.#partial, 0, this.#maxFrameBytes, this.#families);
     }
-    // A body has at least one byte, so a header alone is never a whole frame.
+    // The frame is incomplete unless all its bytes are here. The call that completes the header always
+    // returns here, because a body has at least one byte.
     if (this.#partialBytes !== this.#totalBytes) return undefined;
     const end = this.#totalBytes;
-    // The packet references its frame, and a resizable buffer is about to be freed.
+    // Copy the frame out of a resizable buffer. `#clearPartial` frees such a buffer, and the decoded packet
+    // holds views into the frame.
     const frame = this.#partial.buffer.resizable ? this.#partial.slice(0, end) : this.#partial;
     this.#clearPartial();
     return decodeFrame(frame, 0, end);

@@ -40,7 +40,7 @@ export class ByteArena {
   /** Allocates `sizeBytes` zeroed bytes. */
   allocate(sizeBytes: number): Uint8Array<ArrayBuffer> {
     if (sizeBytes > this.#bufferBytes / LARGE_ALLOCATION_DIVISOR) return new Uint8Array(sizeBytes);
-    // Don't cache the length: it drops to 0 if a caller transfers the buffer to another thread.
+    // Read the buffer's length each time: it drops to 0 if a caller transfers the buffer to another thread.
     if (this.#used + sizeBytes > this.#buffer.length || this.#buffer === NO_BYTES) {
       this.#buffer = new Uint8Array(this.#bufferBytes);
       this.#memory = this.#buffer.buffer;

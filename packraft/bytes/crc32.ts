@@ -49,7 +49,7 @@ function crc32InScript(bytes: Uint8Array, seed: number, start: number, end: numb
   let at = start;
   const stepsEnd = end - start < SHORT_BYTES ? start : end - 7;
   for (; at < stepsEnd; at += 8) {
-    // Seven bytes follow the first, so it uses table 7.
+    // Table n is for a byte that has n more bytes after it in this group of eight, so the first uses table 7.
     crc = (tables[0x700 + ((crc ^ (bytes[at] ?? 0)) & 0xff)] ?? 0) ^
       (tables[0x600 + ((crc >>> 8 ^ (bytes[at + 1] ?? 0)) & 0xff)] ?? 0) ^
       (tables[0x500 + ((crc >>> 16 ^ (bytes[at + 2] ?? 0)) & 0xff)] ?? 0) ^

@@ -44,7 +44,7 @@ export class Fifo<Item> {
     if (this.length === 0) return undefined;
     const item = this.#items[this.#first];
     this.#items[this.#first++] = undefined; // allow garbage collection
-    // Copies no more items than were removed since the last compaction.
+    // Compact only once at least half the slots are unused, so that copying costs O(1) per removed item.
     if (this.#first >= MIN_COMPACTION_SLOTS && this.#first * 2 >= this.#items.length) {
       this.#items = this.#items.slice(this.#first);
       this.#first = 0;

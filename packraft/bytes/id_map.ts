@@ -97,7 +97,8 @@ export class IdMap<Value extends object> {
   }
 
   #find(id: number): number {
-    // Recent ids are usually consecutive.
+    // Recent ids are usually consecutive, so guess the slot from the distance to the last id before
+    // searching.
     let slot = this.#slotCount - 1 - (this.#lastId - id);
     if (slot < 0 || slot >= this.#slotCount || this.#ids[slot] !== id) slot = this.#search(id);
     return slot < this.#slotCount && this.#ids[slot] === id ? slot : -1;

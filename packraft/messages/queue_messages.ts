@@ -110,7 +110,7 @@ export const DELIVERIES: Schema<Deliveries> = record({
   failureCount: varint,
   lapsedClaims: list(varint, { max: MAX_LAPSES }),
   lateClaim: varint,
-  lastError: text({ max: 2 * MAX_QUEUE_ERROR_BYTES }), // the store may add a note
+  lastError: text({ max: 2 * MAX_QUEUE_ERROR_BYTES }), // leaves space for a note that the store appends
 });
 
 /** How many of a queue's failed messages have been deleted at their retention age. */

@@ -108,7 +108,8 @@ function isWellFormed(der: Uint8Array): boolean {
   const [signed, algorithm, signature, rest] = parseDer(whole, TAG.sequence, TAG.sequence, TAG.bitString);
   const [version, , signedAlgorithm] = parseDer(signed, TAG.version, TAG.integer, TAG.sequence);
   if (version === undefined || algorithm === undefined || signedAlgorithm === undefined) return false;
-  return after?.length === 0 && rest?.length === 0 && signature?.[0] === 0 && // no unused bits
+  // A bit string's first byte is its number of unused bits, which must be 0 for the signature.
+  return after?.length === 0 && rest?.length === 0 && signature?.[0] === 0 &&
     compareBytes(version, VERSION_3) === 0 && compareBytes(algorithm, signedAlgorithm) === 0;
 }
 

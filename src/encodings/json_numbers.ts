@@ -33,7 +33,8 @@ export function describeChangedNumber(json: string): string | undefined {
   const path: Level[] = [];
   let level: Level = { index: 0, nameAt: -1 };
   let stringAt = 0;
-  // A node cannot interrupt this loop, so it avoids creating strings.
+  // This loop blocks the event loop until it ends, so for speed it tracks offsets instead of creating
+  // strings.
   for (let at = 0; at < json.length; at++) {
     const character = json[at];
     if (character === '"') {

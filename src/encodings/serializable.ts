@@ -53,7 +53,7 @@ class Copier {
     if (typeof value === "number" && !Number.isFinite(value)) {
       this.#rejectForJson(`${value}`, "null or a string");
     }
-    // Some applications define BigInt.prototype.toJSON.
+    // JSON has no bigints, but allow one if the application has defined `BigInt.prototype.toJSON`.
     if (typeof value === "bigint" && !hasToJson(Object(value))) this.#rejectForJson("a bigint", "a string");
     return value;
   }
@@ -64,7 +64,8 @@ class Copier {
       return this.#isJson ? this.#rejectForJson("a circular reference", "an id") : known;
     }
     checkDepth(this.#path.length);
-    // Buffers and built-in types come first, because a Buffer and a Date have a `toJSON()` too.
+    // Check for Buffers and built-in types before `toJSON()`, because a Buffer and a Date have that method
+    // too.
     if (isBuffer(object)) {
       const alternative = this.#isJson ? "" : " or new Uint8Array(buffer) if only JavaScript reads it";
       this.#reject(
@@ -92,7 +93,8 @@ class Copier {
   #copyFields(object: Record<string, unknown>): object {
     const fields = Object.keys(object);
     const isArray = Array.isArray(object);
-    // Named fields are listed after an array's indexes.
+    // JSON would drop an array's named fields. `Object.keys` lists them after the indexes, so checking the
+    // last key is enough.
     if (this.#isJson && isArray && /\D/.test(fields.at(-1) ?? "")) {
       this.#rejectForJson(
         `an array with the field ${JSON.stringify(fields.at(-1))}`,
@@ -117,11 +119,13 @@ class Copier {
   #copyBuiltIn(object: object): object | undefined {
     const type = getTypeTag(object);
     if (type === "Object" || type === "Array") return undefined;
-    // A subclass may have private fields. Fake timers replace `Date` with one that has none.
+    // Don't treat a subclass as a built-in, because its private fields would be lost. The exception is the
+    // global `Date`, which fake timers replace with a subclass that has none.
     const className = type === "Error" ? (object as Error).name : type;
     if (object.constructor?.name !== className && object.constructor !== Date) return undefined;
     if (type === "String" || ArrayBuffer.isView(object)) return object;
-    // The serializer would drop additional fields, such as an error's `code`.
+    // Don't accept a built-in with additional fields, such as an error's `code`: the serializer would drop
+    // them.
     if (Object.keys(object).length > 0) return undefined;
     if (type === "Map") return this.#copyMap(object as Map<unknown, unknown>);
     if (type === "Set") return this.#copySet(object as Set<unknown>);

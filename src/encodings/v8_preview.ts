@@ -127,8 +127,8 @@ class Output {
 
   append(text: string): void {
     this.length += text.length;
-    // Not >=: V8 flattens a concatenation only to slice a part of it, and flattening all pages at the end is
-    // slow.
+    // Use > and not >=, so that each page is a proper part of the tail. Only such a slice makes V8 flatten
+    // the concatenated string now, and flattening all pages at the end would be slow.
     for (this.#tail += text; this.#tail.length > PAGE_LENGTH; this.#tail = this.#tail.slice(PAGE_LENGTH)) {
       this.#pages.push(this.#tail.slice(0, PAGE_LENGTH));
     }
@@ -314,7 +314,8 @@ class Formatter {
     for (let tag = this.#input.tag(); tag !== endTag; tag = this.#input.tag()) {
       const item = formatItem(tag);
       if (item === undefined) {
-        // An omitted field takes time, but adds no output that would end the slice.
+        // Other yields are triggered by output. An omitted field takes time but produces none, so yield here
+        // too.
         if (++this.#omittedFields % OMITTED_FIELDS_PER_SLICE === 0) yield;
         continue;
       }
@@ -322,7 +323,7 @@ class Formatter {
       yield* item;
       separator = ",";
     }
-    this.#input.varint(); // the item count
+    this.#input.varint(); // skip the item count
     this.#write(separator === "" ? close : this.#space + close);
   }
 
@@ -387,7 +388,9 @@ class Formatter {
         this.#write(", cause: ");
         yield* this.value();
       } else if (tag === ERROR_TAG.stack && !hasStack) {
-        hasStack = true; // stacks produce no output, so repeating them would bypass the limit
+        // Allow only one stack. Stacks are skipped without output, so the limit on output would not stop an
+        // input that repeats them.
+        hasStack = true;
         input.text(input.tag(), 0);
       } else throw input.malformed(`unexpected tag ${tag} in an error`);
     }

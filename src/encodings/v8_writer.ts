@@ -44,7 +44,7 @@ export function* encodeJsonAsV8(json: unknown): Sliced<Uint8Array<ArrayBuffer>> 
       output.varint(value.length);
       for (const item of value) yield* write(item, depth + 1);
       output.tag(TAG.denseArrayEnd);
-      output.varint(0); // named properties
+      output.varint(0); // the number of named properties
       return output.varint(value.length);
     }
     const names = Object.keys(value);
@@ -116,8 +116,8 @@ class V8Writer {
 
   #object(object: object): void {
     if (ArrayBuffer.isView(object) && !this.#objectIds.has(object)) {
-      // V8 writes the whole backing buffer, which could leak secrets: Node pools its Buffers, and this client
-      // does the same with values it has read.
+      // Copy a view that covers only part of its buffer. V8's format includes the whole buffer, which could
+      // leak secrets: Node's Buffers share pooled memory, and so do the values that this client has read.
       const isPartial = object.byteLength < object.buffer.byteLength;
       if (isPartial && !this.#objectIds.has(object.buffer)) return this.#object(copyView(object));
       this.#object(object.buffer);
@@ -137,7 +137,8 @@ class V8Writer {
     if (!UNCLONABLE.has(kind) && !kind.startsWith("Temporal.") && !(object instanceof Blob)) {
       const name = BUILT_IN.find((Class) => object instanceof Class)?.name ?? kind;
       if (Object.hasOwn(this.#writers, name)) return this.#writers[name]?.(object as never);
-      // A tagged object without properties has internal state and would be decoded as {}.
+      // Write an object with an unknown type tag as a plain object only if it has properties. Otherwise its
+      // state is internal, and it would be decoded as {}.
       if (Object.keys(object).length > 0) return this.#plain(object);
     }
     throw new TypeError(`#<${kind}> could not be cloned.`);

@@ -296,10 +296,16 @@ export class KeyValueMachine implements StateMachine {
     );
   }
 
-  /** Runs after a command, because a transaction has validated its reads against the history before it. */
+  /**
+   * Evicts history that no longer fits in the quota. This runs after a command and not during it, because a
+   * transaction checks at its start that the revisions it reads are still in history.
+   */
   #evictHistory(oldUsedBytes: number, oldExcessBytes: number, result: Uint8Array = NO_RESULT): CommandWork {
     const { histories, usedBytes, quotaBytes } = this.#state;
-    // Only a command that frees space may add to the excess, and one that takes space ends it.
+    // History borrows the unused part of the quota, and `excessBytes` is how far it overflows that part. If
+    // the command took space, evict all of the overflow. If usage is unchanged, the overflow may stay but not
+    // grow. If the command freed space, it may grow, because recording a delete takes more than the delete
+    // frees.
     const allowedBytes = usedBytes < oldUsedBytes ? Infinity : usedBytes > oldUsedBytes ? 0 : oldExcessBytes;
     const maxBytes = Math.min(allowedBytes, MAX_HISTORY_EXCESS_FRACTION * quotaBytes);
     return histories.excessBytes > maxBytes ? andThen(histories.evict(maxBytes), () => result) : result;
@@ -384,7 +390,8 @@ export class KeyValueMachine implements StateMachine {
       let fields = readFields(watch.schema, query);
       checkWatchable(fields);
       const version = this.#uncheckedState.now.index;
-      // A watch from now on must not get the second half of a command.
+      // If a long command is partly applied, start a watch for "changes from now on" after that command.
+      // Otherwise the watch would get only the rest of the command's changes.
       if (this.slicer.isPaused && fields.afterVersion === 0 && !fields.minRevision) {
         fields = { ...fields, afterVersion: version };
       }

@@ -68,12 +68,13 @@ export class KeyValueRequests implements NativeRequests {
   }
 
   serveRead(request: NativeRead, freshness: () => ReadFreshness): Iterable<ClientResponse> {
-    // Look the key up only once: that is half the cost of a small read.
+    // One lookup serves both the size check and the response: a lookup is half the cost of a small read.
     const { database = "", key } = request;
     const entry = this.#machine.view(database, key);
     return entry === undefined || entry.value.length <= MAX_SMALL_RESPONSE_BYTES
       ? [this.#createGetResponse(entry, freshness())]
-      : this.#readLazily(database, key.slice(), freshness); // a view would pin the other reads' keys
+      // Copy the key. It shares a buffer with other reads' keys, which a slow read would keep in memory.
+      : this.#readLazily(database, key.slice(), freshness);
   }
 
   #createGetResponse(

@@ -18,7 +18,7 @@ export function* acquireLock(state: KeyValueState, command: AcquireLock, owner: 
   const isHeld = (yield* findHolderToken(state, prefix)) !== undefined;
   if (isHeld && !wait) return encodeLockResult({ outcome: "busy" });
 
-  // As a transaction, the write gets the usual checks of its lease and of the quota.
+  // Join the lock's queue through a transaction, so that the write gets the usual lease and quota checks.
   const append = { ...MUTATION_DEFAULTS, kind: "setVersionstamped", key: prefix, value, lease } as const;
   const work = applyAtomic(state, { database: LOCK_DATABASE, checks: [], mutations: [append] }, owner);
   const result = work instanceof Uint8Array ? work : yield* work;

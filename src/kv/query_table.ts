@@ -64,7 +64,8 @@ const QUERIES: { readonly [Name in keyof StoreQueries]: Row<StoreQueries[Name]> 
     role: "read",
     keys: (query, may) => query.alias === 0n ? may.allKeys() : may.anyKey() && query.ranges.every(may.range),
     run(query, getState) {
-      // The list of leases is global, so the scopes must have been checked against the database `etcd`.
+      // Accept only the etcd database. The sender's access was checked against `query.database`, so naming
+      // another database would reveal etcd's leases without permission.
       if (query.database === ETCD_DATABASE) return listAliasedLeases(query, getState);
       throw new RangeError(`invalid query: only the database ${ETCD_DATABASE} has leases with aliases`);
     },

@@ -70,7 +70,8 @@ export function reportQueues(state: State): QueueMetrics {
     } else if (ranked.length < MAX_RANKED_QUEUES) ranked.push(queue);
     else unmonitoredCount++;
   }
-  // Failures and drops rank by time and not by number, or old ones would hide every new one.
+  // For failed and dropped messages, rank queues by the most recent one and not by the count. Otherwise
+  // queues with many old failures would crowd out a queue that has just started to fail.
   const rankings = [
     rank(ranked, ({ bytes }) => bytes),
     rankByAge(state, ranked),

@@ -78,8 +78,9 @@ export function* listMessages(listing: MessageListing, getState: () => State): G
   const range = { ...keys.rangeFrom(state, start, reverse), isReverse: reverse };
   const isListed = ({ bytes, version }: EntryView): boolean => {
     if (version <= upToVersion) return true;
-    // A message can also be written without moving. Renewals do that, and keep the claim's version in the
-    // key.
+    // The entry was written after `upToVersion`, but the message may have entered this state earlier, for
+    // example if its claim was only renewed. A claimed message has the claim's version in its key. For other
+    // states, look up when the message last moved.
     if (state === "claimed") return QueueKeys.parseOrder(entryKey(bytes)) <= upToVersion;
     const movedVersion = openQueue(getState(), keys)?.findMovedVersion(QueueKeys.parseId(entryKey(bytes)));
     return movedVersion !== undefined && movedVersion <= upToVersion;

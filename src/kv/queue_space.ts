@@ -103,7 +103,7 @@ export class QueueUsage {
     this.reservedBytes += sign * (bytes + headroomBytes);
     queue.entryCount += sign;
 
-    // The rest is for monitoring.
+    // The counters below are only for monitoring, and do not affect space limits.
     if (part === "ready") {
       queue.readyCount += sign;
       if (queue.readyCount === 0) queue.minReadySinceMs = Infinity;
@@ -156,7 +156,8 @@ function measureHeadroom(value: Uint8Array, hasExpiry: boolean): number {
 }
 
 function measureDeliveries(value: Uint8Array): number {
-  // Most messages never fail, so every field is a zero byte and need not be decoded.
+  // Fast path: for a message that has never failed, each field is a single zero byte, so nothing needs
+  // decoding.
   let zeroCount = 0;
   while (zeroCount < DELIVERIES.minBytes && value[zeroCount] === 0) zeroCount++;
   if (zeroCount === DELIVERIES.minBytes) return zeroCount;

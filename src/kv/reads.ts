@@ -283,7 +283,8 @@ class RangePaginator {
       this.#count++;
       if (!this.#fits(entry)) {
         yield finishPage;
-        this.#entries = new ByteWriter(PAGE_BYTES + INITIAL_BUFFER_BYTES); // avoids repeated growth
+        // A page has filled up, so the next probably will too. Allocate its full size instead of growing it.
+        this.#entries = new ByteWriter(PAGE_BYTES + INITIAL_BUFFER_BYTES);
       }
       this.#written++;
       writeEntry(this.#entries, entry, select === "entries", this.#elapsedMs);

@@ -38,7 +38,7 @@ export function createDenoTracer(): Tracer | undefined {
     begin("drafty starts", {}).end();
     return { startSpan: begin };
   } catch {
-    return undefined; // the only way to detect that tracing is disabled
+    return undefined; // starting a span throws if tracing is disabled, and nothing else reveals that
   }
 }
 

@@ -30,7 +30,8 @@ export async function watchAccessPolicy(
   const read = (readFile?: ReadFile) => parseTokenFile(readPrivateText(path, undefined, readFile), path);
   let grants = markExpired(read());
   const access = new AccessPolicy({ grants, sha256 });
-  // Polled, because a timer for the expiry time would not follow adjustments of the wall clock.
+  // Poll for expired tokens, because a timer set for the expiry time would not follow adjustments of the wall
+  // clock.
   const timer = setInterval(() => {
     const before = grants;
     grants = markExpired(before);
@@ -62,7 +63,8 @@ export async function watchAccessPolicy(
         },
       });
     },
-    // Dropping all tokens because of a typo would lock out every client.
+    // If a reload fails, keep the previous tokens. Dropping them because of a typo would lock out every
+    // client.
     (reason) => {
       access.hasReloadFailed = true;
       log(`failed to reload tokens, keeping the previous ones: ${reason}`, {

@@ -24,8 +24,9 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
     if (diskState !== "restored") {
       throw new Error(`${path}: cannot adopt a directory whose disk state is ${diskState}`);
     }
-    // The first batch starts a new segment, and replaces the checkpoint. The rollback suspicion
-    // stays: the operator asserts that these files are the newest, not that the node never had others.
+    // Appending a batch starts a new segment and replaces the checkpoint, after which the files count as
+    // original. Drop `requiredLogEnd`, but keep any `suspicion` of a rollback: the operator asserts that
+    // these files are the newest that exist, not that the node never had newer ones.
     const { requiredLogEnd: _, ...trusted } = hardState;
     runSync(directory.append({ sequence: 1, hardState: trusted, entries: [] }));
     runSync(directory.sync());

@@ -57,7 +57,8 @@ export class AtomicFile {
     const path = finalPath + suffix;
     yield* requireOwnLock(context);
     try {
-      // On a full disk, removing an earlier attempt's file may have failed.
+      // Remove any temporary file that an earlier attempt left. Its own cleanup may have failed on a full
+      // disk.
       if ((yield* io(fileSystem, "kindOf", path)) === "file") yield* io(fileSystem, "remove", path);
       return new AtomicFile(context, finalPath, yield* io(fileSystem, "openAppend", path, { create: true }));
     } catch (cause) {
@@ -95,8 +96,8 @@ export class AtomicFile {
 
   *#renameTo(path: string): DiskTask {
     if (this.#isOpen) yield* this.sync();
-    // If a backup has replaced the directory, publishing would overwrite its files or get them
-    // garbage-collected.
+    // Check that the directory is still ours. If a backup was restored in its place, publishing this file
+    // would overwrite the backup's files, or make them look obsolete and get them deleted.
     yield* requireOwnLock(this.#context);
     this.#close();
     yield* this.#attempt(io(this.#context.fileSystem, "rename", this.path, path));

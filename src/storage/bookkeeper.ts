@@ -113,7 +113,8 @@ export class Bookkeeper {
     });
     try {
       const error = yield* checkpoint;
-      // A disk that is slow for days must not log two lines for each checkpoint.
+      // Clear the delay only after a checkpoint that did not stall. Otherwise a disk that is slow for days
+      // would log "delayed" and "resumed" for every checkpoint.
       if (error !== undefined || !hasStalled) this.#setDelay(error?.code, error);
     } finally {
       cancelTimeout();

@@ -111,18 +111,20 @@ export function examineDirectory(
   const lastSequence = scan.segments.at(-1)?.sequence ?? 0;
   const recordedSequence = recorded?.segment ?? 0;
   const missingSegment = lastSequence < recordedSequence ? segmentName(recordedSequence) : undefined;
-  // If no segment exists, assume that the first was lost.
+  // Use at least 1: if no segment exists, segment 1 may have been lost, and its number must not be reused.
   let highestSequence = Math.max(lastSequence, recordedSequence, 1);
   let copied: string | undefined;
   if (missingSegment !== undefined && log.damage === undefined) {
-    // Other copies only might be outdated, but adopting or recovering this one certainly loses writes.
+    // Report this reason before the others. They mean that the files may be outdated, whereas adopting or
+    // recovering a directory without its last segment certainly loses writes.
     copied = `its last segment, ${missingSegment}, is missing`;
   } else if (!hasOriginalLock(fileSystem, directory, scan)) {
     copied = "its lock file is not the original";
   } else if (problem !== undefined && lastSequence > 0) {
     copied = `its checkpoint file is ${problem}`;
-    // A restore in place also rolled back the record of which numbers were used. If we went on from segment 7
-    // to 8, segment 9 from a later backup would pass for its successor.
+    // Skip far ahead in segment numbers, because a restore in place also rolled back the record of which
+    // numbers were used. If we went on from segment 7 to a new 8, the old segment 9 could be restored from a
+    // later backup and be mistaken for the successor of the new 8.
     highestSequence += SKIPPED_SEGMENTS;
   }
   const lostEnd = recorded && findLostEnd(fileSystem, log, recorded);
@@ -140,14 +142,16 @@ export function classifyDiskState(
   },
   { isRejoining }: { readonly isRejoining?: boolean },
 ): DiskState {
-  // The remaining files look like a copy or an empty disk. Treated as such, the nodes could resume together
-  // or bootstrap a cluster without acknowledged writes (docs/internals/design/storage.md).
+  // Check for a missing last segment first, because the remaining files would pass for "restored" or "empty".
+  // If that happened on all nodes, they could resume or bootstrap a cluster that lacks acknowledged writes
+  // (docs/internals/design/storage.md).
   if (missingSegment !== undefined) return "damaged";
   if (!log.hasHardState && !hasSnapshot && damage === undefined) return "empty";
   if (damage !== undefined || isRejoining === true) return "damaged";
   if (log.hardState.suspicion?.kind === "rolledBack") return "damaged";
-  // A restored node may have resumed but not yet caught up. It then checks with its peers again, unless it is
-  // adopted.
+  // `requiredLogEnd` is the entry that a node must catch up to after resuming from restored files. If it
+  // restarts before that, it counts as restored again and rechecks with its peers, unless the operator runs
+  // `drafty adopt`.
   const { hardState: { requiredLogEnd }, entries, base } = log;
   const end = { index: lastIndexAfter(base, entries), term: entries.at(-1)?.term ?? base.term };
   return copied === undefined && (requiredLogEnd === undefined || !isNewer(requiredLogEnd, end))
@@ -227,7 +231,8 @@ export class CheckpointWriter {
     const { guard, lock } = this.#context;
     if (position === undefined || !this.#isGenuine || guard.hasFailed) return undefined;
     const failure = (yield* this.#isCurrent(position)) ? undefined : yield* this.#tryReplace(position);
-    // `lock` is a segment behind if a full disk kept the rotation from updating it.
+    // Record the position in the lock file too if the checkpoint failed, or if the lock file names an older
+    // segment. That happens if the disk was full when the log started the new segment.
     if (failure === undefined && position.segment === lock.position?.segment) return undefined;
     const lockFailure = yield* guard.attempt(lock.record(position));
     return failure ?? lockFailure;
@@ -263,7 +268,8 @@ export class CheckpointWriter {
     } catch (error) {
       const isPartial = this.#temporary !== undefined;
       this.close();
-      // An I/O error is fatal here too: a failed fsync of the directory may have concerned a segment's name.
+      // Other failures can be retried, but an I/O error is fatal. If the directory's fsync failed, a new
+      // segment's directory entry may have been lost with it.
       if (!(error instanceof FileSystemError) || error.code === "io") throw guard.fail(error);
       if (isPartial) yield* guard.removeIfPossible(fileSystem, temporaryPath);
       return error;

@@ -123,7 +123,8 @@ export class DataDirectory implements DurableStorage {
         throw error;
       }
     } catch (error) {
-      // A new directory cannot do without its first files, and there is no running node to retry.
+      // Report a blocked write, such as on a full disk, as a failure to open. A new directory is unusable
+      // without its first files, and no node is running yet that could retry the write.
       if (error instanceof StorageBlockedError && error.cause instanceof FileSystemError) {
         throw toDirectoryError(error.cause, path);
       }
@@ -135,15 +136,16 @@ export class DataDirectory implements DurableStorage {
     try {
       this.#watch.requireInPlace();
       if (!this.#checkpoints.isGenuine && !isEmptyBatch(persist)) {
-        // The node has been readmitted. In the other order, a crash would leave the old log with a genuine
-        // checkpoint.
+        // This is the first write to a directory that was copied or restored, so the node has been allowed to
+        // rejoin. Start a new segment before writing a valid checkpoint. In the other order, a crash in
+        // between would make the old log look trustworthy.
         yield* this.#log.rotateIfRequired(persist.hardState);
         yield* this.#checkpoints.claim(this.#log.durable);
       }
       yield* this.#log.append(persist);
     } catch (error) {
-      // A restart on a full disk could not copy the last batch, so it needs to know that the batch is
-      // durable.
+      // Record in the lock file how far the log is durable. Otherwise a restart would have to copy the last
+      // batch to a new segment to be sure of it, which a full disk does not allow.
       if (error instanceof StorageBlockedError) yield* this.#recordInLock();
       throw error;
     }
@@ -237,10 +239,12 @@ export class DataDirectory implements DurableStorage {
       this.#checkpoints.close();
       this.#watch.close();
       const release = () => {
-        this.#watch.close(); // a stalled check may have opened the segment since
+        // Close the watch again: a file check that was still running may have reopened the segment.
+        this.#watch.close();
         this.#lock.close();
       };
-      // A stalled checkpoint must not take effect under the next holder of the lock.
+      // Keep the lock until the background tasks have ended. Otherwise a stalled checkpoint could be written
+      // after another process has taken over the directory.
       if (this.#bookkeeper === undefined) release();
       else this.#bookkeeper.whenIdle(release);
     }
@@ -250,7 +254,7 @@ export class DataDirectory implements DurableStorage {
     try {
       if (!this.#guard.hasFailed) yield* this.#log.seal();
     } catch (error) {
-      // The log is valid without the seal.
+      // Ignore a blocked write, such as on a full disk: the log is valid without its closing record.
       if (!(error instanceof StorageBlockedError)) throw error;
     }
   }
@@ -270,7 +274,8 @@ function ensurePrivateDirectory(fileSystem: FileSystem, path: string): void {
     );
   }
   if (kind === "nothing") rejectFileAncestor(fileSystem, path);
-  // Even if it exists: its creator may have been killed before it fsynced the parent.
+  // Call this even if the directory exists, because it also fsyncs the parent. The process that created the
+  // directory may have been killed before it did that.
   fileSystem.makeDirectory(path);
   const problem = checkDirectoryMode(fileSystem, path);
   if (problem !== undefined) throw new DataDirectoryError(path, problem);
@@ -280,8 +285,9 @@ function ensurePrivateDirectory(fileSystem: FileSystem, path: string): void {
 export function checkDirectoryMode(fileSystem: FileSystem, path: string): string | undefined {
   const mode = fileSystem.modeOf(path);
   if (mode === undefined || (mode & 0o077) === 0) return undefined;
-  // Kubernetes' `fsGroup` adds g+rwxs for the pod's own group. The root of a volume is also world-readable,
-  // which a pod cannot change and which reveals only file names.
+  // Accept the mode that Kubernetes' `fsGroup` sets: g+rwxs, for the pod's own group. Others may then read
+  // but not write, because a volume's root is world-readable and a pod cannot change that. This reveals only
+  // file names.
   if ((mode & 0o2072) === 0o2070) return undefined;
   return `data directory ${path} is accessible to other users (mode 0${
     mode.toString(8)

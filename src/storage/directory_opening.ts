@@ -115,15 +115,16 @@ export function openDirectory(
     ? log.damage ?? findings.lostEnd
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
   const diskState = classifyDiskState({ log, damage, missingSegment, copied, hasSnapshot }, options);
-  // Untrusted files need a new segment. So does a copy of an empty directory, or it would count as a copy
-  // forever.
+  // The log does not append to untrusted files, but starts a new segment. A copy is untrusted even if its
+  // disk state is "empty", because without a new segment it would count as a copy forever.
   const isTrusted = diskState !== "damaged" && diskState !== "restored" && copied === undefined;
   const durable = findDurableEnd(log, evidence.recorded);
   const isSynced = durable?.offset === log.readEnd?.endBytes;
   const isInUse = isTrusted && log.end !== undefined;
   const garbage = findObsoleteFiles(scan, log, restored.info);
   const exposed = isInUse ? findExposedFiles(fileSystem, scan) : [];
-  // This fails if they belong to another user, and the node has access through its group.
+  // Restrict the files' permissions, but tolerate a failure: the files may belong to another user, with the
+  // node having access through its group.
   for (const file of exposed) runSync(guard.probe(io(fileSystem, "makePrivate", file)));
   const lastIndex = log.end?.position.index ?? log.base.index;
   const commitIndex = Math.min(log.mark.commitIndex, lastIndex);
@@ -205,7 +206,8 @@ function* cleanUp(
 ): DiskTask {
   const { fileSystem, guard, lock } = settings;
   for (const file of garbage) yield* guard.removeIfPossible(fileSystem, file);
-  // The log records only the segments that it creates, and may have crashed before doing so.
+  // Make the lock file name the last segment. The log records a segment there only right after creating it,
+  // and the previous process may have crashed between the two steps.
   if (durable?.segment !== lock.position?.segment) yield* guard.attempt(lock.record(durable));
 }
 
@@ -221,8 +223,8 @@ function prepareDirectory(
   checkNames(path, scan);
   checkOwner(scan, identity.clusterId, identity.node, state.machineName);
   for (const temporary of scan.temporary) runSync(guard.removeIfPossible(fileSystem, temporary));
-  // A killed process may have left renames that are not durable. The lock file must also be durable before
-  // any header refers to it.
+  // Fsync the directory, because a killed process may have left renames that are not durable. This also makes
+  // the lock file durable before any file header refers to it.
   fileSystem.syncDirectory(path);
   const owner = {
     ...identity,
@@ -234,7 +236,8 @@ function prepareDirectory(
   const segmentBytes = options.segmentBytes ?? DEFAULT_SEGMENT_BYTES;
   const settings: LogSettings = { fileSystem, guard, directory: path, lock, owner, segmentBytes };
   const created = scan.segments.length === 0 && scan.snapshots.length === 0;
-  // Skip this if segments were lost: a new directory id would not match the files if they were restored.
+  // Create the first segment only if the directory is really new. If a recorded position shows that segments
+  // were lost, the operator may put them back, and they would not match a new directory id.
   if (created && readEvidence(fileSystem, path, lock.position).recorded === undefined) {
     runSync(new CheckpointWriter(settings, { isGenuine: false }).claim(undefined));
     runSync(publishSegment(settings, 1, firstHeader(owner)));

@@ -76,6 +76,7 @@ export function decodePositionLine(bytes: Uint8Array): PositionLine | undefined 
     Number,
   );
   const line = { owner, position: segment === 0 ? undefined : { segment, offset, crc } };
-  // Encoding it again verifies the syntax, the checksum and the padding.
+  // Encode the parsed line again and compare the bytes. That verifies the syntax, the checksum and the
+  // padding.
   return encodePositionLine(line).every((byte, at) => byte === bytes[at]) ? line : undefined;
 }

@@ -34,7 +34,8 @@ export class FileWatch {
 
   /** Makes no disk call. @throws StorageBlockedError if the last check failed */
   requireInPlace(): void {
-    // The log itself may have rotated and removed that segment during the check.
+    // Ignore the failure if the checked segment is no longer the active one. The log itself may have moved on
+    // to a new segment and removed the old one during the check.
     if (this.#displaced !== undefined && this.#segment === this.#log.activeFile) throw this.#displaced;
   }
 
@@ -52,7 +53,8 @@ export class FileWatch {
       const isInPlace = yield* this.#context.guard.probe(this.#verify(activeFile, durable));
       if (isInPlace === undefined) return;
       if (!isInPlace) throw displacedError(activeFile.path, "removed, moved or changed");
-      // Another process may have started a segment, which would invalidate further appends to this one.
+      // Also check that the lock file is still ours. If it was replaced, another process may have started a
+      // newer segment, and recovery would ignore whatever we append to this one.
       yield* requireOwnLock(this.#context);
       this.#previousEnd = durable;
       this.#displaced = undefined;
@@ -71,8 +73,9 @@ export class FileWatch {
   *#verify(segment: AppendFile, durable: DurablePosition): DiskTask<boolean> {
     if (!(yield* io(segment, "isInPlace"))) return false;
     const reader = this.#reader ??= yield* io(this.#context.fileSystem, "openRead", segment.path);
-    // If an older copy was written over the segment, the latest batches have landed intact behind the hole
-    // that it left. So look where the log ended last time.
+    // Check where the log ended at the previous check, not where it ends now. If an older, shorter copy has
+    // overwritten the segment, the batches written since then are intact, and only the range before them is
+    // missing.
     const position = this.#previousEnd ?? durable;
     return yield* hasRecordAt(reader, position, isAfter(durable, position));
   }

@@ -119,7 +119,8 @@ export function inspectDirectory(
       `data directory ${path} is ${what}; specify a single node's directory, such as DIR/N`,
     );
   }
-  // Before the log: if the node is running, it may record a position beyond what we read.
+  // Read the recorded durable position before reading the log. In the other order, a running node could
+  // record a position beyond what we have read, and the log would look truncated.
   const evidence = readEvidence(fileSystem, path, readLockPosition(fileSystem, path));
   const scan = scanDirectory(fileSystem, path);
   checkOwner(scan, scan.owner?.clusterId ?? "", scan.owner?.node ?? 0, state.machineName);
@@ -140,8 +141,8 @@ export function inspectDirectory(
     : { ...restored.damage, index: lastIndex + 1 };
   const chained = inspectSegments(path, scan, newest?.index ?? 0);
   const damage = findAllDamage(fileSystem, scan, chained, firstDamage, log);
-  // Files that a damaged or foreign snapshot appears to cover may be the only copy, so never report them as
-  // obsolete.
+  // If the newest snapshot is unusable, report the files that it would replace as "spare", not as obsolete.
+  // They may hold the only copy of the data.
   const replaced: FileUse = restored.damage === undefined ? "notNeeded" : "spare";
   const segments = chained.map((item) => item.use === "notNeeded" ? { ...item, use: replaced } : item);
   const isUsed = (file: { readonly use: FileUse }) => file.use !== "notNeeded";
@@ -221,7 +222,8 @@ function inspectSegments(directory: string, scan: DirectoryScan, snapshotIndex: 
     path: file.path,
     sequence: file.sequence,
     bytes: file.sizeBytes,
-    // After a break in the chain, it is unknown which segments are needed.
+    // If a segment is missing or unreadable, it is unknown which later ones are needed, so they count as
+    // damaged.
     use: inChain.has(file.sequence)
       ? "used"
       : chain.break !== undefined && file.sequence > lowest

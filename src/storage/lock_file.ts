@@ -22,7 +22,7 @@ export const LOCK_FILE_NAME = "lock";
 
 /** Returns undefined if the content is invalid. */
 export function decodeLockText(bytes: Uint8Array): PositionLine | undefined {
-  // A power failure before the first fsync may leave zeros, or nothing.
+  // Treat an empty or all-zero file as new: a power failure before its first fsync can leave it like that.
   return bytes.every((byte) => byte === 0) ? { owner: 0, position: undefined } : decodePositionLine(bytes);
 }
 
@@ -56,8 +56,9 @@ export class LockFileWriter {
   /** See `DirectoryLock.record`. */
   *record(position: DurablePosition | undefined): DiskTask<FileSystemError | undefined> {
     if (!isAfter(position, this.#pending ?? this.position)) return undefined;
-    // A rotation and a failed checkpoint can get here together. They share one descriptor, so the first
-    // writes for both.
+    // Two calls can overlap, one after a segment rotation and one after a failed checkpoint. They share a
+    // file descriptor, so the second only sets `#pending`, and the loop of the first writes that position
+    // too.
     const isRunning = this.#pending !== undefined;
     this.#pending = position;
     if (isRunning) return undefined;

@@ -193,7 +193,8 @@ export class Databases {
     this.#digest = (this.#digest + digest - database.digest) | 0;
     this.#contentBytes += contentBytes - database.contentBytes;
     this.#size += size - database.size;
-    // Whether an empty database is still allocated differs between nodes.
+    // An empty database counts as 0 bytes. Some nodes may still have it allocated and others not, but all
+    // must compute the same usage.
     const usedBytes = size === 0 ? 0 : database.entries.usedBytes + DATABASE_OVERHEAD_BYTES;
     this.#usedBytes += usedBytes - database.usedBytes;
     Object.assign(database, { digest, contentBytes, usedBytes, size });

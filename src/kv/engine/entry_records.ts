@@ -199,7 +199,8 @@ export class EntryRecords {
       const offset = words[at + OFFSET] ?? 0;
       const end = offset + Math.min(words[at + BYTES] ?? 0, MAX_PREFETCH_BYTES);
       for (let position = offset; position < end; position += CACHE_LINE_BYTES) sum += bytes[position] ?? 0;
-      sum += bytes[end - 1] ?? 0; // entries are not aligned to cache lines
+      // Also read the last byte. The data need not start on a cache line, so the loop can miss its last line.
+      sum += bytes[end - 1] ?? 0;
     }
     this.#prefetchSink = sum;
   }

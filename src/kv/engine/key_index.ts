@@ -64,7 +64,8 @@ export class KeyIndex {
    */
   prefetch(entries: readonly Uint8Array[]): void {
     this.#prefetchHashes(entries.map((bytes) => {
-      const length = Math.min(keyLengthAt(bytes, 0), bytes.length); // the command is not validated yet
+      // Clamp the key length: the command has not been validated yet, so its length prefix may be too large.
+      const length = Math.min(keyLengthAt(bytes, 0), bytes.length);
       return this.hashOf(bytes, keyPrefixBytes(length), length) | 0;
     }));
   }
@@ -117,7 +118,7 @@ export class KeyIndex {
       const entry = words[2 * slot + 1] ?? 0;
       if (entry === 0) break;
       const home = (words[2 * slot] ?? 0) & mask;
-      // A record must not move before its home slot.
+      // Leave this record in place if the hole lies before its home slot, where a lookup starts probing.
       if (((slot - home) & mask) < ((slot - hole) & mask)) continue;
       words[2 * hole] = words[2 * slot] ?? 0;
       words[2 * hole + 1] = entry;

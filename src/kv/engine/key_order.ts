@@ -158,7 +158,8 @@ export class KeyOrder {
     let leaf = this.#leaves[number];
     if (leaf === undefined) return this.append(record, version);
     let offset = this.#lowerBound(leaf, bytes, start, length);
-    // Sequential inserts start a new leaf. Splitting would leave every leaf half empty.
+    // Append a key that sorts after all others, which starts a new leaf if the last is full. Splitting
+    // instead would leave every leaf half empty when keys are inserted in order.
     this.#isAppending = number === this.#leaves.length - 1 && offset === leaf.count;
     if (this.#isAppending) return this.append(record, version);
     if (leaf.count === LEAF_RECORDS) {
@@ -176,7 +177,8 @@ export class KeyOrder {
   }
 
   remove(record: number, bytes: Uint8Array, start: number, length: number): void {
-    // Ranges are deleted in key order, so the next key is usually where the last one was.
+    // Try the position of the previous removal before searching. A range is deleted in key order, so the next
+    // record to remove has usually just shifted into that position.
     const last = this.#leaves[this.#removedLeaf];
     const isNext = last !== undefined && this.#removedOffset < last.count &&
       last.records[this.#removedOffset] === record;

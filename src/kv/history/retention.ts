@@ -16,9 +16,9 @@ import type { EntryStore, EntryView } from "../engine/entry_store.ts";
  * exempt.
  */
 export const MAX_RETAINED_BYTES = 32 * 1024 * 1024;
-/** That exception ends if no reader has used it for this long. */
+/** A database's largest retained revision is exempt from the limit until it has been unread for this long. */
 export const MAX_UNREAD_MS = 30_000;
-/** The objects of one copy. */
+/** The memory overhead of one copied change. */
 const CHANGE_BYTES = 160;
 const SWEEP_MS = 1_000;
 /** A search for the oldest reader visits every watcher, so its result is used for this many changes. */
@@ -121,7 +121,8 @@ export class HistoryReaders {
     let search = this.#searches.get(database);
     if (search === undefined || position >= search.before) {
       const oldest = this.#findOldest(database);
-      // Readers may well have moved on by the time that trimming gets to them.
+      // Reuse this search result for a number of changes, but search again when trimming reaches `oldest`:
+      // the reader that was there has probably moved on by then.
       const before = Math.min(position + CHANGES_PER_SEARCH, oldest > position ? oldest : Infinity);
       this.#searches.set(database, search = { oldest, before });
     }

@@ -47,7 +47,8 @@ export function importState({ databases, histories, leases }: KeyValueState, sou
   const history = histories.use(ETCD_DATABASE)!;
   const { entries } = databases.open(ETCD_DATABASE)!;
   const writer = new ByteWriter(MAX_METADATA_BYTES);
-  entries.observer = undefined; // it would assign new revisions
+  // Detach the history from the store. It would assign new revisions, and imported keys must keep their own.
+  entries.observer = undefined;
   for (const { key, value, createRevision, modRevision, writeCount, lease: alias } of source.entries) {
     const lease = leases.getByAlias(alias);
     putEntry(entries, key, value, version, 0, lease && { kind: LEASE, atMs: 0, lease });

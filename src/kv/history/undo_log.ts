@@ -304,7 +304,7 @@ export function isDeletion(kind: number): boolean {
 
 function parseChange({ bytes, version: position, encoding: kind }: EntryView): Change {
   const reader = new ByteReader(bytes, 1 + POSITION_BYTES);
-  reader.varint(); // the length of the value
+  reader.varint(); // skip the value's length prefix
   return {
     position,
     kind,

@@ -63,7 +63,7 @@ class Selection {
   ) {
     const normalize = (keys: readonly Uint8Array[], ranges: readonly KeyRange[]) =>
       new WatchedKeys({ database: "", keys, ranges, afterVersion: 0 }, hashSeed);
-    // Copies, because views would retain the first watcher's request.
+    // Copy the bounds. They are views into the first watcher's request, and would keep all of it in memory.
     const copies = ranges.map(({ from, before }) => ({ from: from.slice(), before: before.slice() }));
     ({ hashes: this.#hashes, ranges: this.#indexedRanges } = normalize(keys, copies));
     const all = [...copies, ...keys.map((key) => ({ from: key.slice(), before: nextKey(key) }))];
@@ -125,8 +125,8 @@ export class HistoryWatches {
   }
 
   /**
-   * Serves a watch query from history if it needs that, or starts before the watch buffer and within the
-   * history.
+   * Opens a watch query. It reads from history if it uses `minRevision` or `previous`, or if it starts at a
+   * version that only history still has. Otherwise it reads from the watch buffer.
    */
   open(watch: Watch, buffer: Watches, appliedVersion: number, changed: () => void): WatchCursor {
     const history = this.#findHistory(watch.database);
@@ -134,8 +134,8 @@ export class HistoryWatches {
     const isBuffered = after >= buffer.log.compactedVersion;
     const isOnlyInHistory = after > 0 && !isBuffered && after >= (history?.trimmed.version ?? Infinity);
     if (!watch.minRevision && !watch.previous && !isOnlyInHistory) return buffer.open(watch, changed);
-    // This node may not have enabled the history yet. The client resubscribes, whereas "compacted" would end
-    // its watch.
+    // This node is behind the watch, and may not yet have applied the command that enables history. Return a
+    // closed cursor, which makes the client resubscribe. Reporting "compacted" would end its watch for good.
     if (history === undefined && after > appliedVersion) {
       const cursor = buffer.open(watch, changed);
       cursor.close();
@@ -148,12 +148,14 @@ export class HistoryWatches {
     const createSource = () => this.#createSource({ ...watch, clock: "version" });
     const isOnlyInBuffer = watch.afterVersion > 0 && isBuffered && after < (history?.trimmed.version ?? 0);
     if (!isOnlyInBuffer) return new WatchCursor(createSource(), after, changed);
-    // It resumes before the history's start, as even an idle watch does if history holds only seconds. Its
-    // first change in the watch buffer decides which of the two serves it.
+    // The watch resumes from a version that history has trimmed but the watch buffer still has. That is
+    // common if history is kept for only seconds. Start in the buffer, and let the first result there decide
+    // whether to stay or to switch to history.
     const cursor = buffer.open(watch, changed);
     cursor.reconsider = (first) => {
       const change = typeof first === "object" ? first : undefined;
-      // Revisions only grow, so `minRevision` filters nothing from here on.
+      // Stay in the buffer if the watch needs no previous values and its first change has reached
+      // `minRevision`. Revisions only grow, so no later change has to be filtered out either.
       if (
         !watch.previous && change &&
         cursor.source.readEvent(change).kv.modRevision >= (watch.minRevision ?? 0)
@@ -196,8 +198,8 @@ export class HistoryWatches {
   #createSource(spec: WatchSpec): HistorySource {
     const database = this.#databases.get(spec.database) ?? this.#addDatabase(spec.database);
     const bounds = [...spec.keys, ...spec.ranges.flatMap(({ from, before }) => [from, before])];
-    // V8 hashes a string above 16 kB by its length, so a longer id would be compared with those of all other
-    // watches.
+    // Only watches of at most two keys or one range share a selection, which keeps the id short. V8 hashes a
+    // string above 16 kB by its length alone, so long ids would collide in the map.
     const isShared = bounds.length <= 2;
     const id = isShared ? [spec.keys.length, ...bounds.map((bytes) => bytes.toBase64())].join() : "";
     const selection = database.selections.get(id) ?? new Selection(database, id, spec, this.#hashSeed);
@@ -264,7 +266,8 @@ export class HistorySource implements ChangeSource<Change> {
     const { log, trimmed } = history;
     if (cursor.position < log.readableStart) {
       if (after < trimmed[clock] && this.#minRevision <= trimmed.revision) return "compacted";
-      // After a failover thousands of watches resume, and this spares most of them a scan of the log.
+      // Skip ahead to the first change that can affect the watched keys. After a failover thousands of
+      // watches resume, and this saves most of them from scanning the log.
       const start = log.positionAfter(clock, after);
       cursor.position = Math.min(...this.#selection.ranges.map((range) => history.seek(range, start)));
     }
@@ -316,7 +319,8 @@ export class HistorySource implements ChangeSource<Change> {
     let prevKv = this.includesPrevious(change) ? parsePrevious(change) : undefined;
     if (prevKv?.modRevision === change.revision) {
       prevKv = history.get(change.key, this.findOldestNeeded(change.position));
-      // The revision's start has been trimmed.
+      // The entry is still from this same revision, so the revision's earlier changes have been trimmed and
+      // the value before it is unknown.
       if (prevKv?.modRevision === change.revision) prevKv = undefined;
     }
     return { kind: EVENT_KINDS[change.kind] ?? "set", kv: history.getWritten(change), prevKv };

@@ -80,11 +80,12 @@ export class WatchSubscription implements Subscription {
     for (let change = first, count = 1;; count++) {
       changes.u8(change.kind);
       changes.raw(change.entry);
-      if (change.kind !== SET) changes.varint(0); // no value
+      if (change.kind !== SET) changes.varint(0); // a deletion or expiry has an empty value
       changes.u8(change.encoding);
       writeRevisions(changes, change.revisions);
       const hasMore = this.cursor.advance(change);
-      // Not `peek`, which would use up a pause.
+      // Call `scan` and not `peek`. If `peek` returned "paused" here, it would reset the count of skipped
+      // changes although the caller has not yielded.
       const next = hasMore ? this.cursor.source.scan(this.cursor) : "idle";
       if (!isBuffered(next) || changes.length + next.entry.length > maxBytes) {
         return this.#finish(first.version, count, hasMore);
@@ -111,8 +112,8 @@ export class WatchSubscription implements Subscription {
     message.varint(count);
     message.raw(changes.view());
     message.u8(hasMore ? 1 : 0);
-    message.varint(0); // not compacted
-    message.varint(0); // no previous entry
+    message.varint(0); // compactedVersion: none
+    message.varint(0); // previous: an empty list
     return arena.copy(message.view());
   }
 }

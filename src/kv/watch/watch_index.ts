@@ -19,7 +19,7 @@ export class KeyFilter {
   add(hash: number): void {
     const at = hash & ((1 << FILTER_BITS) - 1);
     const count = this.#counts[at] ?? 0;
-    // Counters saturate, which can cause false positives but never false negatives.
+    // A counter that reaches FULL stays there, which can cause false positives but never false negatives.
     if (count < FULL) this.#counts[at] = count + 1;
   }
 
@@ -64,7 +64,8 @@ export class WatchIndex {
     if (known === undefined) return void this.#ranges.add(range, watcher);
     const watcherSet = withWatcher(known.value, watcher);
     if (watcherSet === known.value) return;
-    // Copy the bounds, or they would pin the first watcher's whole request after it closes.
+    // The range is now shared, so store it again with copied bounds. The original bounds are views into the
+    // first watcher's request, and would keep all of it in memory after that watcher closes.
     this.#ranges.remove(known);
     this.#ranges.add({ from: range.from.slice(), before: range.before.slice() }, watcherSet);
   }

@@ -30,7 +30,7 @@ export class WatchedKeys implements ChangeFilter {
     this.hashes = keys.map((key) => keyHash(hashSeed, key, 0, key.length));
     this.ranges = keys.length + ranges.length === 0
       ? [ALL]
-      // Drops spare capacity.
+      // `slice()` drops the array's spare capacity, to save memory per watch.
       : disjoint(ranges.filter(({ from, before }) => isBeforeEnd(from, before))).slice();
     this.afterVersion = afterVersion;
     this.#keys = keys;

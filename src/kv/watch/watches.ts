@@ -61,8 +61,9 @@ export class DatabaseChanges {
     entry: Uint8Array,
     revisions?: Uint8Array,
   ): void {
-    // Every move of a message and every renewal of its claim rewrites the payload. A few large jobs would
-    // push everybody's changes out of the buffer, so only the keys that wake consumers are recorded.
+    // In the queue database, record only the keys that wake consumers. A message's payload is rewritten on
+    // each state change and claim renewal, so a few large messages would push all other changes out of the
+    // watch buffer.
     if (this.name === QUEUE_DATABASE && !QueueKeys.isWatchable(entryKey(entry))) return;
     const position = this.#watches.log.add(kind, encoding, this.#nameBytes, hash, version, entry, revisions);
     if (this.#generation !== this.#watches.generation) this.#findIndex();
@@ -247,8 +248,8 @@ class BufferSource implements ChangeSource<Change> {
 
   scan(cursor: WatchCursor): Change | Stop {
     const { log } = this.watches;
-    // A skipped version comes from the exported cluster: the watcher may have seen writes that the backup
-    // lacks.
+    // Also fail a watch that resumes from a version that an import skipped. That version is from the source
+    // cluster, where the watcher may have seen writes that the imported backup lacks.
     const lostVersion = this.#isCompacted
       ? log.compactedVersion
       : this.watches.findGapEnd(this.watch.afterVersion);

@@ -39,8 +39,8 @@ export class GarbageFiles {
     if (left > 0) return void this.#readers.set(path, left);
     this.#readers.delete(path);
     const inodes = this.#deferred.get(path);
-    // A transfer can take minutes, during which a backup whose only snapshot has this name may have been
-    // restored.
+    // Delete the file only if it is still the same one. A reader can take minutes, and a backup may have been
+    // restored meanwhile whose only snapshot has this name.
     const isStillGarbage = inodes !== undefined && inodes === await readInodes(path);
     if (this.#deferred.delete(path) && isStillGarbage) this.#removeLater(path);
   }
@@ -66,7 +66,7 @@ export class GarbageFiles {
 
   async #drainQueue(): Promise<void> {
     for (const path of this.#paths) {
-      await Deno.remove(path).catch(() => {}); // retried at the next start
+      await Deno.remove(path).catch(() => {}); // a failed deletion is retried at the next start
       this.#paths.delete(path);
     }
   }

@@ -28,7 +28,7 @@ export class AcceptingPort implements Port {
     schedule?: Schedule,
   ): void {
     const serveConnection = (connection: Deno.TcpConn) => {
-      // The connection may have been reset already.
+      // `setNoDelay` throws if the client has already reset the connection.
       try {
         connection.setNoDelay(true);
       } catch (error) {

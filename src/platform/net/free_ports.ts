@@ -31,7 +31,8 @@ export function freePorts(host: string, count: number): number[] {
     );
   }
   const listeners: Deno.TcpListener[] = [];
-  // Starting in the lower half leaves the upper half for the search.
+  // Start in the lower half of the range. The search only goes up, so it then has at least half the range to
+  // try.
   const middle = (lowest + highest) / 2;
   let port = nextPort ?? lowest + Math.floor(Math.random() * (middle - lowest));
   if (port < lowest || port > middle) port = lowest;

@@ -89,7 +89,7 @@ export class HostNames {
     entry.lastLookupMs = this.#now();
     this.#lookupCount++;
     entry.lookup = this.#lookup(host).then((addresses) => {
-      // Keep the working address first.
+      // The first cached address is the one in use. Keep it first if the host still has it.
       const [first] = entry.addresses;
       const isKept = first !== undefined && addresses.includes(first);
       entry.addresses = isKept ? [first, ...addresses.filter((address) => address !== first)] : addresses;

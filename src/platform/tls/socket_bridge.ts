@@ -41,7 +41,7 @@ export class SocketBridge extends Duplex {
       connection.setNoDelay(true);
       connection.setKeepAlive(true);
     } catch {
-      // It has been reset already, which the first read reports.
+      // The connection has already been reset. The first read will report that.
     }
   }
 

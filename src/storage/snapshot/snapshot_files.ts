@@ -58,7 +58,8 @@ export class SnapshotFiles {
       }
     }
     if (newest !== this.#newest) return yield* this.openNewest();
-    // Not a fatal disk failure: the node's memory may hold the last copy of the state.
+    // Report the missing file as snapshot damage, not as a disk failure, which would stop the node. The
+    // node's memory may hold the last copy of the state.
     throw new SnapshotDamage(0, `${path} was removed while the node was running`);
   }
 
@@ -78,7 +79,7 @@ export class SnapshotFiles {
   *beginReceiving(info: SnapshotInfo): DiskTask<SnapshotReceiver> {
     if (this.#isReceiving) throw new Error("a snapshot is already being received");
     const { index, term } = info;
-    // Must not collide with a local snapshot in progress at the same index.
+    // Use a distinct suffix, because this node may be writing its own snapshot at the same index.
     const file = yield* AtomicFile.create(this.#settings, snapshotName(index), ".received.tmp");
     try {
       yield* file.append(encodeSnapshotHeader({ owner: this.#settings.owner, position: info }));
@@ -96,8 +97,8 @@ export class SnapshotFiles {
   }
 
   *#installWritten(info: SnapshotInfo, file: AtomicFile, retainAfter: number): DiskTask<SnapshotInfo> {
-    // A newer snapshot was received meanwhile. An equal index is allowed, because that replaces a damaged
-    // file.
+    // Discard this snapshot if a newer one was received while it was being written. One with the same index
+    // is published, because that is how a damaged snapshot file gets replaced.
     if (this.#newest !== undefined && this.#newest.index > info.index) {
       yield* file.discard();
       return this.#newest;

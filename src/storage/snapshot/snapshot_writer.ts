@@ -86,7 +86,8 @@ export class SnapshotFileWriter implements SnapshotWriter {
 
   *flush(): DiskTask {
     if (this.#buffer.length === 0) return;
-    // A blocked append may be partial, so the caller can only abort.
+    // If this append fails, for example on a full disk, part of it may have been written. The caller must
+    // then abort the snapshot, and cannot retry.
     yield* this.#file.append(this.#buffer.view());
     this.#buffer.reset();
   }

@@ -70,7 +70,7 @@ export class EntryOffsets {
     const entries: Entry[] = [];
     let next = after + 1;
     try {
-      // Select the extents first, because appends and compaction continue during the read.
+      // Iterate over a filtered copy, because appends and compaction change `#extents` during the read.
       for (
         const extent of this.#extents.filter((each) => each.lastIndex > after && each.firstIndex <= upTo)
       ) {

@@ -111,8 +111,8 @@ export class LogContent {
       return `gap in the log: expected entry ${lastIndex + 1}, got ${entry.index}`;
     }
     if (entry.index <= log.base.index) {
-      // This overwrites entries in a compacted segment. Its predecessor is unknown, so it becomes the new
-      // base.
+      // This entry overwrites one in a segment that compaction has removed. The entry before it is unknown,
+      // so restart the log with this entry as its base.
       log.reset({ index: lastIndexOf(entry), term: entry.term });
       configurations.length = 0;
       this.lastBatch?.entries.push(entry);
@@ -131,7 +131,7 @@ export class LogContent {
     log.append(entry);
     log.markDurable(log.lastIndex);
     this.lastBatch?.entries.push(entry);
-    // A copy, because a view would pin the whole read buffer.
+    // Copy the entry's data, because a view would keep the whole read buffer in memory.
     if (entry.kind === "configuration") {
       configurations.push({
         index: entry.index,

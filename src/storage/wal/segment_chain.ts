@@ -54,7 +54,8 @@ export function findChain(
       const path = `${directory}/${segmentName(previousSequence)}`;
       segments = [];
       file = files.findLast((lower) => lower.sequence < previousSequence);
-      // Compaction removes the oldest segments, so the lost file may be the snapshot.
+      // If no older segment exists either, compaction may have removed them all. The file that was really
+      // lost is then the snapshot, so mention that too.
       const orSnapshot = file === undefined
         ? ` (or a snapshot at entry ${header.firstIndex - 1} or later)`
         : "";

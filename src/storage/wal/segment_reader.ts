@@ -125,7 +125,8 @@ export class SegmentReader {
   next(): RawRecord | undefined {
     const offset = this.#offset;
     if (this.isAtEnd) {
-      // An empty segment is valid if a repair invalidated all of its records.
+      // Only the last segment must have its first record. An earlier one may count as empty, because after a
+      // repair the next segment's header can declare all of its records invalid.
       const isTruncated = this.#validBytes === undefined && this.#expectsHardState();
       return isTruncated ? this.#damaged("the segment's first record is missing") : undefined;
     }
@@ -170,7 +171,8 @@ export class SegmentReader {
    */
   #load(from: number, to: number): number {
     if (from < this.#base || Math.min(to, this.#sizeBytes) > this.#base + this.#bytes.length) {
-      // Including the next header avoids reading the start of each large record twice.
+      // Also load the next record's header. Otherwise the start of each large record would be read twice:
+      // once for its header, and again with its body.
       const wantedBytes = Math.max(WINDOW_BYTES, to - from + RECORD_HEADER_BYTES);
       this.#bytes = new Uint8Array(Math.max(0, Math.min(wantedBytes, this.#sizeBytes - from)));
       this.#view = new DataView(this.#bytes.buffer);
@@ -255,8 +257,8 @@ export class SegmentReader {
         problem: `the sector at byte ${missing} of the ${what} at byte ${offset} is missing`,
       };
     }
-    // A write into preallocated space can be interrupted inside a sector, and leaves no end of file to show
-    // it.
+    // The record runs into the zeros that were preallocated at the end of the file, so treat it as torn. A
+    // write there can stop in the middle of a sector, and the file's size does not show that.
     if (partEnd > this.endBytes && partEnd < this.#sizeBytes) {
       return { kind: "torn", problem: `the ${what} at byte ${offset} ends in unused space` };
     }

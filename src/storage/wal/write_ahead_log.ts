@@ -239,7 +239,8 @@ export class WriteAheadLog {
    */
   *resume(): DiskTask<boolean> {
     const file = this.#current?.file;
-    // Unused space may be part of a failed fsync too. Releasing it first makes room for the copy.
+    // Remove the preallocated space after the last record: if an fsync failed, it may never have reached the
+    // disk. Doing this first also frees space for the new segment that the last batch may be copied to.
     if (file !== undefined && file.sizeBytes > this.#endBytes) {
       yield* this.#settings.guard.attempt(this.#truncateToEnd(file));
     }
@@ -290,7 +291,8 @@ export class WriteAheadLog {
     this.#syncedBytes = 0;
     this.#last = position;
     this.#mustRotate = true;
-    // A rejoining node must wait for its new hard state; see `rotateIfRequired`.
+    // A node that is rejoining after data loss starts no segment yet. Its next segment must be published
+    // together with its new hard state; see `rotateIfRequired`.
     if (!this.#mustRejoin) yield* this.#tryStartSegment();
   }
 
@@ -331,8 +333,8 @@ export class WriteAheadLog {
 
   #onSynced(): void {
     this.#syncedBytes = this.#endBytes;
-    // An fsync proves nothing about a recovered batch, whose pages an earlier, failed one may have marked
-    // clean.
+    // Don't advance the durable position while the log ends in a batch that was recovered at startup. If an
+    // fsync failed before the restart, Linux marked that batch's pages as clean, and this fsync skipped them.
     if (this.#lastBatch !== undefined) return;
     this.#durable = { segment: this.#requireSegment().sequence, offset: this.#endBytes, crc: this.#crc };
   }
@@ -342,14 +344,15 @@ export class WriteAheadLog {
     return { commitIndex: Math.min(this.#commitIndex, this.#last.index), writtenMs };
   }
 
-  /** The size of the next step, if it is due. */
+  /** How many zero bytes to add to the active segment now; 0 if none are due. */
   #preallocationBytes(): number {
     if (this.#current === undefined || this.#mustRotate) return 0;
     const { segmentBytes } = this.#settings;
     const { sizeBytes } = this.#current.file;
     const doubledBytes = Math.max(this.#endBytes, MIN_PREALLOCATION_BYTES);
     const stepBytes = Math.min(doubledBytes, MAX_PREALLOCATION_BYTES, Math.floor(segmentBytes / 4));
-    // Writing large commits twice would cost more than the flushes that it saves.
+    // Don't preallocate if enough space is left, or if the last commit was large. Preallocation writes each
+    // byte twice (zeros, then data), which for large commits costs more than the disk flush that it saves.
     if (sizeBytes - this.#endBytes > stepBytes / 2 || this.#commitBytes > MAX_PREALLOCATION_BYTES / 8) {
       return 0;
     }
@@ -369,7 +372,8 @@ export class WriteAheadLog {
       crc = this.#format.writeEntry(writer, this.#nextPosition(crc), entry);
     }
     yield* this.#write();
-    // Update the index only after the write, because a blocked write overwrites no entries.
+    // Record the entries' offsets only after the write has succeeded. If it fails on a full disk, the old
+    // entries at these indexes are still the valid ones.
     this.#index(entries, offsets);
     this.#crc = crc;
     this.#hardState = hardState ?? this.#hardState;
@@ -413,8 +417,8 @@ export class WriteAheadLog {
       yield* io(file, "truncate", this.#endBytes);
     } catch (error) {
       if (!(error instanceof FileSystemError && isShortage(error.code))) throw error;
-      // On a copy-on-write file system, even this needs space. The next segment's header can end this one
-      // instead.
+      // On a copy-on-write file system, even truncating needs free space. Continue in a new segment instead,
+      // whose header records where this one ends.
       this.#mustRotate = true;
     }
     // The truncation must be durable before the range is rewritten, or a crash could mix old and new bytes.
@@ -459,7 +463,8 @@ export class WriteAheadLog {
       previousCrc,
     }));
     const format = new RecordFormat(owner.directoryId, sequence);
-    // Every record counts as synced, because the file is published only after its fsync.
+    // Each record states that all bytes before it are synced. That will be true, because the file gets its
+    // final name only after its fsync.
     const after = (crc: number) => ({
       fileOffset: writer.length,
       syncedBytes: writer.length,
@@ -491,10 +496,12 @@ export class WriteAheadLog {
     this.#mustRotate = false;
     this.#mustRejoin = false;
     this.#onSynced();
-    // Without its last segment, a log would look like a complete, older one.
+    // Record the new segment in the lock file, so that its loss can be detected. Without its last segment, a
+    // log would look like a complete, older one.
     yield* guard.attempt(this.#settings.lock.record(this.#durable));
     for (const path of this.#obsolete.splice(0)) {
-      // A snapshot's name may be reused soon, so its removal cannot be deferred.
+      // Only segments may be deleted later in the background (`isGarbage`). Delete a snapshot now, because a
+      // new snapshot may soon get the same name.
       const isGarbage = segmentSequence(path.slice(path.lastIndexOf("/") + 1)) !== undefined;
       yield* guard.removeIfPossible(fileSystem, path, { isGarbage });
     }
