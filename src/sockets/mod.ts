@@ -12,7 +12,15 @@ import type { TLSSocket } from "node:tls";
 /** Twice the largest handshake message that Deno accepts. An application data record is at most 17 KiB. */
 const MAX_BYTES_WITHOUT_DATA = 128 * 1024;
 
-export const CLOSED = "the connection was closed";
+/** For a socket that closed, without an error of its own, before it was ready for use. */
+function createClosedError(): Error {
+  return Object.assign(new Error("the connection was closed"), { isClosed: true });
+}
+
+/** Whether `waitUntilOpen` or `startTls` failed only because the socket closed. */
+export function isClosedError(error: Error): boolean {
+  return "isClosed" in error;
+}
 
 interface SocketHandle {
   readonly _nativeTcpHandle?: { readStart?(): void; readStop?(): void };
@@ -75,7 +83,7 @@ export function waitUntilOpen(socket: Socket, signal: AbortSignal): Promise<void
     // Keep this listener: an unhandled "error" event kills the process. Reads and writes detect errors
     // separately.
     socket.on("error", reject);
-    socket.once("close", () => reject(new Error(CLOSED)));
+    socket.once("close", () => reject(createClosedError()));
     if (signal.aborted) abort();
   }).finally(() => signal.removeEventListener("abort", abort));
 }
@@ -95,7 +103,7 @@ export async function startTls(tcp: Socket, signal: AbortSignal, wrap: () => TLS
     hideTlsChain(socket);
     limitTlsIntake(socket);
     await waitUntilOpen(socket, signal);
-    if (socket.destroyed) throw new Error(CLOSED); // the certificate is no longer available
+    if (socket.destroyed) throw createClosedError(); // the certificate is no longer available
     return socket;
   } catch (error) {
     tcp.destroy();
