@@ -91,7 +91,7 @@ function coversRequest(identity: Identity, request: ClientRequest, isKeyValueSto
     case "ChangeMembersRequest":
     case "TransferRequest":
     case "ConsoleRequest":
-      return true; // these name no keys
+      return true; // these requests access no keys, so scopes do not restrict them
   }
 }
 

@@ -239,7 +239,8 @@ export class Connection implements StreamHandler {
   };
 
   /**
-   * Input that waits for this node is no incomplete frame, so the node's own delay triggers no frame timeout.
+   * Only an incomplete frame starts the frame timeout. Input that this node has not processed yet does not,
+   * so that the node's own delay cannot time a client out.
    */
   recordRead(completedFrame: boolean, pendingBytes: number): void {
     const deltaBytes = pendingBytes - (this.incomplete?.bytes ?? 0);
@@ -300,7 +301,8 @@ export class Connection implements StreamHandler {
   onWritten(bytesLeft: number): void {
     this.outputAccount.stalledMs = 0;
     if (bytesLeft > 0 || this.#currentWrite === undefined) return;
-    this.lastContactMs = this.host.timers.now(); // the client was waiting for this write
+    // Restart the idle timeout: a client that was waiting for this write was not idle.
+    this.lastContactMs = this.host.timers.now();
     this.host.writeBuffers.release(this.#currentWrite);
     this.#currentWrite = undefined;
     this.wake();
@@ -336,7 +338,8 @@ export class Connection implements StreamHandler {
     const { lastWriteMs } = this;
     this.#session.ping();
     this.flush();
-    // A ping is no response, and must not protect an idle connection from eviction.
+    // Restore the time of the last write. A recent write protects a connection from eviction, and a ping must
+    // not.
     this.lastWriteMs = lastWriteMs;
   }
 
@@ -366,7 +369,8 @@ export class Connection implements StreamHandler {
     this.host.onClose(this);
     this.session = FINISHED;
     this.host.readBuffers.release(this.#inputs);
-    // Don't return these to the pool: the OS may still be reading the write in flight.
+    // Free the write buffers instead of returning them to the pool: the OS may still be reading the write in
+    // flight.
     for (const writer of [this.#nextWrite, this.#currentWrite]) if (writer !== undefined) free(writer);
     this.#nextWrite = this.#currentWrite = undefined;
     this.chargeOutput();

@@ -228,14 +228,15 @@ export class ConnectionTable {
   shedConnections(): void {
     const size = this.#connections.size;
     const nowMs = this.#options.timers.now();
-    // Several ports can fail simultaneously. Shedding for each would evict every client.
+    // Shed at most once per cooldown. Several ports can run out of descriptors at the same time, and shedding
+    // for each would evict every client.
     if (size <= RESERVED_DESCRIPTORS || nowMs < (this.#shortage?.sinceMs ?? -Infinity) + SHED_COOLDOWN_MS) {
       return;
     }
     this.#shortage = { maxConnections: size - RESERVED_DESCRIPTORS, sinceMs: nowMs };
     const idle = [...this.#connections].filter((connection) => !connection.session.hasPendingResponses);
-    // Evict authenticated clients last: a watcher is always idler than the flood that used up the
-    // descriptors.
+    // Evict authenticated clients last. By idle time alone, a quiet watcher would be evicted before the flood
+    // of new connections that used up the descriptors.
     const priority = (connection: Connection) => Number(!this.#new.has(connection));
     idle.sort((a, b) => priority(a) - priority(b) || a.lastContactMs - b.lastContactMs);
     for (const connection of idle.slice(0, RESERVED_DESCRIPTORS)) {
@@ -311,7 +312,8 @@ export class ConnectionTable {
   sweep(): void {
     this.#cancelSweep?.();
     const nowMs = this.#options.timers.now();
-    // A connection that goes idle after this sweep cannot expire before the shortest timeout.
+    // Sweep again within the frame timeout. It is the shortest timeout, so none that starts after this sweep
+    // can expire sooner.
     let waitMs = this.#options.frameTimeoutMs;
     for (const connection of [...this.#connections]) {
       const timeout = this.#nextTimeout(connection, nowMs);
@@ -374,7 +376,8 @@ export class ConnectionTable {
     const isServed = firstFrameTimeoutMs ? hasCompletedFrame : !this.#new.has(connection);
     const remainingMs = lastContactMs + (isServed ? idleTimeoutMs : firstFrameTimeoutMs ?? frameTimeoutMs) -
       nowMs;
-    // A pause after a request is normal, as at a prompt. The client reconnects for its next one.
+    // Omit `detail`, so that no warning is logged. It is normal for a client to idle after a request, for
+    // example at a prompt, and it reconnects for its next request.
     if (isServed) return { kind: "idle", remainingMs };
     return { kind: "idle", remainingMs, detail: `idle for ${Math.round((nowMs - lastContactMs) / 1000)} s` };
   }

@@ -35,7 +35,8 @@ const RESPONSES: Partial<Record<NonNullable<PackraftError["detected"]>, readonly
   http2: [
     Uint8Array.from(encodeFrame(4, 0, 0, [])), // SETTINGS
     Uint8Array.from([
-      // HEADERS with END_HEADERS. Go's gRPC clients show an unexpected content type, but not always the body.
+      // HEADERS with END_HEADERS. The hint is repeated in the content type, because Go's gRPC clients show an
+      // unexpected content type in their error, but not always the body.
       ...encodeFrame(1, 4, 1, [
         ...encodeField(":status", "400"),
         ...encodeField("content-type", `text/plain; error="${USE_HTTP_PORT}"`),

@@ -39,13 +39,15 @@ export async function claimMessage(
       if (count === 0) await waitForMessage(store, queue.createWatch(consumer, version), signal);
       else if (!ended.aborted) return version;
       else {
-        // The worker has gone, and a lapse would count against the message.
+        // The worker has disconnected, so put the message back. Letting the claim expire would count against
+        // the message, as if it had crashed its worker.
         for (const { id } of await queue.readClaimed(version)) {
           await queue.update({ action: "releaseToFront", id, claim: version, error: "" });
         }
       }
     } while (!signal.aborted);
-    // The listing would outlast the poll and delay a job. Not awaited, since the node may be shutting down.
+    // If the poll was cancelled, remove this consumer from the queue's list of idle consumers. Otherwise a
+    // new message could be held up waiting for it. Not awaited, since the node may be shutting down.
     if (ended.aborted && idleVersion > 0) queue.consume({ consumer, idleVersion }).catch(() => {});
   } finally {
     cancelTimer();

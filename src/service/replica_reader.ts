@@ -108,7 +108,8 @@ export class ReplicaReader {
       const limits = { deadlineMs: startMs + timeoutMs, signal };
       const version = Math.max(this.#acknowledgedVersions.etcd, this.#acknowledgedVersions[keyspace]);
       const usesLocal = () => orLocal === true && backend.view.isCutOff && backend.view.isStateComplete;
-      // A rejoining node may have lost data.
+      // Whether the read can finish without confirming a quorum. Even a stale read must wait while this node
+      // is rejoining, because the node may have lost data.
       const isReady = () =>
         backend.cannotServe || usesLocal() ||
         (stale === true && this.version >= version && backend.view.role !== "rejoining");

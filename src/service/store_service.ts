@@ -205,12 +205,14 @@ export class StoreService extends StoreCalls {
         if (outcome.type === "SubmitResponse") return resolve(outcome);
         const isEvicted = outcome.code === "staleSequence" && requestId === undefined;
         if (isEvicted && window === this.#window) this.#window = this.#createWindow();
-        // The cluster forgot an idle session. The write cannot have been applied, so it starts the next one.
+        // The cluster has evicted this idle deduplication session. If no attempt can have been applied,
+        // resend the write once, in a new session.
         if (isEvicted && !isInDoubt && !isResent) resolve(this.#write(command, deadlineMs, options, true));
         else reject(toClientError(outcome, isInDoubt));
       };
       const start = ({ clientId, sequence, acknowledgedUpTo }: WriteSession) => {
-        // A write that was queued here during an election has waited for a leader too.
+        // Drop a delayed write if its client may have disconnected. It counts as delayed if it is a resend,
+        // or if the leader or term changed while it was queued.
         const isLate = isResent || backend.view.leader !== leader || backend.view.currentTerm !== currentTerm;
         if (signal.aborted || platform.now() >= deadlineMs || (isLate && mayHaveLeft(presence))) {
           window.finish(sequence, false, sizeBytes);

@@ -122,7 +122,8 @@ function defineWaitingMethod<Input extends DescMessage, Output extends DescMessa
       for await (const each of stream.readRequests()) message ??= each;
       if (stream.isEnded) return;
       const { name, value } = (message ?? {}) as Partial<pb.CampaignRequest>;
-      // The name is also in the waiter's key, its queue's bounds and its cursor.
+      // Charge the name's length several times over, because the waiter's key, the bounds of its key range
+      // and its watch cursor all hold copies of the name.
       if (!stream.tryCharge(0, WAITER_BYTES + 8 * (name?.length ?? 0) + (value?.length ?? 0))) {
         throw etcdError("overloaded");
       }

@@ -50,8 +50,8 @@ const ETCD_ERRORS = {
   forbidden: ["PermissionDenied", "permission denied"],
   notLeaseOwner: ["PermissionDenied", "permission denied"],
   noLeader: ["Unavailable", "no leader"],
-  // grpc-go's text for a call that was never sent. After any other, etcd's client does not retry a Txn
-  // elsewhere.
+  // This is grpc-go's message for a call that was never sent. It must match exactly: with any other message,
+  // etcd's client does not retry a Txn on another node.
   cannotServe: ["Unavailable", "there is no connection available", ""],
   clientClosed: ["Unavailable", "server stopped"],
   timeout: ["Unavailable", "request timed out"],
@@ -87,7 +87,7 @@ export function etcdError(reason: EtcdReason): GrpcError {
 
 export function toGrpcError(error: unknown): GrpcError {
   if (error instanceof GrpcError) return error;
-  // A timeout is how etcd reports an unknown outcome.
+  // If the request may have taken effect, report a timeout, which is etcd's error for an unknown outcome.
   if (error instanceof ClientError && error.mayHaveTakenEffect) return etcdError("timeout");
   if (!(error instanceof ClientError || error instanceof HttpError)) {
     return new GrpcError("Internal", `${error}`);

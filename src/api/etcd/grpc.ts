@@ -74,7 +74,8 @@ export const GRPC: Protocol = {
     return sizeBytes;
   },
   pad(sizeBytes) {
-    // A field that no response has, with a length of five bytes. Any entry is longer than that.
+    // Pad with a protobuf field number that no response uses, so that clients skip it. Its tag and five-byte
+    // length take 6 bytes. `sizeBytes` is never less, because it covers at least one key-value entry.
     const length = sizeBytes - 6;
     const digits = [0, 7, 14, 21].map((shift) => length >>> shift & 0x7f | 0x80);
     const parts = [Uint8Array.of(PADDING_FIELD << 3 | WireType.LengthDelimited, ...digits, length >>> 28)];
@@ -108,9 +109,10 @@ function formatStatus({ code, message }: GrpcError): Fields {
   };
 }
 
-// The library cannot embed encoded items, and copies a value once per level of nesting. This encoder knows
-// only the types in etcd.proto. A length precedes its message, so the first pass lists the varints and byte
-// strings to write.
+// A custom protobuf encoder, for the types in etcd.proto only. The protobuf library cannot embed items that
+// are already encoded, and copies a value once per level of nesting. A message's length precedes its content,
+// so encoding takes two passes: the `add` functions list the varints and byte strings in `tokens`, and
+// `writeTokens` writes them.
 const tokens: (number | Uint8Array | Encoded | Deferred)[] = [];
 let tokenCount = 0;
 
@@ -155,7 +157,7 @@ function addVarint(value: number, at = tokenCount++): number {
 function writeTokens(writer: ByteWriter): void {
   for (let at = 0; at < tokenCount; at++) {
     const token = tokens[at]!;
-    tokens[at] = 0; // so that it retains no bytes
+    tokens[at] = 0; // so that the reused array does not keep byte strings alive
     if (typeof token === "number") writer.varint(token);
     else if (token instanceof Uint8Array) writer.raw(token);
     else OUTPUT.append(token instanceof Encoded ? token.bytes : token);

@@ -92,22 +92,26 @@ function findEnd(bytes: Uint8Array): number | undefined {
 }
 
 function revive(schema: DescMessage, name: string, value: unknown, context?: { source?: string }): unknown {
-  // A name is text in Authenticate, and bytes elsewhere.
+  // Prefer the request's own schema, because a field name can have two types: "name" is a string in
+  // Authenticate, and bytes in other messages.
   const field = Object.hasOwn(schema.field, name) ? schema.field[name] : FIELDS_BY_NAME.get(name);
-  // When it ignores unknown fields, the library would read a misspelled comparison as the default one.
+  // Reject unknown enum names. The protobuf library is set to ignore unknown fields, so it would silently
+  // read a misspelled comparison as the default one.
   const names = field?.enum?.values.map(({ name }) => name);
   if (names && [value].flat().some((item) => typeof item === "string" && !names.includes(item))) {
     throw new Error(`${name} must be one of ${names.join(", ")}`);
   }
-  // Unlike etcd, the library accepts missing padding, so it would decode most unencoded words to garbage.
+  // Require base64 padding, as etcd does. The protobuf library does not, so it would decode most words that
+  // the user forgot to encode into garbage.
   if (field?.scalar === ScalarType.BYTES && typeof value === "string") {
-    const isWrapped = value.includes("\n"); // as base64(1) does
+    const isWrapped = value.includes("\n"); // the `base64` command wraps long lines
     if (!isWrapped && value.length % 4 !== 0) throw new Error(`${name} must be base64 with padding`);
   }
   if (field?.scalar !== ScalarType.INT64 && field?.scalar !== ScalarType.UINT64) return value;
   const source = context?.source ?? "";
   if (source.length > MAX_NUMBER_LENGTH) throw new Error(`${name} must be a 64-bit integer`);
-  // Some clients send lease ids as numbers, which a double would round.
+  // Use the source text of a large integer. Some clients send 64-bit lease ids as JSON numbers, which parsing
+  // rounds.
   return typeof value === "number" && !Number.isSafeInteger(value) ? source : value;
 }
 
@@ -143,7 +147,7 @@ function appendItems(text: string, field: DescField, items: readonly unknown[]):
       write(text);
       text = "";
       if (item instanceof Deferred) OUTPUT.append(item);
-      else OUTPUT.append(at > 0 ? item.bytes : item.bytes.subarray(1)); // it starts with a comma
+      else OUTPUT.append(at > 0 ? item.bytes : item.bytes.subarray(1)); // the first item drops its comma
       continue;
     }
     if (at > 0) text += ",";

@@ -48,14 +48,15 @@ export const KV_METHODS = [
     input: pb.RangeRequestSchema,
     output: pb.RangeResponseSchema,
     readOnly: true,
-    role: "monitor", // the handler rejects a monitor
+    // The real requirement is "read". The handler checks that itself, so that it can confirm a quorum first.
+    role: "monitor",
     async handle(request, { caller, etcd, member }, options) {
       try {
         requireRole(caller, "read");
         return toRangeResponse(await etcd.range(parseRange(request), options), member);
       } catch (error) {
-        // `etcdctl endpoint health` reads a key and takes "permission denied" for healthy. Only a node that
-        // can reach a quorum may therefore deny a linearizable read.
+        // Confirm a quorum before denying a linearizable read. `etcdctl endpoint health` reads a key, and
+        // treats "permission denied" as proof that the node is healthy.
         const isDenied = toGrpcError(error).status === "PermissionDenied";
         if (isDenied && !request.serializable) await member.confirmQuorum(options.timeoutMs);
         throw error;

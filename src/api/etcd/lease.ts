@@ -43,14 +43,16 @@ export const LEASE_METHODS = [
     input: pb.LeaseIdSchema,
     output: pb.LeaseResponseSchema,
     async serve(stream, { etcd, member }) {
-      // Renewals are logged, so they run concurrently to share an fsync. Their responses stay in order.
+      // Each renewal is written to the Raft log, so renewals run concurrently to share an fsync. This queue
+      // keeps their responses in request order.
       const pending: { readonly chargedBytes: number; response?: Init }[] = [];
       stream.take = () => {
         const response = pending[0]?.response;
         return response && { responses: [response], chargedBytes: pending.shift()!.chargedBytes };
       };
       for await (const { ID } of stream.readRequests()) {
-        // Leases must not expire for lack of memory, so renewals then continue one at a time.
+        // If no memory is available, process renewals one at a time instead of rejecting them, which would
+        // let leases expire.
         const isCharged = stream.tryCharge(RENEWAL_BYTES);
         const renewal: typeof pending[number] = { chargedBytes: isCharged ? RENEWAL_BYTES : 0 };
         pending.push(renewal);

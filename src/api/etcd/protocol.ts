@@ -124,7 +124,7 @@ export function decodeRequest<Schema extends DescMessage>(
     return protocol.decode(schema, bytes);
   } catch (error) {
     if (error instanceof GrpcError) throw error;
-    // A syntax error quotes the text around it, which may be a password.
+    // Hide the message of a JSON syntax error: it quotes the surrounding text, which may contain a password.
     const problem = error instanceof SyntaxError ? "malformed JSON" : (error as Error).message;
     throw new GrpcError("InvalidArgument", `invalid ${schema.name}: ${problem}`);
   }

@@ -89,13 +89,16 @@ export class MessageStream<Input extends DescMessage> {
   async respond(): Promise<HttpResponse> {
     const { protocol } = this.#options;
     if (protocol !== GRPC) {
-      // Patroni takes a failed renewal with status 200 for an expired lease.
+      // Wait for the first message before choosing the HTTP status, so that a failure gets an error status.
+      // Patroni treats a failed lease renewal with status 200 as an expired lease.
       await this.#fill();
       if (this.#failure !== undefined) return protocol.reject(this.#failure, !this.#options.isUnary);
     }
-    // Not a generator, which would retain the previous chunk while it waits.
+    // A hand-written iterator, because a generator would retain the previous chunk while it waits for the
+    // next.
     const body = { [Symbol.asyncIterator]: () => ({ next: () => this.#nextChunk() }) };
-    // A single lease renewal is a write, which gets its response after a half-close too.
+    // A finite response is still sent after the client half-closes the connection. A single lease renewal
+    // over JSON needs that, like any other write.
     const isFinite = protocol !== GRPC && !this.#options.isWatch && this.request.isFullyRead === true;
     return {
       status: 200,
@@ -113,14 +116,16 @@ export class MessageStream<Input extends DescMessage> {
     const decodeNext = () => {
       const end = protocol.findEnd(unread.subarray(0, MAX_REQUEST_BYTES));
       if (end === undefined) return undefined;
-      const bytes = unread.slice(0, end); // a watch's keys must not retain the whole chunk
+      // Copy the message. A watch keeps its decoded keys, which would otherwise keep the whole chunk alive.
+      const bytes = unread.slice(0, end);
       unread = unread.subarray(end);
       return decodeRequest(protocol, input, bytes);
     };
     for (let chunk = await request.read(); chunk !== undefined; chunk = await request.read()) {
       account.charge(chunk.length);
       unread = concat([unread, chunk]);
-      chunk = undefined; // an idle stream would retain its arena block
+      // Drop the reference, or an idle stream would keep alive the shared buffer that the chunk is part of.
+      chunk = undefined;
       const receivedBytes = unread.length;
       while (unread.length > 0) {
         const message = await runStep(request.connection, "request", decodeNext);
@@ -132,7 +137,8 @@ export class MessageStream<Input extends DescMessage> {
       unread = unread.slice();
       account.charge(unread.length - receivedBytes);
     }
-    // Only JSON's trailing white space is valid here.
+    // The input has ended. Decoding the leftover bytes throws, unless they are white space after a JSON
+    // message.
     if (unread.length > 0) decodeRequest(protocol, input, unread);
   }
 
@@ -183,7 +189,8 @@ export class MessageStream<Input extends DescMessage> {
   readonly #takeSome = (): void => {
     const { protocol, output } = this.#options;
     const responses: Init[] = [];
-    // Some JSON clients expect one message per chunk.
+    // Batch gRPC messages up to WRITE_BYTES. For JSON, a budget of 1 byte yields one message per HTTP chunk,
+    // which some clients expect.
     for (let leftBytes = protocol === GRPC ? WRITE_BYTES : 1; leftBytes > 0 && !this.#isEnded;) {
       const outgoing = this.take();
       this.#isAwake = outgoing !== undefined;
@@ -224,13 +231,14 @@ export class MessageStream<Input extends DescMessage> {
   }
 
   /**
-   * A failure truncates the message, so that no client takes it for a whole revision. They resume on a new
-   * stream.
+   * A failure truncates the message, so that no client mistakes it for a whole revision. Clients then resume
+   * on a new stream.
    */
   async #readDeferred(items: Deferred): Promise<Uint8Array | undefined> {
     try {
       if (!this.#isReserved && items.bufferBytes > FREE_BYTES) {
-        // The earlier responses have been sent. If they stayed charged, this wait would count as a stall.
+        // Release the memory of the responses already sent before waiting for more. A stream that holds
+        // memory and makes no progress can be evicted as a slow reader.
         this.#releaseSent();
         await this.output.acquireEvents(items.bufferBytes).catch(() => Promise.reject(etcdError("timeout")));
         this.#isReserved = true;

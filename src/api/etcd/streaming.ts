@@ -91,7 +91,8 @@ export class StreamedResponse implements HttpResponse {
     const deferred = pieces.filter((piece) => piece instanceof Deferred);
     const sizeBytes = deferred.reduce((sum, { heldBytes }) => sum + heldBytes, length) +
       Math.max(...deferred.map(({ bufferBytes }) => bufferBytes));
-    // Small responses bypass the pool because the transport charges them, but it charges no stream.
+    // Always report a size above the small-response limit, so that the response pool is charged. The pool
+    // leaves small responses to the HTTP transport, which does not account for streamed bodies.
     this.length = Math.max(sizeBytes, SMALL_RESPONSE_BYTES + 1);
   }
 

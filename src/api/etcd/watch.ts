@@ -46,7 +46,8 @@ export const WATCH = defineMethod({
     const reject = (error: unknown) => {
       if (isRejection(error, "emptyRange")) return session.reject("mvcc: watcher range is empty");
       const { status, message } = stream.report(error);
-      // Clients reconnect after a failed stream, but do not retry a rejected watch.
+      // For a temporary error, fail the whole stream instead of rejecting this watch. Clients reconnect after
+      // a failed stream, but never retry a rejected watch.
       if (status === "Unavailable") throw error;
       return session.reject(`rpc error: code = ${status} desc = ${message}`);
     };
@@ -80,7 +81,8 @@ function toEvent({ kind, kv, prevKv }: RevisionEvent): Init {
 
 function encodeEvent(protocol: Protocol, event: RevisionEvent): Encoded {
   const { bytes } = protocol.encodeItems(EVENTS, [toEvent(event)]);
-  // A cached event must not retain an arena block.
+  // If the bytes are a view of a larger shared buffer, copy them. The cached event would keep that buffer
+  // alive.
   return new Encoded(bytes.length < bytes.buffer.byteLength ? bytes.slice() : bytes);
 }
 

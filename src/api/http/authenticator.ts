@@ -92,14 +92,15 @@ export function isFromProxy(headers: AuthRequest["headers"]): boolean {
  * a page cannot see a response, but its timing reveals which keys exist.
  */
 export function mayBeForged(header: (name: string) => string | undefined): boolean {
-  // Across origins these need a CORS preflight, which nodes never approve.
+  // A cross-origin page can set these headers only after a CORS preflight, which nodes never approve.
   if (header("x-requested-with") === "drafty" || parseBearerToken(header("authorization") ?? null)) {
     return false;
   }
   const site = header("sec-fetch-site");
   if (site !== undefined) return site !== "same-origin" && site !== "none";
-  // On plain HTTP to hosts other than localhost, a browser's GET has neither Sec-Fetch-Site nor Origin. It
-  // still has the User-Agent, which a page cannot change without a preflight.
+  // Without Sec-Fetch-Site, distrust every request from a browser. On plain HTTP to hosts other than
+  // localhost, a browser's GET has no Origin either, so also check the User-Agent, which a page cannot change
+  // without a preflight.
   return header("origin") !== undefined || header("user-agent")?.startsWith("Mozilla/") === true;
 }
 

@@ -44,7 +44,7 @@ export class ClusterClients {
       abandoned.abort(new OutcomeUnknownError("the change was not retried, because its client hung up"));
     };
     presence.onHangUp(stopIfGone);
-    // A client of its own, so that the retries are those of this change.
+    // Use a dedicated client, so that `onRetry` fires only for the retries of this change.
     using client = new RpcClient(this.getOptions(credentials), {
       onRetry: (isRedirect) => {
         isRetrying ||= !isRedirect;

@@ -145,7 +145,8 @@ export class JsonApi implements Gateway {
     const { output, caller: { streams } } = request;
     const read = (build: () => Reply | Promise<Reply>) =>
       output.build(build, ({ body }) => body.length).then(toResponse);
-    // The keys are also in the parsed parameters, the cursor and the index.
+    // The memory that a stream or long poll retains. The URL counts four times, because its keys are copied
+    // into the parsed parameters, the watch cursor and the index of watches.
     const retainedBytes = STREAM_STATE_BYTES + bodyBytes + 4 * (http.path.length + http.query.length);
     if ("open" in operation) {
       const events = await operation.open(request);

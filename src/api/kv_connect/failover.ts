@@ -51,7 +51,8 @@ export class Failover {
   /** Resolves to undefined if failover does not apply to this metadata request. */
   async assign(request: AuthRequest, connection: object): Promise<Assignment | undefined> {
     const { kvFailover, tls } = this.#options.config;
-    // During a migration to TLS, another node may switch to HTTPS at any time.
+    // No failover while TLS is optional (during a migration): another node may switch to HTTPS at any time,
+    // which would break the URL given to the client.
     if (kvFailover === "never" || tls?.optional === true || !isBuiltInClient(request)) return undefined;
     if (this.#peerUrls.length === 0 || (kvFailover === "auto" && !this.#isDirect(request))) return undefined;
     await this.#throttle(connection);

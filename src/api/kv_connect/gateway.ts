@@ -96,7 +96,8 @@ export class KvConnectGateway implements Gateway {
   #authenticate(request: HttpRequest): HttpCaller {
     const { authenticator } = this.#options;
     const caller = this.#resources.callers.find(request);
-    // Required even with authentication off, as CSRF protection: the header forces a CORS preflight.
+    // A bearer token is required even with authentication off, as CSRF protection: the Authorization header
+    // forces a CORS preflight.
     const token = parseBearerToken(request.headers.get("authorization"));
     if (caller !== undefined && token !== undefined) return caller;
     if (!authenticator.access.isOpen) {
@@ -193,7 +194,7 @@ export class KvConnectGateway implements Gateway {
     if (!DATA_VERSIONS.includes(version)) {
       throw badRequest(`x-denokv-version must be 2 or 3, got ${JSON.stringify(version.slice(0, 20))}`);
     }
-    // A 401 makes Deno refetch the metadata and retry once.
+    // Report a wrong database id as 401, which makes Deno refetch the metadata and retry once.
     if (headers.get("x-denokv-database-id") !== this.#options.databaseId) {
       throw new HttpError(
         "unauthenticated",

@@ -77,7 +77,8 @@ export function checkWrite(write: WriteMessage): WriteMessage {
   let valueBytes = 0;
   for (const { key, value, mutationType } of mutations) {
     checkKey(key);
-    if (mutationType === MutationType.M_DELETE) continue; // Deno does not count their keys
+    // Like Deno, leave the keys of deletes out of the size totals.
+    if (mutationType === MutationType.M_DELETE) continue;
     const length = value?.data.length ?? 0;
     if (length > MAX_VALUE_BYTES) throw badRequest(`Value too large (max ${MAX_VALUE_BYTES} bytes)`);
     keyBytes += key.length;

@@ -218,7 +218,7 @@ function decodeList<Schema extends DescMessage>(
 }
 
 function decodeElement<Schema extends DescMessage>(schema: Schema, bytes: Uint8Array): MessageShape<Schema> {
-  // A field takes at least two bytes.
+  // A field takes at least two bytes, so a short message cannot exceed the limit and needs no counting.
   if (bytes.length > 2 * MAX_FIELDS && countFields(schema, bytes, MAX_FIELDS) > MAX_FIELDS) {
     throw new Error(`too many fields and list items in one ${schema.name} (max ${MAX_FIELDS})`);
   }

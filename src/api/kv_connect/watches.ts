@@ -68,7 +68,8 @@ export class Watches {
     request.onClose(() => this.#count(connection, -1));
     body = new WatchBody(store, database, keys, output, this.#frames);
     request.onClose(() => body.end());
-    // Without a quorum this fails with a status, after which clients back off.
+    // Confirm a quorum before the response starts, so that a failure gets an HTTP error status, after which
+    // clients back off.
     await store.version();
     return output.stream(() => body.nextFrame());
   }
@@ -116,7 +117,8 @@ class WatchBody implements WatchEncoder<Uint8Array | number> {
         await this.output.acquireEvents(frame);
         this.#watch.markReady();
       } catch (error) {
-        // A slow client needs only the current state.
+        // If the client was so slow that its changes were compacted, restart the watch. The client needs only
+        // the current state of its keys, not every change.
         if (!(error instanceof CompactedError) || this.#watch.isRemoved) throw error;
         this.#watch.close();
         this.#watch = this.#open();
@@ -133,7 +135,8 @@ class WatchBody implements WatchEncoder<Uint8Array | number> {
     const { store: { machine }, output: { allowedBytes }, frames } = this;
     const entries = this.keys.map((key) => machine.view(this.database, key));
     const versions = entries.map((entry) => entry?.version ?? 0).join();
-    // Sending something is what releases a reservation.
+    // If no key has changed, send a ping when one is due, or when memory was reserved for a large frame that
+    // is no longer needed. Only sending a frame releases that memory.
     if (versions === this.#versions) {
       return isProgressDue || allowedBytes > SMALL_RESPONSE_BYTES ? PING : undefined;
     }

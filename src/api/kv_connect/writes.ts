@@ -43,7 +43,7 @@ export async function handleWrite(
 ): Promise<Uint8Array<ArrayBuffer>> {
   // Do not bind the decoded message to a variable: it would be retained while the write waits for a leader.
   const atomic = toAtomic(database, checkWrite(decodeWrite(body)));
-  // The command sent to the leader copies all keys and values.
+  // Charge the body's size a second time, because the command sent to the leader copies all keys and values.
   chargeBytes(body.length + (atomic.checks.length + atomic.mutations.length) * DECODED_ITEM_BYTES);
   const { version, result } = await store.write(atomic);
   if (result.status === "rejected") throw toMutationError(result, atomic);
@@ -65,7 +65,7 @@ function toAtomic(database: string, { checks, mutations, enqueues }: WriteMessag
 
 function toStoreEnqueue(database: string, enqueue: Enqueue): StoreMutation {
   const { payload, deadlineMs, keysIfUndelivered, backoffSchedule } = enqueue;
-  // Protobuf cannot distinguish an empty schedule from an absent one.
+  // An empty backoff schedule selects the default, because protobuf cannot distinguish empty from absent.
   const options = {
     keysIfUndelivered,
     backoffScheduleMs: backoffSchedule.length > 0 ? backoffSchedule : undefined,

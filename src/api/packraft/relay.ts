@@ -40,9 +40,11 @@ export function startRelay(client: Connection, options: RelayOptions): void {
     }
     const target = new Connection(client.luid, stream, client.host);
     target.chargeTo(client.account.share.holder);
-    // Must precede the client's bytes: the target accepts an identity only from the first frame.
+    // The ForwardRequest must precede the client's bytes, because the target accepts a forwarded identity
+    // only in the first frame.
     target.output.raw(encodePacket({ family: "request", envelope: { transactionId }, message: request }));
-    // The client still gets what the target sent. The target has no timeout here, so it is not waited for.
+    // If the client closes, close the target connection immediately, because no timeout would end a wait for
+    // it. If the target closes, first send the client what is still buffered.
     client.session = new Pipe(client, target, () => target.close());
     target.session = new Pipe(target, client, () => client.shutdown());
     target.flush();
@@ -54,7 +56,7 @@ export function startRelay(client: Connection, options: RelayOptions): void {
   });
   client.session = {
     isAccepted: true,
-    // The client must wait for the response.
+    // Sending more before the response to the ForwardRequest is a protocol error, and closes the connection.
     receive: (_bytes, start) => (client.close(), start),
     receiveEnd: () => client.close(),
     close() {

@@ -143,7 +143,8 @@ export class Exchange implements HttpRequest {
   keepOpen(memory: Share): void {
     this.isLongLived = true;
     this.chargeTo(memory);
-    this.connection.wake(); // its input may be paused until this request ends
+    // The connection may have paused reading until this request ends, which a long-lived one may never do.
+    this.connection.wake();
   }
 
   measureBody(maxBytes: number): Promise<number | undefined> {
@@ -192,7 +193,8 @@ export class Exchange implements HttpRequest {
   abort(reason?: string): void {
     if (this.isClosed) return;
     if (reason !== undefined) this.connection.warn("stalled", `response cancelled, ${reason}`);
-    // etcd's clients resume a stream after an internal error, but not after a cancellation.
+    // Reset a long-lived gRPC stream (one with trailers) with an internal error. etcd's clients resume a
+    // stream after that, but not after a cancellation.
     this.#session.reset(this, this.isLongLived && this.trailers ? "internalError" : "cancel");
   }
 
@@ -284,8 +286,8 @@ export class Exchange implements HttpRequest {
     if (this.isClosed) return;
     this.isClosed = true;
     this.unsent = NO_BYTES;
-    // A cancelled request stays charged while its handler runs. Otherwise rapid resets could start any number
-    // of them.
+    // Release the memory only if the handler has responded. A cancelled request stays charged while its
+    // handler runs, or a client could start unlimited handlers by opening and resetting streams rapidly.
     if (this.response !== undefined) this.#charge(-this.#chargedBytes);
     this.#notifyReader();
     for (const listener of this.#closeListeners) listener();
@@ -293,7 +295,8 @@ export class Exchange implements HttpRequest {
   }
 
   async #pull(): Promise<void> {
-    await undefined; // the iterator must not reenter the session in the middle of a frame
+    // Yield first, so that the body's iterator cannot reenter the session while it is writing a frame.
+    await undefined;
     try {
       while (!this.isClosed && this.unsent.length === 0 && !this.isLastChunk) {
         const next = await this.#chunks?.next();

@@ -77,10 +77,11 @@ export class Http1Session implements Framing {
     const exchange = this.#exchange;
     const maxUnreadBytes = exchange?.memory.hasCapacity ? MAX_UNREAD_BYTES : PARSE_BYTES;
     if (exchange !== undefined && !this.#isInBody) {
-      // Some clients end a body with a blank line (section 2.2).
+      // Skip the extra CRLF that some clients send after a body (RFC 9112, section 2.2).
       if (end - start === 2 && bytes[start] === CR && bytes[start + 1] === LF) return end;
-      // Reading pauses at the next request, so a close would go unnoticed. A write must then assume the
-      // worst.
+      // This is a pipelined request, so reading pauses until the current response is sent. A disconnect would
+      // go unnoticed meanwhile, so assume that the client has hung up, which stops retries of the current
+      // write.
       exchange.hasHungUp = true;
       return start;
     }
@@ -128,7 +129,9 @@ export class Http1Session implements Framing {
 
   sendHead({ isStreaming, isOpenEnded }: Exchange, response: HttpResponse, length: number | undefined): void {
     if (isStreaming) this.#sendContinue();
-    // Without a 100 response the client may or may not send its body, so the next request cannot be found.
+    // Close after this response if other connections are waiting for a slot, or if the client still expects
+    // "100 Continue". Such a client may or may not send its body, so the start of its next request is
+    // unknown.
     this.#isLastRequest ||= this.#expectsContinue || this.#host.isSlotWanted;
     this.#writeHead(response, length, isStreaming && !this.#isHttp10);
     if (isOpenEnded && this.#hasInputEnded) this.close();

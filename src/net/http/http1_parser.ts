@@ -62,7 +62,8 @@ export class RequestParser extends HTTPParser {
    */
   parse(bytes: Uint8Array, start: number, end: number): number {
     this.#hasEnded = false;
-    this.headerSize = 0; // the library's count includes bodies
+    // Reset the library's header byte count, which includes bodies and would trip its size limit.
+    this.headerSize = 0;
     const result = this.execute(bytes, start, end - start);
     if (typeof result === "number") return start + result;
     if (result instanceof ParseFailure) throw result;
@@ -76,8 +77,8 @@ export class RequestParser extends HTTPParser {
 
   override consumeLine(): string | undefined {
     const rest = this.chunk.subarray(this.offset, this.end);
-    // A packraft frame need not contain a line feed, so its sender would wait for a response until it timed
-    // out.
+    // Detect a client of the binary protocol (packraft) by its magic bytes, without waiting for a whole line.
+    // Its frame may contain no line feed, and the client would then hang until it timed out.
     if (
       this.state === "REQUEST_LINE" && this.pendingBytes === 0 &&
       PACKRAFT_MAGIC.every((byte, i) => rest[i] === byte)
@@ -111,7 +112,8 @@ export class RequestParser extends HTTPParser {
         !/(^|[, \t])chunked$/.test(coding);
       if (isAmbiguous) throw malformed("Transfer-Encoding");
       if (coding !== "chunked") throw new ParseFailure(501, "unsupported Transfer-Encoding; use chunked");
-      this.isChunked = true; // the library ignores the coding if there is an Upgrade field
+      // Set the flag here, because the library ignores Transfer-Encoding if there is an Upgrade header.
+      this.isChunked = true;
     }
     const [prefix, authority] = ABSOLUTE_FORM.exec(url) ?? [];
     const target = prefix === undefined ? url : `/${url.slice(prefix.length)}`;

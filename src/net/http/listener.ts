@@ -88,9 +88,11 @@ export class HttpListener {
       name: "http",
       maxConnections: limits.httpConnections,
       maxNew: countQueuedHttpConnections(limits),
-      // A client that opens thousands of connections can take long to use the first.
+      // Allow a long wait for the first request: a client that opens thousands of connections may be slow to
+      // use them.
       firstFrameTimeoutMs: limits.idleTimeoutMs,
-      // Closing an idle connection can lose a request that is on its way, so that happens only at capacity.
+      // No idle timeout, because closing a connection can lose a request that is on its way. Idle connections
+      // are closed only when the port is at capacity.
       idleTimeoutMs: Infinity,
       readBuffers: new ReadBuffers({ kib: 4 }, { kib: 16 }, { kib: 64, count: 256 }),
       maxBufferedBytes: WRITE_BYTES,
@@ -161,7 +163,8 @@ export class HttpListener {
   }
 
   #dispatch(session: HttpSession, exchange: Exchange): void {
-    // A proxy sends the requests of several tokens on one connection.
+    // Charge the request to its own token, which may differ from the connection's: a proxy sends the requests
+    // of several tokens on one connection.
     const share = exchange.holder && this.#options.capacity.transport.share(exchange.holder);
     if (share !== undefined && share !== session.account.share) exchange.chargeTo(share);
     const { memory } = exchange;
@@ -171,7 +174,8 @@ export class HttpListener {
       const message = memory.describeLimit();
       this.#listener.warn("overloaded", `http port: request rejected: ${message}`);
       const response = this.#toRejection(exchange, message);
-      // Rejections pile up too if the client blocks their bodies through flow control.
+      // If memory is even further over the limit, reject without a body. A client can block response bodies
+      // through flow control, so the rejections would pile up too.
       return exchange.respond(
         overdraftRatio > MAX_OVERDRAFT_RATIO + 1 / 2 ? { ...response, body: "" } : response,
       );

@@ -54,7 +54,7 @@ export class HttpSession implements Session, SessionHost {
     this.#host = host;
   }
 
-  // For the connection
+  // Called by the connection
 
   get pendingBytes(): number {
     return this.#framing?.pendingBytes ?? this.#prefixBytes;
@@ -83,7 +83,7 @@ export class HttpSession implements Session, SessionHost {
 
   receive(bytes: Uint8Array, start: number, end: number): number {
     if (this.#framing === undefined) {
-      // A client that negotiated h2 with ALPN sends the same preface as one with prior knowledge.
+      // Detect HTTP/2 by its connection preface. Clients send it whether or not they negotiated h2 with ALPN.
       const matches = bytes[start] === HTTP2_PREFIX[this.#prefixBytes];
       if (matches && this.#prefixBytes < HTTP2_PREFIX.length - 1) return (this.#prefixBytes++, start + 1);
       this.#framing = matches ? new Http2Session(this) : new Http1Session(this);
@@ -114,7 +114,7 @@ export class HttpSession implements Session, SessionHost {
     this.#framing?.close?.();
   }
 
-  // For the framing and the handlers
+  // Called by the HTTP/1.1 and HTTP/2 code, and by request handlers
 
   get output(): ByteWriter {
     return this.connection.output;

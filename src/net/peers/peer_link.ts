@@ -111,8 +111,8 @@ export class PeerLink implements StreamHandler {
     if (this.#inFlightCount > 0) return;
     const nowMs = this.#options.platform.now();
     if (this.#stream !== undefined && this.#isPeerSilent(nowMs)) this.#disconnect();
-    // An old connection stays in use until its replacement is open. On a slow link, the gap would cause an
-    // election.
+    // Keep using an old connection until its replacement is open. On a slow link, a pause in heartbeats while
+    // reconnecting would cause an election.
     const needsConnection = this.#stream === undefined || this.#isDueForReplacement(nowMs);
     if (needsConnection && this.#cancelConnect === undefined) this.#connect();
     if (this.#stream !== undefined) this.#write(this.#stream);
@@ -184,7 +184,8 @@ export class PeerLink implements StreamHandler {
   }
 
   #onConnect(stream: ByteStream): void {
-    // The lull ended while connecting, so keep the old connection for another period.
+    // If the old connection became busy while this replacement was connecting, discard the replacement and
+    // try again later. Switching now could reorder messages.
     const isBusy = this.#inFlightCount > 0 || this.#drainedMs > this.#openedMs + QUIET_MS;
     if (this.#stream !== undefined && isBusy) return stream.close();
     this.#disconnect();
@@ -242,7 +243,7 @@ export class PeerLink implements StreamHandler {
   }
 
   #fail(reason: string, code?: string): void {
-    // At least one: a rejection can arrive after the write has completed.
+    // Count at least one lost message: the peer's rejection can arrive after the write has completed.
     const lostCount = Math.max(1, this.#queuedCount + this.#inFlightCount);
     this.#dropQueue();
     this.#disconnect();
@@ -252,7 +253,7 @@ export class PeerLink implements StreamHandler {
   #disconnect(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    // The stream may still be using the old buffer.
+    // Allocate a new buffer, because the socket may still be reading the old one for the write in flight.
     if (this.#inFlightCount > 0) this.#currentWrite = new ByteWriter();
     this.#inFlightCount = 0;
     this.#stream?.close();
@@ -270,7 +271,8 @@ export class PeerLink implements StreamHandler {
     const remainingMs = this.#inFlightCount > 0 || lingerMs === 0
       ? this.#writeTimeoutMs - idleMs
       : lingerMs - idleMs;
-    // The write in flight may finish at any moment and start the linger, so never sleep longer than that.
+    // Never sleep longer than `lingerMs`: the write in flight may finish at any moment, and the connection
+    // must close once it has then been idle for that long.
     const delayMs = lingerMs === 0 ? remainingMs : Math.min(remainingMs, lingerMs);
     this.#cancelTimer = platform.after(Math.max(1, delayMs), () => {
       this.#cancelTimer = undefined;

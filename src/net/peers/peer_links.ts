@@ -91,8 +91,8 @@ export class PeerLinks {
     entry?.link.recordContact();
     entry?.proposalLink?.recordContact();
     if (address.peerPort === 0 || address.host === "") return;
-    // Maintain LRU order only as the cache fills up. Reinserting on every message makes the map rehash
-    // constantly.
+    // Deleting before `set` moves the node to the end of the map's LRU order. Do that only once the cache is
+    // half full, because reinserting on every message makes the map rehash constantly.
     if (this.#advertised.size > MAX_CACHED_ADDRESSES / 2) this.#advertised.delete(node);
     this.#advertised.set(node, address);
     if (this.#advertised.size <= MAX_CACHED_ADDRESSES) return;
@@ -151,7 +151,7 @@ export class PeerLinks {
       stallMs,
       maxQueuedBytes,
       verifyPeer: (stream) => verifyPeer(stream, node),
-      onLoss: () => {}, // the peer's next message triggers another reply
+      onLoss: () => {}, // a lost reply is harmless: the peer's next message triggers another
     });
     link.send(frame);
   }
@@ -221,7 +221,8 @@ export class PeerLinks {
   /** @param code the socket error's */
   #warnOfLoss(peer: number, text: string, code: string | undefined): void {
     const { warnings, view } = this.#options;
-    // The nodes of a new cluster start one after another.
+    // Before the first term, a refused connection is expected and only logged as info: the nodes of a new
+    // cluster start one after another.
     if (code === "ECONNREFUSED" && view().currentTerm === 0) {
       warnings.warn(`awaiting ${peer}`, text, { level: "info", fields: { event: "peer_not_started", peer } });
       return;

@@ -57,7 +57,8 @@ export function createPeerListener(options: PeerListenerOptions): Listener {
     maxConnections: MAX_CONNECTIONS,
     maxNew: MAX_CONNECTIONS,
     idleTimeoutMs: IDLE_TIMEOUT_MS,
-    // Peers are few and send large messages, and reassembling one from two reads costs two copies.
+    // Large read buffers: peers are few and send large messages, and reassembling a message from two reads
+    // costs two copies.
     readBuffers: new ReadBuffers({ kib: 16 }, { kib: 512, count: 16 }, { kib: 2_048, count: 4 }),
     maxBufferedBytes: Infinity,
     serve(connection) {
@@ -195,7 +196,8 @@ export function restrictReplyAddress(
 ): PeerEnvelope {
   if (own.clusterUid === "" || envelope.clusterUid === own.clusterUid) return envelope;
   const { host } = envelope;
-  // Keep a local sender's loopback address: there are many, and it may listen on only one.
+  // If the sender is on this host, keep the loopback address that it advertised. There are many loopback
+  // addresses, and it may not listen on the one that it connected from.
   const isLocalAlias = isSameHost(connection) && (isLoopback(host) || host === "localhost");
   return { ...envelope, host: isLocalAlias ? host : connection.remoteHost };
 }

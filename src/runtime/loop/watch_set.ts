@@ -84,7 +84,9 @@ export class WatchSet<Id, Message, Member extends Watch<Message> = Watch<Message
     if (watch === undefined) return undefined;
     const message = watch.isRemoved ? undefined : watch.read(watch.idleTicks >= 2);
     if (message !== undefined) watch.idleTicks = 0;
-    // One message per watch, for fairness. A watch that removed itself may have left the queue already.
+    // For fairness, a watch leaves the front of the queue after one message, and goes to the back if it has
+    // more. Check that it is still first: a watch that removed itself in `read` may have left the queue
+    // already.
     if ((watch.isRemoved || watch.state !== "reading") && this.#ready.first === watch) {
       this.#ready.shift();
       watch.isQueued = watch.state === "ready" && !watch.isRemoved;
@@ -93,7 +95,10 @@ export class WatchSet<Id, Message, Member extends Watch<Message> = Watch<Message
     return message ?? "paused";
   }
 
-  /** Otherwise a client that keeps replacing its watches could fill the queue while nothing is taken. */
+  /**
+   * Drops removed watches from the queue. Otherwise a client that keeps replacing its watches could fill the
+   * queue while nothing is taken.
+   */
   #dropRemoved(): void {
     for (let count = this.#ready.length; count > 0; count--) {
       const watch = this.#ready.shift()!;

@@ -105,7 +105,7 @@ export function divideMemory(hostBytes: number, settings: MemorySettings): Memor
   const unwrittenLogBytes = scale(8, 32);
   const replication = unwrittenLogBytes + Math.max(MIN_PEERS, settings.nodes.length - 1) * peerQueueBytes;
 
-  // The store and the pools share the rest.
+  // The remaining memory is divided between the stored data and the memory pools.
   const restBytes = limitBytes - KERNEL_BYTES - RUNTIME_BYTES - garbage - watchBuffers - replication;
   const fittingBytes = (restBytes - (settings.limits.memoryBytes ?? MIN_MEMORY_BYTES)) /
     MEMORY_PER_STORED_BYTE;
@@ -115,7 +115,8 @@ export function divideMemory(hostBytes: number, settings: MemorySettings): Memor
     : clamp(roundedBytes, MIN_QUOTA_BYTES, MAX_QUOTA_BYTES);
   const quotaBytes = settings.quotaBytes ?? defaultQuotaBytes;
 
-  // Shrinking the pools for a quota that cannot fit anyway would only turn clients away.
+  // The pools get the memory that the store leaves. If the configured quota cannot fit in memory anyway,
+  // assume the default quota: shrinking the pools would not help, and would only turn clients away.
   const leftBytes = restBytes -
     estimateStoreBytes(quotaBytes <= fittingBytes ? quotaBytes : defaultQuotaBytes);
   const defaultPoolBytes = hostBytes === 0

@@ -77,11 +77,12 @@ export class ResponsePool extends Pool {
   };
 
   #evictStalled(share: Share): void {
-    // Decided first: an eviction wakes the waiters, who would then wait again behind the remaining slow
-    // readers.
+    // Evaluate this once, before any eviction. The first eviction wakes the waiters, so a later check would
+    // find none and spare the remaining slow readers, which would soon block the waiters again.
     const isBlocking = share.hasWaiters || !share.hasCapacity;
     const areEventsLimited = !share.events.canStart(1);
-    // The timeout must be exceeded, because the first sweep may run just after a chunk was read.
+    // Use `>` rather than `>=`: the first sweep adds a whole interval even if the client read a chunk just
+    // before it.
     const stalled = [...share.accounts].filter((account) =>
       (account.stalledMs += SWEEP_MS) > this.#timeoutMs
     );

@@ -100,12 +100,15 @@ export class Elections {
     const create = { compare: [wasCreatedAt(key, 0n)], success: [{ put: { key, lease, value } }] };
     let written = await etcd.txn(create, whileWaiting);
     while (!written.succeeded && !written.responses[0]?.txn?.succeeded) {
-      // If an outage has delayed this call, the key belongs to the retry that replaced it.
+      // The key already exists. Stop if this call was cancelled, for example during an outage: the key may
+      // now belong to the client's retry.
       signal.throwIfAborted();
-      // A retry keeps its place. It writes the key again, so that the cancelled call that it replaces cannot
-      // delete it.
+      // This call is a retry. Rewriting the existing key keeps its create revision, and thus its place in the
+      // queue. It also changes the mod revision, so that the cancelled earlier call can no longer delete the
+      // key.
       const put = { key, lease, value, ignoreValue: value === undefined };
-      // An outage can delay this write too, and it must not overwrite what its caller has written since.
+      // Rewrite the key only if it is unchanged since the last attempt. An outage can delay this write too,
+      // and it must not overwrite what the client has written since.
       const isUnchanged: Compare = {
         key,
         target: "modRevision",
@@ -121,11 +124,13 @@ export class Elections {
     try {
       const turnRevision = await this.#waitForTurn(queue, key, createRevision, signal);
       signal.throwIfAborted();
-      return { revision: value === undefined ? turnRevision : revision, leader }; // as in etcd
+      // As in etcd, a lock returns the revision at which it was acquired, and a campaign that of its own
+      // write.
+      return { revision: value === undefined ? turnRevision : revision, leader };
     } catch (error) {
       const remove = [{ deleteRange: { key } }];
-      // An earlier call may have told the client that it has won, so a repeated one only ever removes a
-      // waiting key.
+      // Delete the key, unless it has been rewritten since. If this call did not create the key, also keep it
+      // if it is first in the queue: an earlier call may already have told the client that it has won.
       const isFirst: Compare = {
         ...queue,
         target: "createRevision",
@@ -168,7 +173,8 @@ export class Elections {
     value: Uint8Array,
     options?: EtcdOptions<unknown>,
   ): Promise<number> {
-    // Some clients send only the key and revision. Without its lease, the key would lead forever.
+    // Keep the key's current lease if the request has none, since some clients send only the key and
+    // revision. A key without a lease would never expire, and its owner would stay leader forever.
     const put = { key, value, lease, ignoreLease: lease === 0n };
     const { succeeded, revision } = await this.#etcd.txn({
       compare: [wasCreatedAt(key, rev)],

@@ -131,7 +131,8 @@ export class ResponseReader<Kv> {
     let sorted: RangeResponse | undefined;
     while (sorted === undefined) sorted = await this.#runSlice(collect);
     const keys = sorted.kvs.map(({ key }) => key);
-    // A transaction holds the keys of all its ranges under one permit.
+    // The limit applies to the total over all ranges of a transaction, whose sorted keys are in memory
+    // together.
     if ((this.#sortedCount += keys.length) > MAX_SORTED_KEYS) {
       throw historyError("sortTooLarge", this.#sortedCount);
     }

@@ -85,7 +85,8 @@ export class EtcdService<Kv> {
       return (await this.txn({ success: [{ put }] }, options)).responses[0]!.put!;
     } catch (error) {
       if (!put.lease || !isRejection(error, "keyNotFound")) throw error;
-      // Outside a transaction, etcd checks the lease first.
+      // If both the key and the lease are missing, report the lease: for a plain put, etcd checks the lease
+      // first.
       throw (await this.timeToLive(put.lease, false, options)).ttlSeconds < 0
         ? historyError("noSuchLease")
         : error;
@@ -118,9 +119,11 @@ export class EtcdService<Kv> {
       });
     }
     const hasReads = operations.some(({ kind }) => kind === "read");
-    // The write would take effect, but this node could not read its response.
+    // Reject before writing if this node cannot serve reads. The write would take effect, but the results of
+    // its read operations could not be returned.
     if (hasReads && this.#store.reader.backend.cannotServe) throw cannotServeError();
-    // In a nearly full store, this write or the next may evict the history that the response is read from.
+    // Pin the history until the response has been read from it. In a nearly full store, this write or the
+    // next could otherwise evict that history.
     const release = hasReads && this.#store.machine.retainHistory(database);
     using _retention = release ? { [Symbol.dispose]: release } : undefined;
     const { result } = await this.#store.submit("transaction", transaction, { timeoutMs, presence });
@@ -189,7 +192,8 @@ export class EtcdService<Kv> {
   ): Promise<TimeToLiveResponse> {
     const ranges = keys === true ? [{ from: EMPTY, before: EMPTY }] : keys || [];
     const reports: AliasReport[] = [];
-    // The id of a key without a lease would select all leases.
+    // Skip the lookup for id 0. It means "no lease" in etcd, but `#visitLeases` would take it as "all
+    // leases".
     const revision = id === 0n
       ? await this.readRevision(options)
       : await this.#visitLeases(id, ranges, options, (report) => reports.push(report));
@@ -198,7 +202,9 @@ export class EtcdService<Kv> {
     return {
       revision,
       id,
-      ttlSeconds: Math.ceil(lease.remainingMs / 1_000) - 1, // some time has passed since the last log entry
+      // Round down, even from a whole second (5,000 ms gives 4): `remainingMs` is as of the last log entry,
+      // and some time has passed since.
+      ttlSeconds: Math.ceil(lease.remainingMs / 1_000) - 1,
       grantedTtlSeconds: Math.floor(lease.ttlMs / 1_000),
       keys: reports.flatMap((report) => report.keys),
     };
@@ -206,7 +212,8 @@ export class EtcdService<Kv> {
 
   /** Sorted by expiry. Needs access to the whole database. */
   async leases(options?: CallOptions): Promise<{ revision: number; ids: bigint[] }> {
-    // A heap can sort in slices.
+    // Sort with a heap, because unlike `Array.sort` it can work in short steps that do not block the event
+    // loop.
     const heap = new Heap<{ alias: bigint; remainingMs: number; order: number; heapIndex: number }>(
       (a, b) => a.remainingMs - b.remainingMs || a.order - b.order,
     );
@@ -239,7 +246,8 @@ export class EtcdService<Kv> {
     const { reader } = this.#store;
     this.#store.authorize("aliasedLeases", { database, alias: 0n, ranges: [] });
     if (reader.backend.view.role === "rejoining") {
-      // It has no state to fall back on, so it need not wait for the timeout.
+      // A rejoining node has no usable local state to export. Without a leader, fail here instead of waiting
+      // for the read below to time out.
       await reader.whenLeaderKnown(REQUEST_TIMEOUT_MS);
       if (reader.backend.view.leader === 0) {
         throw new NoLeaderError("this node is rejoining and has no leader");
@@ -247,7 +255,8 @@ export class EtcdService<Kv> {
     }
     signal.throwIfAborted();
     await new Promise<void>((resolve, reject) => {
-      // No pool is charged for a cancelled call, so it must not stay in the queue.
+      // Wait until no other export is running. A cancelled call leaves the queue immediately: its memory is
+      // no longer accounted for, so such calls could otherwise pile up without limit.
       const cancel = reader.exports.whenAvailable(() => resolve(reader.exports.adjust(1)));
       signal.addEventListener("abort", () => {
         cancel();
@@ -318,7 +327,7 @@ export class EtcdService<Kv> {
       ttlMs,
       writable: this.#claimRanges(action === "grant" ? [] : [{ lease: alias }]),
     };
-    // Queued behind bulk writes, a renewal might not be sent before the lease expires.
+    // Renewals are urgent. Queued behind bulk writes, a renewal might not be sent before the lease expires.
     const { result } = await this.#store.submit("aliasedLease", command, {
       timeoutMs: options?.timeoutMs,
       presence: options?.presence,

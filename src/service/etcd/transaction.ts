@@ -140,7 +140,8 @@ function collectWrites(
     if (txn === undefined) continue;
     const success = collectWrites(txn.success);
     const failure = collectWrites(txn.failure);
-    addPuts([...success.puts, ...failure.puts]); // only one of the two runs
+    // Add both branches in one call, so that they may put the same key: only one of them runs.
+    addPuts([...success.puts, ...failure.puts]);
     deletes.push(...success.deletes, ...failure.deletes);
   }
   for (const { put } of branch) if (put !== undefined) addPuts([toText(put.key)]);

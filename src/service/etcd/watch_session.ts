@@ -98,7 +98,8 @@ export class WatchSession<Event extends { readonly length: number }> {
       includePrevious: request.prevKv === true,
     };
     this.store.authorize("watch", { database: ETCD_DATABASE, keys: [], ranges: [spec], afterVersion: 0 });
-    // Only a watch without a revision depends on what is current. As in etcd, neither kind needs a quorum.
+    // A watch with a start revision can start from stale state; one without must first learn the current
+    // revision. As in etcd, both work without a quorum (`orLocal` falls back to this node's state).
     const options = { stale: Boolean(request.startRevision), orLocal: true };
     await reader.read(options, () => this.#isClosed ? undefined : this.#add(request, spec));
   }
@@ -120,7 +121,8 @@ export class WatchSession<Event extends { readonly length: number }> {
   }
 
   reject(cancelReason: string): Promise<void> {
-    this.store.authorize("historyStatus", { database: ETCD_DATABASE }); // the response reveals the revision
+    // Even a rejection needs authorization, because its header reveals the current revision.
+    this.store.authorize("historyStatus", { database: ETCD_DATABASE });
     return this.#send({ watchId: NO_WATCH, created: true, canceled: true, cancelReason });
   }
 
@@ -135,7 +137,7 @@ export class WatchSession<Event extends { readonly length: number }> {
   async requestProgress(): Promise<void> {
     this.store.authorize("historyStatus", { database: ETCD_DATABASE });
     await this.store.reader.read({ orLocal: true }, () => {
-      // As in etcd, there is no response while a watch starts in the future.
+      // As in etcd, send no progress response while any watch has a start revision in the future.
       for (const watch of this.unstarted) {
         if (!watch.hasStarted(this.#revision)) return;
         this.unstarted.delete(watch);

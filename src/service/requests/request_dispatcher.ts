@@ -154,7 +154,8 @@ export class RequestDispatcher implements ServiceBackend {
 
   readIndex(onDone: (failure: string | undefined) => void): () => boolean {
     const { loop, replica } = this.#options;
-    let isWaiting = () => false; // if the node has stopped
+    // This default remains if the node has stopped, because `loop.handle` then skips the callback.
+    let isWaiting = () => false;
     loop.handle("a read", () => isWaiting = replica.readIndex(onDone));
     return isWaiting;
   }
@@ -175,9 +176,9 @@ export class RequestDispatcher implements ServiceBackend {
     const holder = principal &&
       { name: principal.name, role: principal.isAdmin ? "admin" : "write" } as const;
     const memory = requestMemory.capacity.requests.share(holder);
-    // A local write was accepted by its API, and holds memory in this share until it commits. Rejecting it
-    // frees nothing: a dozen large ones that overdraw the share together would block each other until they
-    // time out.
+    // Only forwarded writes can be rejected for lack of memory. A local write was already admitted by its API
+    // and holds memory in this share until it commits, so rejecting this attempt frees nothing. A dozen large
+    // writes that together exceed the share would block each other until they time out.
     const rejection = origin === "forwarded" ? requestMemory.checkOverdraft(memory, bytes) : undefined;
     if (rejection !== undefined) return respond(rejection);
     const account = Account.open(memory, bytes);

@@ -133,7 +133,8 @@ async function follow({ load, watch, pollMs }, stopped, publish) {
     const round = new AbortController();
     const signal = AbortSignal.any([stopped, round.signal]);
     try {
-      // The watch starts before the read, so that no change is missed. If it is rejected, the loop polls.
+      // Start the watch before the read, so that no change is missed. If the server rejects the watch, the
+      // loop falls back to polling.
       const stream = watch && await send(watch, { signal }).catch(() => undefined);
       const changed = stream && waitForChange(stream).catch(() => {});
       const startMs = performance.now();
@@ -178,8 +179,11 @@ export function useLiveData(id, source) {
 }
 
 /**
- * Reads a value again after each event. @template T @param {EventTarget} target @param {string} type @param
- * {() => T} read
+ * Reads a value again after each event.
+ * @template T
+ * @param {EventTarget} target
+ * @param {string} type
+ * @param {() => T} read
  */
 export function useEventValue(target, type, read) {
   const [value, setValue] = useState(read);

@@ -129,8 +129,9 @@ function createOptions({ unit, series, colours: variables = COLOURS }, element, 
     .map((variable) => resolveColour(element, variable));
   const format = (/** @type {number} */ value) => NUMBER.format(value) + unit;
   /**
-   * Shows the value under the cursor, or else the latest. @param {(value: number) => string} format @returns
-   * {uPlot.Series.Value}
+   * Shows the value under the cursor, or else the latest.
+   * @param {(value: number) => string} format
+   * @returns {uPlot.Series.Value}
    */
   const legendValue = (format) => (chart, _, column, at) => {
     const value = chart.data?.[column]?.at(at ?? -1) ?? null;
@@ -175,7 +176,8 @@ function createOptions({ unit, series, colours: variables = COLOURS }, element, 
         label,
         stroke: colours[at],
         width: 1.75,
-        // A sample between two gaps has no line.
+        // Draw a dot for each sample. Otherwise a sample between two gaps, which has no line, would be
+        // invisible.
         points: { show: true, size: 3, fill: colours[at] },
         value: legendValue(format),
       })),

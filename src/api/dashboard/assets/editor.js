@@ -24,8 +24,8 @@ import { ActionDialog, field } from "./widgets.js";
 /** @import { App } from "./widgets.js" */
 
 /**
- * After a conflict, shows the current value and makes the next attempt conditional on that. @param {Entry |
- * undefined} entry
+ * After a conflict, shows the current value and makes the next attempt conditional on that.
+ * @param {Entry | undefined} entry
  */
 function useConditionalWrite(entry) {
   const [conflict, setConflict] = useState(/** @type {{ current: Entry | null } | null} */ (null));
@@ -57,8 +57,8 @@ function useConditionalWrite(entry) {
 }
 
 /**
- * Holds back the first attempt to replace JSON with text that its readers could not parse. @param {Entry |
- * null | undefined} current
+ * Holds back the first attempt to replace JSON with text that its readers could not parse.
+ * @param {Entry | null | undefined} current
  */
 function useJsonWarning(current) {
   const [problem, setProblem] = useState("");
@@ -113,7 +113,7 @@ export function RestoreDialog({ app, route, entry, current }) {
     entry.leased ? "was attached to a lease" : computeTtlMs(entry) === 0 && "has expired",
   );
   const run = async () => {
-    // Writing it would delete the key.
+    // The value expired while the dialog was open. Writing it with its past expiry time would delete the key.
     if (!lostExpiry && computeTtlMs(entry) === 0) throw new Error("this value has just expired");
     if (
       !await commit(route.db, key, {
@@ -147,8 +147,8 @@ export function RestoreDialog({ app, route, entry, current }) {
 }
 
 /**
- * Edits `entry`, or creates a key if there is none. @param {{ app: App, route: Route, entry?: Entry,
- * loadedMs?: number }} props
+ * Edits `entry`, or creates a key if there is none.
+ * @param {{ app: App, route: Route, entry?: Entry, loadedMs?: number }} props
  */
 export function Editor({ app, route, entry, loadedMs }) {
   const { commit, notice, current, clearConflict } = useConditionalWrite(entry);
@@ -164,7 +164,8 @@ export function Editor({ app, route, entry, loadedMs }) {
   const run = async ({ name = "", text = "", ttl }) => {
     if (type === "Text (UTF-8 bytes)" && !json.check(text)) return undefined;
     const key = entry?.key ?? parseKey(db, name);
-    // After a conflict, the original expiry time may have passed, and saving it would delete the key.
+    // Keep the original expiry time only if the TTL field is unedited and the stored key still has that time.
+    // After a conflict the time may have passed, and saving it would delete the key.
     const expiry = ttl === initial.ttl && entry?.expires_at && entry.expires_at === current?.expires_at
       ? { expires_at: entry.expires_at }
       : ttl && { ttl_ms: Number(ttl) * 1_000 };
@@ -235,8 +236,10 @@ export function Editor({ app, route, entry, loadedMs }) {
 }
 
 /**
- * The key's folder, or the token's scope if that is narrower. @param {App} app @param {string} db @param
- * {Key} key
+ * The key's folder, or the token's scope if that is narrower.
+ * @param {App} app
+ * @param {string} db
+ * @param {Key} key
  */
 function findFolder({ identity }, db, key) {
   const folder = listPrefixes(key).at(-2) ?? parseKey(db, "");

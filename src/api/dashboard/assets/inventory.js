@@ -72,8 +72,11 @@ export function Locks(app) {
 }
 
 /**
- * @template Row @param {App} app @param {string} title @param {string} emptyText @param {(rows: Row[]) =>
- * import("preact").ComponentChildren} render
+ * @template Row
+ * @param {App} app
+ * @param {string} title
+ * @param {string} emptyText
+ * @param {(rows: Row[]) => import("preact").ComponentChildren} render
  */
 export function useInventory(app, title, emptyText, render) {
   const { identity, query, paused } = app;
@@ -135,8 +138,11 @@ function formatContender({ value, host, pid, lease, etcd_lease }) {
 }
 
 /**
- * @param {App} app @param {Pick<Lock["holder"], "lease" | "etcd_lease">} ids @param {string} label @param
- * {string} title @param {string} warning
+ * @param {App} app
+ * @param {Pick<Lock["holder"], "lease" | "etcd_lease">} ids
+ * @param {string} label
+ * @param {string} title
+ * @param {string} warning
  */
 function revokeButton(app, { lease, etcd_lease }, label, title, warning) {
   const run = () =>

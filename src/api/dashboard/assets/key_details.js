@@ -32,7 +32,8 @@ export function KeyDetails({ app, route, canWrite }) {
     paused: app.paused,
   });
   const [entry, history, current = null] = result.data ?? [];
-  // Spares keyboard users the rest of the list, and scrolls a phone to the value.
+  // Focus the heading when a key is selected. Keyboard users then need not tab through the rest of the key
+  // list, and a phone scrolls to the value.
   const ref = useRef(/** @type {HTMLHeadingElement | null} */ (null));
   useLayoutEffect(() => ref.current?.focus(), [id]);
   return h(

@@ -25,8 +25,10 @@ export function formatKey(key) {
 }
 
 /**
- * The inverse of `formatKey`. A tuple of strings can also be a path. @param {string} db @param {string}
- * text @returns {Key}
+ * The inverse of `formatKey`. A tuple of strings can also be a path.
+ * @param {string} db
+ * @param {string} text
+ * @returns {Key}
  */
 export function parseKey(db, text) {
   const json = tryParseJson(text);
@@ -76,8 +78,9 @@ function fromHex(hex) {
 }
 
 /**
- * The longest prefixes of a key that end a folder, followed by the key itself. @param {Key} key @returns
- * {Key[]}
+ * The longest prefixes of a key that end a folder, followed by the key itself.
+ * @param {Key} key
+ * @returns {Key[]}
  */
 export function listPrefixes(key) {
   const list = (/** @type {unknown[]} */ parts) =>

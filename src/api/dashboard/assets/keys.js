@@ -43,7 +43,7 @@ export function Keys(app) {
     watch: revision ? undefined : withQuery("watch", { ...selectRange(route), preview: 1 }),
     paused: app.paused,
   });
-  // The databases stay on screen while another folder loads.
+  // Remember the last list of databases, so that it stays on screen while another folder loads.
   const known = useRef(/** @type {Database[]} */ ([]));
   const databases = known.current = result.data?.databases ?? known.current;
   const reports = new Map(databases.map((report) => [report.db ?? "", report]));

@@ -23,7 +23,8 @@ export function visibleRange({ nodes }) {
   const last = Math.max(1, ...reports.map((report) => report.last_log_index));
   const behind = Math.min(last, ...reports.flatMap((report) => [report.last_applied, report.durable_index]));
   const needed = Math.max(MAX_CELLS, (last - behind) * 1.25);
-  // Steps of 1, 2 and 5, so that the scale does not change with every entry.
+  // Round the length up to 1, 2 or 5 times a power of ten, so that the scale does not change with every
+  // entry.
   const power = 10 ** Math.floor(Math.log10(needed));
   const length = needed <= MAX_CELLS
     ? MAX_CELLS

@@ -38,8 +38,11 @@ export function ClusterOverview(app) {
 }
 
 /**
- * @param {string} title @param {"" | "degraded" | "down"} status @param {string} value @param {string}
- * detail @param {ComponentChildren} [meter]
+ * @param {string} title
+ * @param {"" | "degraded" | "down"} status
+ * @param {string} value
+ * @param {string} detail
+ * @param {ComponentChildren} [meter]
  */
 function tile(title, status, value, detail, meter) {
   return card(
@@ -57,7 +60,8 @@ function toleranceTile({ voters: { total, available, quorum }, leader }) {
   const spare = available - quorum;
   const detail = `${available} of ${pluralize(total, "voter", "voters")}, ${quorum} needed`;
   if (spare < 0) return tile(title, "down", "No quorum", detail);
-  // Voters that this node can reach may still be partitioned from each other.
+  // Without a leader the tolerance is unknown: the voters that this node can reach may be partitioned from
+  // each other.
   if (leader === null) return tile(title, "degraded", "Unknown", detail);
   const value = spare === 0 ? "None" : pluralize(spare, "node", "nodes");
   return tile(title, available < total ? "degraded" : "", value, detail);

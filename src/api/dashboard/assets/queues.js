@@ -71,8 +71,8 @@ function apiPath({ db, name }, operation, parameters = {}) {
 }
 
 /**
- * Names the queues that are nearly full or have failed messages, among those that the viewer can read. @param
- * {App} app
+ * Names the queues that are nearly full or have failed messages, among those that the viewer can read.
+ * @param {App} app
  */
 export function QueueNotices({ paused }) {
   const { data: queues = [] } = useLiveData("notices", { load: loadQueues, pollMs: NOTICE_POLL_MS, paused });
@@ -362,14 +362,15 @@ function FoldedPayload({ queue, message: { id, preview } }) {
 /** @param {QueueName} queue @param {string} id @param {AbortSignal} signal @returns {Promise<string>} */
 async function loadPayload(queue, id, signal) {
   const { json, v8 } = await request(apiPath(queue, `messages/${id}`), { signal });
-  // With `v8`, the JSON would show Dates as if they were strings.
+  // Show the JSON only if it is exact. If the response also has a `v8` encoding, the JSON has lost types, and
+  // would show a Date as a string.
   if (json !== undefined && v8 === undefined) return JSON.stringify(json, null, 2);
   return (await request(apiPath(queue, `messages/${id}`, { full_preview: true }), { signal })).preview;
 }
 
 /** One line with the message and its root cause, which unfolds into the whole text. @param {string} error */
 function foldedError(error) {
-  // Stack frames are indented, in JavaScript as in Python and Java.
+  // Drop the stack frames, which are the indented lines in JavaScript, Python and Java alike.
   const [message, ...causes] = error.split("\n").filter((line) => /^\S/.test(line));
   const summary = [message, ...causes.slice(-1)].join(" · ");
   return h(

@@ -119,8 +119,10 @@ function links({ nodes, leader, broken_links }, centres) {
 }
 
 /**
- * @param {Map<number, Point>} centres @param {number} from @param {number} to @returns {[Point, Point,
- * Point]}
+ * @param {Map<number, Point>} centres
+ * @param {number} from
+ * @param {number} to
+ * @returns {[Point, Point, Point]}
  */
 function curve(centres, from, to) {
   const a = centres.get(from) ?? CENTRE;
@@ -129,7 +131,7 @@ function curve(centres, from, to) {
   const away = { x: half.x - CENTRE.x, y: half.y - CENTRE.y };
   const distance = Math.hypot(away.x, away.y);
   if (distance >= CENTRE_CLEARANCE) return [a, half, b];
-  // Bend to the same side in both directions.
+  // Order the endpoints by node id, so that the curves from A to B and from B to A bend to the same side.
   const [first, second] = from < to ? [a, b] : [b, a];
   const length = Math.hypot(second.x - first.x, second.y - first.y) || 1;
   const bend = 2 * CENTRE_CLEARANCE + 20;

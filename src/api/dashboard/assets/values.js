@@ -97,8 +97,8 @@ export function Value({ entry }) {
 }
 
 /**
- * Indents the original tokens, because parsing would round large numbers and reorder fields. @param {string}
- * json
+ * Indents the original tokens, because parsing would round large numbers and reorder fields.
+ * @param {string} json
  */
 function highlightJson(json) {
   let depth = 0;

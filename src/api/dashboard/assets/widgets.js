@@ -104,8 +104,11 @@ export function table(rows, getKey, columns) {
 }
 
 /**
- * A button that runs an action after confirmation. @param {App} app @param {Action} action @param {string}
- * text @param {ComponentChildren[]} more
+ * A button that runs an action after confirmation.
+ * @param {App} app
+ * @param {Action} action
+ * @param {string} text
+ * @param {ComponentChildren[]} more
  */
 export function actionButton(app, action, text, ...more) {
   const show = () => app.showDialog(h(ActionDialog, { app, ...action }, h("p", null, text), ...more));
@@ -117,11 +120,12 @@ export function ActionDialog({ app, title, label, destructive, run, children }) 
   const ref = useRef(/** @type {HTMLDialogElement | null} */ (null));
   const [{ isBusy, failure }, setState] = useState({ isBusy: false, failure: "" });
   useLayoutEffect(() => ref.current?.showModal(), []);
-  // When a conflict turns Save into Overwrite, a second Enter must not confirm it.
+  // Move the focus to Cancel if the action is destructive. When a conflict turns Save into Overwrite,
+  // pressing Enter again must not confirm the overwrite.
   useLayoutEffect(() => {
     if (destructive) ref.current?.querySelector("button")?.focus();
   }, [label]);
-  // Nor must the second half of a double click.
+  // Ignore the second click of a double click, which could confirm Overwrite just after it has replaced Save.
   const onClick = (/** @type {MouseEvent} */ event) => event.detail > 1 && event.preventDefault();
   const close = () => ref.current?.close();
   /** @param {SubmitEvent} event */

@@ -90,7 +90,8 @@ export class HttpCallers {
     for (const [identity, { store, streams }] of this.#byIdentity) {
       if (this.#options.authenticator.access.isCurrent(identity)) continue;
       this.#byIdentity.delete(identity);
-      // Not an authentication error, since a token whose role has changed can simply retry.
+      // Use a retryable error rather than an authentication error: if only the token's role changed, a retry
+      // may succeed.
       const reason = new ClientClosedError("the token expired, or was revoked or changed", "tokenChanged");
       streams.revoke(reason);
       store.close(reason);

@@ -172,7 +172,7 @@ export class Output implements ResponsePermit {
   /** Waits for the memory for a large event, and charges it until `release`. A watch has no deadline. */
   acquireEvents(sizeBytes: number): Promise<void> {
     if (this.request.isClosed) return Promise.reject(CANCELLED);
-    this.release(); // or it could wait for itself
+    this.release(); // otherwise this request could wait for memory that it holds itself
     this.#isEventStream = true;
     this.#getAccount();
     return new Promise((resolve, reject) => {
@@ -192,7 +192,7 @@ export class Output implements ResponsePermit {
   acquire(expectedBytes?: number): Promise<void> {
     if (this.request.isClosed) return Promise.reject(CANCELLED);
     if (this.#turn !== undefined) return this.#turn;
-    this.release(); // or it could wait for itself
+    this.release(); // otherwise this request could wait for memory that it holds itself
     if (expectedBytes !== undefined) return this.reserve(this.#expectedBytes = expectedBytes);
     this.#getAccount();
     return this.#turn = this.#queue.enqueue(this);
@@ -264,7 +264,7 @@ export class Output implements ResponsePermit {
 
   /** Cancels the stream if it stays unread for this long, even if nothing waits for its memory. */
   limitStall(maxStallMs: number): void {
-    // Only an account that holds something can stall.
+    // On the first call, charge a nominal byte: the pool checks for stalls only in accounts that hold memory.
     if (this.#getAccount().maxStallMs === Infinity) this.#chargeAccount(1);
     Object.assign(this.#getAccount(), { maxStallMs, stalledMs: 0 });
   }
@@ -274,7 +274,8 @@ export class Output implements ResponsePermit {
    * fails.
    */
   stream(read: () => Promise<Uint8Array | undefined>): AsyncIterable<Uint8Array> {
-    // Not a generator, which would retain the previous chunk while it waits.
+    // A hand-written iterator, because a generator would retain the previous chunk while it waits for the
+    // next.
     const next = async (): Promise<IteratorResult<Uint8Array>> => {
       this.release();
       this.charge(-this.#eventBytes);
