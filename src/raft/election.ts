@@ -33,7 +33,7 @@ export function maybeStartElection(state: ServerState): void {
   if (!mayCampaign(state)) return clearLeader(state);
   if (hasBacklog(state)) return deferElection(state);
   if (isWaitingForDisk(state)) return deferForSlowDisk(state);
-  // It may be too short.
+  // A candidate that times out has failed an election, possibly because the timeout is too short.
   if (state.role.name === "candidate") state.electionTimeout.lengthen(state.monotonicMs);
   campaign(state, createRoleReason("electionTimeout"));
 }
@@ -71,7 +71,8 @@ export function handleRequestVoteRequest(
 
 function checkVote(state: ServerState, from: NodeId, request: RequestVoteRequest): VoteRejection {
   if (request.term < state.currentTerm) return "staleTerm";
-  // A higher term has already been adopted, unless the leader is alive.
+  // A higher term has already been adopted by now, unless this server still has a live leader. So a request
+  // whose term is still higher is rejected as `leaderAlive`.
   if (request.term > state.currentTerm) return "leaderAlive";
   if (!state.rules.mayVoteFor(from, state.votedFor)) return "alreadyVoted";
   return state.rules.isUpToDate(request, state.minCandidateLogEnd) ? "none" : "logBehind";
@@ -151,7 +152,8 @@ export function handlePreVoteResponse(state: ServerState, from: NodeId, response
   if (role.name === "preCandidate" && response.requestTerm === currentTerm + 1) {
     countVote(state, role, from, response);
   } else if (role.name === "follower" && role.leader === 0 && response.requestTerm === currentTerm) {
-    maybeAcceptRemoval(state, from, response); // a response to maybeProbeRemoval
+    // This answers a pre-vote that was sent only to ask whether this server is still a member.
+    maybeAcceptRemoval(state, from, response);
   }
 }
 
@@ -192,13 +194,19 @@ export function isLeaderAlive(state: ServerState): boolean {
 
 // -------------------------------------------------------------------- slow disks, backlogs and stalls
 
-/** The current election has not failed while this server's part in it is still being written. */
+/**
+ * Whether this server's term or vote is still being written to disk. The current election does not count as
+ * failed during that write.
+ */
 function isWaitingForDisk({ voters, role, outbox }: ServerState): boolean {
   const isSoleFollower = voters.length === 1 && role.name === "follower";
   return !outbox.isHardStateDurable && !isSoleFollower;
 }
 
-/** Peers may need as long for their votes. Otherwise each server would have to lose elections to find out. */
+/**
+ * Waits for the disk, and lengthens the election timeout because peers may need just as long to persist their
+ * votes. Otherwise each server would have to lose elections before it adapted.
+ */
 function deferForSlowDisk(state: ServerState): void {
   state.electionTimeout.lengthen(state.monotonicMs);
   deferElection(state);
@@ -293,7 +301,8 @@ function orRemoved(state: ServerState, from: NodeId, rejection: VoteRejection): 
  * arrive in time unless the timeout is lengthened.
  */
 export function announcementDueMs(state: ServerState): number {
-  // It has nothing to lose, and a request with term 0 is malformed.
+  // A server in term 0 makes no announcement: it has no data that could be lost, and peers reject a vote
+  // request with term 0 as malformed.
   if (state.currentTerm === 0) return Infinity;
   const { min } = state.options.electionTimeoutMs;
   return state.electionTimeout.minMs > min && !isRemoved(state) ? state.announcedMs + min : Infinity;

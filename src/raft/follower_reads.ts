@@ -36,7 +36,8 @@ export function maybeRequestReadIndex(state: ServerState, follower: Follower): v
   const isRetryDue = reads.inFlight.length > 0 &&
     state.nowMs - reads.requestedMs >= state.options.electionTimeoutMs.min;
   if (leader === 0 || (!isRetryDue && state.nowMs < nextRequestMs(follower))) return;
-  // Newer reads need a new nonce: the leader may have answered the old one before they arrived.
+  // Waiting reads get a new request with a new nonce (`round`). They cannot join an earlier request, because
+  // the leader may have answered that one before these reads arrived.
   if (reads.waiting.length > 0) {
     reads.inFlight.push({
       round: 1 + Math.floor(state.options.random() * (2 ** 48 - 1)),

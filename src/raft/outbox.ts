@@ -120,7 +120,8 @@ export class Outbox {
       this.#messages.push(outgoing);
       return;
     }
-    // A server whose disk is too full for a new term would otherwise keep a response to every heartbeat.
+    // Drop the previous deferred response if this one makes it redundant. Otherwise a server whose disk is
+    // too full to persist a new term would accumulate a response for every heartbeat.
     const last = this.#deferred.at(-1);
     if (last?.sequence === sequence && supersedes(outgoing, last.outgoing)) this.#deferred.pop();
     if (this.#deferred.length < MAX_DEFERRED) this.#deferred.push({ outgoing, sequence });
@@ -193,7 +194,8 @@ export class Outbox {
     for (const deferred of this.#deferred) {
       if (deferred.sequence > this.#durableSequence) waiting.push(deferred);
       else if (supersedes(deferred.outgoing, messages.at(-1))) {
-        // They waited for different writes, which one fsync has now completed together.
+        // Send only the later of the two responses. They waited for different writes, but one fsync has
+        // completed both.
         messages[messages.length - 1] = deferred.outgoing;
       } else messages.push(deferred.outgoing);
     }
@@ -240,8 +242,8 @@ export class Outbox {
   }
 
   #takePersist(commitIndex: number, isCommitDue: boolean): Persist | undefined {
-    // The commit index is written before the entries and must not cover them: after a power failure they may
-    // be missing, with the entries they replace still on disk.
+    // Persist a commit index below this batch's first entry. The commit index is written first, so after a
+    // power failure it could otherwise cover old, conflicting entries that this batch was about to replace.
     const committed = Math.min(commitIndex, (this.#entries[0]?.index ?? Infinity) - 1);
     const isNew = committed > this.#recordedCommit;
     if (!this.#hasUnwritten() && !(isNew && isCommitDue)) return undefined;

@@ -46,7 +46,7 @@ function maybeStartRound(state: ServerState, leader: Leader): void {
   if (state.nowMs < nextRoundMs(state, leader)) return;
   const { reads } = leader;
   reads.rounds.push({
-    round: reads.round + 1, // that of the next heartbeat
+    round: reads.round + 1, // the round of the heartbeat that is broadcast below
     readIndex: state.commitIndex, // a read sees at least what was committed when it arrived
     reads: reads.waiting,
     startedMs: state.nowMs,
@@ -94,8 +94,8 @@ function releaseConfirmed(state: ServerState, confirmed: ConfirmedRead[]): Confi
 // ------------------------------------------------------------------ reads that wait for the next batch
 
 /**
- * When the waiting reads get their round or request, unless an earlier one ends first. Infinity if there are
- * none.
+ * When the leadership check for the waiting reads starts at the latest: a heartbeat round on a leader, or a
+ * ReadIndexRequest on a follower. Infinity if no reads are waiting, or if an earlier check must end first.
  */
 export function readsDueMs(state: ServerState): number {
   const { role } = state;
@@ -103,7 +103,10 @@ export function readsDueMs(state: ServerState): number {
   return role.name === "follower" ? nextRequestMs(role) : Infinity;
 }
 
-/** Whether a read's confirmation has yet to start. If so, it will also hold for the reads that arrive now. */
+/**
+ * Whether the leadership check for the read `token` has yet to start. If so, that check will also cover reads
+ * that arrive now.
+ */
 export function isReadWaiting({ role }: ServerState, token: number): boolean {
   if (role.name === "follower") return role.reads.waiting.includes(token);
   return role.name === "leader" && role.reads.waiting.some((read) => "token" in read && read.token === token);

@@ -146,8 +146,8 @@ export interface Conflict {
 /** Returns the `quorum`-th largest value. For so few values, counting is faster than sorting. */
 export function quorumValue(numbers: readonly number[], quorum: number): number {
   let reached = numbers.length < quorum ? 0 : -Infinity;
-  // Indexed loops: callers pass both integer and double arrays, and a polymorphic iterator allocates per
-  // item.
+  // Use indexed loops for speed. Callers pass both integer and floating-point arrays, so `for...of` would be
+  // polymorphic in V8 and allocate for each item.
   for (let at = 0; at < numbers.length; at++) {
     const number = numbers[at] as number;
     let count = 0;

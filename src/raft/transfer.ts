@@ -78,7 +78,8 @@ function checkTransferTarget(
 
 function startTransfer(state: ServerState, role: Leader, to: NodeId): LeaderTransfer {
   const progress = role.progress.get(to);
-  // Catching up and the target's own vote each take a round trip and up to two fsyncs.
+  // Extend the deadline by four times the target's latency. It must catch up and then persist its own vote,
+  // and each step takes a round trip and up to two fsyncs.
   const latencyMs = Math.min(progress?.ackMs ?? 0, MAX_STEP_MS);
   role.transfer ??= {
     to,
@@ -98,8 +99,8 @@ export function flushTransfer(state: ServerState): void {
   const { transfer, progress } = state.role;
   if (state.nowMs - transfer.sentMs < state.options.heartbeatMs) return;
   const { lastIndex } = state.log;
-  // The target needs the full log to win. Also wait for it to commit, so that no pending write has an unknown
-  // outcome.
+  // Wait until the target has the whole log, which it needs to win. Also wait until the whole log is
+  // committed, so that the leader change leaves no write with an unknown outcome.
   if (progress.get(transfer.to)?.matchIndex !== lastIndex || state.commitIndex !== lastIndex) return;
   transfer.sentMs = state.nowMs;
   state.outbox.send({ to: transfer.to, message: { type: "TimeoutNowRequest", term: state.currentTerm } });

@@ -16,8 +16,9 @@ export function becomeFollower(state: ServerState, term: number, leader: NodeId,
   if (term > state.currentTerm) state.setHardState(term, state.rules.votedForInNewTerm(state.votedFor));
   const wasFollower = state.role.name === "follower";
   setRole(state, newFollower(), reason);
-  // A new term alone does not reset a follower's timer, or unelectable candidates could keep an electable one
-  // from campaigning (section 5.2: reset on leader contact or on granting a vote).
+  // Don't reset a follower's election timer just because the term changed. Otherwise candidates that cannot
+  // win could keep one that can from ever campaigning. Section 5.2 resets the timer only on contact with the
+  // leader, or on granting a vote.
   if (!wasFollower) state.resetElectionTimer();
   if (leader !== 0) recordLeaderContact(state, leader);
 }
@@ -62,7 +63,8 @@ export function becomeCandidate(state: ServerState, reason: RoleReason, isTransf
       message: { type: "RequestVoteRequest", term, ...state.logEnd, isTransfer },
     });
   }
-  // Its own vote takes the same path, so it counts only once durable.
+  // The candidate sends its own vote to itself as a message, so that this vote also counts only once it is
+  // durable.
   state.outbox.sendAfterPersist({
     to: state.id,
     message: {
@@ -147,7 +149,8 @@ function rejectReads(state: ServerState, next: Role["name"]): void {
   if (role.name !== "leader" || next === "leader") return;
   const { waiting, rounds, confirmed } = role.reads;
   for (const read of [...waiting, ...rounds.flatMap(({ reads }) => reads), ...confirmed]) {
-    // Followers retry their ReadIndexRequests themselves.
+    // Reads without a token are followers' ReadIndexRequests. They need no rejection, because followers retry
+    // them.
     if ("token" in read) state.outbox.reject({ token: read.token, reason: "leadershipLost" });
   }
 }

@@ -33,7 +33,9 @@ export class AppendLoader {
     if (upTo === undefined) {
       const held = this.#held.get(to);
       if (held === undefined) return output.send(to, message);
-      if (held.at(-1)?.entries.length === 0) held.pop(); // heartbeats must not pile up behind a hung disk
+      // Replace a queued heartbeat with this request, so that heartbeats do not pile up behind a hung disk
+      // read.
+      if (held.at(-1)?.entries.length === 0) held.pop();
       return void held.push(message);
     }
     const held: AppendEntriesRequest[] = [];
@@ -54,8 +56,9 @@ export class AppendLoader {
   #sendLoaded(to: NodeId, message: AppendEntriesRequest, upTo: number, read: EntriesRead): void {
     const { raft, storage, output, emit } = this.#state;
     const { log } = raft.view();
-    // A snapshot can make entries durable before their log write, so the disk may still hold the entries that
-    // they replaced.
+    // Send the entries only if their terms match the in-memory log. Entries that a snapshot covers can be
+    // evicted before they are written to the log on disk, which then still has the older entries that they
+    // replaced.
     if ("entries" in read && read.entries.every(({ index, term }) => log.termAt(index) === term)) {
       return output.send(to, { ...message, entries: read.entries });
     }

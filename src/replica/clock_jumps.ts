@@ -58,7 +58,8 @@ export class ClockJumpDetector {
     if (!isClockJump(previous.timeMs, time.timeMs, passedMs)) return undefined;
     const fromMs = previous.timeMs + passedMs;
     const direction = time.timeMs > fromMs ? "forward" : "back";
-    // Between terms, a forward jump is indistinguishable from downtime.
+    // Don't report a forward jump at the start of a new term. It is indistinguishable from a period in which
+    // the cluster was down.
     if (isNewTerm && direction === "forward") return undefined;
     const jump: ClockJump = { kind: "clockJump", direction, index, fromMs, toMs: time.timeMs };
     this.#latest.set(direction, { jump, elapsedMs: time.elapsedMs, detectedMs: nowMs });

@@ -31,7 +31,8 @@ export class DiskHealth {
   /** Returns the event to log, if one is due. Call it regularly. */
   observe(latencyMs: number, waitMs: number, nowMs: number): DiskHealthChange | undefined {
     const kind = waitMs >= HUNG_MS ? "diskHung" : latencyMs >= SLOW_MS ? "diskSlow" : "diskRecovered";
-    // The latency is that of earlier writes, so it proves no recovery while the current one is slow.
+    // Don't report a recovery while the current write is slow (`waitMs`). `latencyMs` covers only earlier
+    // writes.
     if (kind === this.#reported || (kind === "diskRecovered" && waitMs >= SLOW_MS)) {
       this.#changedMs = undefined;
       return undefined;
@@ -60,9 +61,11 @@ export class ServingCheck {
     const before = this.cannotServe;
     if (!isDiskStuck && this.#stuckSinceMs === undefined) return false;
     const { role, isCutOff, isOutOfSync, ageMs = Infinity, nowMs } = raft.view();
-    // A rejoining node hears from no leader, and has nothing to serve either way.
+    // Whether clients may be better served by another node. A rejoining node cannot tell, because it receives
+    // nothing from a leader, but it has nothing to serve anyway.
     const hasAlternative = role === "rejoining" || (role !== "leader" && !isCutOff);
-    // Once the disk works again, catching up can take a whole snapshot.
+    // A node that has stopped serving stays that way until it is back in sync. Even after the disk recovers,
+    // catching up can take a whole snapshot transfer.
     const isBehind = (isDiskStuck && ageMs > STUCK_MS) || (before && isOutOfSync);
     this.#stuckSinceMs = hasAlternative && isBehind ? this.#stuckSinceMs ?? nowMs : undefined;
     this.cannotServe = nowMs - (this.#stuckSinceMs ?? nowMs) >= CONFIRM_MS;

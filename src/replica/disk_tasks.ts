@@ -117,7 +117,9 @@ export class DiskTasks {
 
   #onEnded(deliver: () => void): void {
     this.#ended.push(deliver);
-    if (this.#isStarting) return; // it made no call, and the current iteration has yet to finish
+    // A task that ends while it is being started made no disk call. It needs no wake-up, because the current
+    // event loop iteration will still deliver its result.
+    if (this.#isStarting) return;
     if (this.#draining === undefined) this.#output.wake();
     else this.#continueDraining();
   }

@@ -138,7 +138,8 @@ export class DurableBatches {
     if (this.#durationsMs.push(durationMs) > LATENCY_SAMPLES) this.#durationsMs.shift();
     this.#latencyMs = Math.min(...this.#durationsMs);
     raft.step({ kind: "persisted", sequence, latencyMs: this.#latencyMs });
-    // A task of its own, so that it overlaps with the acknowledgement's round trip.
+    // Preallocate log space in a separate task, so that it runs while the acknowledgement is already on its
+    // way.
     disk.exclusive(storage.preallocate());
   };
 }
@@ -183,7 +184,8 @@ function mergeBatches(batches: Persist[]): Persist[] {
     commitIndex = Math.max(commitIndex, batch.commitIndex ?? 0);
     const isLast = batch === batches.at(-1);
     if (bytes < MAX_MERGED_BYTES && !isLast) continue;
-    // A batch's commit index must not cover its own entries (`Persist`), so it may need a write of its own.
+    // The commit index in a write must be below that write's first entry (see `Persist`). If the merged
+    // commit index is higher, cap it here and add a final write that has only the commit index.
     const { sequence } = batch;
     merged.push({ sequence, hardState, entries, commitIndex: Math.min(commitIndex, firstIndex - 1) });
     if (isLast && commitIndex >= firstIndex) {

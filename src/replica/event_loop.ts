@@ -69,7 +69,9 @@ export class EventLoop {
   start(replica: LoopReplica): void {
     this.#replica = replica;
     this.#cancelBacklogListener = this.#options.platform.onBacklog?.((durationMs) => {
-      // The iteration sends any heartbeat that is due. On a follower, it could start an election instead.
+      // While busy sockets delay timers, run an extra iteration so that the leader still sends its
+      // heartbeats. Don't do this on a follower, where the iteration could start an election while the
+      // leader's messages are still unread.
       if (replica.isLeader) this.handle("a socket backlog", () => replica.recordInputDelay(durationMs));
     });
     this.wake();

@@ -86,7 +86,7 @@ export class ForeignNodes {
    * Records a foreign message that claims to be from `node`. Returns whether this node is the misplaced one.
    */
   recordForeign(node: number, { voters, hasLeader }: OwnCluster, nowMs: number): boolean {
-    // Ids can be spoofed, so track only those of voters.
+    // Track only the ids of voters. A sender can claim any id, so the map could otherwise grow without bound.
     if (!voters.includes(node)) return false;
     this.#lastContactMs.set(node, nowMs);
     const foreign = voters.filter((voter) =>

@@ -31,7 +31,8 @@ export class LogReplay {
   next(): Entry | undefined {
     const index = this.#raft.replayIndex;
     if (index === undefined) return undefined;
-    // An installed snapshot may have skipped the buffered entries.
+    // Read from disk if the buffer is empty, or if it is outdated because an installed snapshot skipped past
+    // its entries.
     if (this.#buffered.at(-1)?.index !== index) this.#buffered = this.#read(index).toReversed();
     return this.#buffered.pop();
   }

@@ -39,7 +39,8 @@ export class QuotaRecorder {
   /** Entry headers with the quotas that differ from the applied ones, if any do. */
   encodeChanges(): Uint8Array | undefined {
     const changes: MemberQuota[] = [];
-    // A cluster's first entry precedes its first configuration, and records only the leader's quota.
+    // No configuration has been applied yet when a cluster's first entry is written, so that entry records
+    // only the leader's quota.
     const nodes = this.#store.configuration?.members.map(({ id }) => id) ?? [this.#own.node];
     for (const node of nodes) {
       const quotaBytes = this.#getLatest(node);

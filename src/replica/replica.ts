@@ -231,7 +231,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    */
   advance(nowMs: number, monotonicMs = nowMs, wallMs?: number): void {
     for (const observer of this.#state.observers) observer.onAdvance?.(nowMs);
-    // Ignore backward steps, as the Raft core does.
+    // Ignore backward jumps of the clock, as the Raft core does.
     this.#state.nowMs += Math.max(0, nowMs - this.#state.clockMs);
     this.#state.clockMs = nowMs;
     const lateMs = nowMs - this.#dueMs;
@@ -409,7 +409,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#installer.abortIfObsolete(this.#store.lastApplied);
     this.#requests.handOverWatchersIfIsolated();
     this.#store.releaseRetained(this.#state.nowMs);
-    // A snapshot taken during replay would retain every value that the rest of the log overwrites.
+    // Start no snapshot while replaying the log. Its copy-on-write view would keep every value in memory that
+    // the rest of the log overwrites.
     if (this.#raft.isReplaying) this.#snapshots.recordSize();
     else if (!this.#state.isStopping) this.#snapshots.maybeStart();
     this.#dueMs = Math.max(this.nextWakeMs(), this.#busyUntilMs());
@@ -473,7 +474,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * follow.
    */
   #processReady(mayApply = !this.isApplyPaused): boolean {
-    // One batch at a time: each may take milliseconds.
+    // Take only one committed entry (a batch of commands) per call, because applying it may take
+    // milliseconds.
     const ready = mayApply ? this.#raft.ready(1, this.#replay.next()) : this.#raft.ready(0);
     throwOnFatalEvent(ready.events, this.#state.options.raft.id, this.#store.programName);
     for (const outgoing of ready.messages) this.#loader.send(outgoing);
@@ -481,7 +483,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#applyAndRespond(ready);
     for (const chunk of ready.chunksToStore) this.#installer.handle(chunk);
     const hasApplied = ready.committed.length > 0;
-    // A task that made no disk call has already ended. `flush` must ask the scheduler before applying more.
+    // A disk task that needed no I/O has already ended, so deliver its result and process the output that
+    // follows from it. Apply no second entry in that call: `flush` must first check whether there is time
+    // left.
     return (this.#state.disk.deliverResults() && this.#processReady(mayApply && !hasApplied)) || hasApplied;
   }
 
@@ -529,7 +533,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     const { isPaused } = this.#store.slicer;
     const durationMs = (this.#state.output.now?.() ?? 0) - this.#sliceStartMs;
     for (const observer of this.#state.observers) observer.onApplied?.(durationMs);
-    // Part of a long command says nothing about the cost of others.
+    // The throttle sizes batches by how long commands take. Leave out the slices of a long-running command,
+    // which say nothing about the cost of other commands.
     if (!isPaused && !isResumed) this.#state.throttle.recordBatch(applying.executedCount, durationMs);
     this.#backlog?.onApplied(isPaused ? [] : [entry], durationMs);
     if (isPaused) {
@@ -563,7 +568,7 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   // --------------------------------------------------------------------------------------- snapshots
 
   readonly #onLoaded = (): void => {
-    this.#applying = undefined; // the snapshot includes it
+    this.#applying = undefined; // abandon any partly applied entry, since the snapshot includes it
     this.#raft.step({ kind: "snapshotLoaded" });
   };
 
@@ -575,7 +580,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#raft.step({ kind: "snapshotInstalled", from, position, configuration });
     this.#reportRestoredDigest();
     this.#state.output.installed?.(position);
-    // A former leader may have pending writes in this range, and a snapshot yields no results for them.
+    // Fail the pending writes that the snapshot covers, which a former leader may still have. Their entries
+    // will never be applied here, so their results are unknown.
     this.#requests.writes.failUpTo(position.index);
   };
 

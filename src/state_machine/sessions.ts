@@ -225,7 +225,9 @@ export class Sessions {
     }
     if (write.sequence <= session.evictedUpTo) return { kind: "stale" };
     const result = execute(write);
-    if (result.result === UNFINISHED) return result; // the caller repeats this call with the final result
+    // A paused command has no result to cache yet. The caller repeats this call once the command has
+    // finished.
+    if (result.result === UNFINISHED) return result;
     const bytesBefore = table.bytes;
     const mutable = this.#mutableSession(client);
     const cached = toCachedResult(result);

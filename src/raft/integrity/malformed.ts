@@ -25,14 +25,15 @@ export function validateMessage(
   from: NodeId,
   message: PeerMessage,
 ): string | undefined {
-  // A server's own vote is delivered internally once durable. One from the network would be counted too
-  // early.
+  // Reject messages with this server's own id. Its vote for itself is delivered internally once it is
+  // durable, and a copy from the network could be counted before then.
   if (from === id) return "sender has this node's own id";
   switch (message.type) {
     case "PreVoteRequest":
     case "RequestVoteRequest":
       if (message.term === 0) return "vote request with term 0";
-      // Such a log would appear more up to date than any other.
+      // A last log term above the candidate's own term is impossible, and would make its log appear more up
+      // to date than any other.
       return message.lastLogTerm <= message.term
         ? undefined
         : `last log term ${message.lastLogTerm} exceeds the candidate's term ${message.term}`;
@@ -95,7 +96,8 @@ function validateEntries(request: AppendEntriesRequest, codec: MembershipCodec):
     if (count > 1 && entry.kind !== "command") {
       return `entry ${entry.index} is a batch but not a command entry`;
     }
-    // The batch could not be unpacked, and would claim indexes that belong to other entries.
+    // Each command takes at least one byte. A batch with a higher count could not be unpacked, and would
+    // claim indexes that belong to other entries.
     if (count > 1 && count > entry.data.length) {
       return `entry ${entry.index} of ${entry.data.length} B cannot hold ${count} commands`;
     }

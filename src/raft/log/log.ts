@@ -150,7 +150,8 @@ export class RaftLog {
     if (upTo <= this.#base.index || term === undefined) return;
     this.#entries.dropFirst(this.#entries.findPosition(upTo) + 1);
     this.#base = { index: upTo, term };
-    this.#lastTermFrom = Math.max(this.#lastTermFrom, upTo); // compacted terms are unknown
+    // Keep the fast path of `termAt` from returning a term for a compacted index.
+    this.#lastTermFrom = Math.max(this.#lastTermFrom, upTo);
   }
 
   /** Discards the whole log in favor of a snapshot at `base`. */

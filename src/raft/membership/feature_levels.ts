@@ -65,11 +65,13 @@ export function levelAt(state: ServerState, node: NodeId): number | undefined {
 export function maybeRaiseLevel(state: ServerState, leader: Leader): void {
   const { options: { levels = [] }, configuration, rules } = state;
   if (levels.length <= featureLevel(configuration)) return;
-  // If this build logged its conflicting names before stopping, no build could apply the whole log.
+  // Don't raise the level if this build and the log name an existing level differently. The log would then
+  // contain both names, and no build could apply all of it.
   if (hasConflictingLevels(configuration, levels)) return;
   if (leader.transfer !== undefined || checkChangeAllowed(state, leader) !== undefined) return;
   const known = configuration.members.map(({ id }) => levelAt(state, id) ?? 0);
-  // A removed member still receives entries. It should stop because of its removal, not an unsupported level.
+  // Also wait for removed members that still receive entries. Such a node should stop because it was removed,
+  // not because it received a level that it does not support.
   for (const [node, { dropAtMs, level }] of leader.progress) {
     if (dropAtMs !== undefined && level !== undefined && isRecentlyActive(state, leader, node)) {
       known.push(level);

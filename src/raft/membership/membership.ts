@@ -33,7 +33,8 @@ export function handleChangeMembers(
   const { role } = state;
   if (role.name !== "leader") return state.outbox.reject({ token, reason: "notLeader" });
   if (role.transfer !== undefined) return state.outbox.reject({ token, reason: "transferring" });
-  // Check this first: an uncommitted change may be rolled back, so it must not cause a non-retryable error.
+  // Check for a change in progress before validating this one. An uncommitted change may be rolled back, so a
+  // conflict with it must be reported as a retryable error.
   const blocked = checkChangeAllowed(state, role) ?? checkMovesConfirmed(state, role);
   if (blocked !== undefined) return state.outbox.reject({ token, reason: "busy", ...blocked });
   const { members, hasAddresses, index } = state.configuration;
@@ -136,7 +137,7 @@ function checkRemainingQuorum(state: ServerState, leader: Leader, change: Member
   if (change.kind === "register") return undefined;
   const voters = voterIds({ members: applyChange(state.configuration.members, change, 0) });
   const others = voters.filter((voter) => voter !== change.id);
-  if (others.length === 0) return undefined; // a single voter can lead with any address
+  if (others.length === 0) return undefined; // a sole voter is its own quorum, whatever its address
   const unreachable = others.filter((voter) => voter !== state.id && !isActiveVoter(state, leader, voter));
   if (others.length - unreachable.length >= state.rules.quorum(voters.length)) return undefined;
   return `the cluster would have no quorum without node ${change.id}: ` +
@@ -156,7 +157,9 @@ function applyChange(members: readonly Member[], change: MemberChange, index: nu
   const others = members.filter(({ id }) => id !== change.id);
   switch (change.kind) {
     case "register":
-      // A new, unadmitted incarnation, so that any old data directory the node starts with is fenced off.
+      // The member gets a new incarnation number (this entry's index) that no process has been admitted to
+      // yet. If the node starts with an old data directory, that directory's votes and acknowledgements do
+      // not count.
       return sorted([
         ...members,
         withAddress(change.address, { id: change.id, role: "learner", incarnation: index, admission: 0 }),
@@ -192,17 +195,20 @@ export function appendMembers(
  */
 export function maybePromote(state: ServerState, leader: Leader, node: NodeId, progress: Progress): void {
   const member = findMember(state.configuration, node);
-  // Require an entry from this term. A voter that cannot vote yet would only enlarge the quorum.
+  // Promote only a learner that has an entry from this term. Before that it may be unable to vote, and would
+  // only enlarge the quorum.
   if (member?.role !== "learner" || progress.matchIndex < leader.termStartIndex) return;
   const { matchIndex, catchUp: { upTo, startedMs } } = progress;
   const passMs = state.nowMs - startedMs;
   if (matchIndex >= upTo) progress.catchUp = { upTo: state.log.lastIndex, startedMs: state.nowMs };
-  // Even a learner that has caught up needs a round trip, and two fsyncs if one was in progress.
+  // Allow for latency when judging whether the learner has caught up. Even then, an acknowledgement takes a
+  // round trip and an fsync, or two fsyncs if one was already in progress.
   const limitMs = state.electionTimeout.minMs + progress.roundTripMs + 2 * state.diskLatencyMs;
   if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, limitMs)) return;
   const { agreesUpTo, differsAt, notifiedIndex } = progress.comparison;
   if (differsAt > 0 || notifiedIndex > 0 || !state.rules.trustsState(agreesUpTo, member.incarnation)) return;
-  // An unverified address change may be wrong, and with this voter there might be no quorum to correct it.
+  // Don't promote a learner that has not responded since its address or the leader's changed. If the new
+  // address is wrong, an unreachable voter could leave no quorum to correct it.
   if (progress.readRound < progress.movedRound) return;
   if (leader.transfer !== undefined || checkChangeAllowed(state, leader) !== undefined) return;
   const { members } = state.configuration;

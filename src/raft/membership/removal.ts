@@ -18,7 +18,9 @@ export function maybeLeave(state: ServerState): void {
   if (newest.index > state.commitIndex || findMember(newest, state.id) !== undefined) return;
   transferAndStepDown(state, state.role, createRoleReason("removed", newest.index));
   markRemoved(state, newest.index);
-  emitRemoved(state); // no grace period: the leader's log is complete
+  // Report the removal without the usual grace period. The leader's log is complete, so there is no later
+  // entry that could add it back.
+  emitRemoved(state);
 }
 
 /**
@@ -28,7 +30,8 @@ export function maybeLeave(state: ServerState): void {
 export function maybeMarkRemoved(state: ServerState, leaderCommit: number): void {
   const { newest } = state.configurations;
   if (state.commitIndex < leaderCommit || newest.index > state.commitIndex) return;
-  // A new leader's commit index may lag until it commits an entry in its own term.
+  // Wait until the leader has committed an entry in its own term. Before that its commit index may lag, and a
+  // later committed entry may have added this server back.
   if (state.log.termAt(leaderCommit) !== state.currentTerm) return;
   if (findMember(newest, state.id) !== undefined) return;
   markRemoved(state, newest.index);
@@ -44,9 +47,11 @@ export function maybeMarkRemoved(state: ServerState, leaderCommit: number): void
 export function maybeProbeRemoval(state: ServerState): void {
   const { id, currentTerm: term, role } = state;
   if (role.name !== "follower" || term === 0 || isRemoved(state)) return;
-  // `maybeRestartRejoin` covers this case.
+  // A restored server that still lacks entries does not probe. It contacts its peers through
+  // `maybeRestartRejoin` instead.
   if (state.lacksRequiredEntries) return;
-  // A non-zero incarnation proves past membership, even if the log lacks that entry.
+  // Don't probe if this server has never been a member. A non-zero incarnation proves that it has been one,
+  // even if its log lacks the entry that added it.
   if (state.incarnation === 0 && findMember(state.configuration, id) === undefined) return;
   state.requestPreVotes(term);
 }
@@ -60,7 +65,8 @@ export function maybeAcceptRemoval(
   const { newest } = state.configurations;
   const isNew = index > newest.index ||
     (index === newest.index && findMember(newest, state.id) === undefined);
-  // The log may lack the entry that added this server, so compare with the incarnation too.
+  // Also ignore a rejection based on a configuration from before this server joined. Its log may lack the
+  // entry that added it, but `state.incarnation` is at least that entry's index.
   if (rejection !== "removed" || !isNew || index < state.incarnation) return;
   markRemoved(state, index);
   becomeFollower(state, state.currentTerm, 0, createRoleReason("removalReported", index, from));

@@ -39,8 +39,9 @@ export function maybeAbortForcedBootstrap(
   const { suspicion } = state;
   if (suspicion?.kind !== "forcedBootstrap" || state.role.name === "rejoining") return;
   if (state.log.lastIndex > 0) return void (state.suspicion = undefined);
-  // A sender with a cluster uid has seen a commit. That proves prior state even if a delayed request won this
-  // server's vote.
+  // A sender has a cluster uid only after it has seen a commit, so a uid proves that the cluster already
+  // existed. The terms in the message may not show that, if this server has voted for a delayed request from
+  // an old term.
   if (
     state.rules.mayBootstrap(true, clusterUid !== "" || showsPriorState(message, suspicion.firstVoteTerm))
   ) {

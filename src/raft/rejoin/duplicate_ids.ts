@@ -36,7 +36,9 @@ export class DuplicateIdDetector {
 
   /** Records this node's member record from a RejoinResponse. */
   recordMember({ incarnation, admission }: Member, ownIncarnation: number, nowMs: number): void {
-    // What the first attempt finds may predate this process. A newly added member has no nonce.
+    // Count only a newer incarnation that another process started while this one was running. One found by
+    // this process's first rejoin attempt may be from before it started, and `admission` 0 means that the
+    // member was just added and no process has joined as it yet.
     if (this.#ownRounds.size < 2 || incarnation <= ownIncarnation || admission === 0) return;
     if (this.#ownRounds.has(admission)) return;
     if (nowMs - this.#lastMs >= this.#expiryMs) this.#otherRounds.clear();

@@ -42,7 +42,8 @@ export function checkIncarnation(
     incarnation === undefined || known === undefined || state.rules.countsForIncarnation(incarnation, known)
   ) return undefined;
   const committed = findMember(state.committedConfiguration, from)?.incarnation ?? 0;
-  // An uncommitted entry may be truncated, so it must not force the sender to rejoin.
+  // Tell the sender that it is superseded, which makes it rejoin, only if the newer incarnation is committed.
+  // An uncommitted entry may still be truncated.
   if (incarnation < committed) notify(state, from, committed, false);
   if (!isCounted(message) && state.rules.acceptsRequestFrom(incarnation, committed, known)) return undefined;
   return incarnation > known
@@ -71,13 +72,16 @@ export function handleIncarnationNotice(state: ServerState, from: NodeId, notice
   const { incarnation, hasLostEntries } = notice;
   const isNew = incarnation > state.incarnation || (incarnation === state.incarnation && hasLostEntries);
   if (state.role.name === "rejoining" || !isNew) return;
-  if (incarnation > (state.removal?.index ?? Infinity)) state.removal = undefined; // added back since
+  // An incarnation that is newer than this node's removal means that the node has been added back.
+  if (incarnation > (state.removal?.index ?? Infinity)) state.removal = undefined;
   state.outbox.emit({ kind: "superseded", reportedBy: from, incarnation });
-  // Report before rejoining, which would supersede the other process and could make it exit too.
+  // Report a duplicate node id (a fatal error) before rejoining. A rejoin would supersede the other process
+  // with this id, and could make that process exit too.
   if (incarnation > state.incarnation && state.duplicateIds.isDetected(state.nowMs)) {
     state.outbox.emit({ kind: "duplicateNodeId", reportedBy: from });
   }
-  // A later incarnation is in the replicated log, but only this leader knows of a rollback, so persist it.
+  // The same incarnation means that the leader found this node's disk rolled back. Persist that, so that it
+  // survives a restart: unlike a later incarnation, a rollback is not recorded in the replicated log.
   if (incarnation === state.incarnation) state.markRolledBack();
   becomeRejoining(state, "damaged", createRoleReason("supersededByPeer", from));
 }
@@ -106,11 +110,12 @@ export function maybeDetectLostEntries(
 ): void {
   const { conflictTerm, conflictIndex, prevLogIndex, readRound } = response;
   const { suspicion, matchIndex } = progress;
-  // Either the log is too short, or it again has an entry that this leader had overwritten.
+  // The index of an entry that the follower lacks. Either its log has another term at `prevLogIndex`, or its
+  // log ends just before `conflictIndex`.
   const missingIndex = conflictTerm > 0 ? prevLogIndex : conflictIndex;
   if (missingIndex > matchIndex) return;
   if (suspicion === undefined || missingIndex > suspicion.matchIndex) {
-    // The next heartbeat carries this round.
+    // Start a new round with the next heartbeat. A rejection in that round cannot be a delayed one.
     progress.suspicion = { round: ++leader.reads.round, matchIndex };
     return;
   }
@@ -121,7 +126,10 @@ export function maybeDetectLostEntries(
   progress.suspicion = undefined;
 }
 
-/** A success in that later round shows that the rejection was a delayed one. */
+/**
+ * Stops suspecting a follower of data loss once it accepts a request that was sent after the suspicion arose.
+ * Its earlier rejection was only a delayed message.
+ */
 export function maybeClearSuspicion(progress: Progress, { readRound }: AppendEntriesResponse): void {
   if (readRound >= (progress.suspicion?.round ?? Infinity)) progress.suspicion = undefined;
 }

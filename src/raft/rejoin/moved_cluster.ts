@@ -38,14 +38,16 @@ const REJOIN_RETRY_TIMEOUTS = 10;
  * Resumes from restored files. Call once all voters have responded and a quorum needs the restored servers.
  */
 export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
-  // A learner is not needed for a quorum, and must be admitted through the log (`learnersToQuery`).
+  // Only a voter may resume from its own files. A learner is not needed for a quorum, so it waits for a
+  // leader to admit it through the log.
   if (!possibleConfigurations(role).some((one) => voterIds(one).includes(state.id))) return;
   if (!havePossibleVotersResponded(state, role)) return;
   const own = { index: state.log.lastIndex, term: state.log.lastTerm };
   const furthest = votersToQuery(state, role).filter((node) => hasUsableLog(state, role, node))
     .flatMap((node) => reportedLogEnd(role.responses.get(node)))
     .reduce((a, b) => isNewer(b, a) ? b : a, own);
-  // A learner or removed node cannot be elected, but may have the only copy of a committed entry.
+  // Don't resume if any peer has committed an entry beyond the best voter's log. A learner or removed node
+  // cannot be elected, but it may have the only copy of that entry.
   const better = [...role.responses].filter(([, response]) => hasNewerCommit(response, furthest)).map((
     [node],
   ) => node);
@@ -61,9 +63,13 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
   const reason = furthest === own
     ? createRoleReason("movedWithNewestLog")
     : createRoleReason("movedWithOlderLog", furthest.index);
-  // The files may be from an earlier incarnation. `requiredLogEnd` also covers what later ones acknowledged.
+  // The files may be from an earlier incarnation of this node, so continue as the latest one that any peer
+  // knows. That is safe because this server must first catch up to `furthest`, which covers the committed
+  // entries that later incarnations acknowledged.
   state.incarnation = Math.max(state.incarnation, ...responses.map(({ incarnation }) => incarnation));
-  state.suspicion = undefined; // `requiredLogEnd` ensures safety from here on
+  // Clear any mark of data loss. From here on, this server cannot help elect a log that ends before
+  // `furthest`.
+  state.suspicion = undefined;
   rejoin(state, state.rules.rejoinTerm(newestTerm), reason, furthest === own ? undefined : furthest);
 }
 
@@ -79,7 +85,8 @@ export function maybeRestartRejoin(state: ServerState): void {
 /** Whether the nodes that may have become voters since these files were written have responded. */
 function havePossibleVotersResponded(state: ServerState, role: Rejoining): boolean {
   if (!haveResponded(role, learnersToQuery(state, role)) || !hasWaited(state, role)) return false;
-  // Members added after the backup are not in these files, but they will contact this server.
+  // Members added after the backup are not in these files, but they will contact this server. Wait for the
+  // nodes that have made contact to respond too, up to a time limit.
   const isLate = state.nowMs - role.startedMs >= UNKNOWN_PEER_TIMEOUTS * state.options.electionTimeoutMs.max;
   return isLate || haveResponded(role, role.contactedBy);
 }

@@ -101,7 +101,8 @@ export function maybeSendRejoinRequests(state: ServerState): void {
       message: { type: "RejoinRequest", term: state.currentTerm, round: role.round, responseTerm, readRound },
     });
   }
-  maybeRejoin(state, role); // a single server gets no response that would trigger this
+  // Responses normally trigger this check, but a server without peers never gets one.
+  maybeRejoin(state, role);
 }
 
 /**
@@ -124,7 +125,9 @@ function findUnknownPeers(state: ServerState, role: Rejoining): NodeId[] {
   return [...role.contactedBy].filter((node) => {
     const response = role.responses.get(node);
     if (response === undefined) return true;
-    // Exclude learners, and nodes whose usable log names no other members, since those were removed.
+    // A node that has responded does not count if it is empty or a known learner. After a restore, neither
+    // does a node with a usable log: its response would have revealed any other voters, so it must be a
+    // removed member.
     const hasLog = role.diskState === "restored" && response.diskState !== "damaged" &&
       response.lastLogIndex > 0;
     return response.diskState !== "empty" && !learners.includes(node) && !hasLog;
@@ -245,8 +248,8 @@ function isDuplicate(state: ServerState, node: NodeId, round: number): boolean {
   const member = findMember(state.configuration, node);
   if (member === undefined || member.admission === round) return false;
   const hasJoined = member.admission > 0 || member.incarnation === 0;
-  // Not the adaptive timeout: the requester exits if its dead predecessor appears active for ten configured
-  // ones.
+  // Use the configured timeout rather than the adaptive one, which can be much longer. A rejoining node exits
+  // as a duplicate if its dead predecessor appears active for ten configured timeouts.
   const { max } = state.options.electionTimeoutMs;
   const { lastContactMs = -Infinity, roundTripMs = 0 } = state.role.progress.get(node) ?? {};
   return hasJoined && state.nowMs - lastContactMs <= max + Math.min(roundTripMs, 2 * max);
@@ -313,7 +316,8 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
   const responded = queried.filter((node) => role.responses.has(node));
   const haveAllResponded = responded.length >= state.rules.requiredRejoinResponses(queried.length + 1);
   if (role.diskState === "empty" && maybeBootstrap(state, role, haveAllResponded)) return;
-  // If two clusters responded, this server cannot tell which is its own. Wait for a leader to admit it.
+  // `isMixed` means that nodes of two different clusters responded. This server cannot tell which is its own,
+  // so it waits for a leader to admit it.
   if (!haveAllResponded || role.isMixed) return;
   const possibleQuorum = findPossibleQuorum(state, role, configurations);
   if (possibleQuorum === "none") return maybeGiveUp(state, role, queried);
@@ -323,7 +327,8 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
 
 /** An apparent sole voter may have gained peers. They would make contact within an election timeout. */
 function isSurelyAlone(state: ServerState, role: Rejoining): boolean {
-  // This applies even with `isNewCluster`, which may have been left in a unit file while the cluster grew.
+  // Wait for unknown peers even if bootstrap is forced (`isNewCluster`). That flag may have been left in a
+  // service's unit file while the cluster grew.
   return findUnknownPeers(state, role).length === 0 && hasWaited(state, role);
 }
 
@@ -332,7 +337,7 @@ function maybeEmitUnknownPeers(state: ServerState, role: Rejoining): void {
   if (state.nowMs - role.startedMs < UNKNOWN_PEER_WARNING_TIMEOUTS * state.options.electionTimeoutMs.max) {
     return;
   }
-  // Learners have already been reported by `rejoinWaiting`.
+  // Leave out learners, because the `rejoinWaiting` event has already reported them.
   const learners = learnersToQuery(state, role);
   const by = findUnknownPeers(state, role).filter((node) => !learners.includes(node));
   if (by.length > 0) emitOnce(state, role, { kind: "unknownPeers", diskState: role.diskState, by });
@@ -354,7 +359,8 @@ function findPossibleQuorum(
   const hasIntactQuorum = (one: Configuration) =>
     hasMajority(one, (node) => {
       const response = node === state.id ? undefined : role.responses.get(node);
-      // A node does not count in a configuration that has a later incarnation of it.
+      // An intact node counts only if this configuration has no later incarnation of it. Otherwise its vote
+      // would be ignored.
       return response?.diskState === "intact" &&
         response.senderIncarnation >= (findMember(one, node)?.incarnation ?? 0);
     });
@@ -372,7 +378,8 @@ function maybeGiveUp(state: ServerState, role: Rejoining, queried: readonly Node
     return role.responses.clear();
   }
   if (state.nowMs - role.noQuorumSinceMs < state.options.electionTimeoutMs.max) return;
-  // Those may be delayed too. A responding leader either has a quorum or will soon step down.
+  // Don't give up while a leader responds (only a leader sends a `readRound`). The other responses may be
+  // outdated, and that leader either has a quorum or will soon step down.
   if (role.responses.values().some(({ readRound }) => readRound > 0)) return;
   const without = queried.filter((node) => !hasUsableLog(state, role, node));
   emitOnce(state, role, { kind: "rejoinImpossible", diskState: role.diskState, without });

@@ -17,7 +17,8 @@ export function becomeRejoining(
   diskState: Exclude<DiskState, "intact">,
   reason: RoleReason,
 ): void {
-  // A random nonce rules out responses to earlier attempts.
+  // `round` is a random nonce, so that responses to earlier rejoin attempts cannot be mistaken for current
+  // ones.
   const round = 1 + Math.floor(state.options.random() * (2 ** 48 - 1));
   state.duplicateIds.recordRequest(round);
   state.outbox.dropDeferred();

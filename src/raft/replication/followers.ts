@@ -31,7 +31,7 @@ export function syncProgress(state: ServerState, leader: Leader): void {
 /** Discards a follower's progress. Responses to earlier requests are ignored from now on. */
 export function resetProgress(state: ServerState, leader: Leader, node: NodeId): void {
   const { reads } = leader;
-  // The next heartbeat carries the new round, so stale responses have a lower one.
+  // Start a new round, so that responses to earlier requests can be recognized by their lower round.
   reads.round++;
   leader.progress.set(node, newProgress(state.log.lastIndex, state.nowMs, reads.round));
 }
@@ -44,9 +44,10 @@ export function maybeRecordMoves(state: ServerState, leader: Leader, before: Con
   for (const member of state.committedConfiguration.members) {
     const was = findMember(before, member.id);
     if (was === undefined || state.options.addresses.isSame(was, member)) continue;
-    const round = ++leader.reads.round; // sent with the next heartbeat
+    const round = ++leader.reads.round; // the next heartbeat carries this round
     for (const [node, progress] of leader.progress) {
-      // If the leader has moved, every follower's responses go to a new address.
+      // Require a response in the new round from the member that moved. If the leader itself moved, require
+      // one from every follower, because all their responses now go to a new address.
       if (node === member.id || state.id === member.id) progress.movedRound = round;
     }
   }
@@ -65,7 +66,10 @@ export function isRecentlyActive(state: ServerState, leader: Leader, node: NodeI
   return state.nowMs - lastContactMs <= state.electionTimeout.maxMs + roundTripMs;
 }
 
-/** If the nearest follower stops responding, commits depend on a more distant one. */
+/**
+ * Returns the network delay to the nearest quorum. Only active voters count: if the nearest follower stops
+ * responding, commits depend on a more distant one.
+ */
 export function findQuorumDelayMs(state: ServerState, leader: Leader): number {
   const delaysMs = state.isVoter ? [0] : [];
   for (const [node, { networkDelay }] of leader.progress) {
@@ -75,6 +79,6 @@ export function findQuorumDelayMs(state: ServerState, leader: Leader): number {
 }
 
 export function recordContact(state: ServerState, progress: Progress): void {
-  maybeResetDispute(state, progress); // needs the previous lastContactMs
+  maybeResetDispute(state, progress); // must run before `lastContactMs` is updated
   progress.lastContactMs = state.nowMs;
 }

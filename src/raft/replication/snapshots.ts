@@ -33,7 +33,8 @@ export function handleSnapshotTaken(state: ServerState, index: number): void {
   const term = state.log.termAt(index);
   if (term === undefined || index > state.lastApplied || index <= state.snapshot.index) return;
   state.snapshot = { index, term };
-  // The snapshot makes its entries durable, even if their own write is blocked by a full disk.
+  // Entries that the snapshot covers are now durable, even if a full disk still blocks writing them to the
+  // log.
   state.log.markDurable(index);
   state.log.compact(Math.min(
     state.log.findCompactionIndex(state.options.keptLogBytes, index),
@@ -101,8 +102,8 @@ export function flushSnapshots(state: ServerState): void {
 
 function maybeStartTransfer(state: ServerState, to: NodeId, progress: Progress): void {
   if (!state.rules.needsSnapshot(progress.nextIndex, state.log.base.index)) return;
-  // Continue while the log has the entries after this snapshot, unless the transfer stalls and a newer one
-  // exists.
+  // Keep the current transfer as long as the log still has the entries that follow its snapshot. Otherwise,
+  // or if the transfer has stalled and a newer snapshot exists, start over with the newest snapshot.
   const { transfer } = progress;
   const isUseful = transfer !== undefined && transfer.index >= state.log.base.index &&
     (transfer.index === state.snapshot.index || !isStalled(state, transfer));
@@ -130,7 +131,8 @@ export function resendChunks(state: ServerState, leader: Leader): void {
   const longestMs = LONGEST_WAIT_TIMEOUTS * state.options.electionTimeoutMs.max;
   for (const { transfer, lastContactMs } of leader.progress.values()) {
     if (transfer?.sentMs === undefined || state.nowMs - transfer.sentMs < transfer.waitMs) continue;
-    if (lastContactMs < transfer.sentMs) continue; // unreachable; wait until it responds again
+    // Don't resend to a follower that has been silent since the chunk was sent.
+    if (lastContactMs < transfer.sentMs) continue;
     transfer.sentMs = undefined;
     transfer.waitMs = Math.min(transfer.waitMs * 2, longestMs);
   }
@@ -158,7 +160,8 @@ export function handleInstallSnapshotResponse(
     return;
   }
   recordContact(state, progress);
-  // The follower may have been downgraded. This response may be delayed, so it can only lower the level.
+  // Lower the follower's recorded feature level if it has been downgraded. Never raise the level here,
+  // because this response may be a delayed one from before a downgrade.
   if (progress.level !== undefined) progress.level = Math.min(progress.level, state.levels.get(from) ?? 0);
   const { transfer } = progress;
   if (response.installed) {
@@ -180,14 +183,15 @@ function updateOffset(state: ServerState, transfer: SnapshotTransfer, offset: nu
     return;
   }
   if (offset > 0 && offset < transfer.offset && transfer.sentMs !== undefined) {
-    // Probably a delayed response, since a follower that starts over asks for offset 0. If each one caused a
-    // chunk, duplicates would multiply with every round trip. If it is current after all, the retransmission
-    // starts there.
+    // Record the lower offset, but send no chunk yet. This is probably a delayed response, since a follower
+    // that starts over asks for offset 0, and answering each of those would multiply the duplicates with
+    // every round trip. If the response is current after all, the next retransmission starts at this offset.
     transfer.offset = offset;
     return;
   }
   if (offset > transfer.offset) {
-    // Expect the next chunk to take as long as this one, or a slow link would carry each of them twice.
+    // Base the retransmission timeout on how long this chunk took. With a shorter timeout, a slow link would
+    // carry every chunk twice.
     const { min, max } = state.options.electionTimeoutMs;
     const chunkMs = state.nowMs - (transfer.sentMs ?? state.nowMs);
     transfer.waitMs = Math.min(Math.max(min + 2 * chunkMs, transfer.waitMs / 2), LONGEST_WAIT_TIMEOUTS * max);
@@ -220,7 +224,8 @@ export function handleInstallSnapshotRequest(
   }
   recordLeaderContact(state, from);
   if (request.lastIncludedIndex <= state.lastApplied) {
-    // Already applied. Those entries are committed, so they match the leader's.
+    // Report the snapshot as installed, because this server has already applied its entries. They are
+    // committed, so they match the leader's.
     return respond(state, from, request.term, request.lastIncludedIndex, request.totalBytes, true);
   }
   state.outbox.storeChunk({ from, request });
@@ -234,7 +239,8 @@ export function handleChunkStored(
   nextOffset: number,
 ): void {
   const isApplied = lastIncludedIndex <= state.lastApplied;
-  // Pause applying. Working off a backlog slows the transfer severalfold, and writes may be waiting for it.
+  // Stop applying entries while receiving a snapshot that will replace the whole log. Applying a backlog
+  // slows the transfer severalfold, and the leader may need this follower to commit writes.
   if (lastIncludedIndex > state.log.lastIndex && nextOffset > 0) {
     state.pauseApplying(state.options.electionTimeoutMs.min);
   }

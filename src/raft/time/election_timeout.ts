@@ -55,7 +55,8 @@ export class ElectionTimeout {
 
   /** Records for how long a working leader and its followers were out of contact. */
   recordDelay(delayMs: number, monotonicMs: number): void {
-    // An outage, which no timeout would have covered.
+    // Ignore a delay beyond the longest possible timeout. That was an outage, not a timeout that was too
+    // short.
     if (delayMs > this.#configured.max * this.#maxScale) return;
     if (delayMs >= this.minMs) return this.lengthen(monotonicMs);
     this.#longestDelayMs = Math.max(this.#longestDelayMs, delayMs);

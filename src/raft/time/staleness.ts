@@ -87,10 +87,11 @@ export function ownClockMs(state: ServerState): number {
  */
 export function recordFreshness(state: ServerState, clockMs: number, upTo: number): void {
   const readingMs = clockMs - state.options.clockOrigin;
-  // No reading, or one from before a restart.
+  // Ignore a missing clock reading (0), or one that this server made before it restarted.
   if (clockMs === 0 || readingMs < 0 || readingMs > state.monotonicMs) return;
   const sinceMs = state.rules.currentSince(readingMs, state.monotonicMs);
-  // A long command delays all nodes alike, so their clients would gain nothing by moving to another.
+  // Lag caused by applying a long-running command does not make this node out of sync. The command delays all
+  // nodes alike, so clients would gain nothing by moving to another.
   if (state.isInLongApply && !isOutOfSync(state)) state.excusedMs = Math.max(state.excusedMs, sinceMs);
   if (upTo <= state.lastApplied) freshen(state, sinceMs);
   else if (upTo < (state.applying?.upTo ?? Infinity)) state.applying = { upTo, sinceMs };
@@ -128,8 +129,8 @@ export function isCutOff(state: ServerState): boolean {
 }
 
 /**
- * Whether it has had no leader for longer than even a slow election takes, or hears from one without keeping
- * up, as over a link that works in one direction.
+ * Whether this server has had no leader for longer than even a slow election takes, or receives a leader's
+ * messages without keeping up, as over a link that works in only one direction.
  */
 export function hasLostLeader(state: ServerState): boolean {
   const behindMs = isOutOfSync(state) ? stalenessMs(state) ?? state.monotonicMs : 0;

@@ -45,7 +45,8 @@ export function advanceElapsedTime(state: ServerState, passedMs: number, applyWa
 
 /** Call when the leader's commit index advances. */
 export function recordCommit({ commitWait }: Leader): void {
-  // Decays slowly, because pipelined batches commit in quick succession even on a slow disk.
+  // Let the remembered commit wait decay slowly instead of replacing it. Pipelined batches commit in quick
+  // succession even on a slow disk, so one short wait does not show that commits are fast.
   commitWait.previousMs = Math.max(commitWait.currentMs, commitWait.previousMs * COMMIT_WAIT_DECAY);
   commitWait.currentMs = 0;
 }
@@ -60,8 +61,9 @@ export function recordWorkingLeader({ clocks, commitIndex, log, electionTimeout 
 /** Returns timestamp headers for the next entry, or none if less than 1 ms has passed since the last. */
 export function takeTimestamp(state: ServerState): { readonly headers?: Uint8Array } {
   const { clocks, options: { encodeTimestamp } } = state;
-  // In a stall, or while a commit is overdue, only wall time advances. Without a timestamp, a job's delay
-  // would count from an earlier entry's time and end early.
+  // Add a timestamp if either elapsed time or wall time has advanced. During a process stall or an overdue
+  // commit, only wall time does. Without a new timestamp, a delay that this entry starts would be measured
+  // from an earlier entry's time, and would end early.
   const sinceMs = Math.max(clocks.runningMs - clocks.stampedMs, clocks.uptimeMs - clocks.wallStampedMs);
   if (encodeTimestamp === undefined || sinceMs < 1) return NO_HEADERS;
   clocks.wallStampedMs = clocks.uptimeMs;

@@ -29,8 +29,8 @@ export function checkFeatureLevel(
   try {
     level = machine.requiredLevel?.(isolateCommand(command)) ?? 0;
   } catch (error) {
-    // The command is not in the log yet. Crashing here would let any client take down one leader after
-    // another.
+    // Reject the command instead of crashing. It is not in the log yet, and a crash here would let any client
+    // take down one leader after another.
     return stateMachineError(
       `requiredLevel() of the state machine "${machine.name}" failed: ${formatThrown(error)}`,
     );
@@ -40,18 +40,19 @@ export function checkFeatureLevel(
   const isReached = level <= Math.min(known.length, committed.levels?.length ?? 0);
   if (isReached && !hasConflictingLevels(committed, known)) return undefined;
   const { leader, configuration } = raft.view();
-  // The leader may know a higher level. Don't queue the command: this node could be the leader by the next
-  // flush.
+  // Redirect to the leader, which may know of a higher committed level. Don't let the command into the queue:
+  // if this node became leader before the next flush, it would propose the command unchecked.
   if (!raft.isLeader) return notLeader(raft.view(), raft.addressOf(leader));
   const neededVersion = known[level - 1];
-  // A new leader does not yet know that the level in its log is committed. If it does not support that level,
-  // or names it differently, it exits on applying it. Either way, a retry may succeed.
+  // Ask the client to retry if the log has the required level, or a level that this build does not support. A
+  // new leader may not know yet that the level is committed. If it does not support the level, or names it
+  // differently, it exits on applying that entry, and the retry reaches the next leader.
   const logged = configuration.levels?.length ?? 0;
   if (logged >= Math.min(level, known.length + 1)) return levelNotCommitted();
   if (neededVersion !== undefined) {
     const older = membersBelow(level, raft);
-    // If all members support the level, it is about to be raised. A new cluster's first commands must be
-    // retryable.
+    // If no member is too old, the leader is about to raise the level, so return a retryable error. A new
+    // cluster's first commands often arrive in that window.
     return older.length === 0 ? levelNotCommitted() : needsHigherLevel(programName, neededVersion, older);
   }
   return Number.isInteger(level)

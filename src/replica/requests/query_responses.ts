@@ -27,7 +27,8 @@ export function respondToQuery(
     const results = runQuery(machine, query);
     if (!Array.isArray(results)) return resultPages(() => results, readMetadata);
     const sizeBytes = results.reduce((sum, result) => sum + (bytesOf(result) ?? 0), 0);
-    // Discard large eager results, and rerun the query when there is memory budget for them.
+    // Don't hold a large array of results while the response waits for memory. Discard it, and run the query
+    // again when the response can be sent.
     if (sizeBytes > MAX_SMALL_RESPONSE_BYTES) return deferQuery(query, machine, readMetadata);
     return [...resultPages(() => results, readMetadata)];
   } catch (error) {
@@ -46,8 +47,8 @@ export function respondToBackup(
   return resultPages(function* () {
     const { id: node, log, lastApplied, currentTerm } = raft.view();
     const { lastApplied: index, machineName } = store;
-    // While a peer's snapshot is being published, the log lacks its last entry. Restoring a backup only
-    // needs an upper bound for the term.
+    // While a peer's snapshot is being installed, the state is ahead of the log, so the term at `index` is
+    // unknown. Use the current term instead: restoring a backup needs only an upper bound.
     const term = index > lastApplied ? currentTerm : log.termAt(index) ?? 0;
     const source = { clusterId, clusterUid: raft.committedConfiguration.clusterUid, machineName, node };
     const pages = store.snapshotPages();

@@ -58,11 +58,12 @@ export class ReadRequests<Requester> {
     if (request.type !== "QueryRequest" && store.nativeRequests === undefined) {
       return respond(requester, [keysUnsupported(store.machine.name)]);
     }
-    // A read for the leader gets a redirect instead.
+    // Reject reads while a disk fault keeps this follower behind. Reads in "leader" mode continue, because
+    // they are redirected to the leader anyway.
     if (request.mode !== "leader" && serving.cannotServe) return respond(requester, [behindBecauseOfDisk()]);
     if (request.mode === "stale" && !store.slicer.isPaused) {
-      // Copying the keys of gets that never wait would spread pending keys over many arena chunks and pin
-      // them all.
+      // Serve a get without copying its key, since it does not wait. Copying such keys into the arena would
+      // spread the keys of waiting gets over many chunks, and keep all those chunks in memory.
       return this.#serveStale(requester, request.type === "GetRequest" ? request : this.#copy(request));
     }
     if (overload !== undefined) respond(requester, [overload]);
@@ -109,7 +110,8 @@ export class ReadRequests<Requester> {
 
   #serveReadable(): void {
     if (this.#state.store.slicer.isPaused) return;
-    // One round can confirm thousands of reads.
+    // Serve the reads in groups, and stop when the time slice is used up. One heartbeat round can confirm
+    // thousands of reads.
     do {
       const run = this.#queue.takeReadable();
       if (run === undefined) return;

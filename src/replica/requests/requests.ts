@@ -49,7 +49,7 @@ export class Requests<Requester> {
     request: Exclude<ClientRequest, { type: "StatusRequest" | "SnapshotRequest" }>,
   ): void {
     switch (request.type) {
-      case "ForwardRequest": // the connection ends at this node
+      case "ForwardRequest": // addressed to this node itself, so it is answered like a ping
       case "PingRequest": {
         const { id, role, leader } = this.#state.raft.view();
         return this.#state.respond(requester, [{ type: "PingResponse", node: id, role, leader }]);
@@ -63,12 +63,13 @@ export class Requests<Requester> {
           ),
         ]);
       case "ConsoleRequest":
-        return this.#state.respond(requester, [noConsole()]); // a node with a console intercepts these
+        // A node with a console handles these requests before they get here.
+        return this.#state.respond(requester, [noConsole()]);
       case "SubscribeRequest":
         if (this.#rejectIfWrongMachine(requester, request)) return;
         return this.#subscribe(requester, request.query.slice());
       case "UnsubscribeRequest":
-        // Normally intercepted by the node.
+        // Only acknowledge: the client listener has already closed the subscription.
         return this.#state.respond(requester, [{ type: "UnsubscribeResponse" }]);
       case "PutRequest":
       case "PutManyRequest":

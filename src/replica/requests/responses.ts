@@ -200,7 +200,7 @@ export function validateMember(request: ClientRequest): ClientResponse | undefin
   const bad = (message: string, reason: string) => error("badRequest", "notDone", 0, message, reason);
   const { id, host } = request;
   if (id > MAX_NODE_ID) return bad(`node id must be at most ${MAX_NODE_ID}, got ${id}`, "badId");
-  // The host ends up in logs and on terminals.
+  // Reject whitespace and control characters, because the host is printed in logs and on terminals.
   if (!/[\p{C}\s]/u.test(host)) return undefined;
   return bad(
     "host contains whitespace or a control character; specify a host name or an IP address",

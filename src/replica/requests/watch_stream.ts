@@ -112,7 +112,7 @@ export class WatchStream {
     while (sizeBytes < Math.min(maxBytes, RESPONSE_BYTES) && events.length < MAX_PAGE_ITEMS && !isDrained) {
       const next = this.subscription.next(maxBytes - sizeBytes);
       if (next === undefined) isDrained = true;
-      else if (checkedLength(next, "it") === 0) break; // yield during a long scan
+      else if (checkedLength(next, "it") === 0) break; // an empty event asks for a pause during a long scan
       else {
         events.push(next);
         sizeBytes += next.length;
@@ -135,7 +135,9 @@ export class WatchStream {
         this.close();
         return outOfSync();
       }
-      this.#hasEvents = true; // the error follows these last events immediately
+      // Deliver these last events first, and request another read right away to deliver the out-of-sync
+      // error.
+      this.#hasEvents = true;
     }
     return isDrained ? this.#state.versionAt(this.#state.lastApplied) : 0;
   }
@@ -151,7 +153,8 @@ export class WatchStream {
     try {
       this.subscription.close();
     } catch {
-      // Must not interrupt closing a connection or the node. No state or response depends on it.
+      // Ignore the state machine's exception, so that it cannot interrupt closing a connection or the node.
+      // No state or response depends on this call.
     }
     this.onClose();
   }

@@ -136,8 +136,9 @@ export class WriteRequests<Requester> {
     if (request.type !== "SubmitRequest" && store.nativeRequests === undefined) {
       return keysUnsupported(store.machine.name);
     }
-    // Also rejects sequence 0. Otherwise the outcome would depend on how much session state is still
-    // retained.
+    // A write cannot acknowledge its own sequence number or a later one, which also rules out sequence 0. If
+    // such a write were logged, whether it is applied would depend on how much of the client's session is
+    // still retained.
     if (request.acknowledgedUpTo >= request.sequence) return badSession(request);
     return (request.type === "PutManyRequest" ? validatePuts(request) : undefined) ??
       (request.type === "SubmitRequest" ? checkFeatureLevel(request.command, store, raft) : undefined) ??
@@ -157,8 +158,9 @@ export class WriteRequests<Requester> {
     if (term !== entry.term) return leadershipLost();
     if (entry.kind === "configuration") return membersResponse(clusterId, raft.view());
     if (result === undefined) return leadershipLost();
-    // Report an evicted session immediately: if the client retried its puts one by one, later writes would
-    // overtake them.
+    // A PutManyResponse reports a failed put as index 0, and the client resends that put alone to get the
+    // error. If the session was evicted, return the error directly instead. Otherwise the client's later
+    // writes would overtake the resent puts.
     const isSessionEvicted = result.kind === "stale" && resultIndexes.every((index) => index === 0);
     if (type === "PutManyRequest" && !isSessionEvicted) {
       return { type: "PutManyResponse", indexes: resultIndexes };

@@ -71,7 +71,10 @@ export class SnapshotBuilder<Requester = never> {
   #damaged: SnapshotInfo | undefined;
   /** Clients waiting for the snapshot in progress. */
   #requesters: Requester[] = [];
-  /** Whether they wait for a check that the existing snapshot, which is up to date, is still on disk. */
+  /**
+   * Whether `#requesters` are waiting for a check that the existing snapshot, which is up to date, is still
+   * on disk.
+   */
   #isChecking = false;
   /** Why the last attempt failed; cleared when new damage is found. */
   #failure: string | undefined;
@@ -142,7 +145,9 @@ export class SnapshotBuilder<Requester = never> {
     this.#scheduleIfPaused();
     const { storage: { snapshot }, store: { lastApplied } } = this.#state;
     if (this.#isInProgress) return;
-    // The state changed during the check, or a restore aborted the requested snapshot.
+    // Clients can be waiting with no snapshot in progress, for example if the state changed while `request`
+    // was checking the existing file, or if a restore aborted their snapshot. Start one for them without
+    // delay.
     const isRequested = this.#requesters.length > 0;
     if (!isRequested && !(this.#isNeeded() && this.#state.now() >= this.#notBeforeMs)) return;
     if (lastApplied > (snapshot?.index ?? 0) || this.isDamaged) this.#start();
@@ -198,7 +203,8 @@ export class SnapshotBuilder<Requester = never> {
   get #replayBytes(): number {
     const grownBytes = this.#state.storage.logBytes - this.#baselineLogBytes;
     const commandCount = this.#state.store.lastApplied - (this.#state.storage.snapshot?.index ?? 0);
-    // A transaction can write many items. Assume that they are of average size.
+    // Estimate how many items the new log entries wrote, assuming items of average size. The number of
+    // commands is not enough, because one transaction can write many items.
     const itemCount = this.#itemCount * grownBytes /
       Math.max(1, this.#stateBytes);
     return grownBytes + Math.max(commandCount, itemCount) * WRITE_REPLAY_BYTES;
@@ -260,7 +266,8 @@ export class SnapshotBuilder<Requester = never> {
   #start(): void {
     const index = this.#state.store.lastApplied;
     const isInstalling = index > this.#state.raft.view().lastApplied; // a peer's snapshot is not durable yet
-    // `maybeStart` tries again after every flush.
+    // Don't start while a command is partly applied or a peer's snapshot is being installed. `maybeStart`
+    // tries again after every flush.
     if (this.#state.store.slicer.isPaused || isInstalling) return;
     const term = this.#state.raft.view().log.termAt(index);
     if (term === undefined) throw new Error(`applied entry ${index} is not in the log`);
@@ -315,7 +322,8 @@ export class SnapshotBuilder<Requester = never> {
       if ("result" in outcome) return onDone?.(outcome.result);
       this.abort();
       this.#notBeforeMs = this.#state.now() + RETRY_MS;
-      // A quicker restart is not worth filling a nearly full disk again and again.
+      // If this snapshot was scheduled only to make the next restart faster, don't retry it. That is not
+      // worth filling a nearly full disk again and again.
       if (this.#attemptedReplayBytes > 0) this.#reclaimIndex = 0;
       this.#failure = outcome.message;
       this.#state.emit({ kind: "snapshotFailed", reason: outcome.message });
@@ -340,9 +348,12 @@ export class SnapshotBuilder<Requester = never> {
   }
 
   *#publish(job: Job, writer: SnapshotWriter): DiskTask<SnapshotInfo> {
-    job.writer = undefined; // `#discard` runs in another queue, and must not remove the file meanwhile
+    // Hide the writer from `#discard`, which runs in another queue and must not remove the file while it is
+    // being published.
+    job.writer = undefined;
     try {
-      // On a full disk, retain no log for followers: this snapshot may be the only way to free space.
+      // Normally the log entries that lagging followers need are kept. On a full disk, keep none of them,
+      // because this snapshot may be the only way to free space.
       return yield* writer.finish(this.#state.isBlocked ? Infinity : this.#state.raft.retainAfter);
     } finally {
       yield* writer.abort();
@@ -365,7 +376,8 @@ function encodeSlice(
     const { value, done } = pages.next();
     if (done) return false;
     writer.write(value);
-    if (!hasTime()) break; // many small items take far longer than their size suggests
+    // Also limit the time, because many small items take far longer to encode than their size suggests.
+    if (!hasTime()) break;
   }
   return true;
 }

@@ -111,7 +111,7 @@ export class SnapshotSender {
     if (storage.snapshot?.index !== index || this.#local.isDamaged) return undefined;
     const reader = yield* storage.openSnapshot();
     if (reader?.info.index === index) this.#readers.set(index, reader);
-    else if (reader !== undefined) yield* reader.close(); // replaced meanwhile
+    else if (reader !== undefined) yield* reader.close(); // a newer snapshot replaced this one meanwhile
     return this.#readers.get(index);
   }
 
@@ -249,7 +249,7 @@ export class SnapshotInstaller {
     function* compactLog(): DiskTask {
       if (keepsLog !== undefined) yield* receiver.compactLog(keepsLog);
     }
-    // All tasks are queued now, so that no entry is written between them.
+    // Queue all three tasks together, so that no log entry is written between them.
     disk.exclusive(this.#verify(receiver), (rejection) => {
       if (index <= raft.view().lastApplied) {
         return raft.step({ kind: "chunkStored", from, lastIncludedIndex: index, nextOffset: totalBytes });
@@ -337,9 +337,9 @@ export class SnapshotInstaller {
     const current = this.#receiver;
     if (current !== undefined && isSame(current.info, info)) return current;
     if (request.offset > 0) return undefined;
-    // A delayed chunk of the same leader's older snapshot must not abort the current transfer. Another
-    // leader's chunk may, because that leader may have nothing newer. If the older snapshot arrives twice
-    // with no progress in between, the leader really is sending it.
+    // Ignore the first chunk of an older snapshot from the same leader: it is probably delayed, and must not
+    // abort the current transfer. But if it arrives twice with no progress in between, the leader really is
+    // sending that snapshot, so switch to it. Always switch for a new leader, which may have nothing newer.
     const isOlder = current !== undefined && current.info.index > info.index && this.#term === request.term;
     if (isOlder && !this.#isStalled) {
       this.#isStalled = true;
