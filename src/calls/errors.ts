@@ -449,9 +449,10 @@ export function toClientError(
   { code, outcome, message, reason }: ErrorResponse,
   isRetry = false,
 ): ClientError {
-  // The outcome of this code describes the session, not the write.
+  // For this code, ignore `outcome`: the client's session is gone, so the write's outcome is unknown.
   if (code === "staleSequence") return new SessionLostError(`outcome unknown: ${message}`, isRetry);
-  // This is the write's recorded result, so no earlier attempt can have taken effect.
+  // Report a definite failure even on a retry. The cluster records this rejection as the write's result, so
+  // no earlier attempt can have taken effect.
   if (code === "quotaExceeded") return new QuotaExceededError(message, reason);
   // The leader abandoned the transfer, but the target may still be elected.
   if (reason === "transferTimeout" && outcome === "unknown") {

@@ -69,7 +69,7 @@ export function toBytes(data: Uint8Array | string, what: string): Uint8Array {
     if (isBytes(data)) return data;
     throw new RequestError(`${what} must be a string or Uint8Array, got ${describeKind(data)}`);
   }
-  // The encoder would silently substitute U+FFFD.
+  // Reject lone surrogates, which TextEncoder would silently replace with U+FFFD.
   if (!data.isWellFormed()) {
     throw new RequestError(
       `${what} contains a lone surrogate, which UTF-8 cannot encode; remove it, or send bytes`,

@@ -54,6 +54,8 @@ export function toRejectedError(
 
 /** Whether repeating a failed call can succeed. */
 export function isTransient(error: unknown): error is ClientError {
-  if (error instanceof SessionLostError) return error.isRetry; // otherwise the client id is fixed
+  // When a write's first attempt finds its session evicted, the client resends it under a new client id. So
+  // that error normally gets here only if the application has fixed the id, and repeating would fail again.
+  if (error instanceof SessionLostError) return error.isRetry;
   return error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine");
 }

@@ -72,7 +72,7 @@ export function suggestOption(name: string, known: readonly string[]): string | 
       "queue().enqueue() and atomic().commit() take a fence";
   }
   const synonyms = SYNONYMS.flatMap(([pattern, options]) => pattern.test(given) ? options : []);
-  // A guess must never advise turning off a safeguard.
+  // Never suggest "insecure" for a misspelled option, since it turns off a safeguard.
   const candidates = known.filter((option) => option !== "insecure");
   const match = candidates.find((option) => isSimilar(given, option.toLowerCase())) ??
     synonyms.find((option) => known.includes(option));

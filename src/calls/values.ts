@@ -42,8 +42,8 @@ export function encodedValue(database: string, value: Value): EncodedValue {
   if (isBytes(value)) return { value: checkedValue(value), encoding: "bytes" };
   if (isU64(value)) return { value: encodeU64(value.value), encoding: "u64" };
   if (isEncodedValue(value)) {
-    // An entry that was read can be written back as a value. In any other object, an extra field is a
-    // mistake.
+    // Reject extra fields, which are probably misplaced options. An `Entry` is exempt, so that the result of
+    // a read can be written back as a value.
     const extra = Object.keys(value).find((name) => name !== "value" && name !== "encoding");
     if (extra !== undefined && !(value instanceof Entry)) {
       throw new RequestError(
@@ -59,8 +59,8 @@ export function encodedValue(database: string, value: Value): EncodedValue {
 }
 
 /**
- * JSON cannot contain bytes, so no JSON value is mistaken for one. Nor is
- * `{ value: bytes, encoding: "gzip" }`.
+ * Whether the value is `{ value: bytes, encoding }` with a known encoding. JSON data cannot contain bytes, so
+ * it never matches.
  */
 function isEncodedValue(value: Value): value is EncodedValue {
   return typeof value === "object" && value !== null && !ArrayBuffer.isView(value) && "encoding" in value &&

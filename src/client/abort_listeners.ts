@@ -21,7 +21,8 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
   listeners.add(listener);
   return () => {
     if (!listeners.delete(listener) || listeners.size > 0) return;
-    // A listener keeps a signal of `AbortSignal.any` or `AbortSignal.timeout` alive.
+    // Remove the shared listener after the last call. It would keep a signal from `AbortSignal.any` or
+    // `AbortSignal.timeout` from being garbage-collected.
     signal.removeEventListener("abort", notifyAll);
     groups.delete(signal);
   };

@@ -16,11 +16,12 @@ import type { TimeSlice } from "./store/time_slice.ts";
  */
 export function nameError(operation: string, error: unknown): unknown {
   if (!(error instanceof ClientError) || error.operation !== undefined) return error;
-  // These are abort reasons, which every call with that signal shares.
+  // Leave these errors unnamed. They are a signal's abort reason, so all calls with that signal share one
+  // error object.
   if (error instanceof LeaseLostError || error instanceof ClaimLostError) return error;
   error.operation = operation;
   error.message = `${operation}(): ${error.message}`;
-  // From here, the runtime can follow the promises to the application's `await`.
+  // Capture the stack again. From here, the async stack trace reaches the application's `await`.
   Error.captureStackTrace?.(error, nameError);
   return error;
 }
@@ -75,6 +76,6 @@ export function iterateAs<Item>(
       throw nameError(operation, error);
     }
   }
-  // The application is leaving, so it has no use for an error from the cleanup.
+  // When the application leaves its loop, stop `items` too, and ignore any error from that cleanup.
   return interruptible(iterate(), () => void items.return().catch(() => {}));
 }

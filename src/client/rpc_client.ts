@@ -88,7 +88,7 @@ export class RpcClient {
     internal: Pick<CallerOptions, "onWaiting" | "onRetry" | "prefersFirstServer"> = {},
   ) {
     const checked = checkedOptions(options);
-    // `checked.cluster` is updated when the client learns the cluster's uid.
+    // Keep the `checked.cluster` object for `clone()`: the handshake stores the cluster's uid in it.
     this.#options = { ...options, servers: checked.servers, cluster: checked.cluster };
     this.serverCount = checked.servers.length;
     const platform = toEventPlatform(checked.platform);

@@ -50,17 +50,19 @@ export async function runSchedule(client: Client, schedule: Schedule, clock: Clo
     }
     const due = cron.nextRun(after);
     if (due === null) return false;
-    // In steps, because a timer cannot wait for a month, and does not notice when the clock is set.
+    // Sleep at most 10 s at a time: a timer cannot wait for a month, and does not notice when the clock is
+    // set.
     while (clock.now() < due.getTime() && !signal?.aborted) {
       await clock.sleep(Math.min(due.getTime() - clock.now(), 10_000), signal);
     }
     signal?.throwIfAborted();
     const dueAt = due.toISOString();
     const cutoff = new Date(clock.now() - graceMs);
-    // Fails if another process was first.
+    // This check makes the commit fail if another process has already handled this run.
     const transaction = client.atomic().check(lastKey, last?.version ?? null);
     if (due > cutoff) {
-      // Ends with the grace period, but after 10 s at most, so that an outage is reported while it lasts.
+      // Stop trying when the run is `graceMs` late. Limit one attempt to 10 s, so that an outage is reported
+      // while it lasts.
       const timeoutMs = Math.min(due.getTime() - cutoff.getTime(), 10_000);
       await transaction.set(lastKey, dueAt).enqueue(name, { dueAt }).commit({ timeoutMs, signal });
     } else if ((await transaction.set(lastKey, cutoff.toISOString()).commit({ signal })).ok) {

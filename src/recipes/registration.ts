@@ -31,7 +31,8 @@ export async function keepRegistered(
 ): Promise<void> {
   const { key, value, signal, ttlMs, log = console.error } = registration;
   let lease: Lease | undefined;
-  // A lost lease may still hold the key, so revoking it right away would make the key flicker.
+  // Leases that were lost but may still have the key attached. They are not revoked right away, because that
+  // would delete the key until it is put on the new lease.
   const lostLeases: Lease[] = [];
   // The errors of one outage can alternate, so each code is printed only once.
   const problems = new Set<string>();
@@ -49,7 +50,7 @@ export async function keepRegistered(
         } else if (problems.size > 0) {
           log(`${key} is still registered`);
         }
-        lostLeases.length = 0; // they have no key now, and will expire
+        lostLeases.length = 0; // the key is on the new lease, so the old ones can just expire
         problems.clear();
       } catch (error) {
         if (signal.aborted || error instanceof ClientClosedError) return;

@@ -42,7 +42,8 @@ export async function openConnection(
   signal: AbortSignal,
 ): Promise<Deno.TcpConn> {
   signal.throwIfAborted();
-  // Deno rechecks its signal after connecting, and then throws without closing the socket.
+  // Give Deno a signal whose `throwIfAborted` does nothing. Deno calls that method after connecting, and if
+  // it throws, the socket is never closed.
   const attempt = new AbortController();
   const unchecked = Object.assign(attempt.signal, { throwIfAborted() {} });
   const abort = () => attempt.abort();
@@ -80,8 +81,8 @@ export function waitUntilOpen(socket: Socket, signal: AbortSignal): Promise<void
   signal.addEventListener("abort", abort);
   return new Promise<void>((resolve, reject) => {
     socket.once("encrypted" in socket ? "secureConnect" : "connect", resolve);
-    // Keep this listener: an unhandled "error" event kills the process. Reads and writes detect errors
-    // separately.
+    // Keep this listener even after connecting, because an unhandled "error" event kills the process. Reads
+    // and writes detect later errors by themselves.
     socket.on("error", reject);
     socket.once("close", () => reject(createClosedError()));
     if (signal.aborted) abort();
@@ -103,7 +104,8 @@ export async function startTls(tcp: Socket, signal: AbortSignal, wrap: () => TLS
     hideTlsChain(socket);
     limitTlsIntake(socket);
     await waitUntilOpen(socket, signal);
-    if (socket.destroyed) throw createClosedError(); // the certificate is no longer available
+    // A socket that closed right after the handshake no longer has the certificate that callers must check.
+    if (socket.destroyed) throw createClosedError();
     return socket;
   } catch (error) {
     tcp.destroy();
@@ -138,7 +140,7 @@ export function warnMissingInternal(internal: string, consequence: string): void
  */
 function hideTlsChain(socket: { getPeerCertificate(withChain?: boolean): unknown }): void {
   const getCertificate = socket.getPeerCertificate.bind(socket);
-  // Passing `false` would make Bun 1.2 return a certificate that cannot be verified.
+  // Pass no argument at all: with `false`, Bun 1.2 returns a certificate that cannot be verified.
   socket.getPeerCertificate = () => getCertificate();
 }
 

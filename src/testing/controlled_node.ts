@@ -67,8 +67,8 @@ export async function spawnNode(
 async function findProgram(): Promise<[deno: string, ...args: string[]]> {
   const url: string | undefined = import.meta.url; // undefined in CommonJS
   if (url?.endsWith(".ts")) {
-    // A checkout has its own lock file, which saves asking the registry. Otherwise the application's must not
-    // change.
+    // In a checkout, use drafty's lock file, which saves registry lookups. When run from a remote URL, use
+    // none, so that the application's lock file is not modified.
     const flags = url.startsWith("file:") ? [] : ["--no-lock"];
     return [Deno.execPath(), ...flags, new URL("../node/deno/test_node.ts", url).href];
   }
@@ -76,7 +76,8 @@ async function findProgram(): Promise<[deno: string, ...args: string[]]> {
   try {
     const script = createRequire(url ?? `${globalThis.process.cwd()}/package.json`)
       .resolve("@drafty/server/test_node.js");
-    // The deno package's bin may be a wrapper, whose child would survive SIGKILL.
+    // Run the real Deno executable. The npm package's `bin` may be a wrapper, and killing that with SIGKILL
+    // would leave the node running.
     return [createRequire(script)("deno/install_api.cjs").runInstall(), "--no-config", "--no-lock", script];
   } catch (cause) {
     throw new TestClusterError("cannot find the drafty server; run npm install -D @drafty/server", { cause });

@@ -122,7 +122,7 @@ export async function loadSpawn(): Promise<Spawn> {
   const { spawn } = await import("node:child_process");
   return ({ program, args, env, hasInput }) => {
     const child = spawn(program, args, { env: { ...globalThis.process.env, ...env } });
-    child.stdin.on("error", () => {}); // reported as an exit
+    child.stdin.on("error", () => {}); // a write fails if the child has died, which `exited` reports
     if (!hasInput) child.stdin.end();
     return {
       pid: child.pid,
@@ -155,7 +155,8 @@ function spawnOnDeno({ program, args, env, hasInput }: Launch): Child {
       await input?.close().catch(() => {});
       return { code, reason: signal ?? `code ${code}` };
     }),
-    write: (text) => input?.write(new TextEncoder().encode(text)).catch(() => {}), // reported as an exit
+    // A write fails if the child has died, which `exited` reports.
+    write: (text) => input?.write(new TextEncoder().encode(text)).catch(() => {}),
     signal(signal) {
       try {
         child.kill(signal);

@@ -51,7 +51,10 @@ export interface PastPage {
 
 const NO_FILTERS = { minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 };
 
-/** On the wire, 0 means "now". Neither version 1 nor revision 1 changes a key, so they stand in for it. */
+/**
+ * Validates a point in time. On the wire, 0 means "now", so a caller's version or revision 0 is sent as 1.
+ * That is the same state, because neither version 1 nor revision 1 changes a key.
+ */
 export function parsePoint(option: "at" | "after", point: PointInTime): ParsedPoint {
   if (typeof point === "string" && /^[0-9a-f]{16}0000$/.test(point)) {
     return { version: Math.max(1, parseVersionstamp(point)) };
@@ -68,7 +71,7 @@ export function parsePoint(option: "at" | "after", point: PointInTime): ParsedPo
     );
   }
   validateOptions(point, { revision: "any" }, option);
-  // etcd's users expect a read at revision 0 to be current.
+  // Reject `at: { revision: 0 }`: etcd's users would expect the current state, but would get the oldest.
   checkInteger("revision", point.revision, option === "at" ? 1 : 0);
   return { revision: Math.max(1, point.revision) };
 }
@@ -138,7 +141,8 @@ export async function findWatchStart(
   after: ParsedPoint,
   options?: ReadOptions,
 ): Promise<number> {
-  // An empty range, within the scopes that the watch needs.
+  // Read an empty range, since only the response's version is needed. Put it at a watched key, so that a
+  // token that is restricted to the watched keys may read it.
   const first = keys[0] ?? ranges[0]?.from;
   const from = first?.length ? first : Uint8Array.of(0);
   const range = { from, before: from, limit: 1, reverse: false, select: "keys" } as const;

@@ -65,7 +65,7 @@ export function checkKey(key: Uint8Array, maxBytes = MAX_KEY_BYTES): Uint8Array 
 
 export function toKeyRange({ key, rangeEnd = EMPTY }: KeySpan): KeyRange {
   if (rangeEnd.length === 0) return { from: checkKey(key), before: nextKey(key) };
-  // A page that follows the longest key starts at its successor.
+  // Allow one byte more than the key limit: the next page starts at the last key plus a zero byte.
   const from = checkKey(key, MAX_KEY_BYTES + 1);
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) return { from, before: EMPTY };
   return { from, before: compareBytes(rangeEnd, from) < 0 ? from : checkKey(rangeEnd, MAX_KEY_BYTES + 1) };
@@ -83,7 +83,7 @@ export function toHistoryRead(
   position: number,
 ): HistoryRead {
   const { from, before } = toKeyRange(request);
-  // No revision is below a negative maximum.
+  // A negative maximum revision excludes every key, so then only the count is read.
   const matchesNothing = (request.maxModRevision ?? 0) < 0 || (request.maxCreateRevision ?? 0) < 0;
   return {
     database,

@@ -51,7 +51,7 @@ export class WriteQueue<Write extends QueuedWrite> {
 
   shift(): void {
     (this.#urgent.length > 0 ? this.#urgent : this.#others).shift();
-    if (this.isEmpty) this.#stopSweeping(); // the timer would keep the process alive
+    if (this.isEmpty) this.#stopSweeping(); // a leftover timer would keep the process alive
   }
 
   #sweepAt(dueMs: number): void {

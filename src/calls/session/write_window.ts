@@ -94,8 +94,8 @@ export class WriteWindow {
   }
 
   #startQueued(): void {
-    // A write that finishes synchronously reenters here. Leave it to the outer loop, to avoid a stack
-    // overflow.
+    // A write that finishes inside `start()` calls this method again. Return, and let the loop that is
+    // already running start the next write: recursion could overflow the stack.
     if (this.#isStarting) return;
     this.#isStarting = true;
     for (let next = this.#queue.first; next && this.#hasCapacityFor(next); next = this.#queue.first) {
@@ -115,8 +115,9 @@ export class WriteWindow {
     return {
       clientId: this.#clientId,
       sequence: this.#nextSequence++,
-      // The cluster treats an unknown client with a nonzero value as an evicted session. So send 0 until a
-      // write has succeeded, even if earlier ones were abandoned.
+      // Send 0 until one write has succeeded, even if earlier ones were abandoned. If a client that the
+      // cluster has never seen sends a nonzero value, the cluster assumes that it has evicted that client's
+      // session.
       acknowledgedUpTo: this.#isKnownToCluster ? this.#finishedUpTo : 0,
     };
   }

@@ -30,14 +30,15 @@ export function prepareEnqueue(message: unknown, options?: KvEnqueueOptions): ()
     throw new TypeError(`Invalid backoffSchedule, interval at index ${index} is invalid`);
   }
   const { value, encoding } = encodeValue(message);
-  // The caller may reuse its buffer before the commit.
+  // Copy raw bytes, because the caller may reuse its buffer before the commit.
   const payload = { value: encoding === "bytes" ? new Uint8Array(value) : value, encoding };
   return () => {
     if (value.length > DENO_QUEUE_LIMITS.payloadBytes) {
       throw new TypeError(`enqueue payload too large (max ${DENO_QUEUE_LIMITS.payloadBytes} bytes)`);
     }
     try {
-      // The mutation is the same in every named database.
+      // DEFAULT_DATABASE stands in for the real name: the mutation is the same in every database with tuple
+      // keys.
       return createEnqueue(DEFAULT_DATABASE, DEFAULT_QUEUE, payload, {
         delayMs: truncate(delay ?? 0),
         backoffScheduleMs: backoffSchedule?.map(truncate),

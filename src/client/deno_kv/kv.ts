@@ -174,7 +174,7 @@ export class Kv implements Disposable {
     validateKvOptions("watch()", options, ["raw"]);
     this.#checkOpen();
     checkWatchedKeys(keys.length);
-    // Validate before copying: spreading a string would turn it into a valid key.
+    // Validate the keys before they are copied below: `[...key]` would turn a string into a valid key.
     for (const key of keys) checkReadKey(encodeKey(key));
     return watchEntries(this.#calls, {
       database: this.#database,
@@ -210,7 +210,7 @@ export class Kv implements Disposable {
   // deno-lint-ignore no-explicit-any
   async listenQueue(handler: (value: any) => Promise<void> | void): Promise<void> {
     if (this.#calls.closed.aborted) throw new Error("Queue already closed");
-    // Otherwise every delivery would fail.
+    // Check the handler now, or every message would be delivered to it and fail.
     if (typeof handler !== "function") throw new TypeError("listenQueue(): handler must be a function");
     const consumer = new QueueConsumer(
       createQueueCalls(this.#calls, this.#database, DEFAULT_QUEUE),

@@ -46,7 +46,7 @@ export function checkWrite(checks: readonly Check[], mutations: readonly Mutatio
   for (const { kind, key, value } of mutations) {
     if (kind === "delete") continue;
     if (kind !== "enqueue") checkLimit(value.length, MAX_VALUE_BYTES, "Value too large", " bytes");
-    // Deno counts the bytes of these keys twice.
+    // The loop above has already counted this key. Count it again, as Deno does.
     totalBytes += key.length + value.length;
     totalKeyBytes += key.length;
   }

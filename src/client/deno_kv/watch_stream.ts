@@ -52,7 +52,8 @@ export function watchEntries(
       cancellation.abort();
     },
   });
-  // A stream's own iterator cancels only after the pending read has settled.
+  // Wrap the stream's iterator so that `return()` stops the watch immediately. The built-in iterator would
+  // first wait for the pending read, that is, for the next change.
   const values = stream.values.bind(stream);
   stream.values = stream[Symbol.asyncIterator] = (options?: { preventCancel?: boolean }) =>
     options?.preventCancel ? values(options) : interruptible(values(options), () => cancellation.abort());
@@ -72,7 +73,7 @@ async function* watchStates(
     let events: ReturnType<ResumableWatch["iterate"]> | undefined;
     try {
       let state = await calls.read({ database, ranges }, { signal });
-      // The watch below starts only when the application reads on.
+      // Report the recovery now. The watch below connects only when the application asks for the next item.
       if (reporter.isFailing) reporter.succeeded();
       const watch = {
         database,

@@ -60,7 +60,7 @@ export class AttemptErrors {
   /** Records a failed attempt, or clears the server's entry after a successful one. */
   record(server: string, attempt: Attempt, nowMs: number): void {
     const failure = toAttemptError(attempt, nowMs);
-    this.#byServer.delete(server); // keeps the map in chronological order
+    this.#byServer.delete(server); // deleting first keeps the map in chronological order
     if (failure !== undefined) this.#byServer.set(server, failure);
     this.#outageStartMs = nowMs - this.outageMs(nowMs);
     this.#outageLastMs = isNotLeader(attempt) ? nowMs : -Infinity;
@@ -87,8 +87,8 @@ export class AttemptErrors {
     if (recent.size === 0) return undefined;
     const failures = [...recent.values()];
     const causes = failures.map(identifyCause);
-    // Until their election timeout, followers redirect to a dead leader and fail to forward to it. Say so
-    // just once.
+    // If the leader is down, report only that instead of every server's failure. Until their election
+    // timeout, the followers all just redirect to the dead leader, or fail to forward to it.
     const leader = failures.findLast(({ kind }) => kind === "redirected" || kind === "noLeader")?.leader;
     const atLeader = leader && recent.get(leader.address);
     const isLeaderReached = failures.some(({ kind }) =>
@@ -128,7 +128,8 @@ export class AttemptErrors {
         blocked.reason,
       );
     }
-    // Followers still redirect to a leader that is at its connection limit.
+    // Check for the connection limit before looking at redirects. Followers still redirect to a leader that
+    // is at its limit, which the code below would report as "no leader".
     if (kinds.has("tooManyConnections") && !kinds.has("noLeader")) {
       return new UnreachableError(
         {
@@ -139,7 +140,8 @@ export class AttemptErrors {
         "tooManyConnections",
       );
     }
-    // A node that accepted the request in the end disproves earlier reports that there is no leader.
+    // If the last attempt reached a live node that was merely slow, earlier "no leader" responses are
+    // outdated.
     const isAccepted = attemptErrors.at(-1)?.[1].kind === "slow";
     if (!isAccepted && (kinds.has("noLeader") || kinds.has("redirected"))) {
       if (!kinds.has("noLeader")) {
@@ -178,10 +180,10 @@ export class AttemptErrors {
 
 /** Returns the same string for failures with the same cause, even if their durations or node ids differ. */
 function identifyCause({ kind, text, reason = "", isSilent }: AttemptError): string {
-  // A dead host first leaves a request without a response, and then a connection attempt. That is one cause.
+  // A dead host causes a response timeout first, and connect timeouts after that. Treat both as one cause.
   if (isSilent) return "silence";
   if (kind !== "unreachable") return `${kind} ${reason}`;
-  // Only the runtime's wording tells a refused connection from a dropped one. Its numbers may vary.
+  // Only the error's text tells a refused connection from a dropped one, so use it, without its numbers.
   return text.replaceAll(/[\d.]+/g, "");
 }
 

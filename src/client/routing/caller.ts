@@ -95,7 +95,7 @@ export class Caller {
   call(request: ClientRequest, limits: CallLimits, handler: CallHandler): void {
     if (this.waits !== undefined) handler = endingWait(handler, this.waits.start());
     if (request.type === "PutRequest" && this.#batch?.add(request, limits, handler) === true) return;
-    this.#flushBatch(); // preserves call order
+    this.#flushBatch(); // send the earlier puts first, to preserve call order
     if (request.type !== "PutRequest") return this.#send(request, limits, handler);
     this.#batch = new PutBatch(request, limits, handler);
     this.#shared.platform.soon(this.#flushBatch);
@@ -186,7 +186,7 @@ export class Caller {
       servers.attempt(leader, request, limits, (outcome) => onDone(leader, outcome));
       return true;
     } catch {
-      return false; // encoding failed
+      return false; // the request cannot be encoded; the slow path will report that
     }
   }
 
@@ -205,7 +205,7 @@ export class Caller {
   /** Starts at `chosen`, otherwise at the leader if the request prefers it, otherwise in server order. */
   #startRetrying(call: Call, chosen?: ServerAddress): void {
     const { search } = this.#shared;
-    // Any node can serve a subscription, but the connection to the leader is already open.
+    // Any node can serve a subscription, but prefer the leader, to which a connection is already open.
     const prefersLeader = needsLeader(call.request) || call.request.type === "SubscribeRequest";
     const first = chosen ?? (prefersLeader ? search.leader : undefined);
     if (first !== undefined || !this.#probe.isNeededFor(call.limits)) return this.#startAt(first, call);
@@ -238,7 +238,8 @@ export class Caller {
 function endingWait(handler: CallHandler, endWait: (isProgress: boolean) => void): CallHandler {
   return {
     onResponse(responses) {
-      // A node serves these by itself, and the REPL polls in the background.
+      // Status and ping responses do not count as progress. A node sends them even without a leader, so the
+      // REPL's background polling would hide that other calls are stuck.
       endWait(responses[0]?.type !== "StatusResponse" && responses[0]?.type !== "PingResponse");
       handler.onResponse(responses);
     },

@@ -46,7 +46,8 @@ export class Forwarding {
     const hasResponded = response !== undefined && code !== "clusterMismatch";
     if (server.forward !== undefined) {
       if (hasResponded) this.#isPreferred = true;
-      else this.#failingSinceMs.delete(formatServerAddress(server.forward.address)); // try it directly again
+      // Forwarding has failed too, so forget the earlier failures of its target, to try it directly again.
+      else this.#failingSinceMs.delete(formatServerAddress(server.forward.address));
     } else if (hasResponded || (attempt.kind === "unreachable" && attempt.atConnectionLimit === true)) {
       this.#markReachable(name);
     } else if (!this.#failingSinceMs.has(name) && !(attempt.kind === "noResponse" && this.#known.has(name))) {
@@ -56,7 +57,9 @@ export class Forwarding {
     if (response?.type === "RedirectResponse") {
       return { kind: "responded", response, route: this.#chooseRoute(server, response) };
     }
-    // The client may be permitted to connect, or to send its token, only to the tunnel's address.
+    // A permanent error at an address learned from a redirect counts only as "unreachable", so that
+    // forwarding is tried next. The client may be permitted to connect, or to send its token, only to its
+    // configured address.
     const canForward = attempt.kind === "fatal" && server.forward === undefined && !this.#known.has(name);
     return canForward ? { kind: "unreachable", reason: attempt.reason } : attempt;
   }
@@ -90,7 +93,8 @@ export class Forwarding {
     const isUnreachable = this.#known.has(name)
       ? failingMs >= FAILOVER_GRACE_MS
       : failingMs >= 0 || this.#isPreferred;
-    // A tunnel to a follower can have the same local address that the leader advertises.
+    // If a node redirects to the very address that it was reached at, have it forward the connection. This
+    // happens when a tunnel to a follower has the same local address that the leader advertises.
     if (!isUnreachable && !isSameServer(address, source)) return address;
     const route = { host: source.host, port: source.port, forward: { node: redirect.leader, address } };
     if (this.#isPreferred) this.probe(route);

@@ -86,7 +86,8 @@ export class LeaderSearch<Request extends LeaderRequest = LeaderRequest> {
     this.#waiterListener = undefined;
     const nowMs = this.#clock.now();
     this.#searcher = isAbandoned(request, nowMs) ? this.#wakeSuccessor(nowMs) : undefined;
-    // The searcher hit an error that the others will hit too.
+    // No request takes over the search, for example after an error that the others will hit too. Wake them
+    // all.
     if (this.#searcher === undefined) this.#sleepers.wakeAll();
   }
 

@@ -100,9 +100,11 @@ export class NearestServers {
       quickestMs = Math.min(quickestMs, times.recentMs);
     }
     const limitMs = CLEAR_FACTOR * quickestMs + CLEAR_MARGIN_MS;
-    // Never empty: the quickest server's best case is no worse than its current time.
+    // `nearest` is never empty: the quickest server has `bestCaseMs <= recentMs`, which is within the limit.
     const nearest = candidates.filter((server) => (this.#times.get(server)?.bestCaseMs ?? 0) <= limitMs);
-    // Among equals, late reads are more likely due to load, which moving them would only concentrate.
+    // Avoid servers with late reads only if some servers are farther away than others. If all are equally
+    // near, late reads are more likely due to load, and avoiding one server would concentrate that load on
+    // the rest.
     const choices = nearest.length === candidates.length ? nearest : this.#avoidBadReads(nearest, candidates);
     const chosen = choices[Math.floor(this.#platform.random() * choices.length)]!;
     if (!this.#times.has(chosen)) this.#times.set(chosen, new ServerTimes());

@@ -61,7 +61,8 @@ export class PageStream<Item> implements ResponseStream<Item> {
         if (page === "pending") await this.#queue.changed();
         else if (page === "ended") this.#close();
         else {
-          // Even a fully buffered response can take the consumer many seconds.
+          // Check for an abort or a closed client on every page. Even if all pages have already arrived, the
+          // consumer may take many seconds to get through them.
           this.#caller.throwIfCancelled(limits);
           endWait?.(true);
           return { done: false, value: this.#decode(page) };
@@ -85,7 +86,8 @@ export class PageStream<Item> implements ResponseStream<Item> {
     const limits = this.#caller.limits(this.#options);
     this.#removeListener = onAbort(limits.signal, () => {
       this.#queue.end({ error: limits.signal?.reason });
-      this.#queue.cancel?.(); // the consumer may never pull again, and the node would keep sending
+      // Cancel now: the consumer may never call `next()` again, and the node would keep sending.
+      this.#queue.cancel?.();
     });
     this.#caller.stream(this.#request, limits, this.#queue, this.#options?.serverIndex);
     return limits;

@@ -181,7 +181,8 @@ export class RetryPolicy {
       case "forbidden":
         return { kind: "fail", error: toClientError(response, isRetry) };
       case "noSpace":
-        // Writes retry: space may be freed, or another node may become leader.
+        // A read fails immediately. A write is retried: space may be freed, or another node may become
+        // leader.
         if (!this.#isWrite) {
           return { kind: "fail", error: new NoSpaceError(response.message, response.reason) };
         }

@@ -109,7 +109,8 @@ export class RetryingCall {
     const attempt = () => this.#step(() => this.#attempt(this.#leaderOr(server)));
     search.pause(this.#call, 0, this.#remainingMs(), () => {
       const remainingMs = limits.deadlineMs - platform.now();
-      // The search was abandoned, and there is no time for another.
+      // If no leader was found and there is too little time for an attempt, wait for the deadline. The call
+      // then times out with the failures that the search has recorded.
       const isLate = search.leader === undefined && remainingMs < MIN_ATTEMPT_MS;
       if (isLate && attemptErrors.hasFailedSince(callStartMs(limits))) search.sleep(remainingMs, attempt);
       else attempt();
@@ -118,7 +119,8 @@ export class RetryingCall {
 
   #attempt(server: ServerAddress): void {
     const { platform, servers } = this.#shared;
-    // Deferred to avoid reentering the connection.
+    // Handle the outcome later, so that a retry does not call into the connection from inside its own
+    // callback.
     const onDone = (outcome: Outcome) => platform.soon(() => this.resume(server, outcome));
     const { request, limits, pages } = this.#call;
     const remainingMs = this.#remainingMs();
@@ -126,7 +128,8 @@ export class RetryingCall {
     if (request.type === "SnapshotRequest") {
       return servers.attemptSnapshot(server, remainingMs, limits.signal, onDone);
     }
-    // Unblock other calls on the first page: the last one may be slow, or never consumed.
+    // Update the routing on the first page, so that calls that wait for a leader can proceed. The last page
+    // may be slow to arrive, or never be consumed.
     if (pages !== undefined) {
       pages.onFirstPage = (response) =>
         this.#updateRouting(server, { kind: "responded", response }, this.#isForLeader);
@@ -138,13 +141,15 @@ export class RetryingCall {
     const { request, pages, handler } = this.#call;
     const attempt = this.#shared.forwarding.review(server, toAttempt(request, outcome));
     if (pages?.hasStarted === true && !isFinal(request, outcome)) {
-      // So that a watch resumes elsewhere.
+      // A partly delivered response cannot be retried. If the server fell silent, record that, so that a
+      // watch that subscribes again picks another server.
       if (isUnresponsive(attempt)) this.#updateRouting(server, attempt, false);
       throw this.#shared.servers.isClosed ? clientClosed() : interruptedError(server, request, outcome);
     }
     if (isUnresponsive(attempt) || isSlow(attempt)) this.#timeoutCount++;
     const decision = this.#policy.after(server, attempt);
-    // Exclude broken connections: each ping would cut the backoff short, only for the retry to fail again.
+    // Servers that may be the leader can be pinged during the next backoff. Leave out a server whose
+    // connection broke: each successful ping would cut the backoff short, only for the retry to fail again.
     const mayLead = attempt.kind === "noResponse" ? attempt.isLate === true : !isNotLeader(attempt);
     if (this.#isForLeader && mayLead) this.#possibleLeaders.push(server);
     this.#recordError(server, attempt);
@@ -172,8 +177,9 @@ export class RetryingCall {
     const { platform, servers, onRedirect } = this.#shared;
     const follow = () => {
       if (!servers.isTrusted(address)) {
-        // Usually transient: the redirecting node has died, or the membership is changing. Retry at the other
-        // servers.
+        // Do not send the token to an address that is not confirmed as a member. Try the other servers
+        // instead of failing, since usually the redirecting node has just died, or the membership is
+        // changing.
         const reason = `not contacted because ${
           formatServerAddress(source)
         } did not confirm that it is a member`;
@@ -214,7 +220,8 @@ export class RetryingCall {
    * would block all other requests, so ping the likely leaders. Returns whether it did.
    */
   #maybeProbeLeaders(servers: readonly ServerAddress[], other: Call): boolean {
-    // If the leader cannot commit this write, releasing other writes would make their outcomes unknown too.
+    // Finding the leader releases the waiting calls, so do not ping for a waiting write while this write's
+    // outcome is unknown. If the leader cannot commit, the other write's outcome would become unknown too.
     if (this.#policy.mayHaveTakenEffect && isWrite(other.request)) return false;
     const { search, order } = this.#shared;
     for (const server of servers) {
@@ -287,13 +294,14 @@ function interruptedError(
   outcome: Outcome,
 ): TimeoutError | RequestError {
   const last = outcome.kind === "responded" ? outcome.responses.at(-1) : undefined;
-  // The state machine failed, and would fail again on a retry.
+  // The state machine failed midway. Report a permanent error, since it would fail again on a retry.
   if (last?.type === "ErrorResponse" && last.code === "badRequest") {
     return new RequestError(last.message, last.reason);
   }
   const reason = outcome.kind === "responded" ? describeResponse(last) : outcome.reason;
   const message = `response from ${formatServerAddress(server)} was interrupted (${reason})`;
-  // Watches, locks and workers subscribe again by themselves, so only `subscribe()` adds advice.
+  // Give no advice for a subscription. Watches, locks and queue workers resubscribe automatically, and the
+  // public `subscribe()` adds its own advice.
   const fix = request.type === "SubscribeRequest" ? "" : "; restart the request";
   return new TimeoutError(message + fix, "interrupted");
 }

@@ -70,8 +70,9 @@ export class ServerOrder {
     const start = this.#startIndex(request, first);
     const order = this.#responsive.map((_, index, all) => all[(start + index) % all.length] as ServerAddress);
     for (const entry of this.#unresponsive.values()) {
-      // No ping is needed if the call tries this server first, or needs the leader, which redirects will
-      // reveal.
+      // Ping the unresponsive server to learn whether it is back. That is unnecessary if this call tries it
+      // first anyway, or if the call needs the leader: should that server be the leader, a redirect will lead
+      // there.
       if (order.length > 0 && !needsLeader(request)) this.#maybePing(entry);
       order.push(entry.server);
     }

@@ -62,7 +62,7 @@ export class ServerProbe {
       if (hasResponded) this.#finish(server);
       else if (this.#isInProgress && this.#index === index) this.#ping(index + 1);
     };
-    // Deferred to avoid reentering the connection.
+    // Resume later, so that the waiting calls do not call into the connection from inside its own callback.
     this.#order.ping(server, (response) => this.#platform.soon(() => resume(response !== undefined)));
   }
 

@@ -68,7 +68,9 @@ export class Servers {
   }
 
   readonly #clearCachedTime = (): void => {
-    this.newCallTime(); // nothing was sent while the application blocked after its last call
+    // Refresh the start time that this iteration's calls share. If the application blocked after its last
+    // call, nothing was sent meanwhile, so that time must not count against their timeouts.
+    this.newCallTime();
     this.#cachedTime = undefined;
   };
 
@@ -87,7 +89,8 @@ export class Servers {
     timeoutCount = 0,
   ): void {
     const { attemptTimeoutMs, servers } = this.#options;
-    // Leaving a live node helps only if another one can serve the request, and that one may be just as slow.
+    // Give up on a slow but live node only if another node can serve the request. Double the wait after each
+    // timeout, because the other node may be just as slow.
     const hasAlternative = servers.length > 1 && !needsLeader(request);
     const maxWaitMs = hasAlternative ? attemptTimeoutMs * 2 ** timeoutCount : Infinity;
     const limits = this.#limits(deadline, maxWaitMs);
@@ -130,7 +133,7 @@ export class Servers {
       const timeoutMs = Math.max(0, deadlineMs - this.cachedNowMs);
       connection.send({ type: "SnapshotRequest" }, fixedLimits(this.cachedNowMs, timeoutMs), settle);
     };
-    if (this.#options.servers.length === 1) return send(); // no failover is possible
+    if (this.#options.servers.length === 1) return send(); // no other server, so skip the ping
     const limits = this.#limits({ deadlineMs }, this.#options.attemptTimeoutMs);
     const onPing = (outcome: Outcome) =>
       outcome.kind === "responded" && outcome.responses[0]?.type === "PingResponse"
@@ -230,7 +233,8 @@ export class Servers {
     return (outcome) => {
       this.#oneShots.delete(connection);
       this.#oneShotConnectMs = connection.connectDurationMs ?? this.#oneShotConnectMs;
-      if (pages !== undefined) pages.cancel = undefined; // the connection is no longer this request's
+      // Cancelling this request must no longer close the connection, which another request may take over.
+      if (pages !== undefined) pages.cancel = undefined;
       const name = formatServerAddress(connection.address);
       if (connection.isConnecting && !this.#spares.has(name)) this.#spares.set(name, connection);
       else connection.close();

@@ -67,7 +67,7 @@ export class PutBatch<Handler> {
       const index = response.indexes[position] ?? 0;
       return index === 0 ? undefined : { kind: "responded", responses: [{ type: "PutResponse", index }] };
     }
-    // One forbidden key must not fail the other puts.
+    // After "forbidden", resend each put alone, so that one forbidden key does not fail the other puts.
     if (response?.type === "ErrorResponse") return response.code === "forbidden" ? undefined : outcome;
     if (response?.type === "RedirectResponse") return outcome;
     return { kind: "noResponse", reason: `${response?.type} does not match the batch` };

@@ -155,8 +155,8 @@ export class Writer {
       send();
     });
     const cancelTimer = this.#platform.after(Math.max(0, write.deadlineMs - this.#platform.now()), () => {
-      // With a fixed client id, an expired write must still use up its sequence number: a rerun has to get
-      // the same ones.
+      // If the application fixed the client id, even an expired write goes on to take a sequence number. A
+      // rerun of the program must number its writes the same way, or they would not be deduplicated.
       if (!this.hasFixedId) cancelSend();
       write.expire();
     });
@@ -234,8 +234,8 @@ export class Write<Result> implements SessionWrite, CallHandler {
     this.#subject = subject;
     this.#value = value;
     this.sizeBytes = subject.length + value.length;
-    // Lease renewals bypass the barriers. Other writes wait outside the window, so that they cannot fill it
-    // meanwhile.
+    // While a new watch is starting, a barrier holds back all but urgent writes, such as lease renewals. Held
+    // writes stay out of the session window, so that they cannot fill it and block the urgent ones.
     if (this.#writer.barriers.isBlocking && !this.urgent) this.#writer.defer(this, () => this.#enqueue());
     else this.#enqueue();
   }
@@ -262,7 +262,8 @@ export class Write<Result> implements SessionWrite, CallHandler {
   }
 
   onResponse(responses: readonly ClientResponse[]): void {
-    // Urgent writes skip the queue, so they do not show that it is moving.
+    // Record the progress, which extends the deadlines of other writes. Urgent writes do not count: they skip
+    // the queue, so they do not show that it is moving.
     if (!this.urgent) {
       this.#writer.acknowledgedMs = this.#writer.caller.nowMs;
       if (this.#window.isOldest(this.#sequence)) this.#writer.progressMs = this.#writer.acknowledgedMs;
@@ -273,12 +274,13 @@ export class Write<Result> implements SessionWrite, CallHandler {
 
   onError(error: unknown): void {
     const writer = this.#writer;
-    // The session was evicted. Switch to a new client id, unless the caller fixed it.
+    // If the cluster has evicted the session, switch to a new client id, unless the application fixed the id.
     const isEvicted = error instanceof SessionLostError && !writer.hasFixedId;
     if (isEvicted && this.#window === writer.window) writer.startSession();
     this.#window.finish(this.#sequence, false, this.sizeBytes);
     if (!isEvicted || error.isRetry || this.#isResent) return this.#reject(error);
-    // The write cannot have been applied, so resend it under the new id. Idle clients recover transparently.
+    // This was the write's first attempt, so it cannot have been applied. Resend it under the new client id,
+    // so that a client whose session was evicted while it was idle sees no error.
     this.#isResent = true;
     this.send(this.#subject, this.#value);
   }

@@ -65,7 +65,7 @@ export class Admin {
     return runAs("admin.backup", async () => {
       validateOptions(options, { stale: "boolean", ...CALL_OPTIONS });
       const { client, platform, timeSlice } = this.#calls;
-      platform.expectMany?.(); // loads the native CRC-32
+      platform.expectMany?.(); // loads the faster, native CRC-32 for the large download
       const request = { type: "BackupRequest", mode: options?.stale ? "stale" : "any" } as const;
       let version = "";
       let ageMs: number | undefined;

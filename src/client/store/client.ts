@@ -255,7 +255,8 @@ export class Client implements AsyncDisposable {
   dropDatabase(name: string, options?: CallOptions): Promise<void> {
     return runAs("dropDatabase", async () => {
       validateOptions(options, CALL_OPTIONS);
-      // Holders monitor only their leases, which would survive, so a lock could end up with two holders.
+      // Refuse to drop the locks. A holder monitors only its lease, which would survive the drop, so it would
+      // not notice when a second client acquired its lock.
       if (name === LOCK_DATABASE) {
         throw new RequestError(
           `cannot drop database ${name}: it stores all locks, and their holders would not be notified; ` +
@@ -290,7 +291,8 @@ export class Client implements AsyncDisposable {
   async #get<T>(key: Key, options?: GetOptions): Promise<Entry<T> | undefined> {
     validateOptions(options, GET_OPTIONS);
     const checked = keyBytes(this.databaseName, key);
-    const bytes = checked === key ? new Uint8Array(checked) : checked; // the caller may reuse its buffer
+    // Copy a key that was passed as bytes, because the caller may reuse its buffer during the read.
+    const bytes = checked === key ? new Uint8Array(checked) : checked;
     if (options?.at !== undefined) {
       const range = { ...keyBounds(bytes), limit: 1, reverse: false, select: "entries" } as const;
       const { entries: [entry] } = await this.#readPast(range, options.at, options);
@@ -298,7 +300,7 @@ export class Client implements AsyncDisposable {
     }
     const response = await this.#calls.client.readKey(this.databaseName, bytes, options);
     options?.onAge?.(readAge(response));
-    // Nothing else holds the response, so it need not be copied.
+    // Add the key to the response in place, which is safe because nothing else refers to that object.
     return response.found ? new Entry(Object.assign(response, { key: bytes }), this.databaseName) : undefined;
   }
 
@@ -486,7 +488,8 @@ export class Client implements AsyncDisposable {
       if (typeof change !== "function") {
         throw new RequestError(`expected a function, got ${describeKind(change)}`);
       }
-      this.#calls.fences.check(options); // before the read, so that a former holder sends nothing
+      // Check the fence before the read, so that a client that has lost the lock sends no request at all.
+      this.#calls.fences.check(options);
       const { platform } = this.#calls;
       const deadlineMs = platform.now() + (options.timeoutMs ?? Infinity);
       for (let conflicts = 0;; conflicts++) {
@@ -710,7 +713,8 @@ export class Client implements AsyncDisposable {
         throw new RequestError(`keys must be an array, got ${describeKind(keys)}`, "invalidOption");
       }
       const isRange = Object.values(selector).some((bound) => bound !== undefined);
-      // A list that happens to be empty must not turn into all keys.
+      // Reject `keys: []`. An empty selector watches all keys, which a list that happens to be empty must not
+      // do.
       if (watched.keys?.length === 0 && !isRange) {
         throw new RequestError("keys must not be empty; omit it to watch all keys");
       }

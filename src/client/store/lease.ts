@@ -116,7 +116,7 @@ export class RenewingLease implements Lease {
     const { ttlMs: requestedTtlMs = DEFAULT_TTL_MS, ...callOptions } = options;
     const ttlMs = roundUp(requestedTtlMs);
     checkInteger("ttlMs", ttlMs, MIN_TTL_MS, MAX_TIMEOUT_MS);
-    // Measure from before the request, because the cluster starts the TTL before the response arrives.
+    // Count the TTL from before the request, because the cluster starts it before the response arrives.
     const sinceMs = calls.platform.now();
     const { version, result } = await calls.command("grantLease", { ttlMs }, asUrgent(callOptions));
     if (result.status !== "done") throw toRejectedError(result);
@@ -174,7 +174,8 @@ export class RenewingLease implements Lease {
   }
 
   revoke(): Promise<void> {
-    this.checkDeadline(); // a holder that has blocked the event loop may have lost the lease by now
+    // If the application has blocked the event loop past the deadline, report the lease as lost, not revoked.
+    this.checkDeadline();
     return this.#revoke(REVOKE_WAIT_MS, false);
   }
 
@@ -198,7 +199,8 @@ export class RenewingLease implements Lease {
   }
 
   #revoke(waitMs: number, urgent: boolean): Promise<void> {
-    // This comes first, because the holder must be told before another client can take over.
+    // Abort the signal before sending the revocation: the holder must be told before another client can take
+    // over.
     this.#stop(
       new DOMException(this.#isOfLock ? "the lock was released" : "the lease was revoked", "AbortError"),
     );
@@ -220,16 +222,19 @@ export class RenewingLease implements Lease {
         Math.max(0, requestedAtMs + this.ttlMs / RENEWALS_PER_TTL - platform.now()),
         signal,
       );
-      this.checkDeadline(); // after a process pause, this timer fires before the expiry timer
+      // Check the deadline first: after a process pause, this loop wakes up before the expiry timer fires.
+      this.checkDeadline();
       if (signal.aborted) return;
       requestedAtMs = platform.now();
       const timeoutMs = this.#isStrict ? this.ttlMs * SAFE_TTL_FRACTION : undefined;
       const renewal = this.#renewOnce({ signal, timeoutMs }).catch((error) => {
-        // Other errors may be transient. If they persist, the expiry timer fires.
+        // A rejection means that the lease is gone. Other errors may be transient, so keep renewing; if they
+        // persist, the expiry timer marks the lease as lost.
         if (error instanceof RejectedError) this.markLost("it expired or was revoked");
         else this.#renewalFailure = formatCause(error);
       });
-      // A holder's renewals overlap. Otherwise two slow ones in a row would have to fit into one TTL.
+      // While the application relies on the lease (`#isStrict`), start the next renewal on schedule without
+      // waiting for this one. Otherwise two slow renewals in a row would have to fit into one TTL.
       if (!this.#isStrict) await renewal;
     }
   }

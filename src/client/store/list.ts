@@ -137,8 +137,8 @@ export class EntryList<T = unknown> implements AsyncIterable<Entry<T>> {
     for (;;) {
       const page = { ...range, from, before, limit: Math.min(left, pageSize) };
       const { version, entries = [], hasMore } = await this.#readPage(page);
-      // Keep the oldest version, or a watch would miss changes to earlier pages. A stale page can be older
-      // than the first.
+      // Keep the lowest version of any page, or a watch that starts from it would miss changes to that page.
+      // With stale reads, a later page can be older than the first.
       this.#version = Math.min(this.#version, version);
       const lastKey = entries.at(-1)?.key;
       yield entries;

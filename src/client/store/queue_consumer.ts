@@ -125,8 +125,9 @@ const MAX_WATCH_ATTEMPTS = 6;
 const JOB_RETURNS = "the job returns to the queue without using up an attempt";
 
 /**
- * The one consumer in each process that is claiming, running or settling a suspect. A crash affects all
- * queues.
+ * A suspect is a message whose claims have repeatedly lapsed (expired), so it may be crashing its workers.
+ * This is the one consumer in each process that is claiming, running or settling a suspect. There is only one
+ * because a crash affects all queues.
  */
 const suspectOwners = new WeakMap<ClientPlatform, object>();
 
@@ -318,7 +319,8 @@ export class QueueConsumer<T> {
     const { shutdownTimeoutMs = DEFAULT_SHUTDOWN_TIMEOUT_MS } = this.#options;
     this.#shutdownDeadlineMs = platform.now() + shutdownTimeoutMs;
     this.#wake();
-    // A finished job counts until the cluster has confirmed its outcome, or it would run again.
+    // Give unsettled jobs the shutdown timeout. That includes a job whose handler has finished but whose
+    // outcome the cluster has not confirmed, because it would otherwise run again.
     if (this.#unsettled.length > 0) await pause(platform, shutdownTimeoutMs, signal);
     for (const claim of this.#held) {
       this.#settle(claim, "releaseToFront");
@@ -334,7 +336,8 @@ export class QueueConsumer<T> {
   async #step(): Promise<void> {
     const { platform } = this.#calls;
     await this.#receive();
-    // Without a recent renewal, another consumer may have these messages by now.
+    // Start no handlers while a renewal is due: the claims may have expired, and another consumer may have
+    // the messages by now.
     if (platform.now() < this.#renewAtMs) await this.#startHandlers();
     if (this.#finished.signal.aborted) return;
     const wanted = this.#planClaim();
@@ -344,11 +347,14 @@ export class QueueConsumer<T> {
     const isNoLongerIdle = this.#stopping.signal.aborted && this.#idleVersion > 0;
     if (hasWork || isNoLongerIdle || this.#outcomes.length > 0 || renewInMs <= 0) {
       await this.#consume(wanted);
-      // If commands are slow, a renewal is always due. This is as recent as one gets.
+      // If the renewal took so long that the next one is already due, start the handlers anyway. With slow
+      // commands, a renewal would always be due at the check above, and no handler would ever start.
       if (renewInMs <= 0 && platform.now() >= this.#renewAtMs) await this.#startHandlers();
     } else if (this.#stopping.signal.aborted && this.#held.size === 0) this.#finish();
     else if (this.#unstarted.length === 0) {
-      // No event marks the end of an isolation, or of another consumer's suspect.
+      // Poll while there is a suspect, a message that may have crashed earlier workers and so must run alone.
+      // Nothing wakes this loop when the time limit for running alone passes, or when another consumer in
+      // this process finishes its own suspect.
       const waitMs = this.#hasSuspects || suspectOwners.get(platform) === this
         ? Math.min(renewInMs, TICK_MS)
         : renewInMs;
@@ -445,16 +451,18 @@ export class QueueConsumer<T> {
     if (claim === undefined || isRelease(action)) return;
     this.#detectStall();
     const wasBlocked = claim.job !== undefined && this.#stalledMs > claim.receivedMs;
-    // A handler that has rendered for 15 s may need only 50 ms more to save the result. Aborting it now would
-    // discard that success, and the same would happen to every worker after it.
+    // If the claim expired because the event loop was blocked, let the handler run until the next renewal.
+    // After computing for 15 s, it may need only 50 ms more to save its result. Aborting it now would discard
+    // that success, and the same would happen to every worker after it.
     if (action === "extend" && wasBlocked && !claim.isOverdue) {
       claim.isOverdue = true;
       return;
     }
-    // If the handler has just finished, the loss is reported when its outcome is rejected.
+    // If the handler has just finished, do not report the lost claim yet. It is reported if the cluster
+    // rejects the handler's outcome too.
     if (action === "extend" && !this.#settle(claim)) return;
-    // Unless handlers blocked the renewals, the cause was an outage, which must not count against the
-    // message.
+    // If the event loop was not blocked, an outage made the claim expire. Send a release, so that the cluster
+    // does not count the expiry as a sign that this message crashes its workers.
     if (!wasBlocked) {
       this.#outcomes.push(createUpdate(claim, "release"));
     }
@@ -472,14 +480,16 @@ export class QueueConsumer<T> {
   async #receive(): Promise<void> {
     if (this.#unread === undefined) return;
     const { version, suspects: [suspect], records: carried } = this.#unread;
-    // After a late response the claim may have lapsed, and a read returns only what it still holds.
+    // Use the messages in the response only if it came promptly. Otherwise the claim may have expired, so
+    // read which messages it still holds.
     const records = carried !== undefined && this.#calls.platform.now() < this.#renewAtMs
       ? carried
       : await this.#track(this.#queue.readClaimed(version, { signal: this.#finished.signal }));
     this.#finished.signal.throwIfAborted();
     this.#unread = undefined;
     if (suspect !== undefined && records.length === 0) {
-      // It lapsed in an outage.
+      // The claim expired in an outage, before the handler started. Send a release, so that the cluster does
+      // not count the expiry as another crash caused by this message.
       this.#outcomes.push({ action: "release", id: suspect, claim: version, error: "" });
     }
     const receivedMs = this.#calls.platform.now();
@@ -487,8 +497,8 @@ export class QueueConsumer<T> {
       if (this.#resumeDelivery(record, version)) continue;
       const claim = { record, version, isSuspect: suspect !== undefined, receivedMs };
       this.#held.add(claim);
-      // A claim that was requested before the shutdown can arrive during it, even seconds later after an
-      // outage. Its job would not get the whole shutdown timeout, so it is returned instead of started.
+      // During a shutdown, return the message to the queue, since its job would not get the whole shutdown
+      // timeout. A claim that was requested before the shutdown can arrive seconds later, after an outage.
       if (this.#stopping.signal.aborted) this.#settle(claim, "releaseToFront");
     }
     if (this.#tickMs === undefined) void this.#watchEventLoop();
@@ -506,7 +516,8 @@ export class QueueConsumer<T> {
     );
     if (claim === undefined) return false;
     for (const outcome of this.#outcomes) if (outcome.source === claim) outcome.claim = version;
-    this.#outcomes.push({ action: "release", id, claim: claim.version, error: "" }); // withdraws the lapse
+    // Release the old claim, so that the cluster does not count its expiry against the message.
+    this.#outcomes.push({ action: "release", id, claim: claim.version, error: "" });
     claim.version = version;
     claim.record = record; // another consumer may have used up a retry meanwhile
     return true;
@@ -603,7 +614,7 @@ export class QueueConsumer<T> {
     const remark = isLast ? ", the last" : action === "release" ? ", not counted during a shutdown" : "";
     const attempt = `attempt ${job.attempt}${remark}`;
     const context = `(queue ${this.#queue.keys.name}, message ${job.id}, ${attempt})`;
-    // An interruption, such as a deploy, has no stack worth printing.
+    // Print no stack for a job that was interrupted, for example by a shutdown.
     const { platform } = this.#calls;
     if (job.signal.aborted) platform.warn?.(`drafty: ${job.signal.reason.message} ${context}`);
     else if (action === "releaseToFront") {
@@ -638,7 +649,7 @@ export class QueueConsumer<T> {
       try {
         this.#reporter.waiting();
         const afterVersion = await this.#calls.version({ signal });
-        onReady(afterVersion); // messages may have arrived while there was no watch
+        onReady(afterVersion); // check the queue: messages may have arrived while there was no watch
         const watch = this.#queue.createWatch(this.#id, afterVersion);
         const events = new ResumableWatch(this.#calls, watch, signal, this.#reporter).iterate(
           MAX_WATCH_ATTEMPTS,

@@ -209,7 +209,8 @@ class CauseFilter {
 
   shouldReport(key: string, nowMs: number): boolean {
     if (key === this.#reports.at(-1)?.key) return false;
-    // The calls that share a log are checked at about the same time, and each may have a cause of its own.
+    // Report at most once per round of checks. The calls that share a log are checked at about the same time,
+    // and each could otherwise print a different cause.
     if (nowMs - this.lastReportMs < LASTING_MS - CHECK_INTERVAL_MS) return false;
     const earlier = this.#reports.filter((report) => report.key === key);
     const delayMs = Math.min(LASTING_MS * 2 ** earlier.length, REMINDER_INTERVAL_MS);
@@ -264,7 +265,8 @@ export class FailureLog {
       if (other.label === call.label) return;
     }
     this.#printedLabels.delete(call.label);
-    // The last line must not say that all is well while another call fails, or this one does again.
+    // Record the ending as the latest report, so that the next failure is printed even if its cause is the
+    // same as before. Otherwise the log could end with "works again" while a call is failing.
     this.#causes.record(ending, this.#platform.now());
     this.#platform.warn?.(`drafty: ${call.label} ${ending}`);
   }

@@ -109,7 +109,7 @@ export class RpcCalls extends StoreCalls {
 
   /** Closes the client immediately. Resolves when its locks are released, or the attempt has timed out. */
   close(): Promise<void> {
-    // The revocations are sent asynchronously, so lock holders see the abort first.
+    // This only queues the revocations. The abort on the next line reaches lock holders before they are sent.
     this.#releasing ??= this.#revokeRemainingLeases();
     this.#closing.abort(clientClosed());
     this.client.close();
@@ -134,7 +134,7 @@ export class RpcCalls extends StoreCalls {
         reporter?.succeeded();
         break;
       } catch (error) {
-        if (this.closed.aborted) break; // `close()` has taken over
+        if (this.closed.aborted) break; // `close()` sends this revocation instead
         if (!isTransient(error)) {
           this.#reportUndelivered(call, error);
           break;

@@ -35,7 +35,8 @@ export async function applyChange<T>(
   options: { readonly text?: boolean | undefined; readonly json?: boolean | undefined },
 ): Promise<EncodedValue> {
   if (entry?.encoding === "u64") refuse(entry, "is a 64-bit counter; use increment(), or atomic().sum()");
-  // Bytes stay bytes in a database too, where other readers expect a Uint8Array.
+  // A value stored as raw bytes is written back as raw bytes, even in a database whose default is V8's
+  // format, because its other readers expect a Uint8Array.
   const encoding = entry?.encoding === "bytes" ? "bytes" : defaultEncoding(database);
 
   if (options.text) {
@@ -48,7 +49,8 @@ export async function applyChange<T>(
 
   if (encoding === "v8") {
     const changed = await change(entry?.json());
-    // In V8's format, curl could not read them. Stored as bytes, they would make the next update() fail.
+    // Reject bytes, since neither way of storing them works. In V8's format, HTTP clients such as curl could
+    // not read them. Stored as raw bytes, they would make the next update() fail.
     if (isBytes(changed)) throw new RequestError(`the function returned bytes; ${USE_PUT}`, "notJson");
     return encodeData(encoding, changed);
   }
@@ -80,7 +82,7 @@ function readText(entry: Entry): string {
 
 /** Unlike `entry.json()`, it refuses a value that would not survive being written as JSON. */
 function readJson<T>(entry: Entry<T>): T {
-  // A plain key can hold a JavaScript value, such as an undelivered job.
+  // Even a key outside a database can hold a V8-serialized value, such as an undelivered queue message.
   const json = entry.encoding === "v8" ? formatV8AsJson(entry.value) : readText(entry);
   if (json === undefined) refuse(entry, `is a JavaScript value that has no JSON form; ${USE_PUT}`);
   let parsed: T;

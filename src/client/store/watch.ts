@@ -207,7 +207,8 @@ export class ResumableWatch {
       if (holdWrites) cancelGrace = this.#calls.platform.after(SUBSCRIBE_GRACE_MS, onStarted);
       while (!signal?.aborted && this.#failedAttempts < maxFailedAttempts) {
         const attempt = this.#createAttempt(await this.#reconnector.acquire(signal));
-        queueMicrotask(onStarted); // the request below is issued synchronously
+        // Release the held writes in a microtask, so that the subscribe request below is issued before them.
+        queueMicrotask(onStarted);
         try {
           for await (const response of this.#subscribe(signal)) {
             for (const part of this.#receive(response, attempt)) yield part;
@@ -259,7 +260,8 @@ export class ResumableWatch {
       return await contents.read(this.#watch, signal);
     });
     if (read === undefined) return;
-    // The application may await a write or `ready` before it consumes these events.
+    // Release the held writes and resolve `ready` before yielding. The application may await either before it
+    // consumes these events, which would otherwise deadlock.
     onRead();
     this.#markConnected();
     yield { version: read.version, changes: contents.reconcile(read.entries, read.version), initial: true };
@@ -279,7 +281,8 @@ export class ResumableWatch {
       } catch (error) {
         if (!signal?.aborted) this.#handleError(error);
       }
-      // The delay does not grow: writes are waiting, and reads already share the client's leader search.
+      // Use a short delay that does not grow, because this client's writes may be waiting for this read. That
+      // adds little load, since all of a client's requests share one search for the leader.
       await backOff(this.#calls.platform, 0, signal);
     }
   }
@@ -297,7 +300,8 @@ export class ResumableWatch {
   }
 
   #onAttemptFailed({ report }: Attempt, error: unknown): void {
-    // A rejection that concerns only this watch, such as the subscription limit, must not delay the others.
+    // "unavailable" makes all of this client's watches back off. Do not report it for a rejection that
+    // concerns only this watch, such as the subscription limit.
     report(isRetryable(error) && !(error instanceof FailedPreconditionError) ? "unavailable" : "responded");
     if (error instanceof CompactedError && this.#contents?.resync) this.#contents.needsRead = true;
     else this.#handleError(error);
@@ -438,7 +442,8 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
       events.onConnected = this.#resolveReady = resolve;
       this.#rejectReady = reject;
     });
-    this.ready.catch(() => {}); // awaiting it is optional: the iterator throws the same error
+    // Avoid an unhandled rejection: awaiting `ready` is optional, and the iterator throws the same error.
+    this.ready.catch(() => {});
     const callbackFailed = events.reporter?.callbackFailed;
     onAbort(callbackFailed, () => this.#fail(callbackFailed?.reason));
     if (events.isAborted) this.close();
@@ -492,7 +497,8 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
   batches(): AsyncGenerator<WatchBatch<T>, void> {
     return this.#open(({ changes, version, initial }) => {
       const rest = changes.slice(this.#takenCount);
-      // Expiry starts its own revision within a version.
+      // Take only the first revision's changes. One version can span several revisions, because keys that
+      // expire get a revision of their own.
       const revision = initial ? undefined : rest[0]?.modRevision || undefined;
       const events = rest.filter(({ modRevision }) => revision === undefined || modRevision === revision)
         .map((change) => toWatchEvent<T>(change, this.#source.database, version));
@@ -541,7 +547,8 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
         if (this.#part === undefined && !this.#isFetching) void this.#fetch();
         if (item !== undefined) {
           yield item;
-          // Pause before taking the next item, which would be lost if the loop were left during the pause.
+          // Let the event loop run here, after the yield. An item that was taken before the pause would be
+          // lost if the application left its loop during the pause.
           if (timeSlice.isOver) await timeSlice.pause();
         } else {
           await new Promise<void>((resolve) => iterator.wake = resolve);

@@ -35,7 +35,7 @@ export class WatchedContents {
     const bounds = [...ranges, ...keys.map(keyBounds)];
     if (bounds.length === 0) bounds.push({ from: EMPTY, before: EMPTY });
     const read = await this.#calls.readMany(database, bounds, { signal });
-    // A key can be both listed and inside the range.
+    // Remove duplicates: a key can be in `keys` and also inside a watched range.
     const unique = new Map(
       read.ranges.flatMap(({ entries }) => entries).map((entry) => [toId(entry.key), entry]),
     );
@@ -67,7 +67,8 @@ export class WatchedContents {
   record(changes: readonly WatchChange[], version: number): WatchChange[] {
     return changes.filter(({ kind, key }) => {
       const id = toId(key);
-      // Not compared with the delivered version: one command can write a dead-letter key several times.
+      // Skip a change that the read already included. Comparing with `#versions` instead would drop real
+      // changes: one command can write a dead-letter key several times, all with the same version.
       if (version <= (this.#readAhead.get(id) ?? 0)) return false;
       if (kind !== "set") return this.#versions.delete(id);
       this.#versions.set(id, version);

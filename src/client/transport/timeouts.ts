@@ -179,7 +179,7 @@ export class Timeouts {
 
   /** A large response is arriving slowly, and all others are queued behind it. */
   onPartialResponse(): void {
-    this.onResponse(0); // numbers start at 1, so every request counts as later
+    this.onResponse(0); // request numbers start at 1, so all count as queued behind this response
   }
 
   /** Starts the wait for the request's next page. */
@@ -230,7 +230,7 @@ export class Timeouts {
   check<Request extends TimedRequest>(nowMs: number, requests: readonly Request[]): CheckResult<Request> {
     this.#allowForPause(nowMs, requests);
     if (nowMs >= this.#openWithGraceByMs) {
-      this.#graceUntilMs = -Infinity; // the next requests may need their own
+      this.#graceUntilMs = -Infinity; // later requests may need a grace period of their own
       return { kind: "notOpen", waitedMs: Math.round(this.#openByMs - this.#lastContactMs) };
     }
     this.#allowForProgress(requests);
@@ -239,15 +239,16 @@ export class Timeouts {
     const expiries: Expiry<Request>[] = [];
     for (const request of requests) {
       const { expiresMs, limits: { sinceMs, maxSilenceMs } } = request;
-      // One request's short timeout must not fail the whole connection, and a long one may be used in full.
+      // Fail the connection only after it has been silent for the attempt timeout, even if this request's own
+      // limit is shorter. If the request allows a longer silence, wait for that long.
       const silenceMs = Math.max(this.attemptTimeoutMs, maxSilenceMs);
       const connectionFailsMs = this.#connectionFailsMs(sinceMs, silenceMs);
       if (nowMs >= connectionFailsMs) return { kind: "silent", waitedMs: Math.round(silenceMs) };
       // If the connection is about to fail too, wait for that. Expiring the request alone would keep the
       // connection, and the next request would stall on it as well.
       if (expiresMs > nowMs || connectionFailsMs <= expiresMs + MIN_CHECK_INTERVAL_MS) continue;
-      // If silence would have expired the request only later, it ran into `maxWaitMs` or its deadline
-      // instead.
+      // The node counts as alive if it sent data less than `maxSilenceMs` before the expiry. In that case the
+      // request expired because of `maxWaitMs` or its deadline, not because of silence.
       const isNodeAlive = this.#hasReceived && this.#lastContactMs + maxSilenceMs > expiresMs;
       expiries.push({ request, waitedMs: Math.round(expiresMs - sinceMs), isNodeAlive });
     }
@@ -281,7 +282,8 @@ export class Timeouts {
     if (lateMs < CLIENT_PAUSE_MS || this.#graceUntilMs !== -Infinity) return;
     let graceMs = Math.min(lateMs, this.attemptTimeoutMs);
     for (const { limits } of requests) {
-      // The node may really be frozen, so leave each request most of its time for failover.
+      // Use at most a quarter of any request's remaining time. The node may really be frozen, and the request
+      // then needs the rest to try another node.
       const remainingMs = limits.deadline.deadlineMs - nowMs;
       if (remainingMs > 0) graceMs = Math.min(graceMs, remainingMs / 4);
     }
@@ -291,8 +293,8 @@ export class Timeouts {
       if (deadlineMs > nowMs) {
         postpone(request, this.#graceUntilMs);
       } else if (deadlineMs + MIN_CHECK_INTERVAL_MS >= this.#nextCheckMs) {
-        // The deadline was not before this check was due, so it passed during the pause. Exceed it, since the
-        // response may be waiting in the socket.
+        // The deadline passed while this process was paused. Let the request wait beyond it, since the
+        // response may already be in the socket.
         request.expiresMs = this.#graceUntilMs;
       }
     }
@@ -305,7 +307,7 @@ export class Timeouts {
   #allowForProgress(requests: readonly TimedRequest[]): void {
     for (const request of requests) {
       const { sinceMs, maxSilenceMs, maxWaitMs } = request.limits;
-      // The time spent opening the connection does not count.
+      // The time spent opening the connection does not count towards a request's wait limits.
       if (!this.#isOpen) postpone(request, this.#openByMs);
       const waitUntilMs = Math.max(sinceMs, this.#openSinceMs) + maxWaitMs;
       postpone(request, Math.min(this.#lastContactMs + maxSilenceMs, waitUntilMs));

@@ -55,7 +55,7 @@ export function tlsPlatform(
       return await platform.connect(address, signal);
     }
   });
-  // An attacker can force optional TLS back to cleartext.
+  // Optional TLS does not count as encrypted, because an attacker can force the fallback to cleartext.
   return { ...secured, encrypted: !optional };
 }
 

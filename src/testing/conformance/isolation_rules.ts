@@ -90,7 +90,7 @@ export function checkConcurrentReaders(context: CheckContext): string | undefine
     name: `query ${formatBytes(query)}`,
     read: (host) => host.query(query),
   }));
-  // Trying every combination of two queries would take quadratic time.
+  // Pair each query only with a snapshot and with itself. All pairs of queries would take quadratic time.
   const pairs = queries.flatMap((query) => [[query, snapshot], [snapshot, query], [query, query]] as const);
   for (const [older, newer] of pairs) {
     const problem = checkOverlap(context, older, newer, "older") ??

@@ -93,7 +93,7 @@ export function checkStateMachine(create: () => StateMachine, samples: StateMach
   };
   for (const sequence of generateSequences(commands, sequences)) check(sequence, MACHINE_RULES);
   for (const sequence of largeResultSequences(commands)) check(sequence, APPLY_RULES);
-  // Checked last, so that a `requiredLevel()` that throws is reported as a rule violation.
+  // Check the samples' levels last, so that if `requiredLevel()` throws, the rules above report it first.
   const host = createHost();
   if (commands.every((command) => host.requiredLevel(command) === Infinity)) {
     throw new ConformanceError(

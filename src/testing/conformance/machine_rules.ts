@@ -241,8 +241,8 @@ function checkRestore(context: CheckContext): string | undefined {
 
 /** Applies no commands after the restore, because one might set the timer again. */
 function checkDeadlineRestored({ create, commands }: CheckContext): string | undefined {
-  // Also test right after the first timer is set: later gaps are so long that a short timer is rarely
-  // pending.
+  // Restore halfway through the commands, and also right after the first command that sets a timer. Later
+  // commands are so far apart in simulated time that a short timer is rarely still pending.
   const probe = create();
   const firstDue = 1 + commands.findIndex((command) => {
     probe.apply(command);
@@ -275,7 +275,7 @@ function checkReset(context: CheckContext): string | undefined {
   try {
     host.restore(failBeforeLastPage(pages), commands.length);
   } catch {
-    // The injected read error.
+    // Expected: `failBeforeLastPage` throws to simulate a read error.
   }
   host.reset();
   return diffStates(initial, observeState(host, context), "after a failed restore() and then restore([])");
@@ -388,7 +388,7 @@ function checkEventDelivery({ create, commands, subscriptionQueries }: CheckCont
       });
     });
     if (fast?.subscription === undefined || slow?.subscription === undefined) return undefined;
-    // A node polls once without waiting for changed().
+    // Like a node, poll the new subscription once without waiting for its changed() callback.
     const received = drainEvents(fast.subscription, copyBytes);
     for (const command of commands) {
       fast.isCalled = false;
@@ -407,7 +407,8 @@ function checkEventDelivery({ create, commands, subscriptionQueries }: CheckCont
       }
     }
     slow.host.applyAll(commands);
-    // A state machine may drop a slow subscriber instead of buffering all its events.
+    // Both subscribers must get the same events, unless the state machine has ended the slow subscription,
+    // which it may do instead of buffering all its events.
     if (
       hashChunks(received) !== hashChunks(drainEvents(slow.subscription)) && slow.subscription.done !== true
     ) {
@@ -468,7 +469,7 @@ function drainEvents(subscription: Subscription, keep = (events: Uint8Array) => 
       );
     }
     if (!(one instanceof Uint8Array)) return [...events, one];
-    // An empty array means that the state machine is still scanning.
+    // Skip an empty array, which is not an event: it means that the state machine is still looking for one.
     if (one.length > 0) events.push(keep(one));
   }
   return events;
@@ -501,7 +502,8 @@ function checkNodeLocalCalls(context: CheckContext): string | undefined {
       at === 0 && subscriptionQueries.map((query) => host.subscribe(query, () => {})),
     "with interleaved queries": (host) => queries.map((query) => [...host.query(query)]),
     "with interleaved snapshots": hashSnapshot,
-    // A node prefetches commands before it deduplicates them.
+    // A node calls prefetch() before it drops duplicate commands, so a prefetched command may never be
+    // applied.
     "after prefetch() of a duplicate that was not applied": (host, at) =>
       host.prefetch([...commands.slice(0, 1), ...commands.slice(at, at + RUN_COMMANDS)]),
   };

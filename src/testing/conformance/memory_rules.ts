@@ -23,7 +23,7 @@ export function checkByteOffset(context: CheckContext): string | undefined {
   const inside = recordOutcomes(context, inLargerBuffer);
   const different = alone.find(({ outcome }, at) => outcome !== inside[at]?.outcome);
   if (different === undefined) return undefined;
-  // Nondeterminism is reported by another rule.
+  // If two identical runs differ too, the offset is not to blame. Another rule reports nondeterminism.
   const isDeterministic = recordOutcomes(context, inOwnBuffer).every(({ outcome }, at) =>
     outcome === alone[at]?.outcome
   );
