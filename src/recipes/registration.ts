@@ -16,8 +16,8 @@ export interface Registration {
   key: string;
   /** What the others need to know, such as an address. */
   value: string;
-  /** Abort it to deregister. */
-  signal: AbortSignal;
+  /** Abort it to deregister. Without it, the key stays until its lease expires after the client is closed. */
+  signal?: AbortSignal;
   /** How long the key outlives a crashed process. Default: 10 seconds. */
   ttlMs?: number;
   /** Receives a line when the key is written, and when it cannot be checked. Default: `console.error`. */
@@ -37,7 +37,7 @@ export async function keepRegistered(
   // The errors of one outage can alternate, so each code is printed only once.
   const problems = new Set<string>();
   try {
-    while (!signal.aborted) {
+    while (!signal?.aborted) {
       try {
         if (lease === undefined || lease.signal.aborted) {
           const next = await client.lease({ ttlMs, signal });
@@ -53,7 +53,7 @@ export async function keepRegistered(
         lostLeases.length = 0; // the key is on the new lease, so the old ones can just expire
         problems.clear();
       } catch (error) {
-        if (signal.aborted || error instanceof ClientClosedError) return;
+        if (signal?.aborted || error instanceof ClientClosedError) return;
         if (!canRetry(error)) throw error;
         if (!problems.has(error.code)) log(`cannot confirm ${key}, retrying: ${error.message}`);
         problems.add(error.code);

@@ -177,3 +177,14 @@ virtualTest("a long outage prints each kind of error once", async (_, host, stor
   assertMatch(lines.map((line) => line.split(" ")[0]).join(), /^registered(,cannot){2,3},registered$/);
   await stop();
 });
+
+virtualTest("without a signal, a registration lasts until its client is closed", async (_, host, store) => {
+  const running = keepRegistered(host.client, { key: "api/1", value: "up", log() {} }, {
+    sleep: (ms, signal) => pause(host, ms, signal),
+  });
+  await store.pass(30_000);
+  assertEquals((await host.client.get("api/1"))?.text, "up");
+  await host.client.close();
+  await store.pass(1_000);
+  await running;
+});
