@@ -52,7 +52,7 @@ import { KeyValueState } from "./state.ts";
 import { CHANGE_LOG_BYTES, MAX_BACKLOG_BYTES } from "./watch/change_log.ts";
 import { WatchSubscription } from "./watch/subscription.ts";
 import { checkWatchable, Watches } from "./watch/watches.ts";
-import { andThen, type CommandWork } from "./work.ts";
+import { allowPause, andThen, type CommandWork, LARGE_REMOVAL_BYTES } from "./work.ts";
 import { assessQueues, type QueueMetrics, reportQueues } from "./queue_monitoring.ts";
 import { readSmallClaim } from "./queue_reads.ts";
 
@@ -288,7 +288,13 @@ export class KeyValueMachine implements StateMachine {
   apply(command: Uint8Array, context: CommandContext): Uint8Array {
     this.#state.advance(context);
     const { usedBytes, histories: { excessBytes } } = this.#state;
-    const work = this.#applyCommand(command, context);
+    const { databases } = this.#state;
+    const oldContentBytes = databases.contentBytes;
+    let work = this.#applyCommand(command, context);
+    // A tiny put or delete can copy a large value into history, and one batch may have hundreds of them.
+    if (work instanceof Uint8Array && oldContentBytes - databases.contentBytes > LARGE_REMOVAL_BYTES) {
+      work = allowPause(work);
+    }
     return this.#run(
       work instanceof Uint8Array
         ? this.#evictHistory(usedBytes, excessBytes, work)

@@ -88,6 +88,23 @@ Deno.test("a consume can pause after each update, and must not name a job twice"
   assertEquals(pauseCount, 3);
 });
 
+Deno.test("a batch can pause after a small write that copies a large value into history", () => {
+  const store = new Store();
+  const { slicer } = store.machine;
+  store.apply(
+    encodeStoreCommand("setHistory", { database: "", enabled: true, retention: DEFAULT_RETENTION }),
+  );
+  slicer.shouldPause = () => true;
+  for (const write of [mutation("set", "k"), mutation("delete", "k")]) {
+    for (const oldBytes of [100, 100_000]) {
+      store.apply(atomic([mutation("set", "k", new Uint8Array(oldBytes))]));
+      store.apply(atomic([write]));
+      assertEquals(slicer.isPaused, oldBytes === 100_000);
+      if (slicer.isPaused) slicer.resume();
+    }
+  }
+});
+
 Deno.test("eviction spares a small history until no large one is left", () => {
   const store = new Store();
   const { machine } = store;
