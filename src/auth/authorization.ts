@@ -91,7 +91,7 @@ function coversRequest(identity: Identity, request: ClientRequest, isKeyValueSto
     case "ChangeMembersRequest":
     case "TransferRequest":
     case "ConsoleRequest":
-      return true; // these requests access no keys, so scopes do not restrict them
+      return true; // these requests name no keys to check against the scopes
   }
 }
 

@@ -449,7 +449,7 @@ export function toClientError(
   { code, outcome, message, reason }: ErrorResponse,
   isRetry = false,
 ): ClientError {
-  // For this code, ignore `outcome`: the client's session is gone, so the write's outcome is unknown.
+  // For this code, ignore `outcome`, which describes the client's lost session and not the write.
   if (code === "staleSequence") return new SessionLostError(`outcome unknown: ${message}`, isRetry);
   // Report a definite failure even on a retry. The cluster records this rejection as the write's result, so
   // no earlier attempt can have taken effect.

@@ -134,7 +134,7 @@ function parseElectionTimeout(
 ): ClusterConfig["electionTimeoutMs"] {
   const key = "election_timeout_ms";
   const minimum = Math.ceil(heartbeatMs * MIN_HEARTBEATS_PER_ELECTION_TIMEOUT);
-  // If unset, use the preset's timeout, unless it is too short for this heartbeat. Otherwise use 2.5 to 3
+  // The default is the preset's timeout. If that is missing or too short for this heartbeat, use 2.5 to 3
   // heartbeats: [225, 270] for a heartbeat of 90 ms.
   if (!cluster.has(key) && defaultValue !== undefined && defaultValue.min >= minimum) return defaultValue;
   if (!cluster.has(key)) return { min: minimum, max: Math.ceil(heartbeatMs * 3) };

@@ -62,10 +62,10 @@ export class StopSignals implements Disposable {
       this.#listeners.use(onSignal(signal, listener));
     listen("SIGTERM", () => this.#handleSignal("SIGTERM"));
     listen("SIGINT", () => this.#handleSignal("SIGINT"));
-    // Stop on SIGHUP only if the node logs to a terminal. Otherwise it would keep running unseen after its
-    // window closed, and hold its ports. Under `nohup` or a service manager it logs elsewhere, and ignores
-    // SIGHUP. Unlike a second SIGTERM, a second SIGHUP does not force an exit, because the kernel and the
-    // shell may each send one.
+    // A node that logs to a terminal stops on SIGHUP, so that it does not hold its ports unseen after its
+    // window has closed. Under `nohup` or a service manager it logs elsewhere, and ignores SIGHUP. Unlike a
+    // second SIGTERM, a second SIGHUP does not force an exit, because the kernel and the shell may each send
+    // one.
     const logsToTerminal = Deno.stderr.isTerminal();
     listen("SIGHUP", () => {
       if (logsToTerminal) this.#received.resolve("SIGHUP");
