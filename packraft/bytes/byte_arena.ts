@@ -48,7 +48,7 @@ export class ByteArena {
     }
     const start = this.#used;
     this.#used += sizeBytes;
-    // Twice as fast as `subarray`.
+    // This constructor is twice as fast as `subarray`.
     return new Uint8Array(this.#memory, start, sizeBytes);
   }
 }

@@ -53,7 +53,7 @@ function maybeStartRound(state: ServerState, leader: Leader): void {
   });
   reads.waiting = [];
   broadcastHeartbeat(state, leader);
-  finishRounds(state, leader); // a single voter is its own quorum
+  finishRounds(state, leader); // a sole voter needs no responses, so its round is already confirmed
 }
 
 function nextRoundMs(state: ServerState, { reads, termStartIndex, quorumDelayMs }: Leader): number {
@@ -95,7 +95,8 @@ function releaseConfirmed(state: ServerState, confirmed: ConfirmedRead[]): Confi
 
 /**
  * When the leadership check for the waiting reads starts at the latest: a heartbeat round on a leader, or a
- * ReadIndexRequest on a follower. Infinity if no reads are waiting, or if an earlier check must end first.
+ * ReadIndexRequest on a follower. Infinity if no reads are waiting, or if the check must wait for an event,
+ * such as an election or the end of an earlier check.
  */
 export function readsDueMs(state: ServerState): number {
   const { role } = state;

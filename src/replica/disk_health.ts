@@ -64,8 +64,8 @@ export class ServingCheck {
     // Whether clients may be better served by another node. A rejoining node cannot tell, because it receives
     // nothing from a leader, but it has nothing to serve anyway.
     const hasAlternative = role === "rejoining" || (role !== "leader" && !isCutOff);
-    // A node that has stopped serving stays that way until it is back in sync. Even after the disk recovers,
-    // catching up can take a whole snapshot transfer.
+    // A node that has stopped serving counts as behind until it is back in sync. Even after the disk
+    // recovers, catching up can take a whole snapshot transfer.
     const isBehind = (isDiskStuck && ageMs > STUCK_MS) || (before && isOutOfSync);
     this.#stuckSinceMs = hasAlternative && isBehind ? this.#stuckSinceMs ?? nowMs : undefined;
     this.cannotServe = nowMs - (this.#stuckSinceMs ?? nowMs) >= CONFIRM_MS;

@@ -140,7 +140,7 @@ export function* sessionPages(sessions: Iterable<readonly [string, Session]>): G
 export function readSessions(page: Uint8Array, sessions: Sessions): number {
   const reader = new ByteReader(page);
   const count = reader.u32();
-  // The writer never produces an empty page, and each state must have exactly one encoding.
+  // Reject an empty page: `sessionPages` never writes one, so the snapshot must be corrupt.
   if (count === 0) throw malformed("empty session page");
   for (let i = 0; i < count; i++) {
     const name = toByteString(reader.raw(CLIENT_ID_BYTES));

@@ -136,9 +136,9 @@ export class DataDirectory implements DurableStorage {
     try {
       this.#watch.requireInPlace();
       if (!this.#checkpoints.isGenuine && !isEmptyBatch(persist)) {
-        // This is the first write to a directory that was copied or restored, so the node has been allowed to
-        // rejoin. Start a new segment before writing a valid checkpoint. In the other order, a crash in
-        // between would make the old log look trustworthy.
+        // The checkpoint file is missing, corrupt or a copy, and this first write means that the node has
+        // been allowed to rejoin. Start a new segment before writing a valid checkpoint. In the other order,
+        // a crash in between would make the old log look trustworthy.
         yield* this.#log.rotateIfRequired(persist.hardState);
         yield* this.#checkpoints.claim(this.#log.durable);
       }

@@ -16,7 +16,7 @@ import type { EntryStore, EntryView } from "../engine/entry_store.ts";
  * exempt.
  */
 export const MAX_RETAINED_BYTES = 32 * 1024 * 1024;
-/** A database's largest retained revision is exempt from the limit until it has been unread for this long. */
+/** A database loses its exemption once none of its retained changes has been read for this long. */
 export const MAX_UNREAD_MS = 30_000;
 /** The memory overhead of one copied change. */
 const CHANGE_BYTES = 160;

@@ -57,7 +57,7 @@ export class GarbageFiles {
       try {
         Deno.removeSync(path);
       } catch {
-        // Already deleted, or left for the next start.
+        // The file is already gone, or the next start will delete it.
       }
     }
     this.#paths.clear();

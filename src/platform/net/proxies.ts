@@ -17,6 +17,6 @@ export function bypassProxyForLoopback(): void {
   const exempt = Deno.env.get("NO_PROXY") || Deno.env.get("no_proxy") || "";
   const hosts = new Set([...exempt.split(","), ...LOOPBACK_HOSTS.split(",")]);
   hosts.delete("");
-  // Programs differ in which spelling they prefer.
+  // Set both spellings of the variable, because programs differ in which they read first.
   for (const name of ["NO_PROXY", "no_proxy"]) Deno.env.set(name, [...hosts].join());
 }

@@ -64,8 +64,8 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
     ? createRoleReason("movedWithNewestLog")
     : createRoleReason("movedWithOlderLog", furthest.index);
   // The files may be from an earlier incarnation of this node, so continue as the latest one that any peer
-  // knows. That is safe because this server must first catch up to `furthest`, which covers the committed
-  // entries that later incarnations acknowledged.
+  // knows. That is safe because this server will vote only for a log that reaches `furthest`, which covers
+  // the committed entries that later incarnations acknowledged.
   state.incarnation = Math.max(state.incarnation, ...responses.map(({ incarnation }) => incarnation));
   // Clear any mark of data loss. From here on, this server cannot help elect a log that ends before
   // `furthest`.

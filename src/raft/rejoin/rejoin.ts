@@ -297,7 +297,8 @@ function trackDuplicate(
     if (from === role.duplicate?.reportedBy) role.duplicate = undefined;
     return;
   }
-  // A new leader initially considers every node active, so restart the timer in each term.
+  // Restart the wait in each term. A new leader initially considers every node active, so it also reports a
+  // dead process with this id as a duplicate.
   if (term !== role.duplicate?.term) role.duplicate = { reportedBy: from, term, sinceMs: state.nowMs };
   const limitMs = DUPLICATE_ID_TIMEOUTS * state.options.electionTimeoutMs.max;
   if (state.nowMs - role.duplicate.sinceMs < limitMs) return;

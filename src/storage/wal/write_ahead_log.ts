@@ -278,7 +278,8 @@ export class WriteAheadLog {
 
   /** Discards the whole log and restarts it after a snapshot at `position`. */
   *resetAfter(position: LogPosition): DiskTask {
-    // An appended hard state must survive even if the new segment cannot be created yet.
+    // Fsync the old segment first: a hard state in it must survive even if the new segment cannot be
+    // created yet.
     yield* this.sync();
     this.#obsolete.push(...this.#closed.map(({ path }) => path));
     if (this.#current !== undefined) this.#obsolete.push(this.#current.file.path);
