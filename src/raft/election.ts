@@ -71,8 +71,8 @@ export function handleRequestVoteRequest(
 
 function checkVote(state: ServerState, from: NodeId, request: RequestVoteRequest): VoteRejection {
   if (request.term < state.currentTerm) return "staleTerm";
-  // A higher term has already been adopted by now, unless this server still has a live leader. So a request
-  // whose term is still higher is rejected as `leaderAlive`.
+  // Before this runs, the server adopts a request's higher term, unless it still has a live leader. So if the
+  // request's term is still higher here, the reason is a live leader.
   if (request.term > state.currentTerm) return "leaderAlive";
   if (!state.rules.mayVoteFor(from, state.votedFor)) return "alreadyVoted";
   return state.rules.isUpToDate(request, state.minCandidateLogEnd) ? "none" : "logBehind";
@@ -301,8 +301,8 @@ function orRemoved(state: ServerState, from: NodeId, rejection: VoteRejection): 
  * arrive in time unless the timeout is lengthened.
  */
 export function announcementDueMs(state: ServerState): number {
-  // A server in term 0 makes no announcement: it has no data that could be lost, and peers reject a vote
-  // request with term 0 as malformed.
+  // An announcement is a pre-vote request for the current term, which peers reject as malformed in term 0.
+  // None is needed then, because a server in term 0 has no data that could be lost.
   if (state.currentTerm === 0) return Infinity;
   const { min } = state.options.electionTimeoutMs;
   return state.electionTimeout.minMs > min && !isRemoved(state) ? state.announcedMs + min : Infinity;

@@ -122,8 +122,8 @@ export class FrameReader {
     if (countMissing() === 0) {
       const frame = partial.take();
       this.#onFrame(parseFrame(frame, 0, frame.length));
-      // Free a full-size frame's buffer now. It is longer than a TLS record, so with TLS it is usually
-      // reassembled here. That would leave a whole copy of a large upload to the garbage collector.
+      // Free a full-size frame's buffer now. Such a frame is longer than a TLS record, so with TLS it is
+      // usually reassembled here, and a large upload would otherwise leave a full copy of itself as garbage.
       if (frame.length > MAX_PAYLOAD_BYTES) frame.buffer.transfer(0);
     }
     return next;

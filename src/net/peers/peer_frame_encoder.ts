@@ -104,7 +104,8 @@ class AddressAdvertiser {
   #last: EnvelopeAddress & { readonly sourceHost: string } | undefined;
 
   constructor({ listenAddress, advertisedAddress = listenAddress }: NodeAddresses, claim: ClaimAddress) {
-    // A node on a wildcard address is reachable under any host; otherwise only at its configured address.
+    // A node that listens on a wildcard address (0.0.0.0) is reachable under any host name or IP address. Any
+    // other node is reachable only at its advertised address.
     const reachableAddress = isWildcardAddress(listenAddress.host) ? listenAddress : advertisedAddress;
     this.#advertisedAddress = advertisedAddress;
     this.#isReachable = (address) => isReachableAt(address, reachableAddress);

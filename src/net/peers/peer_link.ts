@@ -195,7 +195,8 @@ export class PeerLink implements StreamHandler {
     stream.start(this);
     const problem = this.#options.verifyPeer?.(stream);
     if (problem !== undefined) return this.#fail(`peer verification failed: ${problem}`);
-    // Keep a read pending to detect a remote close. Otherwise the next write would be lost.
+    // Keep a read pending, to notice when the peer closes the connection. Otherwise the next message would be
+    // written to the closed connection and lost.
     if (this.#options.lingerMs > 0) stream.read(this.#rejection);
     this.#write(stream);
     this.#armTimer();
@@ -243,7 +244,8 @@ export class PeerLink implements StreamHandler {
   }
 
   #fail(reason: string, code?: string): void {
-    // Count at least one lost message: the peer's rejection can arrive after the write has completed.
+    // Count at least one lost message even if none is queued or in flight: the peer may have rejected a
+    // message whose write had already completed.
     const lostCount = Math.max(1, this.#queuedCount + this.#inFlightCount);
     this.#dropQueue();
     this.#disconnect();

@@ -35,8 +35,9 @@ export function logConfiguration(log: Log, { config, advise }: NodeOptions, fact
   if (quota !== undefined) {
     log(quota.message, { level: "info", fields: { event: "storage_quota", quota_bytes: quota.bytes } });
   }
-  // Warn now that expected_uid prevents bootstrapping. The mismatch itself is detected only when an entry
-  // commits, and once the other nodes have exited because of it, the last node never sees a commit.
+  // Warn at startup that expected_uid prevents bootstrapping, because a new cluster gets a random uid. A node
+  // detects that mismatch, and exits, only when it sees the first commit. If the other nodes exit first, the
+  // last one never sees a commit, and this warning is its only explanation.
   if (config.expectedUid !== undefined && !hasClusterUid) {
     log(formatExpectedUidNotice(config), namedEvent("cluster_pinned"));
   }

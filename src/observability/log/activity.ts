@@ -83,8 +83,8 @@ export class ActivityTracker {
   received(from: number, { type }: PeerMessage): void {
     const nowMs = this.#clock.now();
     const traffic = this.#trafficWith(from);
-    // Record that the peer is up after any long silence, even if this node never recorded it as down. An
-    // earlier leader may have done so.
+    // Record "peerUp" after any long silence, even if this node never recorded "peerDown". An earlier leader
+    // may have recorded the peer as down.
     if (
       traffic.lastRequestMs > -Infinity && nowMs - (traffic.lastContactMs ?? -Infinity) >= this.#downAfterMs
     ) {

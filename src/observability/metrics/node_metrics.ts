@@ -152,8 +152,8 @@ export class NodeMetrics implements ReplicaObserver<TimedRequester> {
       timed.servedCount = 0;
     }
     if (this.#queuedMs !== undefined && (log.role !== "leader" || log.lastLogIndex > this.#lastLogIndex)) {
-      // The leader's log has grown, and a flush proposes either all queued writes or none, so record the
-      // queueing time for all of them.
+      // On a leader, a longer log means that this flush proposed the queued writes. A flush proposes all of
+      // them or none, so record the queueing time for all.
       if (log.role === "leader") this.queue.add(startMs - this.#queuedMs, this.#queuedCount);
       this.#queuedMs = undefined;
       this.#queuedCount = 0;

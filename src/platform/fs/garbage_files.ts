@@ -39,8 +39,8 @@ export class GarbageFiles {
     if (left > 0) return void this.#readers.set(path, left);
     this.#readers.delete(path);
     const inodes = this.#deferred.get(path);
-    // Delete the file only if it is still the same one. A reader can take minutes, and a backup may have been
-    // restored meanwhile whose only snapshot has this name.
+    // Delete the file only if it has not been replaced. Reading can take minutes, and if a backup was
+    // restored in that time, this path may now be the backup's only snapshot.
     const isStillGarbage = inodes !== undefined && inodes === await readInodes(path);
     if (this.#deferred.delete(path) && isStillGarbage) this.#removeLater(path);
   }

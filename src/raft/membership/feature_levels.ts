@@ -65,8 +65,8 @@ export function levelAt(state: ServerState, node: NodeId): number | undefined {
 export function maybeRaiseLevel(state: ServerState, leader: Leader): void {
   const { options: { levels = [] }, configuration, rules } = state;
   if (levels.length <= featureLevel(configuration)) return;
-  // Don't raise the level if this build and the log name an existing level differently. The log would then
-  // contain both names, and no build could apply all of it.
+  // Each level has a name. Don't raise the level if this build and the log have different names for an
+  // existing one: the new entry would list this build's names, and then no build could apply the whole log.
   if (hasConflictingLevels(configuration, levels)) return;
   if (leader.transfer !== undefined || checkChangeAllowed(state, leader) !== undefined) return;
   const known = configuration.members.map(({ id }) => levelAt(state, id) ?? 0);

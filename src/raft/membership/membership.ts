@@ -157,9 +157,9 @@ function applyChange(members: readonly Member[], change: MemberChange, index: nu
   const others = members.filter(({ id }) => id !== change.id);
   switch (change.kind) {
     case "register":
-      // The member gets a new incarnation number (this entry's index) that no process has been admitted to
-      // yet. If the node starts with an old data directory, that directory's votes and acknowledgements do
-      // not count.
+      // Give the member a new incarnation number (this entry's index), which no process has yet (`admission:
+      // 0`). If the node starts with a data directory from an earlier membership, it has an older
+      // incarnation, so its votes and acknowledgements do not count.
       return sorted([
         ...members,
         withAddress(change.address, { id: change.id, role: "learner", incarnation: index, admission: 0 }),
@@ -201,8 +201,8 @@ export function maybePromote(state: ServerState, leader: Leader, node: NodeId, p
   const { matchIndex, catchUp: { upTo, startedMs } } = progress;
   const passMs = state.nowMs - startedMs;
   if (matchIndex >= upTo) progress.catchUp = { upTo: state.log.lastIndex, startedMs: state.nowMs };
-  // Allow for latency when judging whether the learner has caught up. Even then, an acknowledgement takes a
-  // round trip and an fsync, or two fsyncs if one was already in progress.
+  // Allow for latency when judging whether the learner has caught up. Even an up-to-date learner needs a
+  // round trip and an fsync to acknowledge an entry, or two fsyncs if one was already in progress.
   const limitMs = state.electionTimeout.minMs + progress.roundTripMs + 2 * state.diskLatencyMs;
   if (!state.rules.isCaughtUp(matchIndex, upTo, passMs, limitMs)) return;
   const { agreesUpTo, differsAt, notifiedIndex } = progress.comparison;

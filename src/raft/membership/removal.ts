@@ -47,8 +47,8 @@ export function maybeMarkRemoved(state: ServerState, leaderCommit: number): void
 export function maybeProbeRemoval(state: ServerState): void {
   const { id, currentTerm: term, role } = state;
   if (role.name !== "follower" || term === 0 || isRemoved(state)) return;
-  // A restored server that still lacks entries does not probe. It contacts its peers through
-  // `maybeRestartRejoin` instead.
+  // Don't probe if this server was restored from a backup and still lacks entries that a peer reported. It
+  // contacts its peers by rejoining again instead (`maybeRestartRejoin`).
   if (state.lacksRequiredEntries) return;
   // Don't probe if this server has never been a member. A non-zero incarnation proves that it has been one,
   // even if its log lacks the entry that added it.

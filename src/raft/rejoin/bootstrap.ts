@@ -40,8 +40,8 @@ export function maybeAbortForcedBootstrap(
   if (suspicion?.kind !== "forcedBootstrap" || state.role.name === "rejoining") return;
   if (state.log.lastIndex > 0) return void (state.suspicion = undefined);
   // A sender has a cluster uid only after it has seen a commit, so a uid proves that the cluster already
-  // existed. The terms in the message may not show that, if this server has voted for a delayed request from
-  // an old term.
+  // existed. `showsPriorState` alone could miss that: it looks for entries from before this server's first
+  // vote, and that vote may have answered a delayed request from a very old term.
   if (
     state.rules.mayBootstrap(true, clusterUid !== "" || showsPriorState(message, suspicion.firstVoteTerm))
   ) {

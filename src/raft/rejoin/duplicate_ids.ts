@@ -36,9 +36,10 @@ export class DuplicateIdDetector {
 
   /** Records this node's member record from a RejoinResponse. */
   recordMember({ incarnation, admission }: Member, ownIncarnation: number, nowMs: number): void {
-    // Count only a newer incarnation that another process started while this one was running. One found by
-    // this process's first rejoin attempt may be from before it started, and `admission` 0 means that the
-    // member was just added and no process has joined as it yet.
+    // Count only a newer incarnation that another process started while this one was running. So ignore what
+    // this process finds on its first rejoin attempt, which its predecessor may have started. `admission` is
+    // the nonce of the attempt that started the incarnation, or 0 if no process has joined as this member
+    // yet.
     if (this.#ownRounds.size < 2 || incarnation <= ownIncarnation || admission === 0) return;
     if (this.#ownRounds.has(admission)) return;
     if (nowMs - this.#lastMs >= this.#expiryMs) this.#otherRounds.clear();

@@ -80,8 +80,9 @@ export function handleIncarnationNotice(state: ServerState, from: NodeId, notice
   if (incarnation > state.incarnation && state.duplicateIds.isDetected(state.nowMs)) {
     state.outbox.emit({ kind: "duplicateNodeId", reportedBy: from });
   }
-  // The same incarnation means that the leader found this node's disk rolled back. Persist that, so that it
-  // survives a restart: unlike a later incarnation, a rollback is not recorded in the replicated log.
+  // A notice for this node's current incarnation means that the leader found acknowledged entries missing:
+  // the disk was rolled back. Persist that fact, or the disk would look intact after a restart. A newer
+  // incarnation needs no such mark, because the replicated log records it.
   if (incarnation === state.incarnation) state.markRolledBack();
   becomeRejoining(state, "damaged", createRoleReason("supersededByPeer", from));
 }
@@ -115,7 +116,8 @@ export function maybeDetectLostEntries(
   const missingIndex = conflictTerm > 0 ? prevLogIndex : conflictIndex;
   if (missingIndex > matchIndex) return;
   if (suspicion === undefined || missingIndex > suspicion.matchIndex) {
-    // Start a new round with the next heartbeat. A rejection in that round cannot be a delayed one.
+    // The follower seems to lack an entry that it acknowledged, but this rejection may be a delayed one from
+    // before the acknowledgement. Start a new heartbeat round: a rejection in that round proves the loss.
     progress.suspicion = { round: ++leader.reads.round, matchIndex };
     return;
   }

@@ -46,8 +46,8 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
   const furthest = votersToQuery(state, role).filter((node) => hasUsableLog(state, role, node))
     .flatMap((node) => reportedLogEnd(role.responses.get(node)))
     .reduce((a, b) => isNewer(b, a) ? b : a, own);
-  // Don't resume if any peer has committed an entry beyond the best voter's log. A learner or removed node
-  // cannot be elected, but it may have the only copy of that entry.
+  // Don't resume if a peer has committed an entry beyond `furthest`, the end of the most up-to-date voter's
+  // log. That peer is a learner or removed node, which cannot be elected but may have the entry's only copy.
   const better = [...role.responses].filter(([, response]) => hasNewerCommit(response, furthest)).map((
     [node],
   ) => node);
@@ -67,8 +67,8 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
   // knows. That is safe because this server will vote only for a log that reaches `furthest`, which covers
   // the committed entries that later incarnations acknowledged.
   state.incarnation = Math.max(state.incarnation, ...responses.map(({ incarnation }) => incarnation));
-  // Clear any mark of data loss. From here on, this server cannot help elect a log that ends before
-  // `furthest`.
+  // Clear any suspicion that this server has lost entries, such as a detected disk rollback. Such a loss is
+  // now harmless, because the server will not help elect a leader whose log ends before `furthest`.
   state.suspicion = undefined;
   rejoin(state, state.rules.rejoinTerm(newestTerm), reason, furthest === own ? undefined : furthest);
 }

@@ -125,9 +125,9 @@ function findUnknownPeers(state: ServerState, role: Rejoining): NodeId[] {
   return [...role.contactedBy].filter((node) => {
     const response = role.responses.get(node);
     if (response === undefined) return true;
-    // A node that has responded does not count if it is empty or a known learner. After a restore, neither
-    // does a node with a usable log: its response would have revealed any other voters, so it must be a
-    // removed member.
+    // Leave out a node that reports an empty disk or is a known learner. If this server was restored from a
+    // backup, also leave out a node with a usable log. Its response would have revealed any other voters, so
+    // it must be a removed member.
     const hasLog = role.diskState === "restored" && response.diskState !== "damaged" &&
       response.lastLogIndex > 0;
     return response.diskState !== "empty" && !learners.includes(node) && !hasLog;
@@ -248,8 +248,9 @@ function isDuplicate(state: ServerState, node: NodeId, round: number): boolean {
   const member = findMember(state.configuration, node);
   if (member === undefined || member.admission === round) return false;
   const hasJoined = member.admission > 0 || member.incarnation === 0;
-  // Use the configured timeout rather than the adaptive one, which can be much longer. A rejoining node exits
-  // as a duplicate if its dead predecessor appears active for ten configured timeouts.
+  // Use the configured election timeout, not the adaptive one, which can be much longer. A node's previous,
+  // dead process appears active for this long, and the rejoining node exits if it is reported as a duplicate
+  // for ten configured timeouts.
   const { max } = state.options.electionTimeoutMs;
   const { lastContactMs = -Infinity, roundTripMs = 0 } = state.role.progress.get(node) ?? {};
   return hasJoined && state.nowMs - lastContactMs <= max + Math.min(roundTripMs, 2 * max);

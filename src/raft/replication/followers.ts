@@ -79,6 +79,6 @@ export function findQuorumDelayMs(state: ServerState, leader: Leader): number {
 }
 
 export function recordContact(state: ServerState, progress: Progress): void {
-  maybeResetDispute(state, progress); // must run before `lastContactMs` is updated
+  maybeResetDispute(state, progress); // needs the old `lastContactMs` to detect a long absence
   progress.lastContactMs = state.nowMs;
 }

@@ -131,7 +131,8 @@ export function resendChunks(state: ServerState, leader: Leader): void {
   const longestMs = LONGEST_WAIT_TIMEOUTS * state.options.electionTimeoutMs.max;
   for (const { transfer, lastContactMs } of leader.progress.values()) {
     if (transfer?.sentMs === undefined || state.nowMs - transfer.sentMs < transfer.waitMs) continue;
-    // Don't resend to a follower that has been silent since the chunk was sent.
+    // Don't resend to a follower that has been silent since the chunk was sent. It is probably down or
+    // unreachable, and will respond to a heartbeat when it is back.
     if (lastContactMs < transfer.sentMs) continue;
     transfer.sentMs = undefined;
     transfer.waitMs = Math.min(transfer.waitMs * 2, longestMs);
