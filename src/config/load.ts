@@ -51,8 +51,8 @@ export function loadSettings(path: string | undefined, overrides: readonly Overr
   const isCustom = ["nodes", "cluster.id", "cluster.expected_uid"].some((name) => byName.has(name));
   const label = isCustom ? "the configuration from variables and flags" : DEFAULT_CLUSTER_SOURCE;
   const source = text === undefined ? label : path ?? DEFAULT_CONFIG_PATH;
-  // Without a file, take only the node list from the built-in configuration. Its timings are fixed, and would
-  // not adapt to an overridden heartbeat or preset.
+  // Without a file, take only the node list from the built-in configuration. The rest sets explicit timings,
+  // such as the election timeout, which would not adapt to an overridden heartbeat or preset.
   const defaults = DEFAULT_CLUSTER_TOML.slice(DEFAULT_CLUSTER_TOML.indexOf("\n[[nodes]]"));
   const root = tomlRoot(text ?? defaults, source, [...byName.values()]);
   const config = mapPaths(

@@ -15,6 +15,7 @@ export function jsonExcerpt(value: unknown): string {
   try {
     return truncate(`${JSON.stringify(value)}`);
   } catch {
-    return "a deeply nested value"; // JSON.parse accepts more levels than JSON.stringify
+    // A parsed value can be nested so deeply that JSON.stringify overflows the stack.
+    return "a deeply nested value";
   }
 }

@@ -104,7 +104,8 @@ class Copier {
     const copy = this.#remember(object, isArray ? new Array(object.length) : {}) as Record<string, unknown>;
     for (const field of fields) {
       const value = this.copy(object[field], field);
-      // Assigning to "__proto__" would set the prototype instead.
+      // Define an inherited name instead of assigning to it: assigning to "__proto__" would set the
+      // prototype.
       if (field in copy) Object.defineProperty(copy, field, { value, enumerable: true });
       else copy[field] = value;
     }
@@ -119,8 +120,8 @@ class Copier {
   #copyBuiltIn(object: object): object | undefined {
     const type = getTypeTag(object);
     if (type === "Object" || type === "Array") return undefined;
-    // Don't treat a subclass as a built-in, because its private fields would be lost. The exception is the
-    // global `Date`, which fake timers replace with a subclass that has none.
+    // Don't treat a subclass as a built-in, because its private fields would be lost. Allow the global `Date`
+    // even if fake timers have replaced it with a subclass, since that subclass has no private fields.
     const className = type === "Error" ? (object as Error).name : type;
     if (object.constructor?.name !== className && object.constructor !== Date) return undefined;
     if (type === "String" || ArrayBuffer.isView(object)) return object;

@@ -90,7 +90,8 @@ export class V8Input {
 
   /** The next `count` bytes, as a copy. */
   raw(count: number): Uint8Array<ArrayBuffer> {
-    return new Uint8Array(this.view(count)); // Buffer.slice() would not copy
+    // Copy with the constructor: the input may be a Node Buffer, whose `slice()` returns a view.
+    return new Uint8Array(this.view(count));
   }
 
   /** The next `count` bytes, without copying. */

@@ -127,8 +127,9 @@ class Output {
 
   append(text: string): void {
     this.length += text.length;
-    // Use > and not >=, so that each page is a proper part of the tail. Only such a slice makes V8 flatten
-    // the concatenated string now, and flattening all pages at the end would be slow.
+    // Use > and not >=, so that a page is always shorter than `#tail`. V8 concatenates strings lazily.
+    // Slicing off a part makes it join (flatten) the pieces now, but slicing the whole string does not, and
+    // flattening all pages at the end would be slow.
     for (this.#tail += text; this.#tail.length > PAGE_LENGTH; this.#tail = this.#tail.slice(PAGE_LENGTH)) {
       this.#pages.push(this.#tail.slice(0, PAGE_LENGTH));
     }
@@ -314,8 +315,8 @@ class Formatter {
     for (let tag = this.#input.tag(); tag !== endTag; tag = this.#input.tag()) {
       const item = formatItem(tag);
       if (item === undefined) {
-        // Other yields are triggered by output. An omitted field takes time but produces none, so yield here
-        // too.
+        // The formatter normally yields after a certain amount of output. Omitted fields take time but
+        // produce no output, so count them and yield here too.
         if (++this.#omittedFields % OMITTED_FIELDS_PER_SLICE === 0) yield;
         continue;
       }

@@ -130,7 +130,7 @@ class V8Writer {
     this.#objectIds.set(object, this.#objectIds.size);
     if (Array.isArray(object)) return this.#array(object);
     if (ArrayBuffer.isView(object)) return this.#view(object);
-    // `instanceof` alone would miss objects from other realms.
+    // Use the type tag too: `instanceof` misses objects from other realms, such as a `node:vm` context.
     const kind = getTypeTag(object);
     if (DENO_HOST_OBJECT in object) throw new TypeError(`#<${kind}> could not be cloned.`);
     if (kind === "Object") return this.#plain(object);

@@ -291,7 +291,8 @@ export class KeyValueMachine implements StateMachine {
     const { databases } = this.#state;
     const oldContentBytes = databases.contentBytes;
     let work = this.#applyCommand(command, context);
-    // A tiny put or delete can copy a large value into history, and one batch may have hundreds of them.
+    // Let the batch pause after a command that removed a lot of data. Even a tiny put or delete can be slow,
+    // because it may copy a large old value into history, and one batch may have hundreds of them.
     if (work instanceof Uint8Array && oldContentBytes - databases.contentBytes > LARGE_REMOVAL_BYTES) {
       work = allowPause(work);
     }

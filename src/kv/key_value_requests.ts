@@ -68,7 +68,8 @@ export class KeyValueRequests implements NativeRequests {
   }
 
   serveRead(request: NativeRead, freshness: () => ReadFreshness): Iterable<ClientResponse> {
-    // One lookup serves both the size check and the response: a lookup is half the cost of a small read.
+    // Look the key up only once, for both the size check and a small response. The lookup accounts for half
+    // the cost of a small read.
     const { database = "", key } = request;
     const entry = this.#machine.view(database, key);
     return entry === undefined || entry.value.length <= MAX_SMALL_RESPONSE_BYTES

@@ -78,7 +78,8 @@ export function reportQueues(state: State): QueueMetrics {
     rank(ranked, ({ failedCount, lastFailureVersion }) => failedCount > 0 ? lastFailureVersion : 0),
     rank(ranked, ({ lastDropVersion }) => lastDropVersion),
   ];
-  // The largest queue is reported even if it was not ranked, because the status warns about it.
+  // Always report the largest queue, even if `ranked` was full and left it out. The node's status warns when
+  // that queue is nearly full.
   const candidates = [usage.findLargest()];
   for (let position = 0; position < MAX_REPORTED_QUEUES; position++) {
     for (const ranking of rankings) candidates.push(ranking[position]);

@@ -312,8 +312,8 @@ export class ConnectionTable {
   sweep(): void {
     this.#cancelSweep?.();
     const nowMs = this.#options.timers.now();
-    // Sweep again within the frame timeout. It is the shortest timeout, so none that starts after this sweep
-    // can expire sooner.
+    // Sweep again after at most `frameTimeoutMs`. That is the shortest kind of timeout, so a timeout that
+    // starts between two sweeps cannot expire before the second.
     let waitMs = this.#options.frameTimeoutMs;
     for (const connection of [...this.#connections]) {
       const timeout = this.#nextTimeout(connection, nowMs);

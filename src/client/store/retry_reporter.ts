@@ -209,8 +209,8 @@ class CauseFilter {
 
   shouldReport(key: string, nowMs: number): boolean {
     if (key === this.#reports.at(-1)?.key) return false;
-    // Report at most once per round of checks. The calls that share a log are checked at about the same time,
-    // and each could otherwise print a different cause.
+    // Enforce a minimum time between reports. Several failing calls can share this filter. They look up their
+    // causes at about the same time, and each could otherwise print a different one.
     if (nowMs - this.lastReportMs < LASTING_MS - CHECK_INTERVAL_MS) return false;
     const earlier = this.#reports.filter((report) => report.key === key);
     const delayMs = Math.min(LASTING_MS * 2 ** earlier.length, REMINDER_INTERVAL_MS);

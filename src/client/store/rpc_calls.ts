@@ -109,7 +109,8 @@ export class RpcCalls extends StoreCalls {
 
   /** Closes the client immediately. Resolves when its locks are released, or the attempt has timed out. */
   close(): Promise<void> {
-    // This only queues the revocations. The abort on the next line reaches lock holders before they are sent.
+    // Lock holders must be notified before their locks are released. This line only queues the lease
+    // revocations, so the abort on the next line notifies the holders before any revocation is sent.
     this.#releasing ??= this.#revokeRemainingLeases();
     this.#closing.abort(clientClosed());
     this.client.close();

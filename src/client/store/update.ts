@@ -82,7 +82,8 @@ function readText(entry: Entry): string {
 
 /** Unlike `entry.json()`, it refuses a value that would not survive being written as JSON. */
 function readJson<T>(entry: Entry<T>): T {
-  // Even a key outside a database can hold a V8-serialized value, such as an undelivered queue message.
+  // Plain keys (those outside any database) normally hold bytes, but one can hold a V8-serialized value, such
+  // as an undelivered queue message.
   const json = entry.encoding === "v8" ? formatV8AsJson(entry.value) : readText(entry);
   if (json === undefined) refuse(entry, `is a JavaScript value that has no JSON form; ${USE_PUT}`);
   let parsed: T;

@@ -497,8 +497,8 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
   batches(): AsyncGenerator<WatchBatch<T>, void> {
     return this.#open(({ changes, version, initial }) => {
       const rest = changes.slice(this.#takenCount);
-      // Take only the first revision's changes. One version can span several revisions, because keys that
-      // expire get a revision of their own.
+      // A batch has a single revision, so leave the changes of later revisions for the next batch. One
+      // version can span several revisions, because keys that expire get a revision of their own.
       const revision = initial ? undefined : rest[0]?.modRevision || undefined;
       const events = rest.filter(({ modRevision }) => revision === undefined || modRevision === revision)
         .map((change) => toWatchEvent<T>(change, this.#source.database, version));
@@ -547,8 +547,8 @@ export class Watcher<T = unknown> implements AsyncIterable<WatchEvent<T>>, Dispo
         if (this.#part === undefined && !this.#isFetching) void this.#fetch();
         if (item !== undefined) {
           yield item;
-          // Let the event loop run here, after the yield. An item that was taken before the pause would be
-          // lost if the application left its loop during the pause.
+          // Pause for the event loop after the yield, not between `take()` and the yield. If the application
+          // left its loop during a pause there, the item that was already taken would be lost.
           if (timeSlice.isOver) await timeSlice.pause();
         } else {
           await new Promise<void>((resolve) => iterator.wake = resolve);

@@ -67,8 +67,9 @@ export class WatchedContents {
   record(changes: readonly WatchChange[], version: number): WatchChange[] {
     return changes.filter(({ kind, key }) => {
       const id = toId(key);
-      // Skip a change that the read already included. Comparing with `#versions` instead would drop real
-      // changes: one command can write a dead-letter key several times, all with the same version.
+      // Skip a change that the read of the contents already included; `#readAhead` has the versions that it
+      // saw. Do not compare with the key's last delivered version (`#versions`): a command can write a
+      // dead-letter key several times with one version, and all but the first write would be dropped.
       if (version <= (this.#readAhead.get(id) ?? 0)) return false;
       if (kind !== "set") return this.#versions.delete(id);
       this.#versions.set(id, version);

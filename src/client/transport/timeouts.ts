@@ -179,7 +179,8 @@ export class Timeouts {
 
   /** A large response is arriving slowly, and all others are queued behind it. */
   onPartialResponse(): void {
-    this.onResponse(0); // request numbers start at 1, so all count as queued behind this response
+    // Record a response to request 0. Real requests are numbered from 1, so all count as queued behind it.
+    this.onResponse(0);
   }
 
   /** Starts the wait for the request's next page. */
@@ -230,7 +231,8 @@ export class Timeouts {
   check<Request extends TimedRequest>(nowMs: number, requests: readonly Request[]): CheckResult<Request> {
     this.#allowForPause(nowMs, requests);
     if (nowMs >= this.#openWithGraceByMs) {
-      this.#graceUntilMs = -Infinity; // later requests may need a grace period of their own
+      // Reset the grace period, so that later requests can get one if this process is paused again.
+      this.#graceUntilMs = -Infinity;
       return { kind: "notOpen", waitedMs: Math.round(this.#openByMs - this.#lastContactMs) };
     }
     this.#allowForProgress(requests);
@@ -244,8 +246,8 @@ export class Timeouts {
       const silenceMs = Math.max(this.attemptTimeoutMs, maxSilenceMs);
       const connectionFailsMs = this.#connectionFailsMs(sinceMs, silenceMs);
       if (nowMs >= connectionFailsMs) return { kind: "silent", waitedMs: Math.round(silenceMs) };
-      // If the connection is about to fail too, wait for that. Expiring the request alone would keep the
-      // connection, and the next request would stall on it as well.
+      // Don't expire a request if its connection is about to time out too; a later check fails both. Expiring
+      // only the request would keep the dead connection, and the next request would stall on it.
       if (expiresMs > nowMs || connectionFailsMs <= expiresMs + MIN_CHECK_INTERVAL_MS) continue;
       // The node counts as alive if it sent data less than `maxSilenceMs` before the expiry. In that case the
       // request expired because of `maxWaitMs` or its deadline, not because of silence.

@@ -245,8 +245,8 @@ function findUnreachable(results: readonly PollResult[], reports: readonly NodeR
   const polled = [...new Set(results.map(({ target }) => target))];
   const members = newestConfiguration(reports)?.members.map(toTarget) ?? [];
   const responded = new Set(reports.map(({ node }) => node));
-  // If a node is in both lists, the map keeps its address from the membership, which is newer than the
-  // configuration file's.
+  // If a node is in both `polled` and `members`, `byNode` keeps the later entry. That has the address from
+  // the cluster's membership, which is newer than the one in the configuration file.
   const unresponsive = [...polled, ...members].filter(({ node }) =>
     node !== undefined && !responded.has(node)
   );

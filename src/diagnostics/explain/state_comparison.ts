@@ -20,8 +20,9 @@ export function findUncomparedFollowers(leader: NodeReport, reports: readonly No
   const uncompared = reports.filter(({ node, clockMs, uptimeMs }) => {
     const follower = leader.followers.find(({ id }) => id === node);
     if (follower === undefined) return false;
-    // The last match was with an earlier process if it is further from the follower's current clock than the
-    // follower's uptime. Use the absolute difference, since either report may be the newer one.
+    // `matchedClockMs` is the follower's clock when its state last matched the leader's, or 0 for no match. A
+    // match that is longer ago than the follower's uptime predates its restart, and does not count. Use the
+    // absolute difference, since the leader's report may be newer than the follower's.
     return follower.matchedClockMs === 0 || Math.abs(clockMs - follower.matchedClockMs) > uptimeMs;
   });
   return uncompared.map(({ node }) => node);

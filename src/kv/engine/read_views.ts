@@ -108,7 +108,8 @@ export class ReadViews {
   findOldEntry({ epoch }: ReadView, record: number): RetainedEntry | undefined {
     if (this.#records.epochOf(record) < epoch) return undefined;
     for (const retainer of this.#retainers) {
-      // Find the entry that was written before this epoch and replaced during or after it.
+      // The view sees the entry that was written before the view opened and overwritten afterwards. Only this
+      // view or a newer one can have retained that entry.
       const retained = retainer.epoch < epoch ? undefined : retainer.retained.get(record);
       if (typeof retained === "object" && retained.epoch < epoch) return retained;
     }

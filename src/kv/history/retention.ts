@@ -121,8 +121,9 @@ export class HistoryReaders {
     let search = this.#searches.get(database);
     if (search === undefined || position >= search.before) {
       const oldest = this.#findOldest(database);
-      // Reuse this search result for a number of changes, but search again when trimming reaches `oldest`:
-      // the reader that was there has probably moved on by then.
+      // `oldest` is the oldest log position that a read or watcher needs. Cache it while the next
+      // CHANGES_PER_SEARCH changes are trimmed, but search again if trimming reaches `oldest` sooner: the
+      // reader that was there has probably moved on by then.
       const before = Math.min(position + CHANGES_PER_SEARCH, oldest > position ? oldest : Infinity);
       this.#searches.set(database, search = { oldest, before });
     }

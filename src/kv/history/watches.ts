@@ -319,8 +319,8 @@ export class HistorySource implements ChangeSource<Change> {
     let prevKv = this.includesPrevious(change) ? parsePrevious(change) : undefined;
     if (prevKv?.modRevision === change.revision) {
       prevKv = history.get(change.key, this.findOldestNeeded(change.position));
-      // The entry is still from this same revision, so the revision's earlier changes have been trimmed and
-      // the value before it is unknown.
+      // `prevKv` must be the entry from before this revision. If even the lookup above found one from this
+      // revision, the revision's earlier changes have been trimmed, and the previous entry is unknown.
       if (prevKv?.modRevision === change.revision) prevKv = undefined;
     }
     return { kind: EVENT_KINDS[change.kind] ?? "set", kv: history.getWritten(change), prevKv };

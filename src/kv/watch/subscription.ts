@@ -84,8 +84,8 @@ export class WatchSubscription implements Subscription {
       changes.u8(change.encoding);
       writeRevisions(changes, change.revisions);
       const hasMore = this.cursor.advance(change);
-      // Call `scan` and not `peek`. If `peek` returned "paused" here, it would reset the count of skipped
-      // changes although the caller has not yielded.
+      // Call `scan` and not `cursor.peek()`. A search returns "paused" after skipping many unwatched changes,
+      // to make its caller yield. `peek` would then reset the skip count, although this loop does not yield.
       const next = hasMore ? this.cursor.source.scan(this.cursor) : "idle";
       if (!isBuffered(next) || changes.length + next.entry.length > maxBytes) {
         return this.#finish(first.version, count, hasMore);

@@ -143,7 +143,8 @@ export class Exchange implements HttpRequest {
   keepOpen(memory: Share): void {
     this.isLongLived = true;
     this.chargeTo(memory);
-    // The connection may have paused reading until this request ends, which a long-lived one may never do.
+    // Wake the connection so that it resumes reading. It may have paused until this request ends, and a
+    // long-lived request may never end.
     this.connection.wake();
   }
 

@@ -79,9 +79,9 @@ export class Http1Session implements Framing {
     if (exchange !== undefined && !this.#isInBody) {
       // Skip the extra CRLF that some clients send after a body (RFC 9112, section 2.2).
       if (end - start === 2 && bytes[start] === CR && bytes[start + 1] === LF) return end;
-      // This is a pipelined request, so reading pauses until the current response is sent. A disconnect would
-      // go unnoticed meanwhile, so assume that the client has hung up, which stops retries of the current
-      // write.
+      // These bytes are a pipelined request, so reading pauses until the current response is sent. A
+      // disconnect would go unnoticed meanwhile, so assume that the client has hung up. If the current
+      // request is a write to the store, it is then attempted but not retried.
       exchange.hasHungUp = true;
       return start;
     }
