@@ -37,8 +37,8 @@ type RecordCodec = Codec<Record<string, unknown>>;
 
 /** Returns the fastest codec for these fields that the runtime allows. */
 export function createRecordCodec<T>(fields: readonly Field[]): Codec<T> {
-  // A process uses few of the records, so each codec is built when it is first called. It then replaces these
-  // two functions, so that later calls go straight to it.
+  // A process uses few of the record types, so each codec is built on first use. `build` then overwrites the
+  // `write` and `read` stubs below, so that later calls go straight to the built codec.
   let built: RecordCodec | undefined;
   const codec: RecordCodec = {
     write: (writer, record) => build().write(writer, record),

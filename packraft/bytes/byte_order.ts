@@ -33,7 +33,8 @@ export function isBeforeEnd(key: Uint8Array, end: Uint8Array): boolean {
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;
-  const bytes = new Uint8Array(prefix.subarray(0, length)); // Buffer's slice() would not copy
+  // Copy with the constructor: `prefix` may be a Node Buffer, whose `slice()` returns a view, not a copy.
+  const bytes = new Uint8Array(prefix.subarray(0, length));
   if (length > 0) bytes[length - 1] = (bytes[length - 1] ?? 0) + 1;
   return bytes;
 }

@@ -82,7 +82,8 @@ export class ByteReader {
         this.#offset = at;
         return value;
       }
-      // Varints of five to eight bytes need a fast path too, because every heartbeat carries clock readings.
+      // Varints of five to eight bytes need a fast path too: every heartbeat carries clock readings, which
+      // can be too large for four bytes.
       let high = 0;
       for (let shift = 0; byte > 0x7f && shift < 28 && at < this.#end; shift += 7) {
         byte = bytes[at++] ?? 0;

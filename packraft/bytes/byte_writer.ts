@@ -189,7 +189,8 @@ export class ByteWriter {
     this.#buffer[at++] = text.length;
     for (let i = 0; i < text.length; i++) {
       const unit = text.charCodeAt(i);
-      if (unit > 0x7f) return false; // #length is unchanged, so there is nothing to undo
+      // Give up on non-ASCII text. The bytes written so far are beyond `#length`, so they need no erasing.
+      if (unit > 0x7f) return false;
       this.#buffer[at++] = unit;
     }
     this.#length = at;
@@ -269,7 +270,8 @@ export class ByteWriter {
       this.#use(this.#spare);
       this.#spare = NO_BYTES;
     } else {
-      // Add headroom, so that a few small fields after a large value don't double the buffer.
+      // Allocate at least `#initialBytes` more than is needed. If a large value filled the new buffer
+      // exactly, the next small field would double it.
       const bytes = needed <= this.#initialBytes
         ? this.#initialBytes
         : Math.max(needed + this.#initialBytes, before.length * 2);

@@ -94,7 +94,8 @@ export function splitBatch(entry: Entry): readonly Entry[] {
   for (let position = 0; position < count; position++) {
     cursor.advance();
     const single = { index: index + position, term, kind, data: data.subarray(cursor.start, cursor.end) };
-    // The batch's timestamp applies once, before its first command.
+    // Only the first command gets the headers. They hold the time elapsed since the previous timestamp, which
+    // must be counted once.
     singles.push(position === 0 && headers !== undefined ? { ...single, headers } : single);
   }
   return singles;

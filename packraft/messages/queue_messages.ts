@@ -110,7 +110,9 @@ export const DELIVERIES: Schema<Deliveries> = record({
   failureCount: varint,
   lapsedClaims: list(varint, { max: MAX_LAPSES }),
   lateClaim: varint,
-  lastError: text({ max: 2 * MAX_QUEUE_ERROR_BYTES }), // leaves space for a note that the store appends
+  // Twice the limit on a worker's error text, because the store may add a note of its own, such as
+  // "keysIfUndelivered not written".
+  lastError: text({ max: 2 * MAX_QUEUE_ERROR_BYTES }),
 });
 
 /** How many of a queue's failed messages have been deleted at their retention age. */

@@ -449,12 +449,14 @@ export function toClientError(
   { code, outcome, message, reason }: ErrorResponse,
   isRetry = false,
 ): ClientError {
-  // For this code, ignore `outcome`, which describes the client's lost session and not the write.
+  // The cluster has evicted this client's session. `outcome` is always "unknown" for this code, so only
+  // `isRetry` tells whether an earlier attempt may have applied the write.
   if (code === "staleSequence") return new SessionLostError(`outcome unknown: ${message}`, isRetry);
   // Report a definite failure even on a retry. The cluster records this rejection as the write's result, so
   // no earlier attempt can have taken effect.
   if (code === "quotaExceeded") return new QuotaExceededError(message, reason);
-  // The leader abandoned the transfer, but the target may still be elected.
+  // A leadership transfer timed out, but its target may still be elected, so the error is marked as "may have
+  // taken effect".
   if (reason === "transferTimeout" && outcome === "unknown") {
     return new FailedPreconditionError(message, reason, true);
   }

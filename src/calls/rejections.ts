@@ -54,8 +54,9 @@ export function toRejectedError(
 
 /** Whether repeating a failed call can succeed. */
 export function isTransient(error: unknown): error is ClientError {
-  // When a write's first attempt finds its session evicted, the client resends it under a new client id. So
-  // that error normally gets here only if the application has fixed the id, and repeating would fail again.
+  // If the session was lost on a retry, the call can be repeated. If it was lost on the first attempt, the
+  // client normally resends the write under a new client id and throws nothing. Getting the error anyway
+  // usually means that the application chose the client id, so repeating would fail again.
   if (error instanceof SessionLostError) return error.isRetry;
   return error instanceof ClientError && (error.fault === "cluster" || error.fault === "machine");
 }

@@ -146,7 +146,8 @@ function escapeArgument(arg: string, known: readonly NamedOption[]): string {
   if (!arg.startsWith("--")) return MARK + arg;
   const [spelling = "", ...rest] = arg.split("=");
   const option = known.find(({ name }) => `--${name}` === spelling.toLowerCase());
-  // Mark an unknown option too, or `parseArgs` would take `--no-json=1` for the known option `--json`.
+  // Insert MARK into an unknown option, so that `parseArgs` cannot match it. It would otherwise take
+  // `--no-json=1` for the known option `--json`.
   if (option === undefined) return `--${MARK}${arg}`;
   if (rest.length === 0) return `--${option.name}`;
   // Reject a value for a boolean flag: `parseArgs` would treat any value but `false` as true.

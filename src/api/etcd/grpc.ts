@@ -74,8 +74,9 @@ export const GRPC: Protocol = {
     return sizeBytes;
   },
   pad(sizeBytes) {
-    // Pad with a protobuf field number that no response uses, so that clients skip it. Its tag and five-byte
-    // length take 6 bytes. `sizeBytes` is never less, because it covers at least one key-value entry.
+    // Pad with a protobuf field number that no response uses, so that clients skip it. The field's tag and
+    // five-byte length take 6 bytes. `sizeBytes` is at least 6, because the padding stands in for at least
+    // one key-value entry that could not be read.
     const length = sizeBytes - 6;
     const digits = [0, 7, 14, 21].map((shift) => length >>> shift & 0x7f | 0x80);
     const parts = [Uint8Array.of(PADDING_FIELD << 3 | WireType.LengthDelimited, ...digits, length >>> 28)];

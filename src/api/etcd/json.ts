@@ -92,8 +92,8 @@ function findEnd(bytes: Uint8Array): number | undefined {
 }
 
 function revive(schema: DescMessage, name: string, value: unknown, context?: { source?: string }): unknown {
-  // Prefer the request's own schema, because a field name can have two types: "name" is a string in
-  // Authenticate, and bytes in other messages.
+  // Look the field up in the request's own schema before the table of all fields, because a name can have two
+  // types: "name" is a string in Authenticate, and bytes in other messages.
   const field = Object.hasOwn(schema.field, name) ? schema.field[name] : FIELDS_BY_NAME.get(name);
   // Reject unknown enum names. The protobuf library is set to ignore unknown fields, so it would silently
   // read a misspelled comparison as the default one.
@@ -147,7 +147,8 @@ function appendItems(text: string, field: DescField, items: readonly unknown[]):
       write(text);
       text = "";
       if (item instanceof Deferred) OUTPUT.append(item);
-      else OUTPUT.append(at > 0 ? item.bytes : item.bytes.subarray(1)); // the first item drops its comma
+      // Encoded items start with a separating comma, which the first item in a list must not have.
+      else OUTPUT.append(at > 0 ? item.bytes : item.bytes.subarray(1));
       continue;
     }
     if (at > 0) text += ",";

@@ -48,7 +48,8 @@ export const KV_METHODS = [
     input: pb.RangeRequestSchema,
     output: pb.RangeResponseSchema,
     readOnly: true,
-    // The real requirement is "read". The handler checks that itself, so that it can confirm a quorum first.
+    // This method needs the "read" role, but the handler checks that itself, so that it can confirm a quorum
+    // before it denies a request (see below).
     role: "monitor",
     async handle(request, { caller, etcd, member }, options) {
       try {

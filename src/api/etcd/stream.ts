@@ -97,8 +97,9 @@ export class MessageStream<Input extends DescMessage> {
     // A hand-written iterator, because a generator would retain the previous chunk while it waits for the
     // next.
     const body = { [Symbol.asyncIterator]: () => ({ next: () => this.#nextChunk() }) };
-    // A finite response is still sent after the client half-closes the connection. A single lease renewal
-    // over JSON needs that, like any other write.
+    // Mark a response that will end by itself as finite, so that the server still sends it after the client
+    // half-closes the connection. A single lease renewal over JSON then gets its response, like any other
+    // write.
     const isFinite = protocol !== GRPC && !this.#options.isWatch && this.request.isFullyRead === true;
     return {
       status: 200,
@@ -237,8 +238,9 @@ export class MessageStream<Input extends DescMessage> {
   async #readDeferred(items: Deferred): Promise<Uint8Array | undefined> {
     try {
       if (!this.#isReserved && items.bufferBytes > FREE_BYTES) {
-        // Release the memory of the responses already sent before waiting for more. A stream that holds
-        // memory and makes no progress can be evicted as a slow reader.
+        // Release the memory of the responses already sent before waiting for more. Otherwise this stream
+        // would hold memory and send nothing while it waits, and could be mistaken for a slow reader and
+        // evicted.
         this.#releaseSent();
         await this.output.acquireEvents(items.bufferBytes).catch(() => Promise.reject(etcdError("timeout")));
         this.#isReserved = true;

@@ -91,8 +91,8 @@ export class StreamedResponse implements HttpResponse {
     const deferred = pieces.filter((piece) => piece instanceof Deferred);
     const sizeBytes = deferred.reduce((sum, { heldBytes }) => sum + heldBytes, length) +
       Math.max(...deferred.map(({ bufferBytes }) => bufferBytes));
-    // Always report a size above the small-response limit, so that the response pool is charged. The pool
-    // leaves small responses to the HTTP transport, which does not account for streamed bodies.
+    // Report more than SMALL_RESPONSE_BYTES, because only such responses are charged to the response pool.
+    // The HTTP transport accounts for smaller ones, but not if they are streamed, as this one is.
     this.length = Math.max(sizeBytes, SMALL_RESPONSE_BYTES + 1);
   }
 

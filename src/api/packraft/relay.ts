@@ -43,8 +43,8 @@ export function startRelay(client: Connection, options: RelayOptions): void {
     // The ForwardRequest must precede the client's bytes, because the target accepts a forwarded identity
     // only in the first frame.
     target.output.raw(encodePacket({ family: "request", envelope: { transactionId }, message: request }));
-    // If the client closes, close the target connection immediately, because no timeout would end a wait for
-    // it. If the target closes, first send the client what is still buffered.
+    // If the client closes, close the target connection immediately: waiting for its buffered output to drain
+    // would have no timeout. If the target closes, first send the client what is still buffered.
     client.session = new Pipe(client, target, () => target.close());
     target.session = new Pipe(target, client, () => client.shutdown());
     target.flush();

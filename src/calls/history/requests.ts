@@ -65,7 +65,8 @@ export function checkKey(key: Uint8Array, maxBytes = MAX_KEY_BYTES): Uint8Array 
 
 export function toKeyRange({ key, rangeEnd = EMPTY }: KeySpan): KeyRange {
   if (rangeEnd.length === 0) return { from: checkKey(key), before: nextKey(key) };
-  // Allow one byte more than the key limit: the next page starts at the last key plus a zero byte.
+  // Allow one byte more than the key limit. A client that pages through a range starts each page at the
+  // previous page's last key plus a zero byte.
   const from = checkKey(key, MAX_KEY_BYTES + 1);
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) return { from, before: EMPTY };
   return { from, before: compareBytes(rangeEnd, from) < 0 ? from : checkKey(rangeEnd, MAX_KEY_BYTES + 1) };

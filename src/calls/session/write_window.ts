@@ -115,9 +115,9 @@ export class WriteWindow {
     return {
       clientId: this.#clientId,
       sequence: this.#nextSequence++,
-      // Send 0 until one write has succeeded, even if earlier ones were abandoned. If a client that the
-      // cluster has never seen sends a nonzero value, the cluster assumes that it has evicted that client's
-      // session.
+      // Send 0 until one write has succeeded, even if abandoned writes have advanced `#finishedUpTo`. The
+      // cluster may have no session for this client yet, and would take a nonzero value to mean that the
+      // session existed and was evicted.
       acknowledgedUpTo: this.#isKnownToCluster ? this.#finishedUpTo : 0,
     };
   }

@@ -113,7 +113,8 @@ export function RestoreDialog({ app, route, entry, current }) {
     entry.leased ? "was attached to a lease" : computeTtlMs(entry) === 0 && "has expired",
   );
   const run = async () => {
-    // The value expired while the dialog was open. Writing it with its past expiry time would delete the key.
+    // Fail if the value expired while the dialog was open. Writing it with its past expiry time would delete
+    // the key.
     if (!lostExpiry && computeTtlMs(entry) === 0) throw new Error("this value has just expired");
     if (
       !await commit(route.db, key, {
@@ -164,8 +165,9 @@ export function Editor({ app, route, entry, loadedMs }) {
   const run = async ({ name = "", text = "", ttl }) => {
     if (type === "Text (UTF-8 bytes)" && !json.check(text)) return undefined;
     const key = entry?.key ?? parseKey(db, name);
-    // Keep the original expiry time only if the TTL field is unedited and the stored key still has that time.
-    // After a conflict the time may have passed, and saving it would delete the key.
+    // Keep the original expiry time only if the TTL field is unedited and the stored key still expires then.
+    // If another client has changed the expiry, the original time may have passed, and saving with it would
+    // delete the key.
     const expiry = ttl === initial.ttl && entry?.expires_at && entry.expires_at === current?.expires_at
       ? { expires_at: entry.expires_at }
       : ttl && { ttl_ms: Number(ttl) * 1_000 };

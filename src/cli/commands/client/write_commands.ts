@@ -152,8 +152,8 @@ expiry. Overflow or a value that is not an integer is an error, and changes noth
     const expiry = {
       ttlMs: args.ttl,
     };
-    // `by` may also be a number. The cast only selects an overload, and the result is printed the same way
-    // for both.
+    // `by` is a number or a bigint, and no overload of `increment` accepts that union. The cast is harmless,
+    // because the result is printed the same way for both types.
     const value = await store.increment(bytes, by as bigint, expiry);
     return { json: { ok: true, value: `${value}` }, text: `${value}\n` };
   },
