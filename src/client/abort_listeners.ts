@@ -21,8 +21,8 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
   listeners.add(listener);
   return () => {
     if (!listeners.delete(listener) || listeners.size > 0) return;
-    // Remove the shared listener after the last call. It would keep a signal from `AbortSignal.any` or
-    // `AbortSignal.timeout` from being garbage-collected.
+    // The group is now empty, so remove `notifyAll` from the signal. A signal from `AbortSignal.any` or
+    // `AbortSignal.timeout` is not garbage-collected while it has a listener.
     signal.removeEventListener("abort", notifyAll);
     groups.delete(signal);
   };

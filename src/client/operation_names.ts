@@ -16,8 +16,8 @@ import type { TimeSlice } from "./store/time_slice.ts";
  */
 export function nameError(operation: string, error: unknown): unknown {
   if (!(error instanceof ClientError) || error.operation !== undefined) return error;
-  // Leave these errors unnamed. They are a signal's abort reason, so all calls with that signal share one
-  // error object.
+  // Leave these errors unnamed. They are a signal's abort reason, so all calls with that signal throw the
+  // same error object, and the first call's name would appear in the errors of all the others.
   if (error instanceof LeaseLostError || error instanceof ClaimLostError) return error;
   error.operation = operation;
   error.message = `${operation}(): ${error.message}`;

@@ -78,7 +78,7 @@ async function runConsole({ args, io, words }: Context<typeof OPTIONS>): Promise
   if (isAttached) await client.status({ timeoutMs: CONNECT_TIMEOUT_MS });
   const { terminal } = io;
   // An attached console must leave raw mode itself when it is killed. A shell restores the terminal only when
-  // its own child is killed, and that is the node, not this console.
+  // its own child is killed, but an attached console is a child of the node's process.
   using _signals = isAttached ? onExitSignal(() => terminal.setRaw(false)) : undefined;
   return await runInteractiveConsole(session, terminal, isAttached);
 }

@@ -31,8 +31,8 @@ export async function runInteractiveConsole(
   using editor = await LineEditor.open(terminal, {
     complete: (input) => Promise.resolve(completeConsoleLine(input)),
     interrupted: () => interruption.resolve(isAttached ? EXIT_CODES.success : EXIT_INTERRUPTED),
-    // Disable Ctrl-Z in an attached console. The shell is waiting for the node, so suspending only the
-    // console would leave the terminal unusable.
+    // Disable Ctrl-Z in an attached console, which is a child of the node's process. Only the console would
+    // be suspended. The shell would keep waiting for the node, so nothing would read the terminal.
     ...(isAttached
       ? {
         suspended: () => editor.print("cannot suspend; Ctrl-D closes this console, quit stops the node\n"),

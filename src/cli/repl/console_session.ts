@@ -36,8 +36,8 @@ export class ConsoleSession {
       this.#recordSwitch(line);
       return response;
     } catch (error) {
-      // The connection may be lost, so resend the tracing switches before the next command. A RequestError
-      // only rejects the command and leaves the connection open.
+      // The tracing switches, such as "server-msgs on", last only as long as the connection. It may have been
+      // lost, so resend them before the next command. A RequestError leaves the connection open.
       if (error instanceof ClientError && !(error instanceof RequestError)) this.#areSwitchesSet = false;
       throw error;
     }

@@ -42,8 +42,8 @@ export class PromptHistory {
     if (path === undefined || !belongsInHistory(line)) return;
     ignoreErrors(() => {
       Deno.mkdirSync(path.replace(/[^/]*$/, "") || ".", { recursive: true, mode: 0o700 });
-      // Open the file instead of using Deno.writeTextFile, which would also change the mode of an existing
-      // file. The path may be a link to /dev/null.
+      // Do not use Deno.writeTextFile, which applies `mode` to an existing file too. If the user has linked
+      // the history to /dev/null, it would try to change the permissions of /dev/null.
       using file = Deno.openSync(path, { append: true, create: true, mode: READABLE_BY_OWNER });
       writeAllSync(file, new TextEncoder().encode(`${line.trimEnd()}\n`));
     });

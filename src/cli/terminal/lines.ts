@@ -36,7 +36,8 @@ export async function* readLines(
   for await (const chunk of chunks) {
     let from = 0;
     for (let end = chunk.indexOf(NEWLINE); end >= 0; end = chunk.indexOf(NEWLINE, from)) {
-      // Include the newline, so that a truncated character is attributed to this line.
+      // Decode the newline too. If the line ends in an incomplete UTF-8 sequence, the decoder then fails now
+      // instead of on the next line, and the error has the right line number.
       const text = partial + decode(chunk.subarray(from, end + 1));
       yield text.slice(0, text.endsWith("\r\n") ? -2 : -1);
       partial = "";

@@ -37,8 +37,8 @@ export function prepareEnqueue(message: unknown, options?: KvEnqueueOptions): ()
       throw new TypeError(`enqueue payload too large (max ${DENO_QUEUE_LIMITS.payloadBytes} bytes)`);
     }
     try {
-      // DEFAULT_DATABASE stands in for the real name: the mutation is the same in every database with tuple
-      // keys.
+      // Pass DEFAULT_DATABASE even if the `Kv` uses another database. `createEnqueue()` builds the same
+      // mutation for every database that has tuple keys.
       return createEnqueue(DEFAULT_DATABASE, DEFAULT_QUEUE, payload, {
         delayMs: truncate(delay ?? 0),
         backoffScheduleMs: backoffSchedule?.map(truncate),

@@ -73,7 +73,8 @@ async function* watchStates(
     let events: ReturnType<ResumableWatch["iterate"]> | undefined;
     try {
       let state = await calls.read({ database, ranges }, { signal });
-      // Report the recovery now. The watch below connects only when the application asks for the next item.
+      // The read succeeded, so report now that the outage is over. The watch below would report it too, but
+      // it does not connect until the application asks for the next item.
       if (reporter.isFailing) reporter.succeeded();
       const watch = {
         database,

@@ -183,7 +183,8 @@ function identifyCause({ kind, text, reason = "", isSilent }: AttemptError): str
   // A dead host causes a response timeout first, and connect timeouts after that. Treat both as one cause.
   if (isSilent) return "silence";
   if (kind !== "unreachable") return `${kind} ${reason}`;
-  // Only the error's text tells a refused connection from a dropped one, so use it, without its numbers.
+  // Use the error's text as the cause, since nothing else tells a refused connection from a dropped one.
+  // Strip the numbers, so that failures that differ only in an address or a duration count as the same cause.
   return text.replaceAll(/[\d.]+/g, "");
 }
 

@@ -46,7 +46,8 @@ export class Forwarding {
     const hasResponded = response !== undefined && code !== "clusterMismatch";
     if (server.forward !== undefined) {
       if (hasResponded) this.#isPreferred = true;
-      // Forwarding has failed too, so forget the earlier failures of its target, to try it directly again.
+      // The leader could not be reached through the forwarding node either. Forget the failures of the
+      // leader's own address, which is what made this client stop connecting to it directly.
       else this.#failingSinceMs.delete(formatServerAddress(server.forward.address));
     } else if (hasResponded || (attempt.kind === "unreachable" && attempt.atConnectionLimit === true)) {
       this.#markReachable(name);
@@ -57,9 +58,9 @@ export class Forwarding {
     if (response?.type === "RedirectResponse") {
       return { kind: "responded", response, route: this.#chooseRoute(server, response) };
     }
-    // A permanent error at an address learned from a redirect counts only as "unreachable", so that
-    // forwarding is tried next. The client may be permitted to connect, or to send its token, only to its
-    // configured address.
+    // A "fatal" attempt, such as one that lacks a permission, would fail the call. If the address came from a
+    // redirect, report it as "unreachable" instead, so that forwarding is tried next. The client may be
+    // permitted to connect, or to send its token, only to its configured address.
     const canForward = attempt.kind === "fatal" && server.forward === undefined && !this.#known.has(name);
     return canForward ? { kind: "unreachable", reason: attempt.reason } : attempt;
   }
@@ -93,8 +94,9 @@ export class Forwarding {
     const isUnreachable = this.#known.has(name)
       ? failingMs >= FAILOVER_GRACE_MS
       : failingMs >= 0 || this.#isPreferred;
-    // If a node redirects to the very address that it was reached at, have it forward the connection. This
-    // happens when a tunnel to a follower has the same local address that the leader advertises.
+    // Connect to the leader directly, unless its address is unreachable or is the one that sent this
+    // redirect. The latter happens when a tunnel to a follower has the same local address that the leader
+    // advertises. In both cases, have `source` forward the connection.
     if (!isUnreachable && !isSameServer(address, source)) return address;
     const route = { host: source.host, port: source.port, forward: { node: redirect.leader, address } };
     if (this.#isPreferred) this.probe(route);

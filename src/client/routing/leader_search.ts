@@ -86,8 +86,8 @@ export class LeaderSearch<Request extends LeaderRequest = LeaderRequest> {
     this.#waiterListener = undefined;
     const nowMs = this.#clock.now();
     this.#searcher = isAbandoned(request, nowMs) ? this.#wakeSuccessor(nowMs) : undefined;
-    // No request takes over the search, for example after an error that the others will hit too. Wake them
-    // all.
+    // If no request has taken over the search, wake all the waiting requests. For example, the searcher may
+    // have failed with an error that they will all get too.
     if (this.#searcher === undefined) this.#sleepers.wakeAll();
   }
 

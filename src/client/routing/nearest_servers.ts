@@ -102,9 +102,9 @@ export class NearestServers {
     const limitMs = CLEAR_FACTOR * quickestMs + CLEAR_MARGIN_MS;
     // `nearest` is never empty: the quickest server has `bestCaseMs <= recentMs`, which is within the limit.
     const nearest = candidates.filter((server) => (this.#times.get(server)?.bestCaseMs ?? 0) <= limitMs);
-    // Avoid servers with late reads only if some servers are farther away than others. If all are equally
-    // near, late reads are more likely due to load, and avoiding one server would concentrate that load on
-    // the rest.
+    // Avoid servers whose recent reads were slow or failed, but only if some candidates are farther away than
+    // others. If all are equally near, slow reads are more likely due to load, and avoiding one server would
+    // concentrate that load on the rest.
     const choices = nearest.length === candidates.length ? nearest : this.#avoidBadReads(nearest, candidates);
     const chosen = choices[Math.floor(this.#platform.random() * choices.length)]!;
     if (!this.#times.has(chosen)) this.#times.set(chosen, new ServerTimes());

@@ -148,8 +148,10 @@ export class RetryingCall {
     }
     if (isUnresponsive(attempt) || isSlow(attempt)) this.#timeoutCount++;
     const decision = this.#policy.after(server, attempt);
-    // Servers that may be the leader can be pinged during the next backoff. Leave out a server whose
-    // connection broke: each successful ping would cut the backoff short, only for the retry to fail again.
+    // Remember the server if it may be the leader. During the next backoff it may be pinged, and a response
+    // from the leader ends the backoff. Include a server that timed out (`isLate`), but not one whose
+    // connection broke: its ping might succeed every time, only for the retry to fail again without any
+    // backoff.
     const mayLead = attempt.kind === "noResponse" ? attempt.isLate === true : !isNotLeader(attempt);
     if (this.#isForLeader && mayLead) this.#possibleLeaders.push(server);
     this.#recordError(server, attempt);
@@ -220,8 +222,9 @@ export class RetryingCall {
    * would block all other requests, so ping the likely leaders. Returns whether it did.
    */
   #maybeProbeLeaders(servers: readonly ServerAddress[], other: Call): boolean {
-    // Finding the leader releases the waiting calls, so do not ping for a waiting write while this write's
-    // outcome is unknown. If the leader cannot commit, the other write's outcome would become unknown too.
+    // `other` is waiting for this call to find the leader, and a successful ping would let it be sent. Keep
+    // it waiting if it is a write and this call's own write has an unknown outcome. The leader may be unable
+    // to commit, and then `other` would end with an unknown outcome too, instead of a definite failure.
     if (this.#policy.mayHaveTakenEffect && isWrite(other.request)) return false;
     const { search, order } = this.#shared;
     for (const server of servers) {

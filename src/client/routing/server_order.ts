@@ -70,9 +70,9 @@ export class ServerOrder {
     const start = this.#startIndex(request, first);
     const order = this.#responsive.map((_, index, all) => all[(start + index) % all.length] as ServerAddress);
     for (const entry of this.#unresponsive.values()) {
-      // Ping the unresponsive server to learn whether it is back. That is unnecessary if this call tries it
-      // first anyway, or if the call needs the leader: should that server be the leader, a redirect will lead
-      // there.
+      // Ping the unresponsive server to learn whether it is back. Skip the ping if `order` is empty, because
+      // this call then tries that server first anyway. Skip it too if the call needs the leader: should that
+      // server be the leader, the others will redirect to it.
       if (order.length > 0 && !needsLeader(request)) this.#maybePing(entry);
       order.push(entry.server);
     }

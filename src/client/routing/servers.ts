@@ -68,8 +68,9 @@ export class Servers {
   }
 
   readonly #clearCachedTime = (): void => {
-    // Refresh the start time that this iteration's calls share. If the application blocked after its last
-    // call, nothing was sent meanwhile, so that time must not count against their timeouts.
+    // The calls made in this event loop iteration share `#cachedTime` as their start time, so update it once
+    // more before dropping it. If the application made a call and then computed for 5 s, the request is only
+    // being sent now, and those 5 s must not count against its timeout.
     this.newCallTime();
     this.#cachedTime = undefined;
   };
@@ -133,7 +134,9 @@ export class Servers {
       const timeoutMs = Math.max(0, deadlineMs - this.cachedNowMs);
       connection.send({ type: "SnapshotRequest" }, fixedLimits(this.cachedNowMs, timeoutMs), settle);
     };
-    if (this.#options.servers.length === 1) return send(); // no other server, so skip the ping
+    // Ping first, so that a dead server is given up on after `attemptTimeoutMs` instead of at the deadline.
+    // Skip the ping if there is no other server to fail over to.
+    if (this.#options.servers.length === 1) return send();
     const limits = this.#limits({ deadlineMs }, this.#options.attemptTimeoutMs);
     const onPing = (outcome: Outcome) =>
       outcome.kind === "responded" && outcome.responses[0]?.type === "PingResponse"
@@ -233,7 +236,8 @@ export class Servers {
     return (outcome) => {
       this.#oneShots.delete(connection);
       this.#oneShotConnectMs = connection.connectDurationMs ?? this.#oneShotConnectMs;
-      // Cancelling this request must no longer close the connection, which another request may take over.
+      // `pages.cancel` closes the connection, so clear it. A connection that is still being established is
+      // kept as a spare below, and another request may be using it by the time this one is cancelled.
       if (pages !== undefined) pages.cancel = undefined;
       const name = formatServerAddress(connection.address);
       if (connection.isConnecting && !this.#spares.has(name)) this.#spares.set(name, connection);

@@ -23,7 +23,8 @@ export class Sleepers {
       cancel();
       this.#platform.soon(resume);
     };
-    // Round up: a timer that fired just before the deadline would trigger one more attempt.
+    // Round up. A call that sleeps until its deadline must not wake a fraction of a millisecond before it, or
+    // it would make one more attempt instead of timing out.
     const cancel = this.#platform.after(Math.ceil(Math.max(0, ms)), wake);
     this.#wakers.set(wake, signal);
     return wake;

@@ -155,8 +155,9 @@ export class Writer {
       send();
     });
     const cancelTimer = this.#platform.after(Math.max(0, write.deadlineMs - this.#platform.now()), () => {
-      // If the application fixed the client id, even an expired write goes on to take a sequence number. A
-      // rerun of the program must number its writes the same way, or they would not be deduplicated.
+      // The write has timed out. With a fixed client id, still let `send` run later, so that the write uses
+      // up a sequence number. The cluster deduplicates by client id and sequence number, so a rerun of the
+      // program must give each write the same number as this run.
       if (!this.hasFixedId) cancelSend();
       write.expire();
     });
@@ -234,8 +235,9 @@ export class Write<Result> implements SessionWrite, CallHandler {
     this.#subject = subject;
     this.#value = value;
     this.sizeBytes = subject.length + value.length;
-    // While a new watch is starting, a barrier holds back all but urgent writes, such as lease renewals. Held
-    // writes stay out of the session window, so that they cannot fill it and block the urgent ones.
+    // While a new watch is reading its start version, a barrier holds back writes, so that the watch cannot
+    // miss them. Urgent writes, such as lease renewals, are exempt. Held writes are not enqueued yet, or they
+    // could fill the session's window of in-flight writes and block the urgent ones.
     if (this.#writer.barriers.isBlocking && !this.urgent) this.#writer.defer(this, () => this.#enqueue());
     else this.#enqueue();
   }

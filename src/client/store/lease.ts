@@ -116,7 +116,8 @@ export class RenewingLease implements Lease {
     const { ttlMs: requestedTtlMs = DEFAULT_TTL_MS, ...callOptions } = options;
     const ttlMs = roundUp(requestedTtlMs);
     checkInteger("ttlMs", ttlMs, MIN_TTL_MS, MAX_TIMEOUT_MS);
-    // Count the TTL from before the request, because the cluster starts it before the response arrives.
+    // Count the TTL from before the request is sent. The cluster starts counting before its response arrives,
+    // so counting from the response would make this client rely on a lease that has already expired.
     const sinceMs = calls.platform.now();
     const { version, result } = await calls.command("grantLease", { ttlMs }, asUrgent(callOptions));
     if (result.status !== "done") throw toRejectedError(result);
@@ -234,7 +235,8 @@ export class RenewingLease implements Lease {
         else this.#renewalFailure = formatCause(error);
       });
       // While the application relies on the lease (`#isStrict`), start the next renewal on schedule without
-      // waiting for this one. Otherwise two slow renewals in a row would have to fit into one TTL.
+      // waiting for this one. A renewal extends the lease from the time it was sent, so if renewals ran one
+      // after another, two that each took over half the TTL would lose the lease.
       if (!this.#isStrict) await renewal;
     }
   }

@@ -352,9 +352,9 @@ export class QueueConsumer<T> {
       if (renewInMs <= 0 && platform.now() >= this.#renewAtMs) await this.#startHandlers();
     } else if (this.#stopping.signal.aborted && this.#held.size === 0) this.#finish();
     else if (this.#unstarted.length === 0) {
-      // Poll while there is a suspect, a message that may have crashed earlier workers and so must run alone.
-      // Nothing wakes this loop when the time limit for running alone passes, or when another consumer in
-      // this process finishes its own suspect.
+      // Sleep until woken or until the next renewal, but poll while there is a suspect: a message that may
+      // have crashed earlier workers, and so runs alone for a limited time. Nothing wakes this loop when that
+      // time is up, or when another consumer in this process finishes its own suspect.
       const waitMs = this.#hasSuspects || suspectOwners.get(platform) === this
         ? Math.min(renewInMs, TICK_MS)
         : renewInMs;
@@ -461,8 +461,9 @@ export class QueueConsumer<T> {
     // If the handler has just finished, do not report the lost claim yet. It is reported if the cluster
     // rejects the handler's outcome too.
     if (action === "extend" && !this.#settle(claim)) return;
-    // If the event loop was not blocked, an outage made the claim expire. Send a release, so that the cluster
-    // does not count the expiry as a sign that this message crashes its workers.
+    // The cluster counts each expired claim as a sign that the message crashes its workers, unless the claim
+    // is released afterwards. So release it if the handler did not block the event loop: then an outage made
+    // the claim expire, and the message is not to blame.
     if (!wasBlocked) {
       this.#outcomes.push(createUpdate(claim, "release"));
     }
@@ -480,8 +481,8 @@ export class QueueConsumer<T> {
   async #receive(): Promise<void> {
     if (this.#unread === undefined) return;
     const { version, suspects: [suspect], records: carried } = this.#unread;
-    // Use the messages in the response only if it came promptly. Otherwise the claim may have expired, so
-    // read which messages it still holds.
+    // The response to the claim command may carry the claimed messages. Use them only if no renewal is due
+    // yet. Otherwise the claim may have expired, so ask the cluster which messages the claim still holds.
     const records = carried !== undefined && this.#calls.platform.now() < this.#renewAtMs
       ? carried
       : await this.#track(this.#queue.readClaimed(version, { signal: this.#finished.signal }));
@@ -516,10 +517,12 @@ export class QueueConsumer<T> {
     );
     if (claim === undefined) return false;
     for (const outcome of this.#outcomes) if (outcome.source === claim) outcome.claim = version;
-    // Release the old claim, so that the cluster does not count its expiry against the message.
+    // Release the old claim, so that the cluster does not count its expiry as a crash caused by this message.
     this.#outcomes.push({ action: "release", id, claim: claim.version, error: "" });
     claim.version = version;
-    claim.record = record; // another consumer may have used up a retry meanwhile
+    // Use the new record: another consumer may have attempted the message between the two claims, which
+    // leaves fewer retries.
+    claim.record = record;
     return true;
   }
 

@@ -60,9 +60,9 @@ export class RunningProgram {
     const { code, signal } = await this.#child.status;
     await this.#forwarding;
     if (signal === null || (this.#terminating.length > 0 && !this.#forwarded.has(signal))) return code;
-    // Find the program's orphans. A signal to the whole process group (Ctrl-C) kills the program before its
-    // children can be listed, so also search for processes that have the guard's marker variable in their
-    // environment.
+    // Find the program's orphans. `#knownPids` was listed just before a signal was forwarded, but Ctrl-C
+    // reaches the program directly and may kill it before that listing. So also search for processes that
+    // have inherited the guard's marker variable in their environment.
     this.#roots = await findLiveProcesses(
       this.#forwarded.has(signal) ? this.#knownPids : [],
       this.#guard.marker,
@@ -86,9 +86,11 @@ export class RunningProgram {
     this.#signal(this.#terminating, "SIGTERM");
     await deadline;
     const known = [...this.#terminating, ...this.#roots];
-    killAll(known, "SIGSTOP"); // prevents forks while new descendants are listed
+    // Freeze the processes, so that they cannot fork while their descendants are being listed and killed.
+    killAll(known, "SIGSTOP");
     await this.#guard.kill();
-    killAll(await processTree(...known), "SIGKILL"); // in case the guard itself was killed
+    // `kill()` above has the guard process kill the tree. Kill it from here too, in case the guard is dead.
+    killAll(await processTree(...known), "SIGKILL");
   }
 
   #signal(pids: readonly number[], signal: Deno.Signal): void {

@@ -23,14 +23,14 @@ export function permissionFlags(options: PermissionsOptions): string[] {
   const { config, configPath, storageDirectory, linkedDirectory, node } = options;
   const directories = [storageDirectory, linkedDirectory].filter((path) => path !== undefined);
   const { tokensFile, tls, nodes } = config;
-  // Use the given ID without looking it up: a joining node need not be in the configuration.
+  // Do not require `node` to be in `config.nodes`: a node that joins with --join need not be listed there.
   const own = node === undefined ? nodes : [{ id: node }];
   const secrets = [tokensFile, options.joinTokenFile, tls?.ca, tls?.cert, tls?.key].filter((path) =>
     path !== undefined
   );
   const secretPaths = own.flatMap(({ id }) => secrets.map((path) => path.replaceAll("{node}", `${id}`)));
-  // The parent of the data directories must be readable, because a node opens and fsyncs it after creating
-  // its data directory.
+  // Allow reading all of `directories`, not just the node's own data directory inside them. After creating
+  // its data directory, a node opens and fsyncs the parent.
   const readable = new Set([configPath, ...directories, ...secretPaths]);
   return [
     // Allow all hosts: permissions are fixed at startup, and a member can be added at any address later.

@@ -36,7 +36,8 @@ has been started with --new-cluster. A node with a damaged or copied directory a
     "drafty serve --node 4 --join 127.0.0.1:9001",
   ],
   async run({ args }): Promise<number> {
-    // Install the handlers before the slow import below (see `stop_signals.ts`).
+    // Install the signal handlers before the slow import below. As PID 1 in a container, this process would
+    // ignore a SIGTERM that arrived before it had a handler.
     const signals = new StopSignals();
     return await (await import("./node_command.ts")).runNode(args, signals);
   },

@@ -44,7 +44,8 @@ Exit codes: 0 success, 2 usage error, 3 configuration error.`,
           : [{ name: `nodes[${index + 1}].listen`, value: listen, source: config.source }]
       ),
     ];
-    // The value comes last, and the table is never split, because a node list can be wider than the terminal.
+    // A value such as the node list can be wider than the terminal. So put the value in the last column, and
+    // pass `columns: undefined`, which keeps `table()` from splitting the columns into separate blocks.
     const rows = settings.map(({ name, value, source }) => [
       name,
       source,
