@@ -162,7 +162,8 @@ export function handleTimeoutNow(state: ServerState, from: NodeId, request: Time
 
 /** Steps down after removal, and has the best successor campaign without waiting for a timeout. */
 export function transferAndStepDown(state: ServerState, leader: Leader, reason: RoleReason): void {
-  broadcastHeartbeat(state, leader); // tell the followers that the removal is committed
+  // Tell the followers that the configuration that removes this leader is committed.
+  broadcastHeartbeat(state, leader);
   const to = bestSuccessor(state, leader);
   if (to !== 0) state.outbox.send({ to, message: { type: "TimeoutNowRequest", term: state.currentTerm } });
   becomeFollower(state, state.currentTerm, 0, reason);

@@ -34,7 +34,8 @@ export async function keepRegistered(
   // Leases that were lost but may still have the key attached. They are not revoked right away, because that
   // would delete the key until it is put on the new lease.
   const lostLeases: Lease[] = [];
-  // The errors of one outage can alternate, so each code is printed only once.
+  // The error codes logged during the current outage. Remembering only the last code would not prevent
+  // repeats, because different errors can alternate.
   const problems = new Set<string>();
   try {
     while (!signal?.aborted) {

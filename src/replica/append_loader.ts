@@ -56,9 +56,9 @@ export class AppendLoader {
   #sendLoaded(to: NodeId, message: AppendEntriesRequest, upTo: number, read: EntriesRead): void {
     const { raft, storage, output, emit } = this.#state;
     const { log } = raft.view();
-    // Send the entries only if their terms match the in-memory log. Entries that a snapshot covers can be
-    // evicted before they are written to the log on disk, which then still has the older entries that they
-    // replaced.
+    // Send the entries only if their terms match the in-memory log, because the disk can have outdated
+    // entries at these indexes. If a snapshot covers their replacements, those can be evicted from memory
+    // before they have been written to disk.
     if ("entries" in read && read.entries.every(({ index, term }) => log.termAt(index) === term)) {
       return output.send(to, { ...message, entries: read.entries });
     }

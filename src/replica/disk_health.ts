@@ -61,8 +61,8 @@ export class ServingCheck {
     const before = this.cannotServe;
     if (!isDiskStuck && this.#stuckSinceMs === undefined) return false;
     const { role, isCutOff, isOutOfSync, ageMs = Infinity, nowMs } = raft.view();
-    // Whether clients may be better served by another node. A rejoining node cannot tell, because it receives
-    // nothing from a leader, but it has nothing to serve anyway.
+    // Whether clients may be better served by another node. Assume so on a rejoining node: it receives
+    // nothing from a leader, so it cannot tell whether the cluster works, but it has no data to serve anyway.
     const hasAlternative = role === "rejoining" || (role !== "leader" && !isCutOff);
     // A node that has stopped serving counts as behind until it is back in sync. Even after the disk
     // recovers, catching up can take a whole snapshot transfer.

@@ -138,8 +138,8 @@ export class DurableBatches {
     if (this.#durationsMs.push(durationMs) > LATENCY_SAMPLES) this.#durationsMs.shift();
     this.#latencyMs = Math.min(...this.#durationsMs);
     raft.step({ kind: "persisted", sequence, latencyMs: this.#latencyMs });
-    // Preallocate log space in a separate task, so that it runs while the acknowledgement is already on its
-    // way.
+    // Preallocate log space in a separate disk task after the write, so that it does not delay the write's
+    // acknowledgement.
     disk.exclusive(storage.preallocate());
   };
 }

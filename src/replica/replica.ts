@@ -380,7 +380,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   #abortSnapshots(): void {
     this.#sender.closeUnused(undefined);
     this.#installer.abort();
-    this.#snapshots.abort(); // last, because the state machine may throw
+    // Do this last: it calls into the state machine, and an exception there must not skip the cleanup above.
+    this.#snapshots.abort();
   }
 
   /**
@@ -483,9 +484,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#applyAndRespond(ready);
     for (const chunk of ready.chunksToStore) this.#installer.handle(chunk);
     const hasApplied = ready.committed.length > 0;
-    // A disk task that needed no I/O has already ended, so deliver its result and process the output that
-    // follows from it. Apply no second entry in that call: `flush` must first check whether there is time
-    // left.
+    // A disk task that needed no I/O has already ended, so deliver its result, and recurse to process the
+    // Raft output that follows. If an entry was just applied, the recursive call must not apply another:
+    // `flush` first checks whether there is time left.
     return (this.#state.disk.deliverResults() && this.#processReady(mayApply && !hasApplied)) || hasApplied;
   }
 

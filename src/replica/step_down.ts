@@ -41,8 +41,9 @@ export function isLeaderDiskSlow(
 ): boolean {
   if (!raft.isLeader || (latencyMs < SLOW_DISK_MS && waitingMs < HUNG_WRITE_MS)) return false;
   const view = raft.view();
-  // Count the wait for the current write only if it includes entries. Followers have no matching write for
-  // one without entries, so their latencies would be outdated, and their disks may be just as slow by now.
+  // Count the wait for the current disk write only if it includes log entries, which the followers write too.
+  // Otherwise the followers have nothing to acknowledge, so their measured latencies are outdated, and their
+  // disks may be just as slow by now.
   const ownMs = Math.max(latencyMs, view.log.durableIndex < view.lastLogIndex ? waitingMs : 0);
   const faster = responsiveVoters(view).filter(([, progress]) =>
     ownMs >= Math.max(SLOW_DISK_MS, SLOW_DISK_RATIO * ackLatencyMs(progress, view.nowMs))

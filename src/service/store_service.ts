@@ -211,8 +211,9 @@ export class StoreService extends StoreCalls {
         else reject(toClientError(outcome, isInDoubt));
       };
       const start = ({ clientId, sequence, acknowledgedUpTo }: WriteSession) => {
-        // Drop a delayed write if its client may have disconnected. It counts as delayed if it is a resend,
-        // or if the leader or term changed while it was queued.
+        // Drop a delayed write if its client may have disconnected, because it could overwrite a newer value
+        // that the client has since written through another node. A write counts as delayed if it is a
+        // resend, or if the leader or term changed while it was queued.
         const isLate = isResent || backend.view.leader !== leader || backend.view.currentTerm !== currentTerm;
         if (signal.aborted || platform.now() >= deadlineMs || (isLate && mayHaveLeft(presence))) {
           window.finish(sequence, false, sizeBytes);

@@ -24,9 +24,10 @@ export function adoptDirectory(fileSystem: FileSystem, path: string, identity: D
     if (diskState !== "restored") {
       throw new Error(`${path}: cannot adopt a directory whose disk state is ${diskState}`);
     }
-    // Appending a batch starts a new segment and replaces the checkpoint, after which the files count as
-    // original. Drop `requiredLogEnd`, but keep any `suspicion` of a rollback: the operator asserts that
-    // these files are the newest that exist, not that the node never had newer ones.
+    // Appending a batch starts a new segment and replaces the checkpoint, after which the files no longer
+    // count as a copy. Drop `requiredLogEnd`, the entry that a restored node must catch up to. Keep any
+    // `suspicion` that the disk was rolled back: the operator asserts only that no newer files survive, not
+    // that the node has lost nothing.
     const { requiredLogEnd: _, ...trusted } = hardState;
     runSync(directory.append({ sequence: 1, hardState: trusted, entries: [] }));
     runSync(directory.sync());

@@ -115,8 +115,9 @@ export function examineDirectory(
   let highestSequence = Math.max(lastSequence, recordedSequence, 1);
   let copied: string | undefined;
   if (missingSegment !== undefined && log.damage === undefined) {
-    // Report this reason before the others. They mean that the files may be outdated, whereas adopting or
-    // recovering a directory without its last segment certainly loses writes.
+    // Report a missing segment in preference to the two reasons below, because it is more serious. They mean
+    // only that the files may be outdated, whereas using a directory without its last segment certainly loses
+    // writes.
     copied = `its last segment, ${missingSegment}, is missing`;
   } else if (!hasOriginalLock(fileSystem, directory, scan)) {
     copied = "its lock file is not the original";
@@ -231,8 +232,9 @@ export class CheckpointWriter {
     const { guard, lock } = this.#context;
     if (position === undefined || !this.#isGenuine || guard.hasFailed) return undefined;
     const failure = (yield* this.#isCurrent(position)) ? undefined : yield* this.#tryReplace(position);
-    // Record the position in the lock file too if the checkpoint failed, or if the lock file names an older
-    // segment. That happens if the disk was full when the log started the new segment.
+    // Record the position in the lock file too if the checkpoint failed, or if the lock file still names an
+    // older segment. The lock file can lag like that if the disk was full when the log started the new
+    // segment.
     if (failure === undefined && position.segment === lock.position?.segment) return undefined;
     const lockFailure = yield* guard.attempt(lock.record(position));
     return failure ?? lockFailure;

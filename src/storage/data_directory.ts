@@ -136,16 +136,18 @@ export class DataDirectory implements DurableStorage {
     try {
       this.#watch.requireInPlace();
       if (!this.#checkpoints.isGenuine && !isEmptyBatch(persist)) {
-        // The checkpoint file is missing, corrupt or a copy, and this first write means that the node has
-        // been allowed to rejoin. Start a new segment before writing a valid checkpoint. In the other order,
-        // a crash in between would make the old log look trustworthy.
+        // The checkpoint file is missing, corrupt or a copy, so the log is not trusted. Such a node writes
+        // nothing until it is allowed to rejoin, so the checkpoint can now be replaced. Start a new segment
+        // first: in the other order, a crash in between would leave a valid checkpoint that makes the old log
+        // look trustworthy.
         yield* this.#log.rotateIfRequired(persist.hardState);
         yield* this.#checkpoints.claim(this.#log.durable);
       }
       yield* this.#log.append(persist);
     } catch (error) {
-      // Record in the lock file how far the log is durable. Otherwise a restart would have to copy the last
-      // batch to a new segment to be sure of it, which a full disk does not allow.
+      // The write is blocked, for example by a full disk. Record in the lock file how far the log is durable.
+      // Otherwise a restart could not tell whether the last batch was fsynced, and would have to copy it to a
+      // new segment, for which there is no space.
       if (error instanceof StorageBlockedError) yield* this.#recordInLock();
       throw error;
     }

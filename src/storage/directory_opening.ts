@@ -115,8 +115,9 @@ export function openDirectory(
     ? log.damage ?? findings.lostEnd
     : { ...restored.damage, index: lastIndexAfter(log.base, log.entries) + 1 };
   const diskState = classifyDiskState({ log, damage, missingSegment, copied, hasSnapshot }, options);
-  // The log does not append to untrusted files, but starts a new segment. A copy is untrusted even if its
-  // disk state is "empty", because without a new segment it would count as a copy forever.
+  // If the files are untrusted, the log starts a new segment instead of appending to them. Treat a copied
+  // directory as untrusted even if its disk state is "empty". Its old segment header may name the original
+  // lock file, so without a new segment every restart would detect a copy again.
   const isTrusted = diskState !== "damaged" && diskState !== "restored" && copied === undefined;
   const durable = findDurableEnd(log, evidence.recorded);
   const isSynced = durable?.offset === log.readEnd?.endBytes;
@@ -236,8 +237,9 @@ function prepareDirectory(
   const segmentBytes = options.segmentBytes ?? DEFAULT_SEGMENT_BYTES;
   const settings: LogSettings = { fileSystem, guard, directory: path, lock, owner, segmentBytes };
   const created = scan.segments.length === 0 && scan.snapshots.length === 0;
-  // Create the first segment only if the directory is really new. If a recorded position shows that segments
-  // were lost, the operator may put them back, and they would not match a new directory id.
+  // Create the first segment only if the directory is really new. If the checkpoint or lock file records a
+  // log position, there were segments, and the operator may put them back. A segment created now would have a
+  // new directory id, which would conflict with theirs.
   if (created && readEvidence(fileSystem, path, lock.position).recorded === undefined) {
     runSync(new CheckpointWriter(settings, { isGenuine: false }).claim(undefined));
     runSync(publishSegment(settings, 1, firstHeader(owner)));

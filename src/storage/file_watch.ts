@@ -73,9 +73,9 @@ export class FileWatch {
   *#verify(segment: AppendFile, durable: DurablePosition): DiskTask<boolean> {
     if (!(yield* io(segment, "isInPlace"))) return false;
     const reader = this.#reader ??= yield* io(this.#context.fileSystem, "openRead", segment.path);
-    // Check where the log ended at the previous check, not where it ends now. If an older, shorter copy has
-    // overwritten the segment, the batches written since then are intact, and only the range before them is
-    // missing.
+    // Verify the record at which the log ended at the previous check, not the newest record. If an older,
+    // shorter copy has overwritten the segment, the log has kept writing at its own offset. The newest
+    // records are then intact, and the hole lies before them.
     const position = this.#previousEnd ?? durable;
     return yield* hasRecordAt(reader, position, isAfter(durable, position));
   }

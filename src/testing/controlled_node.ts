@@ -67,8 +67,8 @@ export async function spawnNode(
 async function findProgram(): Promise<[deno: string, ...args: string[]]> {
   const url: string | undefined = import.meta.url; // undefined in CommonJS
   if (url?.endsWith(".ts")) {
-    // In a checkout, use drafty's lock file, which saves registry lookups. When run from a remote URL, use
-    // none, so that the application's lock file is not modified.
+    // In a checkout, let Deno find drafty's `deno.lock`, which saves registry lookups. When this module is
+    // loaded from a remote URL, pass `--no-lock`, or Deno would modify the application's `deno.lock`.
     const flags = url.startsWith("file:") ? [] : ["--no-lock"];
     return [Deno.execPath(), ...flags, new URL("../node/deno/test_node.ts", url).href];
   }

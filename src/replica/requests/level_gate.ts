@@ -40,13 +40,14 @@ export function checkFeatureLevel(
   const isReached = level <= Math.min(known.length, committed.levels?.length ?? 0);
   if (isReached && !hasConflictingLevels(committed, known)) return undefined;
   const { leader, configuration } = raft.view();
-  // Redirect to the leader, which may know of a higher committed level. Don't let the command into the queue:
-  // if this node became leader before the next flush, it would propose the command unchecked.
+  // Redirect to the leader, which may know of a higher committed level. Redirect now instead of leaving that
+  // to the proposal queue: if this node became leader before the next flush, it would propose a command that
+  // has not passed this check.
   if (!raft.isLeader) return notLeader(raft.view(), raft.addressOf(leader));
   const neededVersion = known[level - 1];
-  // Ask the client to retry if the log has the required level, or a level that this build does not support. A
-  // new leader may not know yet that the level is committed. If it does not support the level, or names it
-  // differently, it exits on applying that entry, and the retry reaches the next leader.
+  // Ask the client to retry in two cases. If the log has the required level, it may be committed without a
+  // new leader knowing yet. If the log has a level that this build does not support, or names differently,
+  // this leader exits on applying that entry, and the retry reaches the next leader.
   const logged = configuration.levels?.length ?? 0;
   if (logged >= Math.min(level, known.length + 1)) return levelNotCommitted();
   if (neededVersion !== undefined) {

@@ -62,8 +62,9 @@ export class ReadRequests<Requester> {
     // they are redirected to the leader anyway.
     if (request.mode !== "leader" && serving.cannotServe) return respond(requester, [behindBecauseOfDisk()]);
     if (request.mode === "stale" && !store.slicer.isPaused) {
-      // Serve a get without copying its key, since it does not wait. Copying such keys into the arena would
-      // spread the keys of waiting gets over many chunks, and keep all those chunks in memory.
+      // This get is answered immediately, so its key needs no copy. `#copy` packs keys into shared chunks of
+      // memory. Short-lived keys there would spread the keys of queued gets over many chunks, none of which
+      // could then be freed.
       return this.#serveStale(requester, request.type === "GetRequest" ? request : this.#copy(request));
     }
     if (overload !== undefined) respond(requester, [overload]);

@@ -136,9 +136,9 @@ export class WriteRequests<Requester> {
     if (request.type !== "SubmitRequest" && store.nativeRequests === undefined) {
       return keysUnsupported(store.machine.name);
     }
-    // A write cannot acknowledge its own sequence number or a later one, which also rules out sequence 0. If
-    // such a write were logged, whether it is applied would depend on how much of the client's session is
-    // still retained.
+    // `acknowledgedUpTo` lets the cluster forget the results of the client's earlier writes, so it must be
+    // below this write's `sequence` (which rules out sequence 0). If a write that broke this rule were
+    // logged, whether it is applied would depend on how much of the client's session is still retained.
     if (request.acknowledgedUpTo >= request.sequence) return badSession(request);
     return (request.type === "PutManyRequest" ? validatePuts(request) : undefined) ??
       (request.type === "SubmitRequest" ? checkFeatureLevel(request.command, store, raft) : undefined) ??
@@ -159,8 +159,8 @@ export class WriteRequests<Requester> {
     if (entry.kind === "configuration") return membersResponse(clusterId, raft.view());
     if (result === undefined) return leadershipLost();
     // A PutManyResponse reports a failed put as index 0, and the client resends that put alone to get the
-    // error. If the session was evicted, return the error directly instead. Otherwise the client's later
-    // writes would overtake the resent puts.
+    // error. If the client's deduplication session was evicted, return that error directly instead. During
+    // the extra round trip, the client's later writes could overtake these puts.
     const isSessionEvicted = result.kind === "stale" && resultIndexes.every((index) => index === 0);
     if (type === "PutManyRequest" && !isSessionEvicted) {
       return { type: "PutManyResponse", indexes: resultIndexes };

@@ -145,9 +145,9 @@ export class SnapshotBuilder<Requester = never> {
     this.#scheduleIfPaused();
     const { storage: { snapshot }, store: { lastApplied } } = this.#state;
     if (this.#isInProgress) return;
-    // Clients can be waiting with no snapshot in progress, for example if the state changed while `request`
-    // was checking the existing file, or if a restore aborted their snapshot. Start one for them without
-    // delay.
+    // If a client has requested a snapshot and none is in progress, start one without delay. That happens,
+    // for example, if more entries were applied while `request` was checking the existing snapshot file, or
+    // if loading a peer's snapshot aborted the requested one.
     const isRequested = this.#requesters.length > 0;
     if (!isRequested && !(this.#isNeeded() && this.#state.now() >= this.#notBeforeMs)) return;
     if (lastApplied > (snapshot?.index ?? 0) || this.isDamaged) this.#start();
@@ -322,8 +322,9 @@ export class SnapshotBuilder<Requester = never> {
       if ("result" in outcome) return onDone?.(outcome.result);
       this.abort();
       this.#notBeforeMs = this.#state.now() + RETRY_MS;
-      // If this snapshot was scheduled only to make the next restart faster, don't retry it. That is not
-      // worth filling a nearly full disk again and again.
+      // Cancel the retry if this snapshot was scheduled only to shorten the log replay at the next restart
+      // (`#attemptedReplayBytes` is then set). A faster restart is not worth filling a nearly full disk again
+      // and again.
       if (this.#attemptedReplayBytes > 0) this.#reclaimIndex = 0;
       this.#failure = outcome.message;
       this.#state.emit({ kind: "snapshotFailed", reason: outcome.message });

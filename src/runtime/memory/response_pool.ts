@@ -81,8 +81,8 @@ export class ResponsePool extends Pool {
     // find none and spare the remaining slow readers, which would soon block the waiters again.
     const isBlocking = share.hasWaiters || !share.hasCapacity;
     const areEventsLimited = !share.events.canStart(1);
-    // Use `>` rather than `>=`: the first sweep adds a whole interval even if the client read a chunk just
-    // before it.
+    // Use `>` rather than `>=`, because `stalledMs` can be up to one interval too high: a sweep adds all of
+    // `SWEEP_MS` even if the client read a chunk just before it.
     const stalled = [...share.accounts].filter((account) =>
       (account.stalledMs += SWEEP_MS) > this.#timeoutMs
     );

@@ -100,12 +100,12 @@ export class Elections {
     const create = { compare: [wasCreatedAt(key, 0n)], success: [{ put: { key, lease, value } }] };
     let written = await etcd.txn(create, whileWaiting);
     while (!written.succeeded && !written.responses[0]?.txn?.succeeded) {
-      // The key already exists. Stop if this call was cancelled, for example during an outage: the key may
-      // now belong to the client's retry.
+      // The key already exists. Stop if this call was cancelled: the client may have given up on it during an
+      // outage and called again, and the key would then belong to that newer call.
       signal.throwIfAborted();
-      // This call is a retry. Rewriting the existing key keeps its create revision, and thus its place in the
-      // queue. It also changes the mod revision, so that the cancelled earlier call can no longer delete the
-      // key.
+      // An earlier call with the same lease created the key, so take it over by rewriting it. That keeps its
+      // create revision, and thus its place in the queue. It also changes the mod revision, so that the
+      // earlier call's cleanup (the `catch` below) can no longer delete the key.
       const put = { key, lease, value, ignoreValue: value === undefined };
       // Rewrite the key only if it is unchanged since the last attempt. An outage can delay this write too,
       // and it must not overwrite what the client has written since.

@@ -255,8 +255,8 @@ export class EtcdService<Kv> {
     }
     signal.throwIfAborted();
     await new Promise<void>((resolve, reject) => {
-      // Wait until no other export is running. A cancelled call leaves the queue immediately: its memory is
-      // no longer accounted for, so such calls could otherwise pile up without limit.
+      // Wait until no other export is running. Remove a cancelled call from the queue immediately. It no
+      // longer counts against any memory limit, so cancelled calls could otherwise pile up without bound.
       const cancel = reader.exports.whenAvailable(() => resolve(reader.exports.adjust(1)));
       signal.addEventListener("abort", () => {
         cancel();

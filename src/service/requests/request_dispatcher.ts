@@ -176,9 +176,10 @@ export class RequestDispatcher implements ServiceBackend {
     const holder = principal &&
       { name: principal.name, role: principal.isAdmin ? "admin" : "write" } as const;
     const memory = requestMemory.capacity.requests.share(holder);
-    // Only forwarded writes can be rejected for lack of memory. A local write was already admitted by its API
-    // and holds memory in this share until it commits, so rejecting this attempt frees nothing. A dozen large
-    // writes that together exceed the share would block each other until they time out.
+    // Reject only forwarded writes for lack of memory. A local write was already charged to this share when
+    // its API accepted it, and stays charged while it is retried, so rejecting an attempt frees nothing. If
+    // large local writes together exceeded the share, all their attempts would be rejected until they timed
+    // out.
     const rejection = origin === "forwarded" ? requestMemory.checkOverdraft(memory, bytes) : undefined;
     if (rejection !== undefined) return respond(rejection);
     const account = Account.open(memory, bytes);

@@ -110,9 +110,9 @@ export class SnapshotFileReader implements SnapshotReader {
 
   #isValid(offset: number, bytes: Uint8Array): boolean {
     const check = offset === 0 ? new PageCheck() : this.#checks.get(offset);
-    // No validator has reached this offset: the chunk is a retransmission, or continues another leader's
-    // transfer. Send it unchecked. If the follower rejects the data, the transfer restarts at offset 0 and is
-    // validated then.
+    // A `PageCheck` needs all chunks in order from offset 0, and none has reached this offset: the chunk is a
+    // retransmission, or continues another leader's transfer. Send it unchecked. If the follower rejects the
+    // data, the transfer restarts at offset 0 and is validated then.
     if (check === undefined) return true;
     this.#checks.delete(offset);
     try {

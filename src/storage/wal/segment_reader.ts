@@ -125,8 +125,9 @@ export class SegmentReader {
   next(): RawRecord | undefined {
     const offset = this.#offset;
     if (this.isAtEnd) {
-      // Only the last segment must have its first record. An earlier one may count as empty, because after a
-      // repair the next segment's header can declare all of its records invalid.
+      // Ending before the first record is damage only in the last segment, where `#validBytes` is undefined.
+      // For an earlier segment, the next segment's header gives the valid length, and after a repair that
+      // length may include no records at all.
       const isTruncated = this.#validBytes === undefined && this.#expectsHardState();
       return isTruncated ? this.#damaged("the segment's first record is missing") : undefined;
     }

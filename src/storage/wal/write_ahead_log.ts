@@ -239,8 +239,9 @@ export class WriteAheadLog {
    */
   *resume(): DiskTask<boolean> {
     const file = this.#current?.file;
-    // Remove the preallocated space after the last record: if an fsync failed, it may never have reached the
-    // disk. Doing this first also frees space for the new segment that the last batch may be copied to.
+    // Remove the preallocated space after the last record. If an fsync failed before the restart, those
+    // blocks may never have been allocated on disk, so new records must not reuse them. Doing this first also
+    // frees space for the new segment that the last batch may be copied to.
     if (file !== undefined && file.sizeBytes > this.#endBytes) {
       yield* this.#settings.guard.attempt(this.#truncateToEnd(file));
     }

@@ -241,8 +241,9 @@ function checkRestore(context: CheckContext): string | undefined {
 
 /** Applies no commands after the restore, because one might set the timer again. */
 function checkDeadlineRestored({ create, commands }: CheckContext): string | undefined {
-  // Restore halfway through the commands, and also right after the first command that sets a timer. Later
-  // commands are so far apart in simulated time that a short timer is rarely still pending.
+  // Restore at two points: right after the first command that sets a timer, and halfway through the commands.
+  // The simulated gaps between commands keep growing, so a short timer is rarely still pending at the halfway
+  // point.
   const probe = create();
   const firstDue = 1 + commands.findIndex((command) => {
     probe.apply(command);
