@@ -281,8 +281,9 @@ export class ResumableWatch {
       } catch (error) {
         if (!signal?.aborted) this.#handleError(error);
       }
-      // Use a short delay that does not grow, because this client's writes may be waiting for this read. That
-      // adds little load, since all of a client's requests share one search for the leader.
+      // Use a short delay that does not grow. The client holds back its writes until a new watch has started,
+      // so they may be waiting for this read. Quick retries add little load, since all of a client's requests
+      // share one search for the leader.
       await backOff(this.#calls.platform, 0, signal);
     }
   }

@@ -35,9 +35,9 @@ export function logConfiguration(log: Log, { config, advise }: NodeOptions, fact
   if (quota !== undefined) {
     log(quota.message, { level: "info", fields: { event: "storage_quota", quota_bytes: quota.bytes } });
   }
-  // Warn at startup that expected_uid prevents bootstrapping, because a new cluster gets a random uid. A node
-  // detects that mismatch, and exits, only when it sees the first commit. If the other nodes exit first, the
-  // last one never sees a commit, and this warning is its only explanation.
+  // Warn that a new cluster cannot start while expected_uid is set, since its random uid will not match. Each
+  // node exits with an error when it sees the first commit. But if the others exit first, the last node sees
+  // no commit and waits forever, and only this warning tells the operator why.
   if (config.expectedUid !== undefined && !hasClusterUid) {
     log(formatExpectedUidNotice(config), namedEvent("cluster_pinned"));
   }

@@ -195,8 +195,8 @@ export function appendMembers(
  */
 export function maybePromote(state: ServerState, leader: Leader, node: NodeId, progress: Progress): void {
   const member = findMember(state.configuration, node);
-  // Promote only a learner that has an entry from this term. Before that it may be unable to vote, and would
-  // only enlarge the quorum.
+  // Promote only a learner that has acknowledged an entry from this term. Until then it may still be
+  // rejoining, and a rejoining node cannot vote, so promoting it would only enlarge the quorum.
   if (member?.role !== "learner" || progress.matchIndex < leader.termStartIndex) return;
   const { matchIndex, catchUp: { upTo, startedMs } } = progress;
   const passMs = state.nowMs - startedMs;

@@ -335,8 +335,9 @@ export class WriteAheadLog {
 
   #onSynced(): void {
     this.#syncedBytes = this.#endBytes;
-    // Don't advance the durable position while the log ends in a batch that was recovered at startup. If an
-    // fsync failed before the restart, Linux marked that batch's pages as clean, and this fsync skipped them.
+    // Don't advance the durable position until the batch that was recovered at startup has been copied to a
+    // new segment. That batch may not be on disk: if writing it failed before the restart, Linux marked its
+    // pages as clean, and later fsyncs skip them.
     if (this.#lastBatch !== undefined) return;
     this.#durable = { segment: this.#requireSegment().sequence, offset: this.#endBytes, crc: this.#crc };
   }
