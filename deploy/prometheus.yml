@@ -2,9 +2,11 @@
 #
 #     prometheus --config.file deploy/prometheus.yml
 #
-# If authentication is on, create a token that can read every metric and no data, and set credentials_file:
+# If authentication is on, create a token that can read every metric and no data:
 #
-#     drafty token add prometheus --role monitor > /etc/prometheus/drafty.token
+#     (umask 077; drafty token add prometheus --role monitor > drafty.token)
+#
+# Then copy tokens.toml to every node and drafty.token to this host, and set credentials_file.
 scrape_configs:
   - job_name: drafty
     scrape_interval: 15s
