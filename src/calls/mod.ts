@@ -138,7 +138,7 @@ export {
   RetryLaterError,
 } from "./queue_calls.ts";
 export { type EventBatch, type QueryResult, type ReadAge, readAge } from "./read_results.ts";
-export { isTransient, toRejectedError } from "./rejections.ts";
+export { isTransient, REJECTION_MESSAGES, toRejectedError } from "./rejections.ts";
 export type { QueueClock } from "./session/write_queue.ts";
 export { type SessionWrite, type WriteSession, WriteWindow } from "./session/write_window.ts";
 export {

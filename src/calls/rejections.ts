@@ -6,6 +6,7 @@
 import {
   type AtomicResult,
   MAX_COMPARISONS_PER_KEY,
+  MAX_DATABASES,
   MAX_HISTORIES,
   MAX_LEASES,
   MAX_LEASES_PER_OWNER,
@@ -25,7 +26,7 @@ export const REJECTION_MESSAGES: Readonly<Record<AtomicResult["rejection"], stri
   noSuchLease: "the lease has expired or was revoked",
   keyTooLong: "the key is too long with the versionstamp appended",
   tooManyRanges: "a transaction can delete at most 10 ranges",
-  tooManyDatabases: "too many databases",
+  tooManyDatabases: `too many databases: the limit is ${MAX_DATABASES}; use an existing one, or drop one`,
   tooManyLeases:
     `too many leases: the limit is ${MAX_LEASES_PER_OWNER} per token and ${MAX_NON_ADMIN_LEASES} in total ` +
     `(${MAX_LEASES} for admins); reuse leases, or find their owners with drafty lease list`,

@@ -9,7 +9,7 @@ import {
   DEFAULT_QUEUE,
   type Mutation as StoreMutation,
 } from "../../../packraft/mod.ts";
-import { createEnqueue, RequestError, versionToCheck } from "../../calls/mod.ts";
+import { createEnqueue, REJECTION_MESSAGES, RequestError, versionToCheck } from "../../calls/mod.ts";
 import type { StoreCalls } from "../../calls/mod.ts";
 import type { ChargeBytes } from "../http/limits/body_reader.ts";
 import { badRequest, type HttpError } from "../../net/http/mod.ts";
@@ -146,7 +146,7 @@ function toMutationError({ rejection, mutation }: AtomicResult, { mutations }: A
     case "keyTooLong":
       return badRequest("Key too large for write (max 2048 bytes)");
     case "tooManyDatabases":
-      return badRequest("too many databases: the cluster's limit is reached");
+      return badRequest(REJECTION_MESSAGES.tooManyDatabases);
     default:
       return badRequest(`mutation ${mutation} was rejected (${rejection}); request not applied`);
   }

@@ -32,7 +32,7 @@ export function checkWatchable({ database, keys, ranges }: Watch): void {
   if (database !== QUEUE_DATABASE) return;
   if (ranges.length === 0 && keys.length > 0 && keys.every(QueueKeys.isWatchable)) return;
   throw new RangeError(
-    `in the database ${QUEUE_DATABASE}, only a queue's marker and wake keys can be watched; ` +
+    `the jobs in ${QUEUE_DATABASE} cannot be watched, only the keys that wake idle workers; ` +
       "to follow a queue, poll its stats",
   );
 }
