@@ -8,6 +8,7 @@
 import { Cron } from "croner";
 import { type Client, ClientClosedError } from "../client/public.ts";
 import type { Clock } from "./clock.ts";
+import { checkOptionNames } from "./options.ts";
 
 /** The options of `runCron()`. */
 export interface Schedule {
@@ -26,6 +27,7 @@ export interface Schedule {
 }
 
 export async function runSchedule(client: Client, schedule: Schedule, clock: Clock): Promise<void> {
+  checkOptionNames("runCron", schedule, ["name", "pattern", "timeZone", "graceMs", "signal", "onError"]);
   const { name, pattern, timeZone, graceMs = 60_000, signal, onError = console.error } = schedule;
   if (!name || !timeZone) throw new Error('a schedule needs a name and a timeZone, such as "UTC"');
   if (!(Number.isInteger(graceMs) && graceMs > 0 && graceMs <= 604_800_000)) {

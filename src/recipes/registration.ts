@@ -7,6 +7,7 @@
  */
 import { type Client, ClientClosedError, ClientError, type Lease } from "../client/public.ts";
 import type { Clock } from "./clock.ts";
+import { checkOptionNames } from "./options.ts";
 
 const CHECK_INTERVAL_MS = 1_000;
 
@@ -29,6 +30,7 @@ export async function keepRegistered(
   registration: Registration,
   clock: Pick<Clock, "sleep">,
 ): Promise<void> {
+  checkOptionNames("register", registration, ["key", "value", "signal", "ttlMs", "log"]);
   const { key, value, signal, ttlMs, log = console.error } = registration;
   let lease: Lease | undefined;
   // Leases that were lost but may still have the key attached. They are not revoked right away, because that

@@ -1,5 +1,6 @@
 /** The cron recipe in outages, on virtual time. `tests/end_to_end/packaging/recipes_test.ts` runs it on real nodes. */
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { runCron } from "../../../src/recipes/cron.ts";
 import { runSchedule } from "../../../src/recipes/cron_scheduler.ts";
 import { pause, QuotaExceededError } from "../../../src/client/mod.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
@@ -76,4 +77,15 @@ virtualTest("a schedule that starts in a full store reports it, and catches up",
   store.intercept = undefined;
   await store.pass(10_000);
   assertEquals(await stop(), [10, 20, 30]);
+});
+
+virtualTest("runCron rejects a misspelled option", async (_, host) => {
+  const schedule = {
+    name: "a",
+    pattern: "* * * * *",
+    timeZone: "UTC",
+    grace: 1,
+    signal: AbortSignal.abort(),
+  };
+  await assertRejects(() => runCron(host.client, schedule), Error, 'runCron(): unknown option "grace"');
 });

@@ -1,6 +1,6 @@
 /** The service discovery recipe, on virtual time. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { discover } from "../../../src/recipes/discovery.ts";
+import { discover, register } from "../../../src/recipes/discovery.ts";
 import { keepRegistered } from "../../../src/recipes/registration.ts";
 import { ForbiddenError, pause } from "../../../src/client/mod.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
@@ -187,4 +187,9 @@ virtualTest("without a signal, a registration lasts until its client is closed",
   await host.client.close();
   await store.pass(1_000);
   await running;
+});
+
+virtualTest("register rejects a misspelled option", async (_, host) => {
+  const registration = { key: "api/1", value: "up", ttl: 3_000, signal: AbortSignal.abort() };
+  await assertRejects(() => register(host.client, registration), Error, 'register(): unknown option "ttl"');
 });
