@@ -230,6 +230,18 @@ Deno.test("vanished watchers hold a quarter of the pool, and are evicted in turn
   assertEquals([events.length, healthy.isClosed, watchers[0]!.isClosed], [1, false, true]);
 });
 
+Deno.test("a dozen watchers with a backlog leave room for large events, and are not evicted", () => {
+  const port = new ClientPort({ pools: { responseBytes: 20_000_000 } });
+  const watchers = Array.from({ length: 12 }, () => port.connect());
+  for (const client of watchers) {
+    port.clients.subscribe(port.request(client)!, createWatch(() => new Uint8Array(60_000)));
+    port.advance();
+  }
+  port.advanceSeconds(10);
+  assertEquals(port.clients.capacity.responses.share().maxEventBytes, Infinity);
+  assertEquals(watchers.filter(({ isClosed }) => isClosed).length, 0);
+});
+
 Deno.test("clients that pipeline and never read are evicted once they throttle the others", () => {
   const port = new ClientPort({ pools: { responseBytes: 4_000_000 } });
   port.onRequest = (requester) => port.clients.completeRequest(requester, [result(1, 8_000)]);
