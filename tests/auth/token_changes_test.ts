@@ -48,7 +48,9 @@ slowTest(
               name: name + i,
               token: secret && secret + i,
               text: `[[tokens]]\nname = "${name}${i}"\nrole = "${role}"\n` +
-                (scopes === undefined || role === "admin" ? "" : `scopes = ${scopes}\n`) +
+                (scopes === undefined || role === "admin" || role === "monitor"
+                  ? ""
+                  : `scopes = ${scopes}\n`) +
                 (secret === "" ? "" : `sha256 = "${sha256(secret + i).toHex()}"\n`),
             }))
           );
