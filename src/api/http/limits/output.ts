@@ -193,7 +193,7 @@ export class Output implements ResponsePermit {
     if (this.request.isClosed) return Promise.reject(CANCELLED);
     if (this.#turn !== undefined) return this.#turn;
     this.release(); // otherwise this request could wait for memory that it holds itself
-    if (expectedBytes !== undefined) return this.reserve(this.#expectedBytes = expectedBytes);
+    if (expectedBytes !== undefined) return this.reserve(expectedBytes);
     this.#getAccount();
     return this.#turn = this.#queue.enqueue(this);
   }
