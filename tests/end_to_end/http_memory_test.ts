@@ -118,10 +118,10 @@ testOnProcesses(
         for (let count = 0; count < connections; count++) {
           await clients.connect(Array(190).fill(watchRequest(["k0"])));
         }
-        await eventually("the frames to fill their half of the pool", WAIT_TIMEOUT_MS, async () => {
+        await eventually("the frames to fill their quarter of the pool", WAIT_TIMEOUT_MS, async () => {
           const usedBytes = await readPoolGauge(node, "used_bytes", "responses");
-          assertLessOrEqual(usedBytes, limitBytes / 2 + 64 * 1024);
-          return usedBytes > limitBytes / 2 - 10 * VALUE_BYTES;
+          assertLessOrEqual(usedBytes, limitBytes / 4 + 64 * 1024);
+          return usedBytes > limitBytes / 4 - 10 * VALUE_BYTES;
         });
         const watches = KEYS.slice(0, 10).map((key) => kv.watch([[key]]).getReader());
         const values = await Promise.all(

@@ -84,17 +84,18 @@ slowTest("a node that loses a snapshot ahead of its log stays intact and catches
   world.advance(1_000);
   const [own] = listFiles(world, 1, "snapshot");
   host.start();
-  // Fill the disk as soon as the leader's snapshot is received.
+  // Fill the disk as soon as the leader's snapshot is published.
   const { beforeOperation } = host.disk;
   host.disk.beforeOperation = (operation, path) => {
-    if (operation === "rename" && path.includes(".received")) host.diskFaults.fill(true);
+    if (operation === "rename" && path.includes(".verified")) host.diskFaults.fill(true);
     beforeOperation?.(operation, path);
   };
   assert(world.advanceUntil(() => host.disk.capacityBytes === 0, 20_000));
   assert(listFiles(world, 1, "snapshot").some((name) => name !== own));
   assertEquals(world.diskIntegrity.intact, [1, 2, 3]);
   world.apply({ kind: "fileLoss", node: 1, files: "snapshot" });
-  assertEquals([world.faultCounts, listFiles(world, 1, "snapshot")], [{ fileLoss: 1 }, []]);
+  assertEquals(world.faultCounts, { crashPublishingSnapshot: 1, fileLoss: 1 });
+  assertEquals(listFiles(world, 1, "snapshot"), []);
   host.heal();
   assertEquals(host.view()?.role, "follower");
   assert(world.advanceUntil(() => world.diskIntegrity.intact.length === 3, 30_000), "the node catches up");

@@ -1,4 +1,4 @@
-/** A file of its own, because the worker must be the first to load packraft, as it is in a browser. */
+/** Needs its own process, because the worker must be the first to load packraft, as it is in a browser. */
 import { assertEquals } from "@std/assert";
 
 Deno.test("the playground's worker never tries to generate code", async () => {
@@ -11,8 +11,8 @@ Deno.test("the playground's worker never tries to generate code", async () => {
     },
   });
   try {
-    await import("../../../sim/playground/worker.ts");
-    const { record } = await import("../../../sim/playground/record.ts");
+    await import("../../sim/playground/worker.ts");
+    const { record } = await import("../../sim/playground/record.ts");
     await record("", 1_000);
   } finally {
     globalThis.Function = original;
