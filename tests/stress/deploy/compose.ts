@@ -44,7 +44,7 @@ export async function followComposeGuide(lab: Lab, workstation: Host): Promise<n
     );
 
     await workstation.run("sed -i 's/image: .*/image: drafty:next/' compose.yaml");
-    await workstation.run(readGuide("Upgrade under Compose")[0]);
+    for (const step of readGuide("Upgrade under Compose", 3)) await workstation.run(step);
     await cluster.assertUpgraded();
   });
 

@@ -71,7 +71,7 @@ export async function followSystemdGuide(lab: Lab, workstation: Host): Promise<n
     await copy("admin/admin.token", first);
     await first.run(readGuide("Schedule backups")[0]);
 
-    const [backUp, upgrade] = readGuide("Upgrade under systemd", 2);
+    const [backUp, upgrade, writeSnapshot] = readGuide("Upgrade under systemd", 3);
     await workstation.run(backUp);
     for (const [id, host] of hosts) {
       await host.runAsRoot("echo '# rotated' >> /etc/drafty/tokens.toml");
@@ -79,6 +79,11 @@ export async function followSystemdGuide(lab: Lab, workstation: Host): Promise<n
       await host.run(forNode(id, upgrade!));
       await host.runAsRoot("grep rotated /etc/drafty/tokens.toml");
       await waitUntilHealthy();
+      if (host === first) {
+        await workstation.run(writeSnapshot!);
+        await host.run("sudo systemctl restart drafty");
+        await waitUntilHealthy();
+      }
     }
     await cluster.assertUpgraded();
   });
