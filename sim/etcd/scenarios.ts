@@ -52,6 +52,7 @@ export const SERVICE_SCENARIOS: readonly Scenario[] = [
       measure: ({ kv }) => kv.key.length,
       wake() {},
       tryCharge: (deltaBytes) => deltaBytes <= 0 || ++chargeCount !== 2,
+      shouldFlush: () => false,
     });
     hooks.watchSession?.(session);
     const received: string[] = [];

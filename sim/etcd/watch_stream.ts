@@ -65,6 +65,7 @@ export class WatchStream {
       measure: () => EVENT_BYTES,
       wake,
       tryCharge: (deltaBytes) => deltaBytes <= 0 || !random.chance(this.shortageRatio),
+      shouldFlush: () => random.chance(this.shortageRatio),
     });
     service.hooks.watchSession?.(this.#session);
   }

@@ -41,9 +41,9 @@ export class CorruptedStates {
     this.#current.delete(node);
   }
 
-  /** The hash that `node` computes at `index`. Each node is corrupted differently. */
-  alterDigest(node: NodeId, index: number, hash: number): number {
-    return this.#isCorruptedAt(node, index) ? (hash ^ node) >>> 0 : hash;
+  /** The digest that `node` computes at `index`. Each node is corrupted differently. */
+  alterDigest(node: NodeId, index: number, digest: number): number {
+    return this.#isCorruptedAt(node, index) ? (digest ^ node) >>> 0 : digest;
   }
 
   /**

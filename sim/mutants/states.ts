@@ -36,7 +36,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     name: "old-divergence-notice-trusted",
     summary: "a follower stops on a divergence notice that refers to an earlier state",
     origin: "a node that was restarted immediately",
-    rules: { matchesDivergedDigest: (ownHash) => ownHash !== undefined },
+    rules: { matchesDivergedDigest: (ownDigest) => ownDigest !== undefined },
     scenario: "late-divergence-notice",
   },
   {

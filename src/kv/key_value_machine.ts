@@ -287,8 +287,7 @@ export class KeyValueMachine implements StateMachine {
 
   apply(command: Uint8Array, context: CommandContext): Uint8Array {
     this.#state.advance(context);
-    const { usedBytes, histories: { excessBytes } } = this.#state;
-    const { databases } = this.#state;
+    const { usedBytes, databases, histories: { excessBytes } } = this.#state;
     const oldContentBytes = databases.contentBytes;
     let work = this.#applyCommand(command, context);
     // Let the batch pause after a command that removed a lot of data. Even a tiny put or delete can be slow,

@@ -120,8 +120,8 @@ const EXTENSION_RULES = {
   isBackedByMajority: (agreeing: number, quorum: number): boolean => agreeing >= quorum,
 
   /** A follower stops only if it still has the diverged state, not if it has rebuilt it since. */
-  matchesDivergedDigest: (ownHash: number | undefined, wrongDigest: number): boolean =>
-    ownHash === wrongDigest,
+  matchesDivergedDigest: (ownDigest: number | undefined, wrongDigest: number): boolean =>
+    ownDigest === wrongDigest,
 
   /**
    * Enable only what all members support, because an unsupported entry stops a node (`feature_levels.ts`).

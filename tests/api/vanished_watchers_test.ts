@@ -1,10 +1,10 @@
 /** What healthy clients get while vanished watchers hold all the memory that events may use. */
 import { assertEquals } from "@std/assert";
 import { connect } from "../../src/client/mod.ts";
-import { Account } from "../../src/runtime/mod.ts";
 import { readChanges } from "../support/api/api_cluster.ts";
 import { EtcdClient } from "../support/api/etcd_client.ts";
 import { HttpCluster } from "../support/api/http_node.ts";
+import { holdEventMemory } from "../support/listeners.ts";
 import { testOnLoopback } from "../support/loopback.ts";
 import { eventually, WAIT_TIMEOUT_MS } from "../support/waiting.ts";
 
@@ -21,8 +21,7 @@ testOnLoopback("on every API, only large events wait for the memory of vanished 
   for (let count = 0; count < 5; count++) await db.put("small", "x".repeat(4_096));
   for (let count = 0; count < 5; count++) await db.put("mixed", "x".repeat(count < 4 ? 2_000 : 60_000));
 
-  const vanished = Account.open(share, share.limit * 0.6);
-  vanished.eventBytes = vanished.bytes;
+  const vanished = holdEventMemory(share);
   const watchOnEveryApi = (key: string, count: number) => [
     (async () => {
       let seenCount = 0;

@@ -11,7 +11,7 @@ function transferTargets(reachable: readonly number[], ms: number, caughtUp?: nu
   fixture.replica.flush();
   const targets: number[] = [];
   for (let passedMs = 0; passedMs < ms; passedMs += 10) {
-    const { lastApplied: digestIndex, digest: digest } = fixture.replica.store;
+    const { lastApplied: digestIndex, digest } = fixture.replica.store;
     for (const from of reachable) {
       const hash = from === caughtUp ? { digestIndex, digest } : {};
       fixture.receive(from, acknowledgement(1, 2, { readRound: 1, ...hash }));

@@ -127,6 +127,7 @@ Deno.test("an event is encoded once for 100 watches, and their progress request 
     measure: () => 1,
     wake() {},
     tryCharge: () => true,
+    shouldFlush: () => false,
   });
   const takeAll = async (_request: Promise<void>) => {
     await setImmediate();

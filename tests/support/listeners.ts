@@ -14,6 +14,7 @@ import {
 import { AccessPolicy } from "../../src/auth/mod.ts";
 import type { ListenerContext } from "../../src/net/mod.ts";
 import {
+  Account,
   type ByteStream,
   Capacity,
   computeMemoryPools,
@@ -24,6 +25,7 @@ import {
   type Port,
   resolveLimits,
   Scheduler,
+  type Share,
   type StreamHandler,
   type Timers,
 } from "../../src/runtime/mod.ts";
@@ -189,4 +191,11 @@ export class ClientPort extends ManualPort {
     this.clients.completeRequest(requester!, responses);
     this.settle();
   }
+}
+
+/** Holds as much as vanished watchers do, so that large events wait until the account is closed. */
+export function holdEventMemory(share: Share): Account {
+  const account = Account.open(share, Math.floor(share.limit * 0.6));
+  account.eventBytes = account.bytes;
+  return account;
 }

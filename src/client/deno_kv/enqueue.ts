@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { DEFAULT_DATABASE, DEFAULT_QUEUE, DENO_QUEUE_LIMITS, type Mutation } from "../../../packraft/mod.ts";
+import { DEFAULT_QUEUE, DENO_QUEUE_LIMITS, type Mutation } from "../../../packraft/mod.ts";
 import { createEnqueue, RequestError } from "../../calls/mod.ts";
 import { encodeKey, encodeValue } from "./entries.ts";
 import { validateKvOptions } from "./options.ts";
@@ -14,7 +14,11 @@ const MAX_INTERVALS = 5;
 /**
  * Returns a function that builds the mutation, because Deno reports invalid keys and sizes only on commit.
  */
-export function prepareEnqueue(message: unknown, options?: KvEnqueueOptions): () => Mutation {
+export function prepareEnqueue(
+  database: string,
+  message: unknown,
+  options?: KvEnqueueOptions,
+): () => Mutation {
   validateKvOptions("enqueue()", options, ["delay", "keysIfUndelivered", "backoffSchedule"]);
   const { delay = 0, backoffSchedule, keysIfUndelivered } = options ?? {};
   if (delay < 0) throw new TypeError(`Delay must be >= 0: received ${delay}`);
@@ -37,9 +41,7 @@ export function prepareEnqueue(message: unknown, options?: KvEnqueueOptions): ()
       throw new TypeError(`enqueue payload too large (max ${DENO_QUEUE_LIMITS.payloadBytes} bytes)`);
     }
     try {
-      // Pass DEFAULT_DATABASE even if the `Kv` uses another database. `createEnqueue()` builds the same
-      // mutation for every database that has tuple keys.
-      return createEnqueue(DEFAULT_DATABASE, DEFAULT_QUEUE, payload, {
+      return createEnqueue(database, DEFAULT_QUEUE, payload, {
         delayMs: truncate(delay ?? 0),
         backoffScheduleMs: backoffSchedule?.map(truncate),
         keysIfUndelivered: keysIfUndelivered?.map((key) => encodeKey(key)),

@@ -143,7 +143,7 @@ export class Kv implements Disposable {
   }
 
   #atomic(operation: string): AtomicOperation {
-    return new AtomicOperation((atomic) => {
+    return new AtomicOperation(this.#database, (atomic) => {
       this.#checkOpen();
       return runAs(operation, () => this.#calls.write({ database: this.#database, ...atomic }));
     });

@@ -46,7 +46,7 @@ export interface WatchSink<Event extends { readonly length: number }> extends Ev
    */
   tryCharge(eventBytes: number, watchBytes?: number): boolean;
   /** Whether memory is so low that a response should end with its current revision. */
-  shouldFlush?(): boolean;
+  shouldFlush(): boolean;
 }
 
 interface CreateRequest extends WatchRequest {
@@ -218,7 +218,7 @@ class EtcdWatch<Event extends { readonly length: number }> extends Watch<WatchMe
       }
       const batch = this.#batch ??= new EventBatch(session.store, session.sink, cursor.source, this.#request);
       const isFull = batch.sizeBytes >= RESPONSE_BYTES ||
-        (batch.sizeBytes > 0 && session.sink.shouldFlush?.());
+        (batch.sizeBytes > 0 && session.sink.shouldFlush());
       if (change.revision > batch.lastRevision && isFull) {
         return this.#finishBatch("ready", batch.lastRevision, isProgressDue);
       }

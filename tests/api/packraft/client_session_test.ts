@@ -1,14 +1,14 @@
 /** Backpressure and slow readers on the client port. */
 import { assertEquals, assertLess, assertLessOrEqual } from "@std/assert";
 import { Counter } from "../../../examples/counter/counter.ts";
-import type { ClientResponse } from "../../../packraft/mod.ts";
+import { type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
 import { KeyValueMachine } from "../../../src/kv/mod.ts";
 import { respondToQuery } from "../../../src/replica/requests/query_responses.ts";
 import { WatchStream } from "../../../src/replica/requests/watch_stream.ts";
 import { ReplicatedState } from "../../../src/state_machine/mod.ts";
 import { atomic, encodeStoreQuery, mutation } from "../../support/kv/store_commands.ts";
-import { ClientPort, createResponse, encodeRequests } from "../../support/listeners.ts";
+import { ClientPort, createResponse, encodeRequests, holdEventMemory } from "../../support/listeners.ts";
 import type { ManualStream } from "../../support/manual_stream.ts";
 
 const PAGE_COUNT = 100;
@@ -29,6 +29,18 @@ function takeIndexes(stream: ManualStream): unknown[] {
 function createWatch(next: () => Uint8Array | undefined): WatchStream {
   const machine = Object.assign(new Counter(), { subscribe: () => ({ next, close() {} }) });
   return new WatchStream(new ReplicatedState(machine), new Uint8Array());
+}
+
+/** A watch on the key-value store, with one event pending. */
+function createStoreWatch(valueBytes: number): WatchStream {
+  const machine = new KeyValueMachine();
+  const state = new ReplicatedState(machine);
+  const put = atomic([mutation("set", "k", "x".repeat(valueBytes))]);
+  machine.apply(put, { index: 2, digest: 0, timeMs: 0, elapsedMs: 0 });
+  return new WatchStream(
+    state,
+    encodeStoreQuery("watch", { database: "", keys: [], ranges: [], afterVersion: 1 }),
+  );
 }
 
 Deno.test("a half-closed client gets every frame of its eager and streamed responses, and is then closed", () => {
@@ -211,13 +223,8 @@ Deno.test("events overtake the pages that wait for their half of the pool", () =
 
 Deno.test("vanished watchers hold a quarter of the pool, and are evicted in turn until a large event is sent", () => {
   const port = new ClientPort({ pools: { responseBytes: 2_000_000 } });
-  const machine = new KeyValueMachine();
-  const state = new ReplicatedState(machine);
-  const query = encodeStoreQuery("watch", { database: "", keys: [], ranges: [], afterVersion: 1 });
-  const put = atomic([mutation("set", "k", "x".repeat(60_000))]);
-  machine.apply(put, { index: 2, digest: 0, timeMs: 0, elapsedMs: 0 });
   const watchers = Array.from({ length: 21 }, () => port.connect());
-  for (const client of watchers) port.clients.subscribe(port.request(client)!, new WatchStream(state, query));
+  for (const client of watchers) port.clients.subscribe(port.request(client)!, createStoreWatch(60_000));
   const healthy = watchers.pop()!;
   for (let second = 0; second < 30; second++) {
     port.drain(healthy);
@@ -230,7 +237,45 @@ Deno.test("vanished watchers hold a quarter of the pool, and are evicted in turn
   assertEquals([events.length, healthy.isClosed, watchers[0]!.isClosed], [1, false, true]);
 });
 
-Deno.test("a dozen watchers with a backlog leave room for large events, and are not evicted", () => {
+Deno.test("a watcher that leaves while its large event waits holds no memory afterwards", () => {
+  for (const ending of ["disconnects", "disconnects once it has memory", "unsubscribes"]) {
+    const port = new ClientPort();
+    const share = port.clients.capacity.responses.share();
+    const vanished = holdEventMemory(share);
+    const client = port.connect();
+    const requester = port.request(client)!;
+    const watch = createStoreWatch(60_000);
+    port.clients.subscribe(requester, watch);
+    port.drain(client);
+    assertEquals(share.events.hasWaiters, true);
+
+    if (ending === "disconnects once it has memory") vanished.close();
+    if (ending === "unsubscribes") {
+      const message = { type: "UnsubscribeRequest", subscription: "t" } as const;
+      port.send(client, encodePacket({ family: "request", envelope: { transactionId: "u" }, message }));
+      port.drain(client);
+      client.takePackets();
+    } else client.reset();
+    vanished.close();
+    port.drain(client);
+    assertEquals([watch.isClosed, share.used], [true, 0], ending);
+    if (ending === "unsubscribes") assertEquals(client.takePackets(), []);
+  }
+});
+
+Deno.test("when memory is low, a small event is not written into a pooled buffer that has grown", () => {
+  const port = new ClientPort();
+  const share = port.clients.capacity.responses.share();
+  const reader = port.connect();
+  port.respond(port.request(reader), [result(1, 500_000)]);
+  port.drain(reader);
+  const vanished = holdEventMemory(share);
+  port.clients.subscribe(port.request(port.connect())!, createStoreWatch(10));
+  port.advance();
+  assertLess(share.used - vanished.bytes, 20_000);
+});
+
+Deno.test("a dozen watchers with a backlog do not block large events, and are not evicted", () => {
   const port = new ClientPort({ pools: { responseBytes: 20_000_000 } });
   const watchers = Array.from({ length: 12 }, () => port.connect());
   for (const client of watchers) {

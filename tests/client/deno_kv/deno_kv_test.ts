@@ -129,6 +129,18 @@ kvTest(
   },
 );
 
+kvTest(
+  "a message reaches the database's default queue, whether its keys are tuples or plain",
+  async (_, cluster) => {
+    await using client = await connect(cluster.addresses);
+    for (const database of ["orders", "etcd"]) {
+      using kv = await openKv(cluster.addresses, { database });
+      await kv.enqueue("job");
+      assertEquals((await client.database(database).queue("default").stats()).ready, 1, database);
+    }
+  },
+);
+
 kvTest("expireIn becomes a wall-clock deadline at commit, as in Deno.openKv", async (kv, cluster) => {
   const expireIn = 3_600_000;
   const operation = kv.atomic().set(["a"], 1, { expireIn }).set(["b"], 1, {

@@ -81,6 +81,7 @@ for (const [when, expected] of [["before", undefined], ["after", bytes("old")]] 
       encode: () => "x",
       measure: () => 1,
       tryCharge: () => false,
+      shouldFlush: () => false,
     };
     const batch = new EventBatch(store.calls, sink, cursor.source, { noPut: true });
     const addNext = () => {

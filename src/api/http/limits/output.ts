@@ -146,7 +146,7 @@ export class Output implements ResponsePermit {
   #account: Account | undefined;
   /** Set while it is waiting or building. */
   #turn: Promise<void> | undefined;
-  /** What `reserve` has charged. */
+  /** What is charged for a large response or event. */
   #largeBytes = 0;
   #expectedBytes = 0;
   /** The size of the unsent small events, which are charged in whole blocks. */
@@ -193,7 +193,7 @@ export class Output implements ResponsePermit {
     if (this.request.isClosed) return Promise.reject(CANCELLED);
     if (this.#turn !== undefined) return this.#turn;
     this.release(); // otherwise this request could wait for memory that it holds itself
-    if (expectedBytes !== undefined) return this.reserve(expectedBytes);
+    if (expectedBytes !== undefined) return this.#reserve(expectedBytes);
     this.#getAccount();
     return this.#turn = this.#queue.enqueue(this);
   }
@@ -206,7 +206,7 @@ export class Output implements ResponsePermit {
     try {
       const result = await build();
       const sizeBytes = measure(result);
-      if (sizeBytes > SMALL_RESPONSE_BYTES) await this.reserve(sizeBytes);
+      if (sizeBytes > SMALL_RESPONSE_BYTES) await this.#reserve(sizeBytes);
       return result;
     } finally {
       this.#endTurn();
@@ -214,7 +214,7 @@ export class Output implements ResponsePermit {
   }
 
   /** Charges something large, in its turn, until `release`. A second call only corrects the size. */
-  async reserve(sizeBytes: number): Promise<void> {
+  async #reserve(sizeBytes: number): Promise<void> {
     try {
       if (this.#largeBytes === 0) await this.acquire();
       if (this.request.isClosed) throw CANCELLED;

@@ -1,11 +1,16 @@
 /** The memory of large responses and events: queueing, admission and eviction. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { setImmediate } from "node:timers/promises";
 import { Outputs } from "../../../../src/api/http/limits/output.ts";
+import { WatchRequestSchema, WatchResponseSchema } from "../../../../src/api/etcd/etcd_pb.ts";
+import { toGrpcError } from "../../../../src/api/etcd/errors.ts";
+import { GRPC } from "../../../../src/api/etcd/grpc.ts";
+import { Deferred } from "../../../../src/api/etcd/protocol.ts";
+import { MessageStream } from "../../../../src/api/etcd/stream.ts";
 import { HttpError } from "../../../../src/net/http/mod.ts";
-import type { ShareHolder } from "../../../../src/runtime/mod.ts";
+import { Account, type ShareHolder } from "../../../../src/runtime/mod.ts";
 import { createConnection, TestRequest } from "../../../support/api/test_request.ts";
-import { createCapacity } from "../../../support/listeners.ts";
+import { createCapacity, holdEventMemory } from "../../../support/listeners.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 
 const POOL_BYTES = 8_000_000;
@@ -194,4 +199,51 @@ Deno.test("a waiting response starts although another token has shrunk its share
   fixture.pool.share(NORMAL).adjust(-1_500_000);
   await setImmediate();
   assertEquals(read.status, 200);
+});
+
+Deno.test("a watcher that leaves while its large event waits gives up its place", async () => {
+  const { pool, outputs } = new Fixture();
+  holdEventMemory(pool.share());
+  const request = new TestRequest();
+  const waiting = outputs.open(request).acquireEvents(LARGE_BYTES);
+  request.close();
+  assertEquals(pool.share().events.hasWaiters, false);
+  await assertRejects(() => waiting, HttpError, "cancelled");
+});
+
+Deno.test("an etcd stream releases the small events that it has sent before it waits for a large one", async () => {
+  class LargeEvents extends Deferred {
+    length = LARGE_BYTES;
+    bufferBytes = LARGE_BYTES;
+    heldBytes = 0;
+    next = () => Promise.resolve(new Uint8Array(LARGE_BYTES));
+    close() {}
+  }
+  const { pool, outputs } = new Fixture();
+  const share = pool.share();
+  const request = new TestRequest();
+  const stream = new MessageStream({
+    request,
+    protocol: GRPC,
+    input: WatchRequestSchema,
+    output: WatchResponseSchema,
+    account: new Account(share),
+    unsent: outputs.open(request),
+    schedule: (take) => Promise.try(take),
+    report: toGrpcError,
+  });
+  const chargedBytes = 3_000;
+  stream.tryCharge(chargedBytes);
+  stream.take = () => ({ responses: [{}, { events: [new LargeEvents()] }], chargedBytes, isStreamed: true });
+  stream.wake();
+  const { body } = await stream.respond();
+  const chunks = (body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]();
+  await chunks.next();
+
+  const vanished = holdEventMemory(share);
+  const large = chunks.next();
+  await setImmediate();
+  assertEquals([share.events.hasWaiters, share.used], [true, vanished.bytes]);
+  vanished.close();
+  assertEquals((await large).value.length, LARGE_BYTES);
 });
