@@ -16,7 +16,10 @@ export class ResponseBuffers {
   readonly #free: ByteWriter[] = [];
   #freeBytes = 0;
 
-  /** @param isMemoryLow avoids a buffer that has grown, all of which a stalled reader would hold */
+  /**
+   * @param isMemoryLow whether to pass over a pooled buffer that has grown. A client that stops reading would
+   * hold all of that buffer, however little is written to it.
+   */
   acquire(isMemoryLow = false): ByteWriter {
     const writer = this.#free.at(-1);
     if (writer === undefined || (isMemoryLow && writer.capacity > INITIAL_BYTES)) {

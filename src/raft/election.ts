@@ -152,7 +152,7 @@ export function handlePreVoteResponse(state: ServerState, from: NodeId, response
   if (role.name === "preCandidate" && response.requestTerm === currentTerm + 1) {
     countVote(state, role, from, response);
   } else if (role.name === "follower" && role.leader === 0 && response.requestTerm === currentTerm) {
-    // This answers a pre-vote that was sent only to ask whether this server is still a member.
+    // This is the response to a pre-vote that was sent only to ask whether this server is still a member.
     maybeAcceptRemoval(state, from, response);
   }
 }

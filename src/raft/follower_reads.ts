@@ -37,7 +37,7 @@ export function maybeRequestReadIndex(state: ServerState, follower: Follower): v
     state.nowMs - reads.requestedMs >= state.options.electionTimeoutMs.min;
   if (leader === 0 || (!isRetryDue && state.nowMs < nextRequestMs(follower))) return;
   // Waiting reads get a new request with a new nonce (`round`). They cannot join an earlier request, because
-  // the leader may have answered that one before these reads arrived.
+  // the leader may have responded to that one before these reads arrived.
   if (reads.waiting.length > 0) {
     reads.inFlight.push({
       round: 1 + Math.floor(state.options.random() * (2 ** 48 - 1)),

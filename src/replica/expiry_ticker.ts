@@ -39,8 +39,8 @@ export class ExpiryTicker {
   }
 
   /**
-   * A timestamp that is logged but not yet applied is in neither term, so the last estimate stands until
-   * then.
+   * Elapsed time is the applied time plus the time that has not been logged. A timestamp that is logged but
+   * not yet applied is in neither part, so the estimate may not fall while any entry is unapplied.
    */
   #updateEstimate(): number {
     const { time, lastApplied } = this.#store;

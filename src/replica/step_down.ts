@@ -63,8 +63,8 @@ export function describeSlowDisk(
 }
 
 /**
- * Whether this node is the leader and is replaying its log, but a voter is not. That voter will never hand it
- * back.
+ * Whether this node is the leader and is replaying its log, while another voter is up to date. Such a voter
+ * has nothing to replay, so it will not transfer the leadership back.
  */
 export function isReplayDelayingClients(raft: RaftServer): boolean {
   if (!raft.isLeader || !raft.isReplaying) return false;

@@ -1,7 +1,7 @@
 /**
  * Sends keepalives to waiting clients, so that they can distinguish a slow node from a dead one without
  * resending their requests. A client's ping could not do that: it would queue behind the uploads and the
- * backpressure in question.
+ * backpressure that are keeping the client waiting.
  *
  * @module
  */

@@ -12,7 +12,7 @@
  * servers once responded in 0.2 ms, and under load now take 1, 10 and 15 ms. None is skipped, since any of
  * them could be the quickest. One that has never responded in less than 40 ms is skipped.
  *
- * A node can also answer pings quickly and still serve reads badly, because it lags or has no leader.
+ * A node can also respond to pings quickly and still serve reads badly, because it lags or has no leader.
  * Preferring it would then make every read slow. So reads go to the farther servers for a while if the nearer
  * ones keep failing them.
  *

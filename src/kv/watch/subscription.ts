@@ -69,7 +69,7 @@ export class WatchSubscription implements Subscription {
     this.cursor.close();
   }
 
-  /** The previous value does not add to the size, because it has a message of its own. */
+  /** The size of the change's largest message. Its value and its previous value are sent in separate ones. */
   #measure(change: LoggedChange): number {
     const { kv, prevKv } = this.cursor.source.readEvent(change);
     return kv.key.length + Math.max(kv.value.length, prevKv?.value.length ?? 0);

@@ -21,7 +21,7 @@ export class Digests {
     return this.#after;
   }
 
-  /** Hashes after this index are not about to be evicted. */
+  /** Digests after this index are not about to be evicted. */
   get stableAfter(): number {
     return Math.max(this.#after, this.#upTo - STABLE_DIGEST_COUNT);
   }

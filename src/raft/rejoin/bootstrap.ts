@@ -41,7 +41,7 @@ export function maybeAbortForcedBootstrap(
   if (state.log.lastIndex > 0) return void (state.suspicion = undefined);
   // A sender has a cluster uid only after it has seen a commit, so a uid proves that the cluster already
   // existed. `showsPriorState` alone could miss that: it looks for entries from before this server's first
-  // vote, and that vote may have answered a delayed request from a very old term.
+  // vote, and that vote may have been for a delayed request from a very old term.
   if (
     state.rules.mayBootstrap(true, clusterUid !== "" || showsPriorState(message, suspicion.firstVoteTerm))
   ) {

@@ -61,7 +61,7 @@ export function recordWorkingLeader({ clocks, commitIndex, log, electionTimeout 
 /** Returns timestamp headers for the next entry, or none if less than 1 ms has passed since the last. */
 export function takeTimestamp(state: ServerState): { readonly headers?: Uint8Array } {
   const { clocks, options: { encodeTimestamp } } = state;
-  // Add a timestamp if either elapsed time or wall time has advanced. Elapsed time stands still during a
+  // Add a timestamp if either elapsed time or wall time has advanced. Elapsed time pauses during a
   // process stall or an overdue commit, but wall time does not. Without its own timestamp, this entry would
   // get an earlier entry's wall time, and a deadline computed from that would come too soon.
   const sinceMs = Math.max(clocks.runningMs - clocks.stampedMs, clocks.uptimeMs - clocks.wallStampedMs);

@@ -62,7 +62,7 @@ export class ReadRequests<Requester> {
     // they are redirected to the leader anyway.
     if (request.mode !== "leader" && serving.cannotServe) return respond(requester, [behindBecauseOfDisk()]);
     if (request.mode === "stale" && !store.slicer.isPaused) {
-      // This get is answered immediately, so its key needs no copy. `#copy` packs keys into shared chunks of
+      // This get is served immediately, so its key needs no copy. `#copy` packs keys into shared chunks of
       // memory. Short-lived keys there would spread the keys of queued gets over many chunks, none of which
       // could then be freed.
       return this.#serveStale(requester, request.type === "GetRequest" ? request : this.#copy(request));

@@ -49,7 +49,7 @@ export class Requests<Requester> {
     request: Exclude<ClientRequest, { type: "StatusRequest" | "SnapshotRequest" }>,
   ): void {
     switch (request.type) {
-      case "ForwardRequest": // addressed to this node itself, so it is answered like a ping
+      case "ForwardRequest": // addressed to this node itself, so it is handled like a ping
       case "PingRequest": {
         const { id, role, leader } = this.#state.raft.view();
         return this.#state.respond(requester, [{ type: "PingResponse", node: id, role, leader }]);

@@ -90,7 +90,7 @@ export class Semaphore {
     return weight <= this.available;
   }
 
-  /** Call this if something other than a release may have made room. */
+  /** Call this if a waiter may fit now for another reason than a release, such as a higher limit. */
   wakeWaiters(): void {
     while (this.hasWaiters) {
       const queue = this.#urgentWaiters.size > 0 ? this.#urgentWaiters : this.#waiters;

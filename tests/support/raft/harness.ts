@@ -42,7 +42,7 @@ export interface TestOptions extends Partial<Omit<RaftOptions, "id">> {
   readonly nowMs?: number;
   /** The initial disk state. Persisting a hard state resets it to "intact". */
   readonly diskState?: DiskState;
-  /** The digest after applying the entry at `index`. If omitted, no hashes are reported. */
+  /** The digest after applying the entry at `index`. If omitted, no digests are reported. */
   readonly hashAfter?: (index: number) => number;
 }
 

@@ -11,7 +11,7 @@
  * holding almost nothing, and each page that a client finishes reading lets the next be built.
  *
  * ```text
- *  acquire()            its turn             reserve(size)            release(), or the request closes
+ *  acquire()            its turn             #reserve(size)           release(), or the request closes
  * ───────────▶ waiting ──────────▶ building ───────────────▶ charged ─────────────────────────────────▶
  *                 │                (one per token)              │
  *                 ▼                                             ▼
@@ -46,7 +46,10 @@ const MAX_RESPONSE_FRACTION = 1 / 4;
 const FREE_EVENT_BYTES = 1024;
 /** Events are charged in these units, so that most do not touch the pool. */
 const BLOCK_BYTES = 4 * 1024;
-/** With more than this unsent, a stream may have no room left for another event of 4 KiB. */
+/**
+ * While large events wait, a stream sends what it has once it has more than this. With a further event of 4
+ * KiB, it could exceed `SMALL_EVENT_BYTES` and have to wait too.
+ */
 const FLUSH_EVENT_BYTES = 512;
 const CANCELLED = new HttpError("notDone", "the request was cancelled");
 
