@@ -178,6 +178,10 @@ export class SimDisk implements FileSystem {
     directory.changes.push(change);
   }
 
+  syncFile(path: string): void {
+    this.#sync(path, this.#file("sync", path), () => this.#before("sync", path));
+  }
+
   syncDirectory(path: string): void {
     this.#before("syncDirectory", path);
     const directory = this.#directory("syncDirectory", path);

@@ -28,6 +28,7 @@ import {
   recoverLog,
   runSync,
   scanDirectory,
+  syncDataFiles,
 } from "../storage/mod.ts";
 
 /** More entries than a node can plausibly lag behind its cluster. */
@@ -135,6 +136,8 @@ export function writeNewCluster(
  * at `path`; {@linkcode finishReplacing} recovers from that.
  */
 export function replaceDirectory(fileSystem: FileSystem, path: string, backupPath: string): void {
+  // The old directory may be a fresh copy, and is about to become the only backup.
+  syncDataFiles(fileSystem, path, scanDirectory(fileSystem, path));
   fileSystem.rename(stagingPath(path), completedPath(path));
   fileSystem.syncDirectory(parentOf(path));
   try {

@@ -11,6 +11,7 @@ import { lastIndexAfter, type LogPosition, type Recovered } from "../raft/mod.ts
 import { NO_POSITION, type RecoveredLog, recoverLog } from "./wal/recovery.ts";
 import {
   checkOwner,
+  CHECKPOINT_FILE_NAME,
   type DirectoryScan,
   findCommittedUid,
   scanDirectory,
@@ -20,7 +21,7 @@ import { type DiskGuard } from "./disk_guard.ts";
 import type { RestorableState, SnapshotInfo } from "./durable_storage.ts";
 import { type Damage, DataDirectoryError } from "./errors.ts";
 import type { FileOwner } from "./file_header.ts";
-import type { AppendFile, DirectoryLock, FileSystem } from "./file_system.ts";
+import type { DirectoryLock, FileSystem } from "./file_system.ts";
 import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { CheckpointWriter, classifyDiskState, examineDirectory, readEvidence } from "./checkpoint.ts";
 import { type DurablePosition, isAfter } from "./durable_position.ts";
@@ -212,6 +213,23 @@ function* cleanUp(
   if (durable?.segment !== lock.position?.segment) yield* guard.attempt(lock.record(durable));
 }
 
+/**
+ * Fsyncs a data directory's snapshots, segments and checkpoint, and then the directory.
+ *
+ * `cp`, `rsync` and `tar` fsync nothing, so a power cut soon after a move could empty a file on which
+ * acknowledged writes depend. A copy is not always detected, so every start does this. A killed process may
+ * also have left writes and renames that are not durable.
+ *
+ * The lock file's contents are left out. They may be lost (`lock_file.ts`), and locking has just overwritten
+ * them, so on a full copy-on-write file system their fsync could fail.
+ */
+export function syncDataFiles(fileSystem: FileSystem, path: string, scan: DirectoryScan): void {
+  for (const file of [...scan.snapshots, ...scan.segments]) fileSystem.syncFile(file.path);
+  const checkpointPath = `${path}/${CHECKPOINT_FILE_NAME}`;
+  if (fileSystem.kindOf(checkpointPath) === "file") fileSystem.syncFile(checkpointPath);
+  fileSystem.syncDirectory(path);
+}
+
 /** Validates ownership, removes temporary files, and creates the first segment in a new directory. */
 function prepareDirectory(
   { fileSystem, guard, directory: path, lock }: Omit<LogSettings, "owner" | "segmentBytes">,
@@ -224,9 +242,8 @@ function prepareDirectory(
   checkNames(path, scan);
   checkOwner(scan, identity.clusterId, identity.node, state.machineName);
   for (const temporary of scan.temporary) runSync(guard.removeIfPossible(fileSystem, temporary));
-  // Fsync the directory, because a killed process may have left renames that are not durable. This also makes
-  // the lock file durable before any file header refers to it.
-  fileSystem.syncDirectory(path);
+  // This also makes the lock file's name durable before any file header refers to it.
+  syncDataFiles(fileSystem, path, scan);
   const owner = {
     ...identity,
     clusterUid: scan.owner?.clusterUid ?? "",
@@ -323,16 +340,10 @@ function findObsoleteFiles(
   ].map(({ path }) => path);
 }
 
-/** Opens the last segment and fsyncs it, which a tool that copied it may not have done. */
+/** Opens the last segment for appending. */
 function openCurrent(fileSystem: FileSystem, { end, isSealed }: RecoveredLog): OpenSegment | undefined {
   if (end === undefined) return undefined;
   const { segment: { path, sequence, header: { firstIndex } }, endBytes, crc } = end;
-  const file: AppendFile = fileSystem.openAppend(path, { create: false });
-  try {
-    file.sync();
-  } catch (error) {
-    file.close();
-    throw error;
-  }
+  const file = fileSystem.openAppend(path, { create: false });
   return { file, sequence, firstIndex, endBytes, crc, isSealed };
 }

@@ -143,6 +143,8 @@ export interface FileSystem {
   /** Renames and fsyncs the directory. Unlike those two calls, it may overlap with another file's. */
   renameDurably(from: string, to: string): void;
   remove(path: string, options?: RemoveOptions): void;
+  /** Makes an existing file's contents durable, whichever process wrote them. The file may be read-only. */
+  syncFile(path: string): void;
   /** Makes creations, renames and removals in a directory durable (`fsync` on the directory). */
   syncDirectory(path: string): void;
   /**

@@ -39,7 +39,7 @@ export {
   type ReadFile,
   type RemoveOptions,
 } from "./file_system.ts";
-export type { RecoveryReport } from "./directory_opening.ts";
+export { type RecoveryReport, syncDataFiles } from "./directory_opening.ts";
 export type {
   DurableStorage,
   EntriesRead,

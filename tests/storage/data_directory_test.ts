@@ -486,7 +486,6 @@ Deno.test("DataDirectory.open() syncs the lock file before the first file that r
     `sync ${unfinished}`,
     `rename ${unfinished}`,
     "syncDirectory d",
-    `sync d/${FIRST_SEGMENT}`,
     "sync d/lock",
   ]);
 });
