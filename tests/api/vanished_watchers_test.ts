@@ -21,7 +21,6 @@ testOnLoopback("on every API, only large events wait for the memory of vanished 
   for (let count = 0; count < 5; count++) await db.put("small", "x".repeat(4_096));
   for (let count = 0; count < 5; count++) await db.put("mixed", "x".repeat(count < 4 ? 2_000 : 60_000));
 
-  const vanished = holdEventMemory(share);
   const watchOnEveryApi = (key: string, count: number) => [
     (async () => {
       let seenCount = 0;
@@ -37,6 +36,13 @@ testOnLoopback("on every API, only large events wait for the memory of vanished 
       for await (const { events = [] } of stream.responses) if ((seenCount += events.length) === count) break;
     })(),
   ];
+  // While there are only a few vanished watchers, an event of medium size overtakes.
+  await db.put("medium", "x".repeat(20_000));
+  const few = holdEventMemory(share, 0.3);
+  await Promise.all(watchOnEveryApi("medium", 1));
+  few.close();
+
+  const vanished = holdEventMemory(share);
   let largeCount = 0;
   const large = [...watchOnEveryApi("large", 1), ...watchOnEveryApi("mixed", 5)]
     .map((watch) => watch.then(() => largeCount++));

@@ -194,8 +194,8 @@ export class ClientPort extends ManualPort {
 }
 
 /** Holds as much as vanished watchers do, so that large events wait until the account is closed. */
-export function holdEventMemory(share: Share): Account {
-  const account = Account.open(share, Math.floor(share.limit * 0.6));
+export function holdEventMemory(share: Share, fraction = 0.6): Account {
+  const account = Account.open(share, Math.floor(share.limit * fraction));
   account.eventBytes = account.bytes;
   return account;
 }

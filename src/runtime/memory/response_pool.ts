@@ -8,6 +8,7 @@
  * - Large responses are produced only while half of it is free, not counting most events.
  * - Large events are produced only while events hold at most a quarter. Beyond that they wait in one queue,
  *   whatever their API, and each stream may have only one small message unsent.
+ * - An event of medium size may overtake that queue. Such events hold at most another eighth.
  * - The rest is for those small messages, and for small responses.
  *
  * @module

@@ -1,5 +1,5 @@
 /** Backpressure and slow readers on the client port. */
-import { assertEquals, assertLess, assertLessOrEqual } from "@std/assert";
+import { assertEquals, assertGreater, assertLess, assertLessOrEqual } from "@std/assert";
 import { Counter } from "../../../examples/counter/counter.ts";
 import { type ClientResponse, encodePacket } from "../../../packraft/mod.ts";
 import { AccessPolicy } from "../../../src/auth/mod.ts";
@@ -235,6 +235,50 @@ Deno.test("vanished watchers hold a quarter of the pool, and are evicted in turn
     message.type === "SubscribeResponse" ? message.events : []
   );
   assertEquals([events.length, healthy.isClosed, watchers[0]!.isClosed], [1, false, true]);
+});
+
+Deno.test("medium events overtake a waiting large one, also on its connection, but cannot starve it", () => {
+  const port = new ClientPort({ pools: { responseBytes: 8_000_000 } });
+  const share = port.clients.capacity.responses.share();
+  const vanished = holdEventMemory(share, 0.3);
+  const watch = (client: ManualStream, id: string, valueBytes: number) =>
+    port.clients.subscribe(port.request(client, id)!, createStoreWatch(valueBytes));
+  const takeWatchIds = (client: ManualStream) => {
+    port.drain(client);
+    return client.takePackets()
+      .filter(({ message }) => message.type === "SubscribeResponse" && message.events.length > 0)
+      .map((packet) => packet.family === "response" && packet.envelope.transactionId);
+  };
+  const healthy = port.connect();
+  watch(healthy, "large", 600_000);
+  watch(healthy, "medium", 10_000);
+  assertEquals(takeWatchIds(healthy), ["medium"]);
+
+  // These read the message that announces their event, and then stall.
+  for (let count = 0; count < 100; count++) {
+    const client = port.connect();
+    watch(client, "medium", 10_000);
+    port.advance();
+    client.accept(Infinity);
+    port.advance();
+  }
+  assertGreater(share.events.overtakingBytes, share.limit / 16);
+  assertLess(share.events.used - vanished.bytes, share.limit / 8);
+  vanished.eventBytes = share.limit / 4;
+  assertEquals(takeWatchIds(healthy), ["large"]);
+});
+
+Deno.test("a connection that has overtaken counts against the waiting events again afterwards", () => {
+  const port = new ClientPort({ pools: { responseBytes: 8_000_000 } });
+  const share = port.clients.capacity.responses.share();
+  const vanished = holdEventMemory(share, 0.3);
+  const client = port.connect();
+  port.clients.subscribe(port.request(client)!, createStoreWatch(10_000));
+  port.drain(client);
+  vanished.close();
+  port.clients.subscribe(port.request(client)!, createStoreWatch(600_000));
+  port.advance();
+  assertEquals([share.events.used > 600_000, share.events.overtakingBytes], [true, 0]);
 });
 
 Deno.test("a watcher that leaves while its large event waits holds no memory afterwards", () => {

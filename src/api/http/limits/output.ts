@@ -177,13 +177,19 @@ export class Output implements ResponsePermit {
     if (this.request.isClosed) return Promise.reject(CANCELLED);
     this.release(); // otherwise this request could wait for memory that it holds itself
     this.#isEventStream = true;
-    this.#getAccount();
+    const account = this.#getAccount();
+    const { share } = this.#queue;
     return new Promise((resolve, reject) => {
-      const cancel = this.#queue.share.whenEventFits(() => {
+      const start = () => {
         this.#expectedBytes = sizeBytes;
         this.#chargeLarge(sizeBytes);
         resolve();
-      });
+      };
+      if (sizeBytes <= share.maxOvertakingBytes) {
+        account.isOvertaking = true;
+        return start();
+      }
+      const cancel = share.whenEventFits(start);
       this.#cancelEventWait = () => {
         cancel();
         reject(CANCELLED);
@@ -234,6 +240,7 @@ export class Output implements ResponsePermit {
   release(): void {
     if (this.#largeBytes === 0) return;
     this.#chargeLarge(-this.#largeBytes);
+    this.#getAccount().isOvertaking = false;
     this.#queue.serveWaiters();
   }
 

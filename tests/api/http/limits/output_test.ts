@@ -201,6 +201,22 @@ Deno.test("a waiting response starts although another token has shrunk its share
   assertEquals(read.status, 200);
 });
 
+Deno.test("a medium event overtakes a waiting large one, and does not count against it", async () => {
+  const { pool, outputs } = new Fixture();
+  const { events } = pool.share();
+  const vanished = holdEventMemory(pool.share(), 0.3);
+  const large = outputs.open(new Read()).acquireEvents(600_000);
+  const medium = outputs.open(new Read());
+  await medium.acquireEvents(10_000);
+  assertEquals(events.hasWaiters, true);
+  vanished.eventBytes = POOL_BYTES / 4;
+  await large;
+
+  vanished.close();
+  await medium.acquireEvents(600_000);
+  assertEquals([events.used, events.overtakingBytes], [1_200_000, 0]);
+});
+
 Deno.test("a watcher that leaves while its large event waits gives up its place", async () => {
   const { pool, outputs } = new Fixture();
   holdEventMemory(pool.share());
