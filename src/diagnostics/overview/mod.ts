@@ -15,4 +15,4 @@ export type {
   TimelineEvent,
 } from "./overview.ts";
 
-export { assessCluster } from "./overview_builder.ts";
+export { assessCluster, NO_LEADER } from "./overview_builder.ts";

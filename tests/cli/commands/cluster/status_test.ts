@@ -214,6 +214,24 @@ statusTest("client status exits with 8 when no responding node knows a leader", 
   golden("no-leader", err);
 });
 
+statusTest(
+  "a leader that only followers name counts only if one node is asked",
+  async ({ config, first }) => {
+    const stepsDown = first.handler;
+    let isLeader = false;
+    let requestCount = 0;
+    first.handler = (...request) =>
+      isLeader && requestCount++ > 2 ? stepsDown(...request) : report(1, { leader: 0, role: "candidate" });
+    const { exitCode, out } = await run("status", "--config", config);
+    assertEquals([exitCode, out.endsWith("No leader\n")], [8, true]);
+    isLeader = true;
+    const waited = await run("status", "--config", config, "--wait", "leader", "--timeout", "60s");
+    assertEquals([waited.exitCode, parseTable(waited.out)[1]?.[1]], [0, "leader"]);
+    first.handler = () => report(1, { leader: 2 });
+    assertEquals((await run("status", "--config", config, "--node", "1")).exitCode, 0);
+  },
+);
+
 statusTest("client status --wait waits for a leader or a healthy cluster", async ({ first }) => {
   const status = (...args: string[]) =>
     run(
