@@ -11,6 +11,7 @@ const config = loadClusterConfig(); // ./cluster.toml, or three nodes on 127.0.0
 const node = await startNode({ config, node: id, dataDirectory: `data/${id}`, machine: new Counter() });
 
 Deno.addSignalListener("SIGTERM", () => void node.stop());
+Deno.addSignalListener("SIGINT", () => void node.stop());
 const { reason, error } = await node.exited;
 console.error(reason);
 Deno.exit(error === undefined ? 0 : 1);

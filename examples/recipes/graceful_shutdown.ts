@@ -3,13 +3,14 @@ import process from "node:process";
 import { createClient } from "@drafty/drafty/client";
 
 /**
- * Runs until SIGTERM, or until a part fails. It then finishes its jobs and gives up its leadership, and only then
- * closes the client. `name` names the service's settings, queue and election.
+ * Runs until SIGTERM or SIGINT, or until a part fails. It then finishes its jobs and gives up its leadership, and
+ * only then closes the client. `name` names the service's settings, queue and election.
  */
 export async function serve(servers: string[], name: string, send: (to: string) => unknown) {
   const stop = new AbortController();
   const { signal } = stop;
-  process.once("SIGTERM", () => stop.abort());
+  process.on("SIGTERM", () => stop.abort());
+  process.on("SIGINT", () => stop.abort()); // from Ctrl-C and PM2
   const client = createClient(servers);
   const followConfig = async () => {
     for await (const { keyText } of client.watch({ prefix: `config/${name}/` }, { signal })) {

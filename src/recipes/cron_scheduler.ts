@@ -33,7 +33,8 @@ export async function runSchedule(client: Client, schedule: Schedule, clock: Clo
   if (!(Number.isInteger(graceMs) && graceMs > 0 && graceMs <= 604_800_000)) {
     throw new Error(`cron ${name}: graceMs must be an integer from 1 to 604800000 (a week), got ${graceMs}`);
   }
-  const cron = new Cron(pattern, { timezone: timeZone });
+  // With this rule, each time in a list such as "0 2,14 * * *" runs once when the clocks change.
+  const cron = new Cron(pattern, { timezone: timeZone, fixedTimeRule: "no-wildcard" });
   if (cron.nextRun() === null) throw new Error(`cron ${name}: "${pattern}" matches no future time`);
   const sinceKey = `cron/${name}/since/${timeZone} ${pattern}`; // when this pattern was first deployed
   const lastKey = `cron/${name}/last`; // runs up to this time have been enqueued or reported
@@ -50,7 +51,7 @@ export async function runSchedule(client: Client, schedule: Schedule, clock: Clo
     if (after.getTime() > clock.now() + graceMs) {
       throw new Error(`its keys have the future time ${after.toISOString()}; check the hosts' clocks`);
     }
-    const due = cron.nextRun(after);
+    const due = findNextRun(cron, after);
     if (due === null) return false;
     // Sleep at most 10 s at a time: a timer cannot wait for a month, and does not notice when the clock is
     // set.
@@ -83,4 +84,21 @@ export async function runSchedule(client: Client, schedule: Schedule, clock: Clo
       await clock.sleep(Math.min(graceMs / 10, 10_000), signal);
     }
   }
+}
+
+/**
+ * Returns the first run that is later than `after`, or null if there is none.
+ *
+ * When the clocks go back, an hour repeats. Asked during the second pass, croner 10 returns a time of the
+ * first, which has already been handled. So ask again from the last second of each following minute.
+ */
+function findNextRun(cron: Cron, after: Date): Date | null {
+  let due = cron.nextRun(after);
+  const from = new Date(after);
+  from.setUTCSeconds(59, 0);
+  while (due !== null && due <= after) {
+    due = cron.nextRun(from);
+    from.setUTCMinutes(from.getUTCMinutes() + 1);
+  }
+  return due;
 }

@@ -1,10 +1,13 @@
 /** The cron recipe in outages, on virtual time. `tests/end_to_end/packaging/recipes_test.ts` runs it on real nodes. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { Cron } from "croner";
 import { runCron } from "../../../src/recipes/cron.ts";
 import { runSchedule } from "../../../src/recipes/cron_scheduler.ts";
 import { pause, QuotaExceededError } from "../../../src/client/mod.ts";
 import { errorResponse } from "../../support/client/fake_server.ts";
 import { type VirtualHost, virtualTest } from "../../support/client/virtual_store.ts";
+
+const HOUR_MS = 3_600_000;
 
 /** Starts a schedule with a run every 10 s. The host's clock starts at the Unix epoch. */
 function startSchedule(host: VirtualHost, graceMs: number) {
@@ -78,6 +81,58 @@ virtualTest("a schedule that starts in a full store reports it, and catches up",
   await store.pass(10_000);
   assertEquals(await stop(), [10, 20, 30]);
 });
+
+/** Returns the UTC times of the runs in Berlin during four hours, on a clock that jumps instead of sleeping. */
+async function listRuns({ client }: VirtualHost, pattern: string, start: string): Promise<string> {
+  const controller = new AbortController();
+  const { signal } = controller;
+  const name = `${start} ${pattern}`;
+  const errors: Error[] = [];
+  let nowMs = Date.parse(start);
+  const sleep = (durationMs: number) => {
+    nowMs += durationMs;
+    if (nowMs >= Date.parse(start) + 4 * HOUR_MS) controller.abort();
+    return Promise.resolve();
+  };
+  const onError = (error: Error) => errors.push(error);
+  const schedule = { name, pattern, timeZone: "Europe/Berlin", signal, onError };
+  await runSchedule(client, schedule, { now: () => nowMs, sleep });
+  assertEquals(errors, []);
+  const jobs = client.queue<{ dueAt: string }>(name).list("ready");
+  return (await Array.fromAsync(jobs, ({ message }) => message.dueAt.slice(11, 16))).join(" ");
+}
+
+virtualTest("the nights on which the clocks change have the runs that the guide lists", async (_, host) => {
+  // Both changes are at 01:00 UTC. In March, that is 03:00 in Berlin. In October, it is the second 02:00.
+  const expected = {
+    "30 2 * * *": ["01:00", "00:30"],
+    "15,45 2,14 * * *": ["01:00", "00:15 00:45"],
+    "30 1-3 * * *": ["00:30 01:00 01:30", "23:30 00:30 02:30"],
+    "0 */2 * * *": ["02:00", "00:00 01:00 03:00"],
+    "30 * * * *": ["23:30 00:30 01:30 02:30", "23:30 00:30 01:30 02:30"],
+  };
+  for (const [pattern, runs] of Object.entries(expected)) {
+    const march = await listRuns(host, pattern, "2031-03-29T23:10:00Z");
+    const october = await listRuns(host, pattern, "2031-10-25T23:10:00Z");
+    assertEquals([march, october], runs, pattern);
+  }
+});
+
+virtualTest(
+  "a start in the repeated hour does not enqueue the past runs that croner 10 returns",
+  async (_, host) => {
+    const { nextRun } = Cron.prototype;
+    Cron.prototype.nextRun = function (after) {
+      const due = nextRun.call(this, after);
+      return due?.toISOString().startsWith("2031-10-26T01") ? new Date(due.getTime() - HOUR_MS) : due;
+    };
+    try {
+      assertEquals(await listRuns(host, "30 * * * *", "2031-10-26T01:05:00Z"), "02:30 03:30 04:30");
+    } finally {
+      Cron.prototype.nextRun = nextRun;
+    }
+  },
+);
 
 virtualTest("runCron rejects a misspelled option", async (_, host) => {
   const schedule = {

@@ -347,10 +347,10 @@ virtualTest(
   async (client, host, store) => {
     const [, example] = /```js ignore\nimport .*\n([^`]*client\.elect\("scheduler"[^`]*)```/.exec(GUIDE)!;
     const fencingTokens = new Set<string>();
-    let terminate = () => {};
+    const listeners = new Map<string, () => void>();
     const globals = {
       client,
-      process: { once: (_: string, listener: () => void) => terminate = listener },
+      process: { on: (name: string, listener: () => void) => listeners.set(name, listener) },
       console: { error() {} },
       fetch(_: string, { body }: { body: string }) {
         fencingTokens.add(body);
@@ -367,7 +367,8 @@ virtualTest(
     await store.pass(3_000);
     await takeDown(store, 30_000);
     await store.pass(6_000);
-    terminate();
+    assertEquals([...listeners.keys()], ["SIGTERM", "SIGINT"]);
+    listeners.get("SIGINT")!();
     await running;
     assertEquals([fencingTokens.size, host.timers.size], [2, 0]);
     assertEquals(await new VirtualHost(store).client.lockHolder("scheduler"), undefined);
