@@ -6,6 +6,7 @@
 export * from "./public.ts";
 export { MAX_NODE_ID } from "../../packraft/mod.ts";
 export { formatHost } from "./addresses/host_normalization.ts";
+export { isWildcardAddress } from "./addresses/wildcard_address.ts";
 export { nodeAddress } from "./cluster_config.ts";
 export { DEFAULT_CLUSTER_SOURCE, DEFAULT_CLUSTER_TOML } from "./default_cluster.ts";
 export { MAX_NODES } from "./parse.ts";

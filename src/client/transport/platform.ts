@@ -36,14 +36,14 @@ export async function writeAll(stream: Pick<ByteStream, "write">, bytes: Uint8Ar
   for (let offset = 0; offset < bytes.length;) offset += await stream.write(bytes.subarray(offset));
 }
 
-/** PEM-encoded certificates and keys, as created by `drafty cert`. */
-export interface TlsOptions {
+/** PEM-encoded certificates and keys, as created by `drafty cert`. Each is a file's text or its bytes. */
+export interface TlsOptions<Pem = string | Uint8Array> {
   /** The cluster's CA certificates. */
-  readonly ca: string;
+  readonly ca: Pem;
   /** A client certificate, which can authenticate instead of a token. */
-  readonly cert?: string | undefined;
+  readonly cert?: Pem | undefined;
   /** The private key for that certificate. */
-  readonly key?: string | undefined;
+  readonly key?: Pem | undefined;
   /**
    * Falls back to cleartext if a server does not use TLS. Use it only while migrating a cluster: a network
    * attacker can force the fallback and read everything, including tokens.
@@ -53,8 +53,8 @@ export interface TlsOptions {
 
 /** How to verify a TLS server. */
 export interface ServerCheck {
-  /** The certificates and key to use. */
-  readonly options: TlsOptions;
+  /** The certificates and key to use, as text. */
+  readonly options: TlsOptions<string>;
   /** Checks the names in a CA-signed certificate. Returns an error message, or undefined to accept it. */
   checkIdentity(alternativeNames: string | undefined): string | undefined;
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { formatCertificateIdentity, parseCertificateIdentity } from "../../../packraft/mod.ts";
-import { RequestError, validateOptions } from "../../calls/mod.ts";
+import { isBytes, RequestError, validateOptions } from "../../calls/mod.ts";
 import { type ClientPlatform, type TlsOptions, withConnect } from "./platform.ts";
 import { type CredentialProvider, keepLastValid } from "./credential_provider.ts";
 import { HandshakeError, parseKeyPair } from "./node_socket.ts";
@@ -38,7 +38,7 @@ class ClusterCheck {
  * @param cluster the cluster name; defaults to the first node's
  */
 export function tlsPlatform(
-  tls: TlsOptions | CredentialProvider<TlsOptions>,
+  tls: TlsOptions<string> | CredentialProvider<TlsOptions>,
   cluster = "",
   platform: ClientPlatform = runtimePlatform(),
   optional: boolean = typeof tls !== "function" && tls.optional === true,
@@ -59,7 +59,7 @@ export function tlsPlatform(
   return { ...secured, encrypted: !optional };
 }
 
-async function loadTls(provider: CredentialProvider<TlsOptions>): Promise<TlsOptions> {
+async function loadTls(provider: CredentialProvider<TlsOptions>): Promise<TlsOptions<string>> {
   const tls = checkedTls(await provider());
   if (tls === undefined || tls.optional === true) {
     throw new RequestError('a tls function must return { ca } or { ca, cert, key }, without "optional"');
@@ -68,14 +68,23 @@ async function loadTls(provider: CredentialProvider<TlsOptions>): Promise<TlsOpt
   return tls;
 }
 
-export function checkedTls(tls: TlsOptions | undefined): TlsOptions | undefined {
+export function checkedTls(tls: TlsOptions | undefined): TlsOptions<string> | undefined {
   if (tls === undefined) return undefined;
   validateOptions(tls, { ca: "any", cert: "any", key: "any", optional: "boolean" }, "tls");
-  for (const [name, text] of Object.entries({ ca: tls.ca, cert: tls.cert, key: tls.key })) {
-    if (text === undefined && name !== "ca") continue;
-    if (typeof text === "string" && text.includes("-----BEGIN ")) continue;
-    throw new RequestError(`tls.${name} must be a PEM string; pass the file's contents, not its path`);
-  }
-  if ((tls.cert === undefined) === (tls.key === undefined)) return tls;
+  const ca = toPemText("ca", tls.ca);
+  const cert = tls.cert === undefined ? undefined : toPemText("cert", tls.cert);
+  const key = tls.key === undefined ? undefined : toPemText("key", tls.key);
+  if ((cert === undefined) === (key === undefined)) return { ca, cert, key, optional: tls.optional };
   throw new RequestError("tls.cert and tls.key must be specified together");
+}
+
+/** Decodes and checks the option `tls[name]`. The errors never quote it, because it may be a private key. */
+function toPemText(name: string, pem: unknown): string {
+  const text = isBytes(pem) ? new TextDecoder().decode(pem) : pem;
+  if (typeof text === "string" && text.includes("-----BEGIN ")) return text;
+  throw new RequestError(
+    isBytes(pem)
+      ? `tls.${name} has ${pem.length} bytes that are not PEM; pass a file with a "-----BEGIN" line, not DER`
+      : `tls.${name} must be PEM, as a string or bytes; pass the file's contents, not its path`,
+  );
 }

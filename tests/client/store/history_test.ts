@@ -85,6 +85,7 @@ historyTest("versions and revisions cannot be mixed up", async (client) => {
       await assertRejects(() => client.get("k", { at: { revision: version as never } }), RequestError),
       await assertRejects(() => client.get("k", { revision: 1 } as never), RequestError),
       await assertRejects(() => client.put("k", "v", { ifVersion: 1 as never }), RequestError),
+      assertThrows(() => client.atomic().check("k", 5n as never), RequestError),
       assertThrows(() => client.watch({}, { afterRevision: 1 } as never), RequestError),
       assertThrows(() => client.watch({}, { after: 1 } as never), RequestError),
     ].map(({ message }) => message),

@@ -9,6 +9,7 @@ import { serveFile } from "../../../src/api/web/mod.ts";
 import { PERMISSIONS } from "../../../tools/permissions.ts";
 import { startPlayground } from "../../../tools/playground_server.ts";
 import { assertAccessible, browserTest, openPage, saveScreenshot } from "./browser.ts";
+import { testOnProcesses } from "../../support/registration.ts";
 import { eventually } from "../../support/waiting.ts";
 
 async function checkScreens(page: Page, name: string): Promise<void> {
@@ -20,6 +21,11 @@ async function checkScreens(page: Page, name: string): Promise<void> {
     await saveScreenshot(page, `playground-${name}-${colorScheme}`);
   }
 }
+
+testOnProcesses("the playground prints an address that works when it listens on all interfaces", async () => {
+  await using server = await startPlayground("--bind", "0.0.0.0");
+  assertEquals(new URL(server.url).hostname, "localhost");
+});
 
 browserTest(
   "a user partitions the cluster, switches on a bug and steps back to its cause",

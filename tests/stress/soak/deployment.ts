@@ -20,7 +20,7 @@ const VARIABLE = "DRAFTY_SOAK_DIRECTORY";
 const FLAGS = ["--no-config", ...PERMISSIONS, V8_FLAGS];
 
 export interface Credentials {
-  readonly tls: TlsOptions;
+  readonly tls: TlsOptions<string>;
   readonly token?: string;
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { createSite, serveFile, type Site } from "../../../api/web/mod.ts";
-import { formatHost } from "../../../config/mod.ts";
+import { formatHost, isWildcardAddress } from "../../../config/mod.ts";
 import { type Arguments, flag, option } from "../../arguments.ts";
 import { type Context, defineCommand } from "../../command.ts";
 import { UsageError } from "../../errors.ts";
@@ -61,8 +61,13 @@ async function runPlayground({ args, io }: Context<typeof OPTIONS>): Promise<num
   }
   const host = args.bind ?? "127.0.0.1";
   const server = listen(site, host, args.port);
-  const url = `http://${formatHost(host)}:${server.addr.port}/${fragment}`;
-  io.out(`Open the playground at ${url}\nPress Ctrl-C to stop.\n`);
+  // A browser cannot open an address such as 0.0.0.0.
+  const isWildcard = isWildcardAddress(host);
+  const url = `http://${isWildcard ? "localhost" : formatHost(host)}:${server.addr.port}/${fragment}`;
+  const hint = isWildcard
+    ? "On other computers, replace localhost with this host's name or IP address.\n"
+    : "";
+  io.out(`Open the playground at ${url}\n${hint}Press Ctrl-C to stop.\n`);
   await server.finished;
   return 0;
 }
