@@ -196,9 +196,9 @@ function tabulate(part: PartResult, view: "full" | "guide" | "terminal"): [head:
 function formatPart(part: PartResult, isFull: boolean): string {
   return [
     formatTable(...tabulate(part, isFull ? "full" : "guide")),
-    `Measured on ${part.date} at commit \`${part.commit}\`${
-      isFull ? `. ${part.host}. ${part.method}` : ""
-    }. ` + (part.artifact ? `Build: ${part.artifact}. ` : "") + formatFileSystems([part]),
+    `Measured on ${part.date} at commit \`${part.commit}\`. ${part.host}. ` +
+    (isFull ? `${part.method}. ` : "") + (part.artifact ? `Build: ${part.artifact}. ` : "") +
+    formatFileSystems([part]),
     ...part.errors.map((error) => `**Failed:** \`${error.split("\n")[0]?.replaceAll("`", "'")}\``),
   ].join("\n\n");
 }
