@@ -87,6 +87,8 @@ export const MAX_RATE_REPORTS = 120;
 export const MAX_EVENTS = 64;
 /** Maximum number of warnings in a StatusResponse. */
 export const MAX_WARNINGS = 16;
+/** Maximum length of `StatusResponse.numbers`: at most 4 KiB. Older clients would reject a longer list. */
+export const MAX_STATUS_NUMBERS = 256;
 /** Maximum size of a console input line. */
 export const MAX_CONSOLE_LINE_BYTES = 256;
 /** Maximum size of a console prompt. */

@@ -111,6 +111,7 @@ export type {
   EventReport,
   FollowerReport,
   RateReport,
+  StatusNumber,
   TrafficReport,
   VoteReport,
   WriteBlock,

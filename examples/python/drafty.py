@@ -296,6 +296,7 @@ STATUS = {
         integers("wallMs durationMs reads writes readP50Us readP99Us writeP50Us writeP99Us failures slowFailures"), 120,
     ],
     "events": [{"wallMs": INTEGER, "kind": WORD, "text": TEXT, "leaderlessMs": INTEGER, "peer": INTEGER}, 64],
+    "numbers": [integers("id value"), 256],  # later releases add ids here, so ignore those that you do not know
 }
 MESSAGES = {
     "PingRequest": (0x40, {}),

@@ -17,6 +17,7 @@ import {
   MAX_REASON_BYTES,
   MAX_RESULT_BYTES,
   MAX_RESULTS_PER_MESSAGE,
+  MAX_STATUS_NUMBERS,
   MAX_VERSION_BYTES,
   MAX_WARNINGS,
 } from "../limits.ts";
@@ -31,6 +32,8 @@ import {
   type FollowerReport,
   RATE_REPORT,
   type RateReport,
+  STATUS_NUMBER,
+  type StatusNumber,
   TRAFFIC_REPORT,
   type TrafficReport,
   VOTE_REPORT,
@@ -163,6 +166,11 @@ export type StatusResponse = {
   readonly rates: readonly RateReport[];
   /** Oldest first. */
   readonly events: readonly EventReport[];
+  /**
+   * The numbers that were added after 0.1.0, including those that this build does not know. Absent if there
+   * are none. A new number goes here, because older clients would reject a new field.
+   */
+  readonly numbers?: readonly StatusNumber[];
 } & ClusterFields;
 
 /** The results of a query, or the events of a subscription. */
@@ -386,6 +394,7 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
         traffic: list(TRAFFIC_REPORT, { max: MAX_MEMBERS }),
         rates: list(RATE_REPORT, { max: MAX_RATE_REPORTS }),
         events: list(EVENT_REPORT, { max: MAX_EVENTS }),
+        numbers: list(STATUS_NUMBER, { max: MAX_STATUS_NUMBERS }),
       }),
       "machine",
       "machineVersion",
@@ -395,6 +404,7 @@ export const CLIENT_RESPONSES: MessageTable<ClientResponse> = {
       "fullestQueuePercent",
       "failedMessages",
       "warnings",
+      "numbers",
     ),
   },
   GetResponse: {

@@ -169,6 +169,29 @@ export const RATE_REPORT: Schema<RateReport> = record({
   slowFailures: varint,
 });
 
+/** A number in a status report that is identified by an id, so that older clients can ignore it. */
+export type StatusNumber = {
+  /** What the number measures. `docs/reference/protocol.md` lists the ids. */
+  readonly id: number;
+  readonly value: number;
+};
+/** Schema for {@linkcode StatusNumber}. */
+export const STATUS_NUMBER: Schema<StatusNumber> = record({ id: varint, value: varint });
+
+/** The id of each {@linkcode StatusNumber}. Never change or reuse an id that has been released. */
+export const STATUS_NUMBER_IDS = {
+  /** No node sends this id, so tests can use it as one that a client does not know. */
+  reservedForTests: 0,
+} as const;
+
+/** Returns the value with this id, or `undefined` if the node is too old to report it. */
+export function findStatusNumber(
+  report: { readonly numbers?: readonly StatusNumber[] },
+  id: number,
+): number | undefined {
+  return report.numbers?.find((number) => number.id === id)?.value;
+}
+
 /** Why a node cannot write to disk. While blocked, it serves reads but acknowledges nothing new. */
 export type WriteBlock =
   | "none"

@@ -59,6 +59,8 @@ import {
   READ_RESULT,
   RETENTION,
   type Shape,
+  STATUS_NUMBER,
+  STATUS_NUMBER_IDS,
   STORED_ENTRY,
   TRAFFIC_REPORT,
   TRANSACTION,
@@ -85,6 +87,7 @@ const RECORD_NAMES = new Map<Shape, string>([
   [TRAFFIC_REPORT.shape, "TrafficReport"],
   [RATE_REPORT.shape, "RateReport"],
   [EVENT_REPORT.shape, "EventReport"],
+  [STATUS_NUMBER.shape, "StatusNumber"],
   [STORED_ENTRY.shape, "StoredEntry"],
   [CHECK.shape, "Check"],
   [MUTATION.shape, "Mutation"],
@@ -180,6 +183,13 @@ Deno.test("docs/reference/protocol.md matches the envelope and record schemas", 
   assertDocumented("PeerEnvelope", PEER_ENVELOPE.shape);
   assertDocumented("ClientEnvelope", CLIENT_ENVELOPE.shape);
   for (const [shape, name] of RECORD_NAMES) assertDocumented(name, shape);
+});
+
+Deno.test("docs/reference/protocol.md lists every status number, each with its own id", () => {
+  const documented = rowsOf("Status number ids").map(([id, name]) => [name, Number(id)]);
+  assertEquals(documented, Object.entries(STATUS_NUMBER_IDS));
+  const ids = Object.values(STATUS_NUMBER_IDS);
+  assertEquals(ids, [...new Set(ids)]);
 });
 
 Deno.test("docs/reference/protocol.md describes no unused enumeration", () => {

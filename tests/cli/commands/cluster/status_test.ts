@@ -1,4 +1,5 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { STATUS_NUMBER_IDS } from "../../../../packraft/mod.ts";
 import { main } from "../../../../src/cli/main.ts";
 import { ClosedPipe } from "../../../../src/cli/terminal/io.ts";
 import { formatServerAddress } from "../../../../src/client/mod.ts";
@@ -180,6 +181,20 @@ statusTest(
     assertEquals(JSON.parse((await status("--json")).out).nodes[0].needs_version, "0.3.0");
   },
 );
+
+statusTest("status and explain ignore a number that a later release has added", async ({ first }) => {
+  const server = formatServerAddress(first.address);
+  const configuration = { ...voters(1), members: [member(1, { clientPort: first.address.port })] };
+  const numbers = [{ id: STATUS_NUMBER_IDS.reservedForTests, value: 300 }];
+  for (const command of [["status"], ["status", "--json"], ["explain"]]) {
+    first.handler = () => alone({ configuration });
+    const withoutNumber = await run(...command, "--server", server);
+    first.handler = () => alone({ configuration, numbers });
+    const withNumber = await run(...command, "--server", server);
+    assertEquals(withNumber, withoutNumber);
+    assertEquals(withNumber.exitCode, 0);
+  }
+});
 
 statusTest("client status exits with 8 when no node responds", async () => {
   const server = formatServerAddress(refusingAddress());
