@@ -6,7 +6,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { VERSION } from "../src/version.ts";
-import { createFixture } from "../tests/fixtures/fixture.ts";
+import { updateFixture } from "../tests/fixtures/update.ts";
 
 const heading = `## ${VERSION} — unreleased`;
 if (!Deno.readTextFileSync(new URL("../CHANGELOG.md", import.meta.url)).split("\n").includes(heading)) {
@@ -17,8 +17,11 @@ if (!Deno.readTextFileSync(new URL("../CHANGELOG.md", import.meta.url)).split("\
   Deno.exit(1);
 }
 const path = fileURLToPath(new URL(`../tests/fixtures/${VERSION}`, import.meta.url));
-await Deno.remove(path, { recursive: true }).catch((error) => {
-  if (!(error instanceof Deno.errors.NotFound)) throw error;
-});
-await createFixture(path);
-console.log(`wrote tests/fixtures/${VERSION}`);
+const reason = await updateFixture(path);
+if (reason === undefined) {
+  console.log(
+    `updated tests/fixtures/${VERSION}, but kept its recordings of live nodes; delete it to replace them`,
+  );
+} else {
+  console.log(`recorded all of tests/fixtures/${VERSION}, because ${reason}`);
+}
