@@ -20,8 +20,13 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 22
-      # Root lets the script install optional tools and the tests create network namespaces.
-      - run: sudo env "PATH=$PATH" .ci/run
+      # The script installs its validators with micromamba.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # Root lets the script install optional tools and the tests create network namespaces. sudo drops the
+      # environment, so the variables are set after it.
+      - run: sudo env "PATH=$PATH" REQUIRE_VALIDATORS=1 .ci/run
 
   # People develop on these, while servers run on Linux.
   development:

@@ -1,4 +1,4 @@
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertNotMatch } from "@std/assert";
 import { processProblem, testOnProcesses } from "../../support/registration.ts";
 
 async function actionlint(...args: string[]): Promise<void> {
@@ -48,3 +48,44 @@ testOnProcesses(
     }
   },
 );
+
+/** Runs `.ci/run` with only the basic utilities and `stubs` on the PATH. Each stub is a shell command. */
+async function runCi(stubs: Record<string, string>, variables: Record<string, string> = {}) {
+  const bin = await Deno.makeTempDir();
+  try {
+    for (const [name, command] of Object.entries({ npx: "true", ...stubs })) {
+      await Deno.writeTextFile(`${bin}/${name}`, `#!/bin/sh\n${command}`, { mode: 0o755 });
+    }
+    const script = `
+      for name in bash cat dirname mkdir mktemp nice rm cp; do ln -s "$(command -v $name)" "$TMPDIR"; done
+      PATH=$TMPDIR .ci/run 2>&1`;
+    const cwd = new URL("../../../", import.meta.url);
+    const env = { TMPDIR: bin, REQUIRE_VALIDATORS: "", ...variables };
+    const { code, stdout } = await new Deno.Command("sh", { args: ["-c", script], cwd, env }).output();
+    return { code, out: new TextDecoder().decode(stdout) };
+  } finally {
+    await Deno.remove(bin, { recursive: true });
+  }
+}
+
+testOnProcesses(".ci/run passes without the optional programs, and lists them", async () => {
+  const { code, out } = await runCi({ curl: "true" });
+  assertEquals(code, 0, out);
+  assertMatch(out, /missing: strace .* actionlint docker-compose kube-apiserver/);
+  assertNotMatch(out, /curl/);
+});
+
+testOnProcesses("the CI workflow fails unless the validators are installed", async () => {
+  const workflow = await Deno.readTextFile(new URL("../../../.github/workflows/ci.yml", import.meta.url));
+  assertMatch(workflow, /setup-micromamba@.*sudo env [^\n]* REQUIRE_VALIDATORS=1 \.ci\/run/s);
+  const required = { REQUIRE_VALIDATORS: "1" };
+  assertEquals((await runCi({}, required)).code, 1);
+  assertEquals((await runCi({ micromamba: "false" }, required)).code, 1);
+
+  const install = `
+    bin=$TMPDIR/drafty-ci-validators/bin
+    mkdir -p "$bin"
+    for name in actionlint docker-compose kube-apiserver kubeadm kubectl; do cp "$TMPDIR/npx" "$bin/$name"; done`;
+  const { code, out } = await runCi({ micromamba: install }, required);
+  assertEquals(code, 0, out);
+});
