@@ -4,7 +4,7 @@
  * @module
  */
 
-/** The client port of an address that names none. */
+/** The client port to use if an address does not specify one. */
 export const DEFAULT_CLIENT_PORT = 9_001;
 
 /**

@@ -54,7 +54,10 @@ export class PackraftError extends DraftyError {
   override readonly code: PackraftErrorCode;
   /** The responsible party. */
   override readonly fault = "sender";
-  /** The other protocol or message family that was received, which suggests a wrong port. */
+  /**
+   * The protocol or message family that was received instead of the expected one, if it was recognized. This
+   * suggests a wrong port.
+   */
   readonly detected: "http" | "http2" | "tls" | "peer" | "request" | "response" | undefined;
 
   /** `message` should include the offending value and the limit. */

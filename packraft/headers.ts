@@ -17,11 +17,12 @@ import { bytes, list, record, varint } from "./schema.ts";
 
 export const HEADERS = bytes({ max: MAX_HEADERS_BYTES });
 /**
- * Follows the envelope if the frame's headers flag is set. Never empty, so that the encoding is canonical.
+ * Schema for the extension headers that follow the envelope if the frame's headers flag is set. They are
+ * never empty, so that the encoding is canonical.
  */
 export const ENVELOPE_HEADERS = record({ headers: bytes({ min: 1, max: MAX_HEADERS_BYTES }) });
 
-/** Assigned field numbers. */
+/** The field number of a timestamp. The constants below it are the other assigned field numbers. */
 const TIME = 1;
 const TRACE = 2;
 const MACHINE = 3;
@@ -38,7 +39,10 @@ export interface Timestamp {
 }
 
 const stampWriter = new ByteWriter(32);
-/** Almost every batch has a timestamp, and a separate allocation would dominate its cost. */
+/**
+ * The arena for encoded timestamps. Almost every batch has a timestamp, and a separate allocation would
+ * dominate the cost of encoding it.
+ */
 const stamps = new ByteArena();
 
 /** Encodes a timestamp as entry headers. */
@@ -129,11 +133,11 @@ export function decodeQuota(headers: Uint8Array): number | undefined {
 export type MemberQuota = {
   /** The member's id. */
   readonly node: number;
-  /** Its `storage.quota_bytes`. */
+  /** The member's `storage.quota_bytes` setting, or its default. */
   readonly quotaBytes: number;
 };
 
-/** This many always fit in an entry's headers, next to a timestamp. */
+/** The maximum number of member quotas in one entry's headers. This many always fit next to a timestamp. */
 const MAX_MEMBER_QUOTAS = 6;
 const MEMBER_QUOTA_LIST = list(record({ node: varint, quotaBytes: varint }), { max: MAX_MEMBER_QUOTAS });
 

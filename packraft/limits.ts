@@ -33,7 +33,7 @@ export const MAX_QUERY_BYTES = 64 * 1024;
 export const MAX_QUERY_RESULT_BYTES: number = MAX_VALUE_BYTES + MAX_KEY_BYTES + 256;
 /** Maximum number of results in a QueryResponse, or events in a SubscribeResponse. */
 export const MAX_RESULTS_PER_MESSAGE = 65_536;
-/** Maximum number of subscriptions per connection. It bounds the work of closing one. */
+/** Maximum number of subscriptions per connection. It bounds the work of closing a connection. */
 export const MAX_SUBSCRIPTIONS = 10_000;
 /** Maximum size of a state machine name. */
 export const MAX_MACHINE_NAME_BYTES = 64;
@@ -49,7 +49,7 @@ export const MAX_PUTS_PER_MESSAGE = 512;
 export const MAX_PUT_BYTES_PER_MESSAGE = 49_152;
 /** Maximum chunk size in an InstallSnapshotRequest. */
 export const MAX_SNAPSHOT_CHUNK_BYTES = 1024 * 1024;
-/** Maximum size of a luid or transaction id. */
+/** Maximum size of a peer message's id (its `luid`) or of a client request's transaction id. */
 export const MAX_LUID_BYTES = 64;
 /** Maximum size of a cluster id, the name chosen by the operator. */
 export const MAX_CLUSTER_ID_BYTES = 64;
@@ -116,29 +116,41 @@ export const MAX_RANGES = 10;
 export const MAX_SUMS = 64;
 /** Maximum number of keys, and separately of ranges, in a watch. */
 export const MAX_WATCHED = 100;
-/** Maximum number of active leases. Each also counts against the storage quota, which follows the host. */
+/**
+ * Maximum number of active leases. Each lease also counts against the storage quota, which by default depends
+ * on the host's memory.
+ */
 export const MAX_LEASES = 262_144;
 /** Maximum number of leases of one non-admin identity: three quarters of the total. */
 export const MAX_LEASES_PER_OWNER = 196_608;
 /** Once the cluster has this many leases, only admins can create more. */
 export const MAX_NON_ADMIN_LEASES = 245_760;
-/** How far a restore advances versions: more than the original cluster can have written since the backup. */
+/**
+ * How far a restore from a backup advances key versions. It is more than the original cluster can have
+ * written since the backup, so that no version is issued twice.
+ */
 export const RESTORE_VERSION_MARGIN = 4_294_967_296;
 /**
- * The highest target of `advanceVersion`, 2^48. It allows 65,535 successive restores and cannot exhaust
- * versions.
+ * The highest version that the `advanceVersion` command accepts, 2^48. That allows 65,535 successive
+ * restores, and keeps the command from exhausting the versions.
  */
 export const MAX_ADVANCED_VERSION = 281_474_976_710_656;
 /** Maximum size of the key that names a queue. */
 export const MAX_QUEUE_KEY_BYTES = 256;
 /** Maximum number of messages that one `consume` command claims. */
 export const MAX_CLAIMS = 100;
-/** Maximum number of databases with history, including `etcd`. Every write updates their digests. */
+/**
+ * Maximum number of databases with history, including `etcd`. It is low because the state digest, which is
+ * computed for every write, includes each of them.
+ */
 export const MAX_HISTORIES = 16;
 /**
- * Maximum number of operations, and separately of comparisons, in a Transaction. Its outcomes must fit in a
- * result.
+ * Maximum number of operations, and separately of comparisons, in a Transaction. The result has one outcome
+ * per operation, and must fit in `MAX_RESULT_BYTES`.
  */
 export const MAX_TRANSACTION_STEPS = 768;
-/** How often a transaction with writes may compare each key of a large range, on average. */
+/**
+ * How many times, on average, the range comparisons of a transaction with writes may visit each key that they
+ * cover. The limit applies only to large ranges, and exceeding it fails with `tooExpensive`.
+ */
 export const MAX_COMPARISONS_PER_KEY = 4;

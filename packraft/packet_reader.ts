@@ -28,15 +28,18 @@ export interface PacketReaderOptions {
   readonly copiesPackets?: boolean;
 }
 
-/** Small, because one retained packet pins a whole arena buffer. */
+/**
+ * The size of each arena buffer into which `copiesPackets` copies frames. It is small, because one retained
+ * packet pins a whole buffer.
+ */
 const SHARED_BYTES = 8 * 1024;
 const ALL_FAMILIES = ["peer", "request", "response"] as const;
 /** Partial frames of at least this size use a resizable buffer, which has its own memory pages. */
 const LONG_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array(0);
 /**
- * Shared, because every one-shot connection closes its reader and an Error costs more than decoding a
- * message.
+ * The error that a closed reader throws. All readers share one instance, because every one-shot connection
+ * closes its reader, and creating an Error costs more than decoding a message.
  */
 const CLOSED = new PackraftError("truncated", "the reader was closed");
 
@@ -61,7 +64,7 @@ const CLOSED = new PackraftError("truncated", "the reader was closed");
 export class PacketReader {
   readonly #maxFrameBytes: number;
   readonly #families: readonly Packet["family"][];
-  /** Set if `copiesPackets` is. */
+  /** The arena into which frames are copied. Set only with the `copiesPackets` option. */
   readonly #arena: ByteArena | undefined;
   /** Unread input. The first chunk has been consumed up to `#offset`. */
   readonly #chunks = new Fifo<Uint8Array>();

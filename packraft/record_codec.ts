@@ -163,7 +163,10 @@ function generateCodec(fields: readonly Field[]): RecordCodec {
   return new Function("fields", "isEmpty", "inField", source)(fields, isEmpty, inField);
 }
 
-/** Undefined until the first codec is built. */
+/**
+ * Whether codecs may be generated with `new Function`. Undefined until the first codec is built or
+ * `disableCodeGeneration` is called.
+ */
 let isGenerationAllowed: boolean | undefined;
 
 function canGenerateCode(): boolean {
@@ -180,8 +183,9 @@ function canGenerateCode(): boolean {
 }
 
 /**
- * Makes every record use the loop, without trying to generate code. This is for a web page whose Content
- * Security Policy forbids code generation, because the browser reports even one attempt as a violation.
+ * Makes every record use the slower loop codec, without trying to generate code. This is for a web page whose
+ * Content Security Policy forbids code generation, because the browser reports even one attempt as a
+ * violation.
  */
 export function disableCodeGeneration(): void {
   if (isGenerationAllowed !== undefined) {

@@ -15,7 +15,10 @@ const NO_BYTES = new Uint8Array();
 /** Allocates small byte arrays from shared buffers. */
 export class ByteArena {
   readonly #bufferBytes: number;
-  /** Allocated lazily, since many arenas are never used. */
+  /**
+   * The shared buffer from which allocations are currently taken. It is created on first use, since many
+   * arenas are never used.
+   */
   #buffer = NO_BYTES;
   /** Caches `#buffer.buffer`, whose getter calls into the engine. */
   #memory = NO_BYTES.buffer;

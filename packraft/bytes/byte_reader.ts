@@ -9,8 +9,8 @@ import { PackraftError } from "../errors.ts";
 // ignoreBOM preserves a leading U+FEFF, so that text round-trips.
 const textDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /**
- * Up to this size a loop is several times faster than TextDecoder. Ids and host names are usually short
- * ASCII.
+ * The longest ASCII text that is decoded with a plain loop, which up to this size is several times faster
+ * than TextDecoder. Ids and host names are usually short ASCII.
  */
 const SHORT_TEXT_BYTES = 64;
 

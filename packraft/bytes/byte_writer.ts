@@ -9,9 +9,12 @@ import { PackraftError } from "../errors.ts";
 const textEncoder = new TextEncoder();
 /** The longest text whose length prefix fits in one byte. */
 const SHORT_TEXT = 0x7f;
-/** Up to this size a loop is faster than `set` or `fill`. */
+/**
+ * The most bytes that are copied or zeroed with a plain loop, which up to this size is faster than `set` or
+ * `fill`.
+ */
 const SHORT_BYTES = 24;
-/** Larger buffers are not recycled, so that one burst does not pin memory. */
+/** The largest buffer that `ByteWriter.recycle` keeps for reuse, so that one burst does not pin memory. */
 const MAX_RECYCLED_BYTES = 1024 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
@@ -37,13 +40,19 @@ const NO_BYTES = new Uint8Array(0);
  * ```
  */
 export class ByteWriter {
-  /** Allocated lazily, since many connections are never written to. */
+  /**
+   * The buffer that is being written. It is allocated on the first write, since many connections are never
+   * written to.
+   */
   #buffer: Uint8Array<ArrayBuffer> = NO_BYTES;
   #length = 0;
   /** The smaller of the buffer size and the current limit, so that a write needs only one check. */
   #writableEnd = 0;
   #maxBytes: number;
-  /** Caps growth. Capping it at the `writeWithLimit` limit instead would copy the buffer on every call. */
+  /**
+   * The constructor's `maxBytes`, which caps the buffer's growth. Capping growth at the temporary limit of
+   * `writeWithLimit` instead would copy the buffer on every call.
+   */
   readonly #totalMaxBytes: number;
   /** The offset from which the current limit is measured. */
   #limitedFrom = 0;
@@ -181,7 +190,11 @@ export class ByteWriter {
     this.bytes(encoded);
   }
 
-  /** Fast path for the short ASCII ids in every frame. Avoids TextEncoder's allocation. */
+  /**
+   * Writes short ASCII text with its length prefix and returns true. Returns false, having appended nothing,
+   * if the text is not ASCII or exceeds `maxBytes`. This fast path avoids TextEncoder's allocation for the
+   * ids in every frame.
+   */
   #encodeShortAscii(text: string, maxBytes: number): boolean {
     if (text.length > maxBytes) return false;
     this.#reserve(1 + text.length);
@@ -230,8 +243,8 @@ export class ByteWriter {
   }
 
   /**
-   * Returns a buffer from {@linkcode ByteWriter.take} for reuse. The caller must not access it afterwards.
-   * Only the largest one, up to 1 MiB, is kept.
+   * Gives a buffer from {@linkcode ByteWriter.take} back to the writer for reuse. The caller must not access
+   * it afterwards. Only the largest such buffer, up to 1 MiB, is kept.
    */
   recycle(taken: Uint8Array<ArrayBuffer>): void {
     const { byteLength } = taken.buffer;

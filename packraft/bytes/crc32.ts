@@ -9,7 +9,10 @@ export type Crc32 = (bytes: Uint8Array, seed: number) => number;
 
 let native: Crc32 | undefined;
 
-/** Below this size a single table beats both a native call and loading seven more tables. */
+/**
+ * Inputs shorter than this are checksummed one byte at a time with a single table. That is faster for them
+ * than a native call, or than loading the seven other slicing-by-8 tables.
+ */
 const SHORT_BYTES = 64;
 
 /** Slicing-by-8 tables: about four times as fast as one byte per step. */
@@ -42,7 +45,10 @@ export function registerNativeCrc32(candidate: Crc32): void {
   }
 }
 
-/** Reads single bytes, because creating a DataView would dominate the cost of a short message. */
+/**
+ * Computes the CRC-32 in plain JavaScript. It reads single bytes, because creating a DataView would dominate
+ * the cost of a short message.
+ */
 function crc32InScript(bytes: Uint8Array, seed: number, start: number, end: number): number {
   const tables = TABLES;
   let crc = ~seed;
@@ -63,7 +69,10 @@ function crc32InScript(bytes: Uint8Array, seed: number, start: number, end: numb
   return ~crc >>> 0;
 }
 
-/** Table n holds, for each byte, its contribution when n more bytes follow it in the step. */
+/**
+ * Builds the eight slicing-by-8 tables as one array. Table n holds each byte's contribution to the CRC when n
+ * more bytes follow it in an eight-byte step.
+ */
 function createTables(): Int32Array {
   const tables = new Int32Array(0x800);
   for (let byte = 0; byte < 0x100; byte++) {

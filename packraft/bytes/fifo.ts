@@ -5,12 +5,15 @@
  * @module
  */
 
-/** Avoids compacting a short queue on every shift. */
+/**
+ * The minimum number of consumed slots before the array is compacted, so that a short queue is not copied on
+ * every shift.
+ */
 const MIN_COMPACTION_SLOTS = 32;
 
 /** A first-in, first-out queue. */
 export class Fifo<Item> {
-  /** Slots before `#first` have been consumed. */
+  /** The queued items, starting at index `#first`. The slots before it have been consumed. */
   #items: (Item | undefined)[] = [];
   #first = 0;
 

@@ -10,16 +10,19 @@
  * @module
  */
 
-/** Avoids compacting a small map on every delete. */
+/**
+ * The minimum number of slots in use before deleted entries are compacted away, so that a small map is not
+ * compacted on every delete.
+ */
 const MIN_COMPACTION_SLOTS = 32;
-/** Longer arrays are released when the map empties. */
+/** The longest arrays that an empty map keeps for reuse. Longer ones are released when the map empties. */
 const MAX_IDLE_SLOTS = 1_024;
 
 /** Like a `Map<number, Value>`, but ids must be added in ascending order. */
 export class IdMap<Value extends object> {
   /**
-   * Ascending in the first `#slotCount` slots. A deleted entry keeps its id, without a value, until a
-   * compaction.
+   * The id in each slot, ascending over the first `#slotCount` slots. A deleted entry keeps its id, without a
+   * value, until a compaction.
    */
   readonly #ids: number[] = [];
   readonly #values: (Value | undefined)[] = [];
@@ -68,7 +71,10 @@ export class IdMap<Value extends object> {
     this.#reset();
   }
 
-  /** Oldest first. As with a `Map`, entries may be added and deleted meanwhile. */
+  /**
+   * Iterates over the values, oldest first. As with a `Map`, entries may be added and deleted during the
+   * iteration.
+   */
   *values(): Generator<Value, void> {
     for (let slot = 0; slot < this.#slotCount;) {
       const id = this.#ids[slot]!;
@@ -91,7 +97,10 @@ export class IdMap<Value extends object> {
     }
   }
 
-  /** A compaction may have moved `id` since it was in `slot`. */
+  /**
+   * Returns the slot after that of `id`, for an iteration that last saw `id` in `slot`. A compaction may have
+   * moved or removed `id` since then.
+   */
   #findSlotAfter(slot: number, id: number): number {
     return slot < this.#slotCount && this.#ids[slot] === id ? slot + 1 : this.#search(id + 1);
   }

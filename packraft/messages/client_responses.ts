@@ -81,15 +81,16 @@ export type StatusResponse = {
   readonly keyCount: number;
   /** Total size of all keys and values. */
   readonly dataBytes: number;
-  /** The bytes that count towards the storage quota. Absent if 0. */
+  /** The bytes that count towards the storage quota. Absent if 0, or if there is no quota. */
   readonly usedBytes?: number;
   /** The effective storage quota. Absent if there is none. */
   readonly quotaBytes?: number;
   /** The Unix time of the last successful backup. Absent if there has been none. */
   readonly lastBackupMs?: number;
   /**
-   * How full the fullest queue is, or the space of all queues if that is fuller, up to 100. Absent if 0. Any
-   * token may read this, so it has no name.
+   * How full the fullest queue is, as a percentage of its size limit, or how full the space that all queues
+   * share is, if that is higher. At most 100, and absent if 0. The queue is not named, because any
+   * authenticated client may read this.
    */
   readonly fullestQueuePercent?: number;
   /** The number of failed messages in all queues. Absent if 0. */
@@ -99,17 +100,21 @@ export type StatusResponse = {
   /** The state machine's name. Absent for the key-value store. */
   readonly machine?: string;
   /**
-   * The latest feature level of that state machine that this node supports. Absent for the initial version.
+   * For a state machine other than the key-value store, the name of its latest feature level that this node
+   * supports. Absent for the initial version.
    */
   readonly machineVersion?: string;
   /**
    * Identifies the reason for the last role change, such as "electionTimeout". Later versions may add codes.
    */
   readonly roleReasonCode: string;
-  /** That reason in words, and the time since. */
+  /** The reason for the last role change, in words. `roleMs` is the time since that change. */
   readonly roleReason: string;
   readonly roleMs: number;
-  /** Time since the last message from the leader; 0 on the leader. */
+  /**
+   * Time since the last message from the leader. It is 0 on the leader, and on a node that knows of no
+   * leader.
+   */
   readonly sinceLeaderContactMs: number;
   /** The last log index that has been fsynced. */
   readonly durableIndex: number;
@@ -117,22 +122,34 @@ export type StatusResponse = {
   /** The latest configuration, committed or not. */
   readonly configuration: Configuration;
   readonly isConfigurationCommitted: boolean;
-  /** The index (0 if none) and age of the oldest pending write, and the number of pending writes. */
+  /**
+   * The log index of the oldest pending write, or 0 if there is none. `oldestWriteMs` is that write's age,
+   * and `waitingWrites` is the number of pending writes.
+   */
   readonly oldestWriteIndex: number;
   readonly oldestWriteMs: number;
   readonly waitingWrites: number;
-  /** Reads waiting for leadership confirmation, and reads waiting for their index to be applied. */
+  /**
+   * The number of reads that wait for a leadership confirmation. `readsUnapplied` counts the confirmed reads
+   * that wait for their read index to be applied.
+   */
   readonly readsUnconfirmed: number;
   readonly readsUnapplied: number;
-  /** Only a leader reports these. */
+  /** The replication progress of each other member. Empty unless this node is the leader. */
   readonly followers: readonly FollowerReport[];
   /** The target of a leadership transfer in progress, or 0. */
   readonly transferTo: number;
-  /** Only a candidate or pre-candidate reports these. */
+  /**
+   * Each other voter's response in the current election. Empty unless this node is a candidate or
+   * pre-candidate.
+   */
   readonly votes: readonly VoteReport[];
   /** The upper end of the effective election timeout. Shorter gaps between messages are normal when idle. */
   readonly electionTimeoutMs: number;
-  /** The upper end of the configured range. It is lower while the node has lengthened its timeout. */
+  /**
+   * The upper end of the configured election timeout. It is below `electionTimeoutMs` while the node has
+   * lengthened its timeout.
+   */
   readonly configuredTimeoutMs: number;
   /** How long the fastest of the last three log writes took, including its fsync. */
   readonly diskLatencyMs: number;
@@ -155,16 +172,17 @@ export type StatusResponse = {
   readonly snapshotIndex: number;
   /** The first index that has not been compacted. */
   readonly firstLogIndex: number;
-  /** Staleness bound of a local read, as in {@linkcode AgeFields}. */
+  /** Whether `ageMs`, the staleness bound of a local read, is known. See {@linkcode AgeFields}. */
   readonly isAgeKnown: boolean;
   readonly ageMs: number;
   /**
-   * Message counts per peer. This and the next two lists are empty unless the request sets `includeActivity`.
+   * Message counts per peer. `traffic`, `rates` and `events` are empty unless the request sets
+   * `includeActivity`.
    */
   readonly traffic: readonly TrafficReport[];
   /** Request rates for the last ten minutes, oldest first. */
   readonly rates: readonly RateReport[];
-  /** Oldest first. */
+  /** The node's recent events of interest to operators, oldest first. */
   readonly events: readonly EventReport[];
   /**
    * The numbers that were added after 0.1.0, including those that this build does not know. Absent if there
@@ -195,8 +213,8 @@ export type PutResponse = {
 };
 
 /**
- * The commit index of each put, or 0 if this request did not execute it. Resend such a put alone to get the
- * error.
+ * The result of a PutManyRequest: the log index at which each put committed, or 0 for a put that this request
+ * did not execute. Resend such a put alone to get its error.
  */
 export type PutManyResponse = {
   readonly type: "PutManyResponse";
@@ -232,7 +250,7 @@ export type MembersResponse = {
   readonly index: number;
   readonly leader: number;
   readonly members: readonly Member[];
-  /** The term of that entry. */
+  /** The term of the entry at `index`. */
   readonly term: number;
   /** Whether the addresses come from the log rather than from each node's configuration file. */
   readonly hasAddresses: boolean;
@@ -273,14 +291,15 @@ export type SubmitResponse = {
 };
 
 /**
- * Replaces the SubmitResponse of a `consume` that has claimed small messages, so that they need not be read.
- * Sent only to a client that has asked for it in its HelloRequest.
+ * May replace the SubmitResponse of a `consume` command that has claimed small queue messages. It includes
+ * those messages, which saves the client a separate read. Sent only to a client that has asked for it in its
+ * HelloRequest.
  */
 export type ClaimResponse = {
   readonly type: "ClaimResponse";
   readonly index: number;
   readonly result: Uint8Array;
-  /** The encoded KeyValue of each message that the claim still holds. */
+  /** Each claimed queue message that the consumer still holds, as an encoded KeyValue. */
   readonly messages: readonly Uint8Array[];
 };
 

@@ -18,7 +18,10 @@ export type ErrorResponse = {
     | "busy"
     /** The request is invalid. The message includes the field, the value and the limit. */
     | "badRequest"
-    /** The result for this sequence has been evicted from the session. */
+    /**
+     * The write cannot be deduplicated, because the cached result for its sequence number, or the client's
+     * whole session, has been evicted.
+     */
     | "staleSequence"
     /** The node is shutting down. */
     | "shuttingDown"

@@ -11,8 +11,14 @@
  */
 export const FEATURE_LEVELS: readonly string[] = [];
 
-/** A client that can decode KeepAliveResponse appends this to the levels in its HelloRequest. */
+/**
+ * The name by which a client shows that it can decode KeepAliveResponse. The client appends it to the
+ * `levels` in its HelloRequest.
+ */
 export const KEEP_ALIVE_FEATURE = "keepalive";
 
-/** A client that can decode ClaimResponse appends this to the levels in its HelloRequest. */
+/**
+ * The name by which a client shows that it can decode ClaimResponse. The client appends it to the `levels` in
+ * its HelloRequest.
+ */
 export const CLAIM_FEATURE = "claim";

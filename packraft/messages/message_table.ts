@@ -14,7 +14,7 @@ export type MessageTable<Message extends { readonly type: string }> = {
   };
 };
 
-/** The table of any family. */
+/** The message table of any one family: peer messages, client requests or client responses. */
 export type Family = {
   // deno-lint-ignore no-explicit-any
   readonly [name: string]: { readonly number: number; readonly schema: RecordSchema<any> };

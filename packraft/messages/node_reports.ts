@@ -35,11 +35,11 @@ export type FollowerReport = {
   readonly matchIndex: number;
   /** Time since the member's last response. */
   readonly sinceContactMs: number;
-  /** How long it took to answer a recent heartbeat; 0 if unknown. */
+  /** How long the member took to respond to a recent heartbeat; 0 if unknown. */
   readonly roundTripMs: number;
-  /** How long it took to acknowledge recent entries, which includes its fsync; 0 if unknown. */
+  /** How long the member took to acknowledge recent entries, including its fsync; 0 if unknown. */
   readonly ackMs: number;
-  /** Whether its state digest differs from the leader's. Either of the two may be the wrong one. */
+  /** Whether the member's state digest differs from the leader's. Either of the two may be the wrong one. */
   readonly stateDiffers: boolean;
   /**
    * Whether the digests differed at an earlier entry and then matched again. Either may have been the wrong
@@ -47,15 +47,19 @@ export type FollowerReport = {
    */
   readonly hadMismatch: boolean;
   /**
-   * Its `clockMs` when its current and earlier digests last equaled the leader's; 0 if there is no such
-   * match.
+   * The member's own clock reading (`StatusResponse.clockMs`) at the latest comparison of its state with the
+   * leader's, or 0 unless its current and earlier digests all matched then. The reading shows whether the
+   * match dates from the member's current process.
    */
   readonly matchedClockMs: number;
-  /** Whether the leader has compared their wall clocks. If not, the next two fields are 0. */
+  /**
+   * Whether the leader has compared the member's wall clock with its own. If not, `wallAheadMs` and
+   * `wallBehindMs` are 0.
+   */
   readonly isWallClockKnown: boolean;
   /**
-   * The least by which its wall clock is ahead of the leader's, or behind it. At most one of the two is
-   * not 0.
+   * A lower bound on how far the member's wall clock is ahead of the leader's. `wallBehindMs` is the same for
+   * a clock that is behind. At most one of the two is not 0.
    */
   readonly wallAheadMs: number;
   readonly wallBehindMs: number;
@@ -143,15 +147,18 @@ export type RateReport = {
   /** The end of the interval on the node's wall clock, as Unix time in ms. */
   readonly wallMs: number;
   readonly durationMs: number;
-  /** The requests that succeeded. */
+  /** The number of reads that succeeded. `writes` is the same for writes. */
   readonly reads: number;
   readonly writes: number;
-  /** Their latency percentiles in microseconds; 0 if there were no such requests. */
+  /**
+   * The median latency of successful reads in microseconds, or 0 if there were none. The other `Us` fields
+   * give the 99th percentile, and the same for writes.
+   */
   readonly readP50Us: number;
   readonly readP99Us: number;
   readonly writeP50Us: number;
   readonly writeP99Us: number;
-  /** The requests that failed, and those of them that took more than 500 ms. */
+  /** The number of requests that failed. `slowFailures` counts the failures that took more than 500 ms. */
   readonly failures: number;
   readonly slowFailures: number;
 };
@@ -202,10 +209,11 @@ export type WriteBlock =
   /** The file size limit has been reached. */
   | "fileTooLarge"
   /**
-   * Its files were removed, moved or replaced while it ran. Its memory may hold the last copy of the data.
+   * The node's files were removed, moved or replaced while it ran. Its memory may hold the last copy of the
+   * data.
    */
   | "displacedFiles"
-  /** It may not create files in its data directory. */
+  /** The node lacks permission to create files in its data directory. */
   | "noPermission";
 /** Schema for {@linkcode WriteBlock}. */
 export const WRITE_BLOCK: Schema<WriteBlock> = oneOf(

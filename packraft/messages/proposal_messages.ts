@@ -10,12 +10,15 @@ import { COMMAND, SESSION_FIELDS } from "./client_requests.ts";
 import { ERROR_FIELDS, type ErrorResponse } from "./error_response.ts";
 import type { MessageTable } from "./message_table.ts";
 
-/** One attempt at a write that the sender has authorized. */
+/**
+ * A follower's attempt to forward a client's write to the leader. The follower has already authorized the
+ * write.
+ */
 export type ProposeRequest = {
   readonly type: "ProposeRequest";
   /** Identifies the attempt. */
   readonly id: number;
-  /** Only the leader of this term may accept it. */
+  /** The term whose leader may accept the write. A leader of any other term must not. */
   readonly term: number;
   /** The caller's name, or "" if authentication is off. */
   readonly principal: string;
@@ -26,7 +29,10 @@ export type ProposeRequest = {
   readonly command: Uint8Array;
 };
 
-/** The write was applied. The other fields are those of a SubmitResponse. */
+/**
+ * The leader's response to the ProposeRequest with this `id`: the write was applied. `index` and `result` are
+ * as in a SubmitResponse.
+ */
 export type ProposeResponse = {
   readonly type: "ProposeResponse";
   readonly id: number;
@@ -34,20 +40,20 @@ export type ProposeResponse = {
   readonly result: Uint8Array;
 };
 
-/** The attempt failed. */
+/** The leader's response to the ProposeRequest with this `id` if that attempt failed. */
 export type ProposeRejection = Omit<ErrorResponse, "type"> & {
   readonly type: "ProposeRejection";
   readonly id: number;
 };
 
 /**
- * Any of these messages, discriminated by `type`.
+ * Any peer message with which writes are forwarded to the leader, discriminated by `type`.
  *
  * @internal
  */
 export type ProposalMessage = ProposeRequest | ProposeResponse | ProposeRejection;
 
-/** The type number and schema of each. */
+/** The type number and schema of each {@linkcode ProposalMessage}. */
 export const PROPOSAL_MESSAGES: MessageTable<ProposalMessage> = {
   ProposeRequest: {
     number: 0x10,
@@ -67,7 +73,7 @@ export const PROPOSAL_MESSAGES: MessageTable<ProposalMessage> = {
   ProposeRejection: { number: 0x12, schema: record({ id: varint, ...ERROR_FIELDS }) },
 };
 
-/** Tells these messages from Raft's. */
+/** Whether a peer message belongs to the forwarding of writes, rather than to Raft itself. */
 export function isProposalMessage(message: { readonly type: string }): message is ProposalMessage {
   return message.type in PROPOSAL_MESSAGES;
 }

@@ -22,7 +22,7 @@ import {
 import { KEY } from "./records.ts";
 import { DATABASE_NAME, ENCODING, type Encoding } from "./store_fields.ts";
 
-/** The internal database that stores the queues of all others. */
+/** The internal database that stores the queues of all other databases. */
 export const QUEUE_DATABASE = "drafty.queues";
 /** The queue that the Deno KV API uses. */
 export const DEFAULT_QUEUE = "default";
@@ -34,7 +34,10 @@ export const MAX_QUEUE_PAYLOAD_BYTES = 262_144;
 export const MAX_BACKOFF_INTERVALS = 25;
 /** The longest interval in a backoff schedule: a week. */
 export const MAX_BACKOFF_INTERVAL_MS = 604_800_000;
-/** Deno KV's lower limits, which its APIs keep: 30 days, 64 KiB and an hour. */
+/**
+ * The lower queue limits that Deno KV has, and that drafty's Deno KV APIs therefore enforce: a delay of 30
+ * days, a payload of 64 KiB and a backoff interval of an hour.
+ */
 export const DENO_QUEUE_LIMITS = {
   delayMs: 2_592_000_000,
   payloadBytes: 65_536,
@@ -45,11 +48,11 @@ export const MAX_UNDELIVERED_KEYS = 10;
 /** Deno's default backoff schedule. */
 export const DEFAULT_BACKOFF_SCHEDULE_MS: readonly number[] = [100, 1_000, 5_000, 30_000, 60_000];
 /**
- * After this many lapsed claims, a message is suspected of crashing its consumers and is delivered on its
- * own.
+ * After this many lapsed claims (claims that timed out), a message is suspected of crashing its consumers and
+ * is delivered on its own.
  */
 export const SUSPECT_LAPSES = 2;
-/** After this many lapsed claims, a message fails. */
+/** After this many lapsed claims (claims that timed out), a message is marked as failed. */
 export const MAX_LAPSES = 5;
 /** The maximum size of the error that is stored with a message. */
 export const MAX_QUEUE_ERROR_BYTES = 1_024;
@@ -59,7 +62,7 @@ export type QueueMessage = {
   readonly value: Uint8Array;
   readonly encoding: Encoding;
   readonly backoffScheduleMs: readonly number[];
-  /** Set to the payload when the last delivery fails. */
+  /** The dead-letter keys, which are set to the payload when the last delivery fails. */
   readonly keysIfUndelivered: readonly Uint8Array[];
 };
 /** Schema for {@linkcode QueueMessage}. */
@@ -91,16 +94,26 @@ export function decodeQueueMessage(encoded: Uint8Array): QueueMessage | undefine
 }
 
 /**
- * What has happened to a message. In {@linkcode QUEUE_DATABASE}, this precedes the {@linkcode QueueMessage}.
+ * The delivery history of a queue message. In {@linkcode QUEUE_DATABASE}, it is stored in front of the
+ * {@linkcode QueueMessage}.
  */
 export type Deliveries = {
-  /** The number of deliveries that failed or lapsed. */
+  /** The number of deliveries that failed, or whose claim lapsed (timed out). */
   readonly attempts: number;
-  /** The number that failed, and so the position in the backoff schedule. */
+  /**
+   * The number of deliveries that a consumer reported as failed, which is the position in the backoff
+   * schedule.
+   */
   readonly failureCount: number;
-  /** The lapsed claims that count towards {@linkcode MAX_LAPSES}. Each can still acknowledge the message. */
+  /**
+   * The claims that lapsed (timed out) and count towards {@linkcode MAX_LAPSES}, each identified by the
+   * version of the command that made it. Their holders can still acknowledge the message.
+   */
   readonly lapsedClaims: readonly number[];
-  /** The latest claim if it lapsed, otherwise 0. It stays usable until the message is claimed again. */
+  /**
+   * The latest claim if it has lapsed (timed out), otherwise 0. Its holder can still use it until the message
+   * is claimed again.
+   */
   readonly lateClaim: number;
   readonly lastError: string;
 };
@@ -115,7 +128,7 @@ export const DELIVERIES: Schema<Deliveries> = record({
   lastError: text({ max: 2 * MAX_QUEUE_ERROR_BYTES }),
 });
 
-/** How many of a queue's failed messages have been deleted at their retention age. */
+/** How many of a queue's failed messages have been deleted because their retention period ended. */
 export type FailureTotals = { readonly droppedCount: number };
 /** Schema for {@linkcode FailureTotals}. */
 export const FAILURE_TOTALS: Schema<FailureTotals> = record({ droppedCount: varint });
@@ -125,7 +138,7 @@ export type OutcomeCounts = { readonly completed: number; readonly failedAttempt
 /** Schema for {@linkcode OutcomeCounts}. */
 export const OUTCOME_COUNTS: Schema<OutcomeCounts> = record({ completed: varint, failedAttempts: varint });
 
-/** For how many minutes a queue keeps separate counts. */
+/** For how many recent minutes a queue keeps per-minute counts of its outcomes. */
 export const ACTIVITY_MINUTES = 60;
 /** The work that a queue's consumers have done. */
 export type QueueActivity = {
@@ -142,7 +155,10 @@ export const QUEUE_ACTIVITY: Schema<QueueActivity> = record({
   minutes: list(OUTCOME_COUNTS, { max: ACTIVITY_MINUTES }),
 });
 
-/** The version of a message's transaction, and its position among that transaction's messages. */
+/**
+ * Identifies a queue message by the version of the transaction that enqueued it, and its 0-based position
+ * among that transaction's messages.
+ */
 export type MessageId = { readonly version: number; readonly position: number };
 /** Schema for {@linkcode MessageId}. */
 export const MESSAGE_ID: Schema<MessageId> = record({ version: varint, position: varint });
@@ -150,9 +166,10 @@ export const MESSAGE_ID: Schema<MessageId> = record({ version: varint, position:
 /** What a consumer does with a message that it has claimed. */
 export type ClaimUpdate = {
   /**
-   * Three actions give the message back without using an attempt: `release` behind the ready messages,
-   * `releaseToFront` ahead of them, and `postpone` after `delayMs`. If the claim has lapsed, a release
-   * withdraws that lapse.
+   * What to do with the message. Three actions give it back without using up an attempt: `release` puts it
+   * behind the ready messages, `releaseToFront` puts it ahead of them, and `postpone` makes it ready after
+   * `delayMs`. If the claim has already lapsed (timed out), releasing it stops that lapse from counting
+   * against the message.
    */
   readonly action:
     | "acknowledge"
@@ -163,11 +180,14 @@ export type ClaimUpdate = {
     | "releaseToFront"
     | "postpone";
   readonly id: MessageId;
-  /** The version of the command that claimed it. */
+  /** Identifies the claim: the version of the `consume` command that claimed the message. */
   readonly claim: number;
-  /** For `fail`, and for `failPermanently`, which skips the remaining retries. */
+  /**
+   * The error text to store with the message, for `fail` and for `failPermanently`, which skips the remaining
+   * retries.
+   */
   readonly error: string;
-  /** For `postpone`. Default: 0. */
+  /** For `postpone`, how long until the message is ready again. Default: 0. */
   readonly delayMs?: number;
 };
 /** Schema for {@linkcode ClaimUpdate}. */
@@ -191,7 +211,10 @@ export const CLAIM_UPDATE: Schema<ClaimUpdate> = withOptional(
 );
 
 const QUEUE_KEY = bytes({ min: 1, max: MAX_QUEUE_KEY_BYTES });
-/** A consumer updates the claims that it holds, and releases those that it has just lost. */
+/**
+ * The maximum number of claim updates in one `consume` command. It is twice the number of claims, because a
+ * consumer updates the claims that it holds and also releases those that it has just lost.
+ */
 const MAX_UPDATES = 2 * MAX_CLAIMS;
 
 /** Updates a consumer's claims, and then claims up to `limit` ready messages, or fewer if they are large. */
@@ -200,15 +223,27 @@ export type Consume = {
   readonly queue: Uint8Array;
   readonly updates: readonly ClaimUpdate[];
   readonly limit: number;
-  /** Claims one suspect message instead, if there is any. */
+  /**
+   * Whether to claim a single suspect message instead of ordinary ones, if there is any. A message is suspect
+   * once {@linkcode SUSPECT_LAPSES} of its claims have timed out.
+   */
   readonly acceptsSuspect: boolean;
   /** The lifetime of new and extended claims. */
   readonly ttlMs: number;
-  /** A random id, which names the key that wakes this consumer; 0 if it never waits. */
+  /**
+   * The consumer's random id, or 0 if it never waits for messages. The id is part of the key that the store
+   * sets to wake this consumer.
+   */
   readonly consumer: number;
-  /** If fewer than `limit` messages are ready, how long to list the consumer as idle. */
+  /**
+   * How long to list the consumer as idle, so that a new message can wake it. This applies only if fewer than
+   * `limit` messages are ready.
+   */
   readonly idleMs: number;
-  /** The version of the command that last listed it, or 0. That listing is removed. */
+  /**
+   * The version of the `consume` command that last listed this consumer as idle, or 0. This command removes
+   * that listing.
+   */
   readonly idleVersion: number;
 };
 /** Schema for {@linkcode Consume}. */
@@ -268,13 +303,16 @@ export type QueueReport = OutcomeCounts & {
   readonly delayed: number;
   readonly claimed: number;
   readonly failed: number;
-  /** As in {@linkcode FailureTotals}. */
+  /**
+   * The number of failed messages that were deleted because their retention period ended
+   * ({@linkcode FailureTotals}).
+   */
   readonly dropped: number;
   /** The Unix time at which the oldest ready message became ready. Empty if there is none. */
   readonly readySinceMs: readonly number[];
-  /** What it uses of the storage quota. */
+  /** How much of the storage quota the queue uses. */
   readonly usedBytes: number;
-  /** The size at which it rejects enqueues. Empty if there is no quota. */
+  /** The size at which the queue rejects enqueues, as a list of one number. Empty if there is no quota. */
   readonly limitBytes: readonly number[];
 };
 /** Schema for {@linkcode QueueReport}. */
@@ -296,9 +334,15 @@ export type ChangeMessages = {
   readonly database: string;
   readonly queue: Uint8Array;
   readonly action: "delete" | "retry";
-  /** Messages in other states are left alone. Must be `failed` for a `retry` without an id. */
+  /**
+   * The state of the messages to change. Messages in other states are left alone. Must be `failed` for a
+   * `retry` without an id.
+   */
   readonly state: "any" | "ready" | "delayed" | "claimed" | "failed";
-  /** Selects this message or, if there is none, the first `limit` ones. */
+  /**
+   * At most one id, which selects the message to change. If the list is empty, the first `limit` messages in
+   * `state` are selected.
+   */
   readonly ids: readonly MessageId[];
   readonly limit: number;
 };
@@ -314,18 +358,24 @@ export const CHANGE_MESSAGES: Schema<ChangeMessages> = record({
   limit: varintUpTo(MAX_CHANGED_MESSAGES),
 });
 
-/** Follows the `AtomicResult` of a successful queue command. */
+/**
+ * The result of a `consume` or `changeMessages` command. In the response, it follows the `AtomicResult` if
+ * the command succeeded.
+ */
 export type QueueResult = {
   /** The number of messages claimed or changed. */
   readonly count: number;
-  /** Whether ready messages remain that are not suspect, and any that are. */
+  /**
+   * Whether ready messages remain, apart from those suspected of crashing their consumers. `hasSuspects`
+   * tells whether any of those remain.
+   */
   readonly hasReady: boolean;
   readonly hasSuspects: boolean;
-  /** The positions of the updates whose claim was no longer usable. */
+  /** The 0-based positions in the command's `updates` of those whose claim was no longer usable. */
   readonly lost: readonly number[];
   /** The suspect message that was claimed, if any. */
   readonly suspects: readonly MessageId[];
-  /** For `changeMessages`, the number of messages left in the state. */
+  /** For `changeMessages`, the number of messages that are still in the command's `state`. */
   readonly remaining: number;
 };
 /** Schema for {@linkcode QueueResult}. */

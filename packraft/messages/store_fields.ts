@@ -6,7 +6,10 @@
 import { MAX_DATABASE_NAME_BYTES, MAX_KEY_BYTES } from "../limits.ts";
 import { bytes, oneOf, record, type Schema, text } from "../schema.ts";
 
-/** Schema for a database name. See {@linkcode hasPlainKeys} for its kind of keys. */
+/**
+ * Schema for a database name. {@linkcode hasPlainKeys} tells from the name whether the database's keys are
+ * plain bytes or tuples.
+ */
 export const DATABASE_NAME: Schema<string> = text({ max: MAX_DATABASE_NAME_BYTES });
 /** The database used when none is specified. */
 export const DEFAULT_DATABASE = "default";

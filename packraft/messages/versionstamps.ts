@@ -23,7 +23,8 @@ export function formatVersionstamp(version: number): string {
 }
 
 /**
- * Parses a versionstamp. One that drafty cannot have issued yields `MAX_SAFE_INTEGER`, which matches no key.
+ * Parses a versionstamp into a version. A versionstamp that drafty cannot have issued yields
+ * `MAX_SAFE_INTEGER`, which matches no key.
  */
 export function parseVersionstamp(versionstamp: string): number {
   const version = /^[0-9a-f]{16}0000$/.test(versionstamp)

@@ -114,8 +114,8 @@ function isWellFormed(der: Uint8Array): boolean {
 }
 
 /**
- * Returns the contents of the leading elements, then the remaining bytes; `[]` on a wrong tag or non-DER
- * length.
+ * Parses consecutive DER elements with the given `tags` from the start of `bytes`. Returns each element's
+ * contents, followed by the remaining bytes. Returns `[]` if a tag differs or a length is not valid DER.
  */
 function parseDer(bytes: Uint8Array | undefined, ...tags: readonly number[]): (Uint8Array | undefined)[] {
   const parts = [];

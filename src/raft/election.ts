@@ -38,7 +38,10 @@ export function maybeStartElection(state: ServerState): void {
   campaign(state, createRoleReason("electionTimeout"));
 }
 
-/** `becomeCandidate` requests the votes, after a pre-vote. The caller must check {@linkcode mayCampaign}. */
+/**
+ * Starts a pre-vote, the first phase of an election. Once a quorum grants the pre-vote, `becomeCandidate`
+ * requests the real votes. The caller must check {@linkcode mayCampaign} first.
+ */
 export function campaign(state: ServerState, reason: RoleReason): void {
   if (state.rules.usesPreVote()) becomePreCandidate(state, reason);
   else becomeCandidate(state, reason);
@@ -158,9 +161,11 @@ export function handlePreVoteResponse(state: ServerState, from: NodeId, response
 }
 
 /**
- * Two concurrent pre-candidates can both win the pre-vote and then split the real vote, which costs another
- * election timeout. The one with the older log, or else the higher id, therefore yields. It never yields
- * twice in a row: the other may be unable to reach a quorum, and could then block the election forever.
+ * Makes this pre-candidate step down in favor of `other`, whose pre-vote it has just granted. Two concurrent
+ * pre-candidates could otherwise both win the pre-vote and then split the real vote, which costs another
+ * election timeout. The server with the older log yields, or the one with the higher id if the logs are
+ * equal. A server never yields twice in a row, because `other` may be unable to reach a quorum and could then
+ * block the election forever.
  */
 function maybeYield(state: ServerState, other: NodeId, { lastLogIndex, lastLogTerm }: LogEnd): void {
   if (state.role.name !== "preCandidate") return;
@@ -173,8 +178,9 @@ function maybeYield(state: ServerState, other: NodeId, { lastLogIndex, lastLogTe
 }
 
 /**
- * Whether this server is the leader or has had recent contact with it. This uses the configured timeout, so
- * that one voter with a lengthened timeout does not delay a failover.
+ * Whether this server is the leader, or has heard from the leader within the minimum election timeout. This
+ * uses the configured timeout rather than the adaptive one, so that one voter with a lengthened timeout does
+ * not delay a failover.
  */
 export function isLeaderAlive(state: ServerState): boolean {
   switch (state.role.name) {
@@ -204,8 +210,9 @@ function isWaitingForDisk({ voters, role, outbox }: ServerState): boolean {
 }
 
 /**
- * Waits for the disk, and lengthens the election timeout because peers may need just as long to persist their
- * votes. Otherwise each server would have to lose elections before it adapted.
+ * Postpones the election until the next timeout because the term or vote is still being written to disk. It
+ * also lengthens the election timeout, since peers may need just as long to persist their votes. Otherwise
+ * each server would have to lose elections before it adapted.
  */
 function deferForSlowDisk(state: ServerState): void {
   state.electionTimeout.lengthen(state.monotonicMs);
@@ -213,9 +220,9 @@ function deferForSlowDisk(state: ServerState): void {
 }
 
 /**
- * Whether committed entries are still unapplied after a full election timeout. A new leader cannot serve
- * clients until it has applied them. This defers an election only once, because this may be the only server
- * that can win.
+ * Whether this follower, whose election timeout has just elapsed, still has committed entries to apply. It
+ * then defers its election, because a new leader cannot serve clients until it has applied them. It defers
+ * only once, because it may be the only server that can win.
  */
 function hasBacklog({ role, applyingIndex, commitIndex }: ServerState): boolean {
   return role.name === "follower" && role.leader !== 0 && applyingIndex < commitIndex;
@@ -229,8 +236,9 @@ function deferElection(state: ServerState): void {
 }
 
 /**
- * A rejection waits only for the hard state. If it also forced entries to disk, a persistent candidate would
- * defeat a slow follower's backpressure.
+ * Sends a vote or pre-vote response. A granted vote waits until all pending writes are durable, but a
+ * rejection waits only for the term and vote. If a rejection also forced entries to disk, a candidate that
+ * keeps retrying would defeat a slow follower's backpressure.
  */
 function sendVoteResponse(
   state: ServerState,
@@ -242,9 +250,10 @@ function sendVoteResponse(
 }
 
 /**
- * After a process stall, messages from the leader may still be queued. Treat the leader as alive for one more
- * heartbeat interval, and neither campaign nor vote. Do this only once, or a cluster whose processes keep
- * stalling would never elect a leader.
+ * Gives the leader one more heartbeat interval after this follower's process has stalled, because the
+ * leader's messages may still be queued. During that time the follower treats the leader as alive, and
+ * neither campaigns nor votes, except in a leadership transfer. This happens only once per contact with the
+ * leader, or a cluster whose processes keep stalling would never elect a new one.
  */
 export function maybeWaitForLeader(state: ServerState): void {
   const { role, nowMs, options: { heartbeatMs, electionTimeoutMs } } = state;
@@ -257,9 +266,9 @@ export function maybeWaitForLeader(state: ServerState): void {
 // ---------------------------------------------------------------------- removed and rejoining servers
 
 /**
- * Voters may campaign. So may a server whose removal is not known to be committed, because it may be the only
- * one that has that entry and can win (thesis, 4.2.2). It does not count its own vote, and if it loses, the
- * rejections inform it of its removal.
+ * Whether this server may start an election. A voter normally may. So may a server whose removal is not known
+ * to be committed, because it may be the only server that has the removal entry and can win (thesis, 4.2.2).
+ * Such a server does not count its own vote, and if it loses, the rejections inform it of its removal.
  */
 export function mayCampaign(state: ServerState): boolean {
   if (isRemoved(state) || state.isCounterExhausted() || state.lacksRequiredEntries) return false;
@@ -268,7 +277,11 @@ export function mayCampaign(state: ServerState): boolean {
   return state.isVoter || (newest.index > 0 && findMember(newest, state.id) === undefined);
 }
 
-/** A server that cannot campaign must still drop its leader, so that clients retry elsewhere. */
+/**
+ * Handles an election timeout on a server that may not campaign. The server still forgets its leader, so that
+ * clients retry elsewhere. It also checks whether it has been removed or must rejoin, and fails pending
+ * transfer requests.
+ */
 function clearLeader(state: ServerState): void {
   const hasLeader = state.role.name === "follower" && state.role.leader !== 0;
   if (hasLeader) {
@@ -283,10 +296,10 @@ function clearLeader(state: ServerState): void {
 }
 
 /**
- * Changes a rejection to `removed` if the candidate is no longer a member. That shuts the candidate down, so
- * no uncommitted entry may exist that adds it back. This is certain only if the local log has none and a live
- * leader has committed an entry in its own term, after which entries outside that leader's log can never
- * commit.
+ * Returns `removed` instead of `rejection` if the rejected candidate `from` is certainly no longer a member.
+ * That response shuts the candidate down, so no uncommitted entry may exist that adds it back. This is
+ * certain only if the local log has no such entry and a live leader has committed an entry in its own term,
+ * after which entries outside that leader's log can never commit.
  */
 function orRemoved(state: ServerState, from: NodeId, rejection: VoteRejection): VoteRejection {
   if (rejection === "none" || findMember(state.committedConfiguration, from) !== undefined) return rejection;
@@ -296,9 +309,10 @@ function orRemoved(state: ServerState, from: NodeId, rejection: VoteRejection): 
 }
 
 /**
- * When a server without a leader must next make itself known. A voter that has lost its data waits only one
- * configured election timeout for members it has forgotten (`hasWaited`), and may then lead alone. Pre-votes
- * arrive in time unless the timeout is lengthened.
+ * Returns when a server without a leader must next announce itself to the other voters, or Infinity if it
+ * need not. A voter that has lost its data waits only one configured election timeout to hear from members
+ * that it has forgotten (`hasWaited`), and may then lead alone. Ordinary pre-vote requests reach it in time,
+ * so announcements are needed only while the election timeout is lengthened.
  */
 export function announcementDueMs(state: ServerState): number {
   // An announcement is a pre-vote request for the current term, which peers reject as malformed in term 0.

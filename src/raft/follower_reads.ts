@@ -77,7 +77,11 @@ export function handleReadIndexResponse(state: ServerState, from: NodeId, respon
 
 // ------------------------------------------------------------------------------- the leader's response
 
-/** The request's term is at most currentTerm. */
+/**
+ * Handles a follower's request for a read index. The leader responds immediately if the request itself
+ * confirms its leadership, and otherwise after a round of heartbeats. The request's term is at most
+ * currentTerm, and it is rejected unless this server is the leader of that term.
+ */
 export function handleReadIndexRequest(
   state: ServerState,
   from: NodeId,
@@ -108,8 +112,10 @@ export function handleReadIndexRequest(
 }
 
 /**
- * @param roundDelayMs the network delay of the round of heartbeats that confirmed the request, or 0 without
- * one
+ * Sends a follower the confirmed read index for its ReadIndexRequest.
+ *
+ * @param roundDelayMs the network delay of the round of heartbeats that confirmed the request, or 0 if no
+ * round was needed
  */
 export function sendReadIndex(
   state: ServerState,

@@ -17,12 +17,16 @@ export interface RaftOptions {
   readonly addresses: AddressBook;
   readonly heartbeatMs: number;
   /**
-   * Each timeout is chosen uniformly between `min` and `max`, or a multiple of both (`election_timeout.ts`).
+   * The range from which each election timeout is chosen uniformly. While a server has lengthened its
+   * timeout, both bounds are multiplied by the same factor (`election_timeout.ts`).
    */
   readonly electionTimeoutMs: { readonly min: number; readonly max: number };
   /** Maximum entry data per AppendEntriesRequest. A single entry may exceed it. */
   readonly maxAppendBytes: number;
-  /** How much of the log to retain before a snapshot, for slow followers. */
+  /**
+   * How many bytes of the entries that a snapshot covers stay in the log, so that slow followers can catch up
+   * without the snapshot.
+   */
   readonly keptLogBytes: number;
   /** Memory budget for entries that are durable and applied. Unlimited by default. */
   readonly loadedLogBytes?: number;
@@ -30,13 +34,17 @@ export interface RaftOptions {
   readonly maxInflightAppends: number;
   readonly maxInflightBytes: number;
   /**
-   * The offset added to clock readings sent to peers. Randomize it on every start, so that echoes of a
-   * previous process's readings are ignored.
+   * The offset added to the clock readings that this server sends to the leader, which echoes them back
+   * (`staleness.ts`). Randomize it on every start, so that echoes of a previous process's readings are
+   * ignored.
    */
   readonly clockOrigin: number;
   /** A seeded generator of uniform numbers in [0, 1). The server's only source of randomness. */
   readonly random: () => number;
-  /** Called once, by the first leader. If omitted, the cluster has no uid. */
+  /**
+   * Returns a new cluster uid. A new leader calls it if the configuration has no uid yet. If omitted, the
+   * cluster has no uid.
+   */
   readonly generateClusterUid?: () => string;
   /** packraft's `encodeTimestamp`. If omitted, entries have no timestamps. */
   readonly encodeTimestamp?: (stamp: Timestamp) => Uint8Array;

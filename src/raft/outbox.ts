@@ -29,12 +29,15 @@ import type {
   Transferred,
 } from "./types.ts";
 
-/** Further responses are dropped, like any lost message, so that a hung disk costs bounded memory. */
+/**
+ * The maximum number of messages that may wait for the disk. Further ones are dropped, like any lost message,
+ * so that a hung disk costs bounded memory.
+ */
 const MAX_DEFERRED = 32_768;
 
 interface DeferredMessage {
   readonly outgoing: Outgoing;
-  /** The persist that must be durable first. */
+  /** The sequence number of the `Persist` that must be durable before the message is sent. */
   readonly sequence: number;
 }
 
@@ -60,7 +63,7 @@ export class Outbox {
   #events: RaftEvent[] = [];
   #writing: PendingWrite[] = [];
   #issuedSequence = 0;
-  /** The last issued persist that included a hard state. */
+  /** The sequence number of the last issued `Persist` that included a hard state. */
   #hardStateSequence = 0;
   #durableSequence = 0;
 
@@ -74,8 +77,8 @@ export class Outbox {
   }
 
   /**
-   * Whether a term, vote or snapshot response is waiting for the disk, rather than only append
-   * acknowledgements.
+   * Whether anything other than AppendEntries responses is waiting for the disk, such as a term, a vote or a
+   * snapshot response.
    */
   get isWriteUrgent(): boolean {
     return this.#hardStateSequence > this.#durableSequence ||
@@ -87,8 +90,8 @@ export class Outbox {
   }
 
   /**
-   * Drops the messages that wait for the disk, which could otherwise leave in the name of a later
-   * incarnation.
+   * Drops the messages that are waiting for the disk. Called when the server starts to rejoin, because they
+   * could otherwise be sent later in the name of its new incarnation.
    */
   dropDeferred(): void {
     this.#deferred = [];
@@ -136,8 +139,9 @@ export class Outbox {
   }
 
   /**
-   * Stops pending writes of truncated entries from advancing the durable index. Comparing terms on completion
-   * would not be enough, because a later leader can append the same entries again.
+   * Handles a truncation of the log after index `after`. Queued entries beyond it are dropped, and writes in
+   * flight no longer advance the durable index beyond it. Comparing terms when a write completes would not be
+   * enough, because a later leader can append the same entries again.
    */
   truncateAfter(after: number): void {
     this.#entries = this.#entries.filter((waiting) => waiting.index <= after);
@@ -263,7 +267,10 @@ export class Outbox {
   }
 }
 
-/** Whether a response makes the previous one redundant. Thousands can wait for a slow or full disk. */
+/**
+ * Whether an outgoing AppendEntries response makes `previous` redundant, so that only the newer one needs to
+ * be sent. Thousands of responses can accumulate behind a slow or full disk.
+ */
 function supersedes({ to, message }: Outgoing, previous: Outgoing | undefined): boolean {
   if (message.type !== "AppendEntriesResponse" || previous?.message.type !== message.type) return false;
   const { success, requestTerm, matchIndex, prevLogIndex, readRound } = previous.message;

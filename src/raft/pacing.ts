@@ -13,20 +13,34 @@
  * @module
  */
 
-/** Below this delay, waiting for an open batch costs less than extra batches do. */
+/**
+ * The network delay from which a network counts as slow, so that new batches start without waiting for
+ * earlier ones to complete. Below this delay, waiting costs less than extra batches do.
+ */
 const SLOW_NETWORK_MS = 4;
 /**
- * Limits the small batches that a leader adds to its log after it has lost its quorum, and so the writes
- * whose outcome is unknown. A full batch of writes is never held back (`proposal_queue.ts`).
+ * On a slow network, the maximum number of batches of writes or reads that may be open (started but not yet
+ * committed or confirmed). It limits the small batches that a leader adds to its log after it has lost its
+ * quorum, and so the writes whose outcome is unknown. A full batch of writes is never held back
+ * (`proposal_queue.ts`).
  */
 export const MAX_OPEN_BATCHES = 16;
-/** Below the limit, because a batch of writes stays open for a round trip and an fsync. */
+/**
+ * On a slow network, batches are spaced so that at most this many start per network round trip. It is below
+ * `MAX_OPEN_BATCHES`, because a batch of writes stays open for a round trip plus an fsync.
+ */
 const BATCHES_PER_ROUND_TRIP = 12;
 const MIN_SPACING_MS = 2;
-/** On an idle leader, this many heartbeats take a second or two. */
+/**
+ * How many round-trip samples on an idle leader make up one period of `NetworkDelay`, which remembers only
+ * the current period and the previous one. With the default timing, this many samples take a second or two.
+ */
 const IDLE_SAMPLES_PER_PERIOD = 8;
 
-/** On a fast network, reads wait for the one open confirmation. */
+/**
+ * How many leadership checks for reads may be in flight on a fast network. New reads wait for the current
+ * check to complete, and then share the next one.
+ */
 export const USUAL_READ_BATCHES = 1;
 
 export interface OpenBatch {
@@ -38,7 +52,8 @@ export function isSlowNetwork(networkDelayMs: number): boolean {
 }
 
 /**
- * Returns the earliest time for the next batch, or Infinity if an open one must end first.
+ * Returns the earliest time at which the next batch of writes or reads may start. That is -Infinity if it
+ * need not wait, and Infinity if an open batch (one that has started but not completed) must complete first.
  *
  * @param open oldest first
  * @param usualCount how many batches may be open on any network
@@ -61,7 +76,7 @@ export class NetworkDelay {
   #currentPeriodMs = Infinity;
   #idleCount = 0;
 
-  /** 0 until there is a sample. */
+  /** The shortest recent round trip, or 0 until there is a sample. */
   get ms(): number {
     const shortestMs = Math.min(this.#previousPeriodMs, this.#currentPeriodMs);
     return shortestMs === Infinity ? 0 : shortestMs;

@@ -15,7 +15,10 @@ export interface Follower {
   leader: NodeId;
   /** When the leader's last message arrived. */
   lastContactMs: number;
-  /** Whether the election timeout has since been extended because of a process stall. */
+  /**
+   * Whether the election timeout has already been extended because of a process stall since the leader's last
+   * message. It is extended only once.
+   */
   hasWaited: boolean;
   /**
    * The committed index that the leader's log conflicts with, and the times of the first and latest conflict.
@@ -30,12 +33,15 @@ export interface Follower {
 export interface FollowerReads {
   /** Reads not yet covered by a ReadIndexRequest. */
   waiting: number[];
-  /** The unanswered requests, oldest first: each nonce, with the reads that no earlier request covers. */
+  /**
+   * The ReadIndexRequests that await a response, oldest first. Each has its nonce (`round`) and the tokens of
+   * the reads that no earlier request covers.
+   */
   readonly inFlight: (OpenBatch & { readonly round: number; readonly tokens: readonly number[] })[];
   requestedMs: number;
   /** How long the network delays a request, according to the leader's last response (`pacing.ts`). */
   networkDelayMs: number;
-  /** Released once `readIndex` is applied. */
+  /** Reads that have a read index from the leader. Each is released once its `readIndex` is applied. */
   confirmed: ConfirmedRead[];
 }
 
@@ -62,7 +68,7 @@ export interface Candidate {
 
 export interface Leader {
   readonly name: "leader";
-  /** The other members, including recently removed ones. */
+  /** The replication progress of each other member, including recently removed ones. */
   readonly progress: Map<NodeId, Progress>;
   /** The index of this term's initial no-op. */
   readonly termStartIndex: number;
@@ -72,8 +78,9 @@ export interface Leader {
   /** When the last write or read arrived. */
   lastRequestMs: number;
   /**
-   * How long entries have been waiting since the last commit, and how long that commit took
-   * (`timestamps.ts`).
+   * Commit latencies, which tell whether a commit is overdue (`timestamps.ts`). `currentMs` is how long
+   * uncommitted entries have been waiting since the last commit. `previousMs` is a decaying maximum of the
+   * earlier waits.
    */
   readonly commitWait: { currentMs: number; previousMs: number };
   readonly reads: LeaderReads;
@@ -82,7 +89,10 @@ export interface Leader {
   transfer: LeaderTransfer | undefined;
   /** The index whose digest is requested from followers. */
   digestIndex: number;
-  /** `lastApplied` at the previous heartbeat, which followers should have applied by the next. */
+  /**
+   * The index that becomes `digestIndex` at the next heartbeat. It is normally the leader's `lastApplied` at
+   * the latest heartbeat, which followers should have applied by then.
+   */
   nextDigestIndex: number;
 }
 
@@ -114,13 +124,13 @@ export interface ReadRound extends OpenBatch {
 
 /** Linearizable reads pending on the leader. They move from `waiting` to `rounds` to `confirmed`. */
 export interface LeaderReads {
-  /** Not in a round yet. */
+  /** Reads that wait for the next heartbeat round to start. */
   waiting: Read[];
-  /** The latest round. Each heartbeat starts one. */
+  /** The number of the latest heartbeat round. Each broadcast of heartbeats starts a new round. */
   round: number;
-  /** Oldest first. */
+  /** The heartbeat rounds with reads that a quorum has yet to acknowledge, oldest first. */
   readonly rounds: ReadRound[];
-  /** Released once `readIndex` is applied. */
+  /** Local reads whose round a quorum has acknowledged. Each is released once its `readIndex` is applied. */
   confirmed: ConfirmedRead[];
 }
 
@@ -132,12 +142,18 @@ export interface Rejoining {
   readonly round: number;
   /** The latest response from each peer. */
   readonly responses: Map<NodeId, PeerRejoinState>;
-  /** The latest known committed configuration, and any uncommitted ones. */
+  /**
+   * The latest configuration that this server or a responding peer knows to be committed. `others` has the
+   * possibly uncommitted ones.
+   */
   committed: Configuration;
   others: Configuration[];
   /** Whether nodes from more than one cluster have responded. */
   isMixed: boolean;
-  /** Senders of unsolicited messages. They may know of newer members. */
+  /**
+   * The nodes that have contacted this server on their own initiative. It queries them too, because they may
+   * know of newer members.
+   */
   readonly contactedBy: Set<NodeId>;
   readonly startedMs: number;
   retryDueMs: number;
@@ -145,7 +161,7 @@ export interface Rejoining {
   duplicate: { readonly reportedBy: NodeId; readonly term: number; readonly sinceMs: number } | undefined;
   /** Since when the responses have shown that no quorum has a usable log. */
   noQuorumSinceMs: number | undefined;
-  /** The last event of each kind, for deduplication. */
+  /** The last emitted event of each kind, as JSON, so that repeats can be suppressed. */
   readonly emitted: Map<RaftEvent["kind"], string>;
 }
 
@@ -162,7 +178,10 @@ export interface PeerRejoinState extends
     | "lastLogIndex"
     | "lastLogTerm"
   > {
-  /** The responder's incarnation. `incarnation` is the requester's. */
+  /**
+   * The incarnation of the peer that responded. By contrast, the `incarnation` field is this server's, as
+   * that peer knows it.
+   */
   readonly senderIncarnation: number;
 }
 

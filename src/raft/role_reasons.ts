@@ -4,7 +4,10 @@
  * @module
  */
 
-/** Each `#` stands for a number. The codes also appear in the JSON log and in `drafty_elections_total`. */
+/**
+ * The text of each reason for a role change, by code. Each `#` stands for a number. The codes also appear in
+ * the JSON log and in `drafty_elections_total`.
+ */
 const ROLE_REASONS = {
   started: "it has just started",
   electionTimeout: "election timeout",
@@ -42,14 +45,14 @@ export interface RoleReason {
   readonly text: string;
 }
 
-/** Fills `values` into the text from left to right. */
+/** Creates the reason with this code, replacing each `#` in its text with the next of `values`. */
 export function createRoleReason(code: RoleReasonCode, ...values: number[]): RoleReason {
   return { code, text: ROLE_REASONS[code].replaceAll("#", () => String(values.shift())) };
 }
 
 /**
- * Whether a status report has one of `codes`. Its code is a plain string, because a later version may add
- * more.
+ * Whether the reason for a node's last role change is one of `codes`. The report's code is a plain string,
+ * because a later version may add codes.
  */
 export function hasRoleReason(
   report: { readonly roleReasonCode: string },

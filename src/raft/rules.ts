@@ -42,21 +42,22 @@ export const PAPER_RULES = {
 
   // ------------------------------------------------------------------------------ 5.3 Log replication
 
-  /** The entry immediately before the ones that are sent (section 5.3). */
+  /** The index of the entry immediately before those that the leader sends (section 5.3). */
   prevLogIndexFor: (nextIndex: number): number => nextIndex - 1,
 
   /** The consistency check: the entry before the new ones is there, with the same term (section 5.3). */
   prevMatches: (ownTerm: number | undefined, prevLogTerm: number): boolean => ownTerm === prevLogTerm,
 
   /**
-   * Truncate only if the terms differ, because a delayed request must not remove entries that a later one
-   * appended (section 5.3, Figure 2).
+   * Whether the follower's entry conflicts with the leader's at the same index, and must be truncated. Only
+   * different terms conflict, because a delayed request must not remove entries that a later one appended
+   * (section 5.3, Figure 2).
    */
   conflicts: (ownTerm: number, entryTerm: number): boolean => ownTerm !== entryTerm,
 
   /**
-   * The logs match only up to the request's last entry. The rest of the follower's log may be from another
-   * leader (raft.tla, `mmatchIndex`).
+   * The index up to which a follower's log is known to match the leader's: that of the request's last entry.
+   * The rest of the follower's log may be from another leader (raft.tla, `mmatchIndex`).
    */
   matchIndexAfter: (prevLogIndex: number, entryCount: number, _lastLogIndex: number): number =>
     prevLogIndex + entryCount,
@@ -65,8 +66,9 @@ export const PAPER_RULES = {
   acknowledges: (success: boolean): boolean => success,
 
   /**
-   * Skip the whole conflicting term in one round trip (end of section 5.3): resume after the leader's last
-   * entry in that term, or else at the follower's first. Always moves back, but never below 1.
+   * The leader's `nextIndex` after a rejection, which skips the whole conflicting term in one round trip (end
+   * of section 5.3). It resumes after the leader's last entry in that term, or else at the follower's first.
+   * It always moves back, but never below 1.
    */
   nextIndexAfter: (conflict: Conflict, lastIndexOfTerm: number): number => {
     const hint = conflict.conflictTerm > 0 && lastIndexOfTerm > 0
@@ -78,13 +80,19 @@ export const PAPER_RULES = {
   /** The highest index replicated on a quorum (section 5.3, Figure 2). */
   quorumIndex: quorumValue,
 
-  /** min(leaderCommit, index of last new entry), since later entries are unverified (Figure 2). */
+  /**
+   * A follower's new commit index: min(leaderCommit, index of last new entry). Its later entries are not
+   * known to match the leader's (Figure 2).
+   */
   followerCommitIndex: (leaderCommit: number, matchIndex: number): number =>
     Math.min(leaderCommit, matchIndex),
 
   // --------------------------------------------------------------------------------------- 5.4 Safety
 
-  /** The later last term wins; in the same term the longer log does (section 5.4.1). */
+  /**
+   * Whether the candidate's log is at least as up to date as the voter's. The later last term wins; in the
+   * same term the longer log does (section 5.4.1).
+   */
   isUpToDate: (candidate: LogEnd, own: LogEnd): boolean =>
     candidate.lastLogTerm > own.lastLogTerm ||
     (candidate.lastLogTerm === own.lastLogTerm && candidate.lastLogIndex >= own.lastLogIndex),
@@ -97,7 +105,10 @@ export const PAPER_RULES = {
   /** The latest configuration in the log applies, committed or not (section 6; thesis, 4.1). */
   configurationInForce: (newest: Configuration, _committed: Configuration): Configuration => newest,
 
-  /** Truncating a configuration entry reverts it (section 6). */
+  /**
+   * Whether the configuration at `index` survives truncating the log after `after`. Truncating a
+   * configuration entry reverts it (section 6).
+   */
   keepsConfiguration: (index: number, after: number): boolean => index <= after,
 
   /** Only voters count, not learners or removed members (section 6). */
@@ -109,12 +120,15 @@ export const PAPER_RULES = {
 
   // --------------------------------------------------------------------------------- 7 Log compaction
 
-  /** The entry before the next one to send is needed for the consistency check (section 7). */
+  /**
+   * Whether a follower needs a snapshot, because the next entry to send has been compacted. The entry before
+   * it is needed too, for the consistency check, so the log keeps the term at `baseIndex` (section 7).
+   */
   needsSnapshot: (nextIndex: number, baseIndex: number): boolean => nextIndex <= baseIndex,
 
   /**
-   * A log that has the snapshot's last entry keeps what follows it; any other is discarded (Figure 13, 6 and
-   * 7).
+   * Whether a follower keeps its log when it installs a snapshot. If the log has the snapshot's last entry,
+   * the entries after it stay. Otherwise the whole log is discarded (Figure 13, steps 6 and 7).
    */
   keepsLog: (ownTerm: number | undefined, lastIncludedTerm: number): boolean => ownTerm === lastIncludedTerm,
 
@@ -137,9 +151,11 @@ export interface LogEnd {
 export interface Conflict {
   /** The rejected prevLogIndex. */
   readonly prevLogIndex: number;
-  /** The term of the follower's entry there, or 0 where its log is too short. */
+  /** The term of the follower's entry at `prevLogIndex`, or 0 if its log is too short. */
   readonly conflictTerm: number;
-  /** The follower's first index of that term, or the index after its last. */
+  /**
+   * The follower's first index in `conflictTerm`, or the index after its last entry if its log is too short.
+   */
   readonly conflictIndex: number;
 }
 

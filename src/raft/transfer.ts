@@ -19,7 +19,10 @@ import type { ServerState } from "./state.ts";
 import { becomeCandidate, becomeFollower } from "./transitions.ts";
 import type { NodeId, RejectionCode, RejectionDetail } from "./types.ts";
 
-/** Bounds how long a slow target can hold up writes. */
+/**
+ * The cap on a transfer target's acknowledgement latency, a multiple of which extends the transfer's
+ * deadline. It bounds how long a slow target can hold up writes.
+ */
 const MAX_STEP_MS = 1_000;
 
 /** Starts a transfer to node `to`, or to the best successor if `to` is 0. */
@@ -182,8 +185,8 @@ function bestSuccessor(state: ServerState, leader: Leader): NodeId {
 type Followers = readonly (readonly [NodeId, Readonly<Progress>])[];
 
 /**
- * Excludes followers with an apply backlog, unless all have one. As leader, they could not serve clients
- * until it clears.
+ * Filters out the followers that have not kept up with applying entries since `sinceMs`, unless that leaves
+ * none. As leader, a node with such a backlog could not serve clients until it has applied the backlog.
  */
 export function preferKeptUp(followers: Followers, sinceMs: number): Followers {
   const keptUp = followers.filter(([, { keptUpMs }]) => keptUpMs >= sinceMs);

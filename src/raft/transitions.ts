@@ -11,7 +11,7 @@ import { recordLeadershipEnd, recordWorkingLeader, takeFirstTimestamp } from "./
 import type { NodeId } from "./types.ts";
 import type { RoleReason } from "./role_reasons.ts";
 
-/** `term` must be at least currentTerm. `leader` is 0 if unknown. */
+/** Becomes a follower in `term`, which must be at least currentTerm. `leader` is 0 if unknown. */
 export function becomeFollower(state: ServerState, term: number, leader: NodeId, reason: RoleReason): void {
   if (term > state.currentTerm) state.setHardState(term, state.rules.votedForInNewTerm(state.votedFor));
   const wasFollower = state.role.name === "follower";
@@ -109,8 +109,9 @@ export function appendNoop(state: ServerState, headers: { readonly headers?: Uin
 }
 
 /**
- * The first leader generates the cluster uid. This changes no members, so it need not wait for a commit in
- * this term. Once it commits, every later leader has it.
+ * Generates the cluster uid and appends it in a configuration entry, if the cluster has none yet. The entry
+ * changes no members, so the new leader need not first commit an entry in its term. Once the entry commits,
+ * every later leader has the uid.
  */
 function maybeAssignClusterUid(state: ServerState): void {
   const { generateClusterUid } = state.options;

@@ -54,8 +54,8 @@ export interface HardState {
   /** The term of the committed configuration with which a leader admitted this incarnation, if one did. */
   readonly admissionTerm?: number;
   /**
-   * Set after resuming from restored files: a peer's last entry, which this node may have acknowledged and
-   * lost. The node does not vote for candidates that are behind it.
+   * Set after resuming from restored files: the position of a peer's last entry, which this node may have
+   * acknowledged and then lost. The node does not vote for a candidate whose log is behind that position.
    */
   readonly requiredLogEnd?: LogPosition;
   readonly suspicion?: Suspicion;
@@ -99,11 +99,14 @@ export interface Recovered {
   readonly snapshot: LogPosition;
   /** The position just before the log's first entry. Never after `snapshot`. */
   readonly base: LogPosition;
-  /** The log after `base`, without gaps. With `partlyLoaded`, only its non-empty loaded suffix. */
+  /**
+   * The log entries after `base`, without gaps. If `partlyLoaded` is set, this has only the newest entries,
+   * those that were loaded into memory, and is not empty.
+   */
   readonly entries: readonly Entry[];
   /**
-   * Set if committed entries were left on disk: the log, which the server takes over, and its configuration
-   * entries.
+   * Set if recovery left some committed entries on disk instead of loading them. `log` is the complete log,
+   * which the server takes over, and `configurations` are all its configuration entries.
    */
   readonly partlyLoaded?: { readonly log: RaftLog; readonly configurations: readonly Entry[] };
   /** The persisted commit index. It may exceed the last recovered entry. */
@@ -136,13 +139,15 @@ export type RequestedRole = "follower" | "candidate" | "leader";
 
 /** Sender metadata from a message's envelope. */
 export interface SenderInfo {
-  /** If absent, the sender is assumed to be the locally known incarnation. */
+  /** The sender's incarnation. If absent, the sender is assumed to be the locally known incarnation. */
   readonly incarnation?: number | undefined;
   /** The sender's wall clock, as Unix time in ms. */
   readonly wallMs?: number | undefined;
   /** The feature level that the sender supports. */
   readonly level?: number | undefined;
-  /** Empty until the sender knows that the first configuration is committed. */
+  /**
+   * The uid of the sender's cluster. Empty until the sender knows that the first configuration is committed.
+   */
   readonly clusterUid?: string | undefined;
 }
 
@@ -161,12 +166,12 @@ export type Input =
   | { readonly kind: "read"; readonly token: number; readonly allowFollower?: boolean }
   /** The node gained its first watcher or lost its last. */
   | { readonly kind: "watched"; readonly isWatched: boolean }
-  /** Accepted or rejected like a proposal. */
+  /** Changes the membership. Like a proposal, its `token` appears in `Ready.accepted` or `Ready.rejected`. */
   | {
     readonly kind: "changeMembers";
     readonly token: number;
     readonly change: MemberChange;
-    /** Rejects the change unless the current configuration's index is lower. */
+    /** If set, the change is rejected unless the current configuration's index is lower than this. */
     readonly ifIndexBelow?: number | undefined;
   }
   /**
@@ -190,9 +195,15 @@ export type Input =
     readonly nowMs: number;
     readonly monotonicMs?: number;
     readonly stalledMs?: number;
-    /** How long committed entries have been waiting for a long command. */
+    /**
+     * How long committed entries have been held up by a long-running command that is applied in several
+     * slices, or 0.
+     */
     readonly applyWaitMs?: number;
-    /** How long ago a partly applied entry was started. */
+    /**
+     * How long the state machine has been working on an entry that is only partly applied, or 0 if there is
+     * none.
+     */
     readonly applyingMs?: number;
     readonly wallMs?: number | undefined;
   }
@@ -202,7 +213,10 @@ export type Input =
   | { readonly kind: "applied"; readonly upTo: number; readonly digests?: readonly number[] }
   /** A snapshot at this applied index is durable, so the log can be compacted. */
   | { readonly kind: "snapshotTaken"; readonly index: number }
-  /** Unloaded entries up to this one could not be read from the disk. They were not sent or applied. */
+  /**
+   * The entries up to index `upTo` that are not in memory could not be read from disk, so they were not sent
+   * or applied.
+   */
   | { readonly kind: "entriesUnreadable"; readonly upTo: number }
   /** The snapshot chunk for `to` could not be read. */
   | { readonly kind: "chunkUnreadable"; readonly to: NodeId }
@@ -280,13 +294,16 @@ export type RejectionCode =
   | "changeInProgress"
   /** The log has reached the maximum index. */
   | "indexExhausted"
-  /** No other voter is active. The next two codes apply to an explicit transfer target. */
+  /**
+   * No other voter is active, so there is no node to transfer leadership to. With an explicit transfer
+   * target, the code is `unreachableNode` or `learner` instead.
+   */
   | "noSuccessor"
   | "unreachableNode"
   | "learner"
   /** Leadership is already being transferred to another node. */
   | "transferInProgress"
-  /** The target was not elected in time. */
+  /** The target of a leadership transfer was not elected in time. */
   | "transferTimeout";
 
 /** A rejection code with a human-readable message. */
@@ -309,10 +326,16 @@ export interface Rejected {
     | "busy"
     /** The cluster's state must change before a retry can succeed. */
     | "failedPrecondition";
-  /** `code` and `detail` are set for the last three reasons. */
+  /**
+   * The specific cause. `code` and `detail` are set if `reason` is `badRequest`, `busy` or
+   * `failedPrecondition`.
+   */
   readonly code?: RejectionCode;
   readonly detail?: string;
-  /** Set if a transfer failed after TimeoutNow may have been sent. */
+  /**
+   * Set if a leadership transfer timed out but the target may already have been told to campaign
+   * (TimeoutNow), and so may still be elected.
+   */
   readonly mayStillSucceed?: boolean;
 }
 
@@ -419,13 +442,13 @@ export type RaftEvent =
     readonly from: NodeId;
     readonly type: PeerMessage["type"];
     readonly code: IgnoreCode;
-    /** The particulars, for people. */
+    /** A human-readable explanation of why the message was ignored. */
     readonly reason: string;
   };
 
 /** Why a message was ignored. */
 export type IgnoreCode =
-  /** No correct server sends it. */
+  /** The message is invalid: no correct server sends it. */
   | "malformed"
   | "outOfRange"
   | "notMember"
@@ -433,7 +456,7 @@ export type IgnoreCode =
   /** This node is rejoining. */
   | "rejoining"
   | "twoLeaders"
-  /** It responds to something that was never sent. */
+  /** The message responds to a request that was never sent. */
   | "unsolicited"
   | "splitsBatch"
   | "conflictsWithCommitted"

@@ -22,7 +22,10 @@ export interface RaftView {
   readonly lastApplied: number;
   /** The newest snapshot; index 0 if there is none. */
   readonly snapshot: LogPosition;
-  /** See `incarnations.ts`. */
+  /**
+   * This server's incarnation: the index of the entry with which it last joined or rejoined, or 0 for an
+   * initial member (`incarnations.ts`).
+   */
   readonly incarnation: number;
   readonly log: Pick<
     RaftLog,
@@ -31,21 +34,31 @@ export interface RaftView {
   /** The latest configuration, committed or not. */
   readonly configuration: Configuration;
   readonly committedConfiguration: Configuration;
-  /** Set only on the leader. */
+  /** The replication progress of each follower. Set only on the leader. */
   readonly progress: ReadonlyMap<NodeId, Readonly<Progress>> | undefined;
   readonly roleState: Readonly<Role>;
   /** The staleness bound, or undefined if unknown (`staleness.ts`). */
   readonly ageMs: number | undefined;
   /** Whether the state is so stale that this server may be partitioned from the cluster. */
   readonly isOutOfSync: boolean;
-  /** The clock reading that this server sends to its peers. Each process starts at another origin. */
+  /**
+   * The clock reading that this server sends to its peers. Each process starts this clock at a different,
+   * random value.
+   */
   readonly clockMs: number;
-  /** Whether it has had no leader for longer than an election would explain. */
+  /**
+   * Whether this server has had no leader for so long that its local state is the best that it can offer. If
+   * the election timeout is lengthened, this can be true before `hasLostLeader` is.
+   */
   readonly isCutOff: boolean;
-  /** Whether clients that need a leader should go elsewhere: it is cut off, or has long been out of sync. */
+  /**
+   * Whether clients that need a leader should use another node. That is so if this server has had no leader
+   * for longer than an election would explain, or has long been out of sync.
+   */
   readonly hasLostLeader: boolean;
   /**
-   * Whether it has recovered any data that it lost, and applied all entries that it knows to be committed.
+   * Whether this server has recovered any data that it lost, and has applied all entries that it knows to be
+   * committed.
    */
   readonly isStateComplete: boolean;
   /** Whether the term and vote are durable. Until then, the server responds to no peer. */

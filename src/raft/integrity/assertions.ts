@@ -35,7 +35,8 @@ export class InvariantError extends Error {
 }
 
 /**
- * Compares the state with the previous check, which covers every assignment without instrumenting each one.
+ * Asserts Raft's invariants on the server's state. It compares the term and commit index with their values at
+ * the previous check, which covers every assignment without instrumenting each one.
  */
 export class InvariantChecker {
   readonly #state: CheckedState;
@@ -48,7 +49,11 @@ export class InvariantChecker {
     this.#commitIndex = state.commitIndex;
   }
 
-  /** @param after the operation that just ran, for the error message */
+  /**
+   * Throws {@linkcode InvariantError} if an invariant is violated.
+   *
+   * @param after the operation that just ran, for the error message
+   */
   check(after: string): void {
     const { currentTerm, commitIndex, lastApplied, applyingIndex, log } = this.#state;
     if (currentTerm < this.#term) this.#fail("termMonotonic", `term decreased from ${this.#term}`, after);
@@ -68,7 +73,8 @@ export class InvariantChecker {
 }
 
 /**
- * Call before removing the entries after `after`. A later check would miss it once replacements are appended.
+ * Throws {@linkcode InvariantError} if removing the entries after index `after` would remove a committed one.
+ * Call it before truncating, because a later check would miss the loss once replacements are appended.
  */
 export function assertMayTruncate(state: CheckedState, after: number): void {
   if (after >= state.commitIndex) return;

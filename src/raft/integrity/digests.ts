@@ -4,19 +4,25 @@
  * @module
  */
 
-/** A few seconds at peak load: enough to find the first divergent entry while writes continue. */
+/**
+ * The maximum number of digests that are kept. That is a few seconds' worth at peak load, enough to find the
+ * first divergent entry while writes continue.
+ */
 const CAPACITY = 65_536;
 
-/** A comparison uses only this many of the newest digests. The others could be evicted before it finishes. */
+/**
+ * How many of the newest digests a search for a divergence may use. Older ones could be evicted before the
+ * search finishes.
+ */
 export const STABLE_DIGEST_COUNT = CAPACITY * 3 / 4;
 
 export class Digests {
   #digests = new Uint32Array(256);
-  /** Holds the indexes in `(#after, #upTo]`. */
+  /** The buffer holds the digests for the log indexes in `(#after, #upTo]`. */
   #after = 0;
   #upTo = 0;
 
-  /** The highest evicted index. */
+  /** The log index just before the oldest digest that is still held. */
   get after(): number {
     return this.#after;
   }
@@ -40,7 +46,10 @@ export class Digests {
     return this.#digests[index % this.#digests.length];
   }
 
-  /** Grows on demand, because most clusters never need the full capacity. */
+  /**
+   * Enlarges the ring buffer, up to `CAPACITY`. It starts small, because most clusters never need the full
+   * capacity.
+   */
   #grow(): void {
     if (this.#digests.length >= CAPACITY) return;
     const larger = new Uint32Array(this.#digests.length * 4);

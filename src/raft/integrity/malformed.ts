@@ -61,8 +61,9 @@ export function validateMessage(
 }
 
 /**
- * The incarnation is persisted. If it were ahead of the log's, this server's responses would never count
- * again.
+ * Returns an error if a RejoinResponse admits this server as an incarnation that none of the response's
+ * configurations records. The server would persist that incarnation, and if it were ahead of the log's, the
+ * server's responses would never count again.
  */
 function validateAdmission(response: RejoinResponse, id: NodeId): string | undefined {
   const { isAdmitted, incarnation, configurations } = response;

@@ -20,7 +20,10 @@ export class EntryList {
   readonly #indexes = new ChunkedList<number>();
   readonly #terms = new ChunkedList<number>();
   readonly #dataBytes = new ChunkedList<number>();
-  /** The first `#unloadedCount` items are undefined. */
+  /**
+   * The entries by position. The first `#unloadedCount` are undefined, because they have been unloaded from
+   * memory.
+   */
   readonly #entries = new ChunkedList<Entry | undefined>();
   readonly #rows = [this.#indexes, this.#terms, this.#dataBytes, this.#entries];
   #unloadedCount = 0;
@@ -34,7 +37,7 @@ export class EntryList {
     return this.#indexes.length;
   }
 
-  /** The length of the unloaded prefix. */
+  /** The number of entries at the start of the list whose data has been unloaded from memory. */
   get unloadedCount(): number {
     return this.#unloadedCount;
   }
@@ -114,7 +117,10 @@ export class EntryList {
     return entries;
   }
 
-  /** At least one entry must be loaded. */
+  /**
+   * Drops the oldest loaded entry from memory, keeping only its index, term and size. At least one entry must
+   * be loaded.
+   */
   unloadOldest(): void {
     this.#unload(this.#unloadedCount++);
   }

@@ -16,7 +16,10 @@ export class RaftLog {
   #entries: EntryList;
   #base: LogPosition;
   #lastIndex: number;
-  /** All entries from `#lastTermFrom` on have `#lastTerm`. This is the fast path of `termAt`. */
+  /**
+   * The term of the last entry. All entries from index `#lastTermFrom` on have this term, which gives
+   * `termAt` a fast path.
+   */
   #lastTerm: number;
   #lastTermFrom: number;
   #durableIndex: number;
@@ -44,12 +47,15 @@ export class RaftLog {
     return this.#lastTerm;
   }
 
-  /** All entries up to this one would survive a crash. */
+  /** The index up to which all entries would survive a crash. */
   get durableIndex(): number {
     return this.#durableIndex;
   }
 
-  /** The entries after this one are in memory. */
+  /**
+   * The index after which all entries are in memory. Earlier entries have been unloaded and must be read from
+   * disk, or have been compacted.
+   */
   get loadedAfter(): number {
     return this.#indexBefore(this.#entries.unloadedCount);
   }
@@ -79,7 +85,10 @@ export class RaftLog {
     return this.batchStart(upTo + 1) - 1;
   }
 
-  /** Returns the loaded entries that overlap `(after, upTo]`. */
+  /**
+   * Returns the in-memory entries with an index in `(after, upTo]`. A batch spans several indexes, and is
+   * returned whole even if only part of it is in the range.
+   */
   slice(after: number, upTo: number): Entry[] {
     const first = Math.max(after, this.#base.index) + 1;
     const last = Math.min(upTo, this.#lastIndex);
@@ -88,8 +97,9 @@ export class RaftLog {
   }
 
   /**
-   * Returns the last index and data size of the longest run from `from` that fits the limits. The run has at
-   * least one entry, and never mixes loaded and unloaded entries.
+   * Returns the last index and total data size of the longest run of entries that starts at index `from` and
+   * fits both limits. The run has at least one entry, and its entries are either all in memory or all
+   * unloaded.
    *
    * @throws RangeError if `from` is not in the log
    */
@@ -119,7 +129,7 @@ export class RaftLog {
     this.#lastTermFrom = entry.index;
   }
 
-  /** `after` must be a batch boundary. */
+  /** Removes the entries after index `after`, which must be a batch boundary. */
   truncateAfter(after: number): void {
     if (after >= this.#lastIndex) return;
     const count = after < this.#base.index ? 0 : this.#entries.findPosition(after + 1);
@@ -130,7 +140,10 @@ export class RaftLog {
     this.#durableIndex = Math.min(this.#durableIndex, this.#lastIndex);
   }
 
-  /** `index` must refer to the current log, not to entries that have since been truncated. */
+  /**
+   * Records that the entries up to `index` are on disk. `index` must refer to the current log, not to entries
+   * that have since been truncated.
+   */
   markDurable(index: number): void {
     this.#durableIndex = Math.max(this.#durableIndex, index);
   }
@@ -197,7 +210,7 @@ export class RaftLog {
     return this.#indexBefore(this.#entries.countUpToTerm(term));
   }
 
-  /** The last log index before `position`. */
+  /** The last log index before the entry at `position`, which is a 0-based offset in `#entries`. */
   #indexBefore(position: number): number {
     return position < this.#entries.length ? (this.#entries.indexAt(position) ?? 1) - 1 : this.#lastIndex;
   }

@@ -41,7 +41,7 @@ export class Configurations {
     return newest;
   }
 
-  /** The newest at or before `commitIndex`. */
+  /** Returns the newest configuration at or before `commitIndex`, which is the latest committed one. */
   committed(commitIndex: number): Configuration {
     const { newest } = this;
     // Fast path: this is called several times per message.
@@ -58,7 +58,10 @@ export class Configurations {
     return undefined;
   }
 
-  /** Call for each appended entry. Returns whether the configuration changed. */
+  /**
+   * Records the configuration in `entry`, if it has a new one, and returns whether it did. Call it for each
+   * appended entry.
+   */
   append(entry: Entry): boolean {
     if (entry.kind !== "configuration" || entry.index <= this.newest.index) return false;
     const { index, term } = entry;
@@ -66,7 +69,10 @@ export class Configurations {
     return true;
   }
 
-  /** Call after truncating the log. Returns whether the configuration changed. */
+  /**
+   * Drops the newest configurations until one satisfies `keeps`, but never the oldest. Call it after
+   * truncating the log. Returns whether the configuration changed.
+   */
   truncate(keeps: (configuration: Configuration) => boolean): boolean {
     const count = this.#all.length;
     while (this.#all.length > 1 && !keeps(this.newest)) this.#all.pop();
@@ -80,8 +86,8 @@ export class Configurations {
   }
 
   /**
-   * Call when a snapshot replaces the log. The oldest known configuration is committed, so it wins if it is
-   * newer.
+   * Replaces all configurations with a snapshot's, `base`. Call it when that snapshot replaces the log. If
+   * the oldest known configuration is newer than `base`, it is kept instead, because it is committed too.
    */
   restart(base: Configuration): void {
     const [oldest = base] = this.#all;
@@ -89,9 +95,10 @@ export class Configurations {
   }
 
   /**
-   * Adopts a committed configuration from another server, replacing those up to its index. Later ones from an
-   * earlier term can never commit and must be dropped here: a joining node may have learned one from a
-   * deposed leader rather than from its log, so no truncation would remove it.
+   * Adopts `base`, a committed configuration from another server, in place of all configurations up to its
+   * index. Configurations with a higher index but an earlier term can never commit, and must be dropped here
+   * too: a joining node may have learned one from a deposed leader rather than from its log, so no truncation
+   * would remove it.
    */
   advance(base: Configuration): void {
     const later = this.#all.filter(({ index, term }) => index > base.index && term >= base.term);

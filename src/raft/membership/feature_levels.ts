@@ -19,7 +19,8 @@ export function featureLevel({ levels }: Pick<Configuration, "levels">): number 
 }
 
 /**
- * Whether the log and this build name the same level differently. The node stops when it applies that entry.
+ * Whether a configuration and this build (`known`) have different names for the same feature level. The node
+ * stops when it applies such a configuration entry.
  */
 export function hasConflictingLevels(
   { levels }: Pick<Configuration, "levels">,
@@ -28,7 +29,10 @@ export function hasConflictingLevels(
   return levels?.some((name, at) => name !== (known[at] ?? name)) ?? false;
 }
 
-/** A node that has not advertised a level is assumed to be at level 0. */
+/**
+ * Whether `node` supports the cluster's current feature level. A node that has not advertised a level is
+ * assumed to be at level 0.
+ */
 export function supportsClusterLevel(state: ServerState, node: NodeId): boolean {
   return (state.levels.get(node) ?? 0) >= featureLevel(state.configuration);
 }
@@ -49,8 +53,8 @@ export function isOutdated(
 }
 
 /**
- * Returns the level that a member supports, or undefined if it has yet to respond to this leader. An inactive
- * member counts as 0, because it may come back downgraded.
+ * On the leader, returns the feature level that a member supports, or undefined if the member has yet to
+ * respond. An inactive member counts as 0, because it may come back downgraded.
  */
 export function levelAt(state: ServerState, node: NodeId): number | undefined {
   if (node === state.id) return state.options.levels?.length ?? 0;
@@ -59,8 +63,8 @@ export function levelAt(state: ServerState, node: NodeId): number | undefined {
 }
 
 /**
- * Raises the level to the highest that all members support. Like any membership change, it must be the only
- * one pending.
+ * Raises the cluster's feature level to the highest that all members support. This appends a configuration
+ * entry, so it waits until no other membership change is pending.
  */
 export function maybeRaiseLevel(state: ServerState, leader: Leader): void {
   const { options: { levels = [] }, configuration, rules } = state;

@@ -21,7 +21,10 @@ import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { AddressBook, Member, MemberChange, NodeId, RejectionDetail } from "../types.ts";
 
-/** Seven plus one replacement. Larger quorums slow down every write. */
+/**
+ * The maximum number of members, including learners: seven plus one replacement. Larger quorums slow down
+ * every write.
+ */
 export const MAX_CLUSTER_MEMBERS = 8;
 
 export function handleChangeMembers(
@@ -117,8 +120,9 @@ export function checkChangeAllowed(state: ServerState, leader: Leader): Rejectio
 }
 
 /**
- * Reachability is unknown just after an address change, and two wrong addresses in a row could lose the
- * quorum.
+ * Returns a reason to reject membership changes while a voter that still counts as active has yet to respond
+ * since an address change. Until then the leader does not know whether the new address works, and two wrong
+ * addresses in a row could lose the quorum.
  */
 function checkMovesConfirmed(state: ServerState, leader: Leader): RejectionDetail | undefined {
   const moved = state.voters.find((voter) => isActiveOnlyBeforeMove(state, leader, voter));
@@ -130,8 +134,8 @@ function checkMovesConfirmed(state: ServerState, leader: Leader): RejectionDetai
 }
 
 /**
- * Rejects a change that could not commit because too few voters are active, since it could not be undone
- * either. An address change counts as a removal, because the new address may be wrong.
+ * Returns a reason to reject a change if too few voters are active to commit it, since it could then not be
+ * undone either. An address change counts as a removal, because the new address may be wrong.
  */
 function checkRemainingQuorum(state: ServerState, leader: Leader, change: MemberChange): string | undefined {
   if (change.kind === "register") return undefined;

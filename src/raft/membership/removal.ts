@@ -24,8 +24,9 @@ export function maybeLeave(state: ServerState): void {
 }
 
 /**
- * Marks this server as removed if the latest configuration is committed and excludes it. It must have caught
- * up first, or it could be replaying the removal of an earlier incarnation.
+ * Marks this server as removed if the latest configuration is committed and excludes it. The server must
+ * first have caught up with `leaderCommit`, or it could be replaying the removal of an earlier incarnation of
+ * itself.
  */
 export function maybeMarkRemoved(state: ServerState, leaderCommit: number): void {
   const { newest } = state.configurations;
@@ -56,7 +57,10 @@ export function maybeProbeRemoval(state: ServerState): void {
   state.requestPreVotes(term);
 }
 
-/** Accepts a `removed` rejection, unless the voter's configuration predates this server's membership. */
+/**
+ * Marks this server as removed if a voter rejects its vote or pre-vote request with `removed`, unless that
+ * voter's configuration is older than this server's or predates its membership.
+ */
 export function maybeAcceptRemoval(
   state: ServerState,
   from: NodeId,

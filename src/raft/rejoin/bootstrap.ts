@@ -51,9 +51,10 @@ export function maybeAbortForcedBootstrap(
 }
 
 /**
- * Prior state is anything committed without this server, or written before its first vote. Later entries
- * belong to the bootstrap it took part in. If they counted, two of three nodes would deadlock after one
- * missed the first append.
+ * Whether `message` shows that the cluster existed before this server's forced bootstrap. That is so if
+ * anything was committed without this server, or written in a term before its first vote. Later entries
+ * belong to the bootstrap that the server took part in. If they counted, two of three nodes would deadlock
+ * after one missed the first append.
  */
 function showsPriorState(message: PeerMessage, firstVoteTerm: number): boolean {
   const isOld = (term: number) => term > 0 && (firstVoteTerm === 0 || term < firstVoteTerm);

@@ -9,9 +9,15 @@
  */
 import type { Member } from "../types.ts";
 
-/** A single foreign incarnation could result from a previous process's delayed request. */
+/**
+ * How many incarnations of this node another process must start before it counts as a duplicate. A single one
+ * could result from a previous process's delayed request.
+ */
 const MIN_FOREIGN_INCARNATIONS = 2;
-/** Election timeouts without a foreign incarnation before the other process is presumed gone. */
+/**
+ * After this many election timeouts in which no other process has started an incarnation of this node, the
+ * duplicate process is presumed gone.
+ */
 const EXPIRY_TIMEOUTS = 500;
 
 export class DuplicateIdDetector {
@@ -34,7 +40,10 @@ export class DuplicateIdDetector {
     this.#ownRounds.add(round);
   }
 
-  /** Records this node's member record from a RejoinResponse. */
+  /**
+   * Examines this node's member record from a RejoinResponse, and counts its incarnation if another process
+   * started it.
+   */
   recordMember({ incarnation, admission }: Member, ownIncarnation: number, nowMs: number): void {
     // Count only a newer incarnation that another process started while this one was running. So ignore what
     // this process finds on its first rejoin attempt, which its predecessor may have started. `admission` is

@@ -29,7 +29,8 @@ import type { ServerState } from "../state.ts";
 import type { NodeId, PeerMessage } from "../types.ts";
 
 /**
- * Returns why a message from this incarnation must be ignored, or undefined. Notifies a superseded sender.
+ * Returns why a message must be ignored because of its sender's incarnation, or undefined. If a committed
+ * incarnation has superseded the sender's, it also sends the sender an IncarnationNotice.
  */
 export function checkIncarnation(
   state: ServerState,
@@ -52,8 +53,9 @@ export function checkIncarnation(
 }
 
 /**
- * Whether a message counts towards a quorum. Only responses do, except `removed` rejections: a removed server
- * never learns of later incarnations, but must still accept the rejection from them.
+ * Whether a message is of a kind that counts towards a quorum, and so must come from the sender's known
+ * incarnation. All responses are, except a pre-vote's `removed` rejection: a removed server never learns of
+ * its peers' later incarnations, but must still accept that rejection from them.
  */
 function isCounted(message: PeerMessage): boolean {
   if (message.type === "PreVoteResponse") return message.rejection !== "removed";
@@ -88,9 +90,9 @@ export function handleIncarnationNotice(state: ServerState, from: NodeId, notice
 }
 
 /**
- * Rejoins if this leaderless voter's own log contains a later incarnation of it. It cannot campaign, so no
- * peer would notify it. It would keep reporting an intact disk, and restored servers would wait for it to
- * become leader.
+ * Starts rejoining if this leaderless voter's own log records a later incarnation of it. Such a voter cannot
+ * campaign, so no peer would notify it. It would keep reporting an intact disk, and restored servers would
+ * wait for it to become leader.
  */
 export function maybeRejoinIfSuperseded(state: ServerState): void {
   const incarnation = findMember(state.configuration, state.id)?.incarnation ?? 0;
@@ -99,8 +101,9 @@ export function maybeRejoinIfSuperseded(state: ServerState): void {
 }
 
 /**
- * Detects a follower that lacks an entry it has acknowledged. The rejection may be a delayed one, so the
- * leader concludes that the disk was rolled back only if it recurs in a later round.
+ * Detects a follower that lacks an entry that it has acknowledged, and tells it to rejoin. `response` is a
+ * rejection and may just be delayed, so the leader concludes that the follower's disk was rolled back only if
+ * the rejection recurs in a later heartbeat round.
  */
 export function maybeDetectLostEntries(
   state: ServerState,

@@ -31,11 +31,15 @@ import { createRoleReason } from "../role_reasons.ts";
 
 /** How long to wait for responses from non-members that have made contact, in election timeouts. */
 const UNKNOWN_PEER_TIMEOUTS = 10;
-/** Election timeouts without a leader before a server that lacks required entries rejoins again. */
+/**
+ * How many election timeouts a restored server waits for a leader, while its log is behind `requiredLogEnd`,
+ * before it rejoins again.
+ */
 const REJOIN_RETRY_TIMEOUTS = 10;
 
 /**
- * Resumes from restored files. Call once all voters have responded and a quorum needs the restored servers.
+ * Ends the rejoin by resuming from this server's restored files, if that is safe. Call it once all voters
+ * have responded and the intact servers are not a quorum without the restored ones.
  */
 export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
   // Only a voter may resume from its own files. A learner is not needed for a quorum, so it waits for a
@@ -74,15 +78,19 @@ export function maybeAcceptFiles(state: ServerState, role: Rejoining): void {
 }
 
 /**
- * Rejoins again if required entries are missing and no server that has them is elected. Those servers may be
- * gone or their responses outdated. Rejoining also logs which nodes this server is waiting for.
+ * Counts an election timeout on a restored server whose log is behind `requiredLogEnd`, and rejoins again
+ * after too many. The servers that reported the missing entries may be gone, or their responses outdated.
+ * Rejoining also logs which nodes this server is waiting for.
  */
 export function maybeRestartRejoin(state: ServerState): void {
   if (!state.lacksRequiredEntries || ++state.timeoutsWhileBehind < REJOIN_RETRY_TIMEOUTS) return;
   becomeRejoining(state, "restored", createRoleReason("restoreOutdated"));
 }
 
-/** Whether the nodes that may have become voters since these files were written have responded. */
+/**
+ * Whether the nodes that may have become voters since this server's restored files were written have
+ * responded.
+ */
 function havePossibleVotersResponded(state: ServerState, role: Rejoining): boolean {
   if (!haveResponded(role, learnersToQuery(state, role)) || !hasWaited(state, role)) return false;
   // Members added after the backup are not in these files, but they will contact this server. Wait for the
@@ -95,7 +103,10 @@ function reportedLogEnd(response: PeerRejoinState | undefined): LogPosition[] {
   return response === undefined ? [] : [{ index: response.lastLogIndex, term: response.lastLogTerm }];
 }
 
-/** Whether the peer has a committed entry that no electable server has. */
+/**
+ * Whether a peer has committed an entry beyond `furthest`, the end of the most up-to-date log of any server
+ * that could be elected.
+ */
 function hasNewerCommit({ commitIndex, commitTerm }: PeerRejoinState, furthest: LogPosition): boolean {
   return isNewer({ index: commitIndex, term: commitTerm }, furthest);
 }

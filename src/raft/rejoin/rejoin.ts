@@ -66,11 +66,17 @@ import type { ServerState } from "../state.ts";
 import { becomeFollower } from "../transitions.ts";
 import type { Configuration, NodeId, PeerMessage, RejoinRequest, RejoinResponse } from "../types.ts";
 
-/** Bounds `contactedBy`, since a sender can claim any id. */
+/**
+ * The maximum size of a rejoining server's `contactedBy` set. It needs a limit, since a sender can claim any
+ * node id.
+ */
 const MAX_CONTACTS = 16;
 /** How long another incarnation must stay active to prove a duplicate node id, in election timeouts. */
 const DUPLICATE_ID_TIMEOUTS = 10;
-/** Election timeouts before a sole voter reports the unknown peers that are blocking it. */
+/**
+ * How many election timeouts a rejoining server that appears to be the only voter waits before it reports the
+ * unknown peers that are blocking it.
+ */
 const UNKNOWN_PEER_WARNING_TIMEOUTS = 2;
 
 /** The role reason for each disk state that requires a rejoin at startup. */
@@ -81,9 +87,9 @@ export const REJOIN_REASONS = {
 } as const;
 
 /**
- * Sends requests every heartbeat interval, since messages get lost and servers start at different times.
- * Servers that have responded are included, because they may since have learned of new members or become
- * leader.
+ * Sends this rejoining server's RejoinRequests once per heartbeat interval, since messages get lost and
+ * servers start at different times. Servers that have already responded are included, because they may since
+ * have learned of new members or become leader.
  */
 export function maybeSendRejoinRequests(state: ServerState): void {
   if (state.role.name !== "rejoining" || state.nowMs < state.role.retryDueMs) return;
@@ -165,11 +171,12 @@ export function handleRejoinRequest(state: ServerState, from: NodeId, request: R
 }
 
 /**
- * Appends a configuration that gives `node` a new incarnation with the request's nonce. The old incarnation
- * stops counting immediately, so a quorum without the member must commit the entry.
+ * On the leader, appends a configuration that gives `node` a new incarnation with the request's nonce. The
+ * old incarnation stops counting immediately, so a quorum without the member must commit the entry.
  *
  * Delayed requests are ignored, because the member may be healthy and needed for the quorum. Each response
- * carries the leader's term and heartbeat round, and the next request echoes both, which bounds its age.
+ * carries the leader's term and heartbeat round, and the next request echoes both, which bounds that
+ * request's age.
  */
 function maybeAppendIncarnation(state: ServerState, node: NodeId, request: RejoinRequest): void {
   const { round } = request;
@@ -195,9 +202,9 @@ function maybeAppendIncarnation(state: ServerState, node: NodeId, request: Rejoi
 }
 
 /**
- * Whether a quorum that excludes `node` has acknowledged a heartbeat sent after its request; the first call
- * starts the check. Without such a quorum (with two voters there never is one) the entry could not commit,
- * yet it would fence off a data directory that may come back intact.
+ * Whether a quorum that excludes `node` has acknowledged a heartbeat sent after that node's RejoinRequest.
+ * The first call starts the check. Without such a quorum (with two voters there never is one), the entry for
+ * the new incarnation could not commit, yet it would fence off a data directory that may come back intact.
  */
 function confirmQuorumWithout(
   state: ServerState,
@@ -218,7 +225,8 @@ function confirmQuorumWithout(
 }
 
 /**
- * Whether the request was sent after the current incarnation started and after its last heartbeat response.
+ * Whether a RejoinRequest was sent after `node`'s current incarnation started, and after that incarnation
+ * last responded to a heartbeat.
  */
 function isRequestFresh(
   state: ServerState,
@@ -286,7 +294,9 @@ function learnConfigurations(role: Rejoining, [committed, newest]: readonly Conf
 }
 
 /**
- * A just-killed process still appears active to the leader, so report a duplicate id only if that persists.
+ * Tracks for how long a leader has been reporting another active process with this node's id, and emits
+ * `duplicateNodeId` if that persists. One report is not enough, because a process that was just killed still
+ * appears active to the leader.
  */
 function trackDuplicate(
   state: ServerState,
@@ -327,14 +337,20 @@ function maybeRejoin(state: ServerState, role: Rejoining): void {
   if (possibleQuorum === "restored" && role.diskState === "restored") maybeAcceptFiles(state, role);
 }
 
-/** An apparent sole voter may have gained peers. They would make contact within an election timeout. */
+/**
+ * Whether a server that appears to be the only voter can be sure of that. The cluster may have gained members
+ * that it does not know of, but they would make contact within an election timeout.
+ */
 function isSurelyAlone(state: ServerState, role: Rejoining): boolean {
   // Wait for unknown peers even if bootstrap is forced (`isNewCluster`). That flag may have been left in a
   // service's unit file while the cluster grew.
   return findUnknownPeers(state, role).length === 0 && hasWaited(state, role);
 }
 
-/** Delayed, because such a peer's first response usually reveals the other voters. */
+/**
+ * Emits `unknownPeers` if nodes that this server does not know as voters are blocking its rejoin. The event
+ * is delayed, because such a peer's first response usually reveals the other voters.
+ */
 function maybeEmitUnknownPeers(state: ServerState, role: Rejoining): void {
   if (state.nowMs - role.startedMs < UNKNOWN_PEER_WARNING_TIMEOUTS * state.options.electionTimeoutMs.max) {
     return;
@@ -373,7 +389,11 @@ function findPossibleQuorum(
   return configurations.some(hasIntactQuorum) ? "intact" : "none";
 }
 
-/** A response may predate its sender's recovery, so collect a second set before giving up. */
+/**
+ * Emits `rejoinImpossible` once the responses have shown for an election timeout that no quorum has a usable
+ * log. A response may predate its sender's recovery, so the first call discards the responses and collects a
+ * second set.
+ */
 function maybeGiveUp(state: ServerState, role: Rejoining, queried: readonly NodeId[]): void {
   if (role.noQuorumSinceMs === undefined) {
     role.noQuorumSinceMs = state.nowMs;

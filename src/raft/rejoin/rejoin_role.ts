@@ -51,8 +51,9 @@ export function votersToQuery(state: ServerState, role: Rejoining): NodeId[] {
 }
 
 /**
- * The learners that may have become voters since the restored files were written. A learner that has not
- * joined yet (`admission` is 0) is skipped: joining takes a committed entry, which the voters would report.
+ * Returns the learners that a restored server must also hear from, because they may have become voters since
+ * its files were written. A learner that has not joined yet (`admission` is 0) is skipped: joining takes a
+ * committed entry, which the voters would report.
  */
 export function learnersToQuery(state: ServerState, role: Rejoining): NodeId[] {
   if (role.diskState !== "restored") return [];
@@ -63,8 +64,9 @@ export function learnersToQuery(state: ServerState, role: Rejoining): NodeId[] {
 }
 
 /**
- * Whether a configured election timeout has passed, by which time any unknown members would have made
- * contact, however long their own timeouts are (`announcementDueMs`).
+ * Whether a configured election timeout has passed since this rejoin attempt started. By then, any members
+ * that this server does not know of would have made contact, however long their own timeouts are
+ * (`announcementDueMs`).
  */
 export function hasWaited(state: ServerState, role: Rejoining): boolean {
   return state.nowMs - role.startedMs >= state.options.electionTimeoutMs.max;
@@ -80,7 +82,10 @@ export function hasUsableLog(state: ServerState, role: Rejoining, node: NodeId):
   return diskState === "intact" || diskState === "restored";
 }
 
-/** Resumes from the data on disk. `term` must be one in which this server cannot have voted. */
+/**
+ * Leaves the `rejoining` role without a leader's admission, and resumes as a follower from the data on disk.
+ * `term` must be one in which this server cannot have voted.
+ */
 export function rejoin(
   state: ServerState,
   term: number,
@@ -99,7 +104,10 @@ export function rejoin(
   if (state.isVoter && state.voters.length === 1) state.electionDeadlineMs = state.nowMs;
 }
 
-/** Suppresses repeats of an event, since requests are retried many times per second. */
+/**
+ * Emits `event` unless it equals the last event of its kind in this rejoin attempt. Requests are retried many
+ * times per second, and each retry would repeat the event.
+ */
 export function emitOnce(state: ServerState, role: Rejoining, event: RaftEvent): void {
   const text = JSON.stringify(event);
   if (text !== role.emitted.get(event.kind)) state.outbox.emit(event);

@@ -37,7 +37,8 @@ export function resetProgress(state: ServerState, leader: Leader, node: NodeId):
 }
 
 /**
- * Starts a round to verify newly committed address changes. `before` is the previous committed configuration.
+ * Starts a heartbeat round to verify that members are reachable after a newly committed address change.
+ * `before` is the previous committed configuration.
  */
 export function maybeRecordMoves(state: ServerState, leader: Leader, before: Configuration): void {
   if (state.committedConfiguration === before) return;

@@ -64,8 +64,8 @@ export function retainAfter(state: ServerState): number {
 }
 
 /**
- * Returns the lowest snapshot index among unstalled transfers. Their followers will need the entries after
- * it.
+ * Returns the lowest index of any snapshot that is being sent to a follower, ignoring stalled transfers, or
+ * Infinity if there is none. That follower will need the entries after this index.
  */
 function oldestTransfer(state: ServerState): number {
   if (state.role.name !== "leader") return Infinity;
@@ -75,12 +75,18 @@ function oldestTransfer(state: ServerState): number {
   return Math.min(...indexes, Infinity);
 }
 
-/** A stalled transfer no longer holds back compaction. */
+/**
+ * Whether a snapshot transfer has made no progress for too long. A stalled transfer no longer holds back
+ * compaction.
+ */
 function isStalled(state: ServerState, transfer: SnapshotTransfer): boolean {
   return state.nowMs - transfer.progressMs > STALLED_AFTER_TIMEOUTS * state.electionTimeout.maxMs;
 }
 
-/** In election timeouts: tolerates a slow link while bounding log growth. */
+/**
+ * After this many election timeouts without progress, a snapshot transfer counts as stalled and no longer
+ * holds back compaction. The value tolerates a slow link while bounding log growth.
+ */
 const STALLED_AFTER_TIMEOUTS = 20;
 /** The maximum retransmission timeout for a chunk, in election timeouts. */
 const LONGEST_WAIT_TIMEOUTS = 10;
@@ -118,8 +124,9 @@ function maybeStartTransfer(state: ServerState, to: NodeId, progress: Progress):
 }
 
 /**
- * Marks the transfer as stalled, so that a newer snapshot replaces it immediately. Otherwise the follower,
- * and any writes that need it for a quorum, would wait for many election timeouts.
+ * Marks the snapshot transfer to `to` as stalled after a chunk could not be read, so that a newer snapshot
+ * replaces it immediately. Otherwise the follower, and any writes that need it for a quorum, would wait for
+ * many election timeouts.
  */
 export function handleChunkUnreadable(state: ServerState, to: NodeId): void {
   const transfer = state.role.name === "leader" ? state.role.progress.get(to)?.transfer : undefined;
@@ -207,7 +214,10 @@ function updateOffset(state: ServerState, transfer: SnapshotTransfer, offset: nu
 
 // ------------------------------------------------------------------------------------- the follower
 
-/** The request's term is at most currentTerm. */
+/**
+ * Handles a snapshot chunk from the leader (Figure 13). The chunk is passed to the replica to store, unless
+ * this server has already applied the snapshot's entries. The request's term is at most currentTerm.
+ */
 export function handleInstallSnapshotRequest(
   state: ServerState,
   from: NodeId,
@@ -248,7 +258,10 @@ export function handleChunkStored(
   respond(state, from, state.currentTerm, lastIncludedIndex, nextOffset, isApplied);
 }
 
-/** Called once the snapshot is durable and the state machine has been restored from it. */
+/**
+ * Updates the log and the commit and applied indexes for a snapshot received from `from`, and acknowledges
+ * it. Called once the snapshot is durable and the state machine has been restored from it.
+ */
 export function handleSnapshotInstalled(
   state: ServerState,
   from: NodeId,

@@ -26,8 +26,9 @@ export class ClockOffset {
   }
 
   /**
-   * The least by which the follower's clock is ahead; negative if it is behind. Undefined until two round
-   * trips are complete, because a process that is paused just after reading its clock spoils one sample.
+   * A lower bound on how far the follower's wall clock is ahead of the leader's, or, if negative, on how far
+   * it is behind. Undefined until two round trips are complete, because a process that is paused just after
+   * reading its clock spoils one sample.
    */
   get aheadMs(): number | undefined {
     const previousMs = this.#previousMs;

@@ -5,7 +5,10 @@
  * @module
  */
 
-/** One server's readings. */
+/**
+ * The clock readings of one server that the leader has confirmed or has yet to confirm. A reading is
+ * confirmed once a quorum is known to have still followed this leader at that time (`staleness.ts`).
+ */
 export interface Readings {
   /** The oldest unconfirmed reading. If newer ones kept replacing it, none would ever be confirmed. */
   first: Reading | undefined;
@@ -16,7 +19,10 @@ export interface Readings {
 
 interface Reading {
   readonly clockMs: number;
-  /** The reading is confirmed once a quorum acknowledges this round or a later one. */
+  /**
+   * The first heartbeat round that starts after the reading arrived. The reading is confirmed once a quorum
+   * acknowledges this round or a later one.
+   */
   readonly round: number;
 }
 

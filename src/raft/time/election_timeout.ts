@@ -14,12 +14,18 @@
  * @module
  */
 
-/** With the default range, the cap is 7.2 to 8.6 s: enough for an election on disks that take seconds. */
+/**
+ * The largest factor by which the configured election timeout is lengthened. With the default range, that
+ * gives 7.2 to 8.6 s, enough for an election on disks whose fsync takes seconds.
+ */
 const MAX_SCALE = 32;
-/** Limits the cap of a long configured range. */
+/**
+ * The election timeout is not lengthened beyond this. It matters for a long configured range, which
+ * `MAX_SCALE` alone would let grow much further.
+ */
 const MAX_TIMEOUT_MS = 10_000;
 const CALM_MS = 20_000;
-/** The margin over the longest delay when shrinking. */
+/** When the election timeout shrinks, its minimum stays at least this many times the longest recent delay. */
 const HEADROOM = 1.5;
 
 interface Range {
@@ -33,7 +39,10 @@ export class ElectionTimeout {
   #scale = 1;
   #calmSinceMs = 0;
   #longestDelayMs = 0;
-  /** The last contact in each of the two latest terms, newest first. */
+  /**
+   * The time of the last message between leader and follower in each of the two latest terms, newest term
+   * first.
+   */
   #contacts: { readonly term: number; monotonicMs: number }[] = [];
 
   constructor(configured: Range, isAdaptive = true) {
@@ -53,7 +62,10 @@ export class ElectionTimeout {
     this.#rescale(Math.min(this.#scale * 2, this.#maxScale), monotonicMs);
   }
 
-  /** Records for how long a working leader and its followers were out of contact. */
+  /**
+   * Records for how long a working leader and its followers were out of contact, and lengthens or shortens
+   * the timeout accordingly.
+   */
   recordDelay(delayMs: number, monotonicMs: number): void {
     // Ignore a delay beyond the longest possible timeout. That was an outage, not a timeout that was too
     // short.
@@ -66,8 +78,9 @@ export class ElectionTimeout {
   }
 
   /**
-   * Records a message between the leader of `term` and a follower. Even after a new election, a late one
-   * reveals a false alarm, because a restarted node would no longer lead that term.
+   * Records a message between the leader of `term` and a follower, and treats the gap since the previous one
+   * as a delay. A late message counts even after a new election. It shows that the timeout was too short,
+   * because a leader that had crashed and restarted would no longer lead that term.
    */
   recordContact(term: number, monotonicMs: number): void {
     for (const contact of this.#contacts) {

@@ -27,24 +27,35 @@ import type { Leader } from "../role.ts";
 import type { ServerState } from "../state.ts";
 import type { NodeId } from "../types.ts";
 
-/** Staleness above both limits is more than an election or a slow disk would explain. */
+/**
+ * A server is out of sync once its staleness exceeds both this time and `OUT_OF_SYNC_TIMEOUTS` election
+ * timeouts. That is more than an election or a slow disk would explain.
+ */
 const OUT_OF_SYNC_MS = 5_000;
 const OUT_OF_SYNC_TIMEOUTS = 10;
-/** Early enough for a client to renew a lease of 5 s at another node. */
+/**
+ * The minimum time without a leader before a server counts as cut off from the cluster. It is short enough
+ * for a client to renew a lease of 5 s at another node.
+ */
 const CUT_OFF_MS = 2_500;
-/** One timeout to notice that the leader is gone, and two for an election that has to be repeated. */
+/**
+ * How many election timeouts a failover may take: one to notice that the leader is gone, and two for an
+ * election that has to be repeated.
+ */
 const TIMEOUTS_PER_FAILOVER = 3;
 
 // --------------------------------------------------------------------------------------- the leader
 
-/** Records a reading for the next round to confirm. */
+/** Records a server's clock reading on the leader, for the next heartbeat round to confirm. */
 export function recordReading(leader: Leader, readings: Readings, clockMs: number): void {
   const newest = { clockMs, round: leader.reads.round + 1 };
   readings.newest = newest;
   if (readings.first === undefined || readings.first.round === newest.round) readings.first = newest;
 }
 
-/** Returns the latest reading from `node` at which this server was provably the leader, or 0. */
+/**
+ * Returns the latest clock reading from `node` at whose time this server was provably still the leader, or 0.
+ */
 export function currentAtMs(state: ServerState, leader: Leader, node: NodeId, readings: Readings): number {
   if (!state.rules.mayServeReads(state.commitIndex, leader.termStartIndex)) return 0;
   const { first, newest } = readings;
@@ -82,8 +93,9 @@ export function ownClockMs(state: ServerState): number {
 }
 
 /**
- * Records that `upTo` covers every write acknowledged before `clockMs`. A pending target is kept until it is
- * applied; if later ones replaced it, a busy server would never reach one.
+ * Records that index `upTo` covers every write acknowledged before `clockMs`, one of this server's own clock
+ * readings. The staleness bound improves once that index is applied. Until then, higher indexes are ignored:
+ * if they replaced the pending one, a busy server would never reach any.
  */
 export function recordFreshness(state: ServerState, clockMs: number, upTo: number): void {
   const readingMs = clockMs - state.options.clockOrigin;
@@ -97,7 +109,10 @@ export function recordFreshness(state: ServerState, clockMs: number, upTo: numbe
   else if (upTo < (state.applying?.upTo ?? Infinity)) state.applying = { upTo, sinceMs };
 }
 
-/** Call after `lastApplied` advances. */
+/**
+ * Updates the staleness bound if the index that it was waiting for is now applied. Call it after
+ * `lastApplied` advances.
+ */
 export function maybeFreshen(state: ServerState): void {
   const { applying } = state;
   if (applying === undefined || applying.upTo > state.lastApplied) return;
@@ -120,9 +135,9 @@ export function isOutOfSync({ currentMs = 0, excusedMs, monotonicMs, options }: 
 }
 
 /**
- * Whether there has been no leader for so long that the local state is the best there is. Unlike staleness,
- * lag alone never causes this. The wait is capped, because a node's own full disk also lengthens its election
- * timeout.
+ * Whether this server has had no leader for so long that its local state is the best that it can offer.
+ * Unlike being out of sync, this is never caused by lag alone. The wait grows with the election timeout but
+ * is capped, because a node's own full disk also lengthens that timeout.
  */
 export function isCutOff(state: ServerState): boolean {
   return state.nowMs - state.leaderSeenMs > Math.min(cutOffMs(state), outOfSyncMs(state.options));
@@ -137,7 +152,10 @@ export function hasLostLeader(state: ServerState): boolean {
   return Math.max(state.nowMs - state.leaderSeenMs, behindMs) > cutOffMs(state);
 }
 
-/** 2.7 s by default. It grows with the election timeout, which adapts to slow disks and links. */
+/**
+ * Returns how long a server may be without a leader before an election no longer explains it: 2.7 s by
+ * default. It grows with the election timeout, which adapts to slow disks and links.
+ */
 function cutOffMs({ options, electionTimeout }: ServerState): number {
   return Math.max(
     CUT_OFF_MS,

@@ -26,9 +26,10 @@ const COMMIT_WAIT_DECAY = 0.8;
 const NO_HEADERS: { readonly headers?: Uint8Array } = {};
 
 /**
- * Advances the local clock. A leader stays in office while a quorum's disks hang, so it leaves out the time
- * for which a commit is overdue. Commits that are slow but steady are not overdue. The same goes for a long
- * apply, because a lease holder renews again only after the response to its last renewal.
+ * Advances the local clock from which log timestamps take their elapsed time, which measures TTLs. A leader
+ * stays in office while a quorum's disks hang, so the time for which a commit is overdue is left out. Commits
+ * that are slow but steady are not overdue. An overdue wait for a long-running command (`applyWaitMs`) is
+ * left out too, because a lease holder renews again only after the response to its last renewal.
  */
 export function advanceElapsedTime(state: ServerState, passedMs: number, applyWaitMs: number): void {
   const { clocks, role } = state;
@@ -43,7 +44,10 @@ export function advanceElapsedTime(state: ServerState, passedMs: number, applyWa
   if (overdueMs > 0) clocks.stampedMs += Math.min(overdueMs, passedMs);
 }
 
-/** Call when the leader's commit index advances. */
+/**
+ * Records how long the latest commit took, and restarts the wait for the next. Call it when the leader's
+ * commit index advances.
+ */
 export function recordCommit({ commitWait }: Leader): void {
   // Let the remembered commit wait decay slowly instead of replacing it. Pipelined batches commit in quick
   // succession even on a slow disk, so one short wait does not show that commits are fast.
@@ -51,7 +55,10 @@ export function recordCommit({ commitWait }: Leader): void {
   commitWait.currentMs = 0;
 }
 
-/** On a follower, records contact with the leader, unless its latest entries are overdue to commit. */
+/**
+ * On a follower that has just heard from the leader, records that the cluster has a working leader
+ * (`ledUpToMs`), unless the follower's latest entries are overdue to commit.
+ */
 export function recordWorkingLeader({ clocks, commitIndex, log, electionTimeout }: ServerState): void {
   const isOverdue = commitIndex < log.lastIndex &&
     clocks.runningMs - clocks.stampedMs > electionTimeout.maxMs;
@@ -83,7 +90,10 @@ export function takeFirstTimestamp(state: ServerState): { readonly headers?: Uin
     : { headers: encodeTimestamp({ timeMs: majorityTimeMs(state), passedMs }) };
 }
 
-/** Returns the current timestamp without consuming the elapsed time. */
+/**
+ * Returns the timestamp that would be logged now. Unlike `takeTimestamp`, it does not mark the elapsed time
+ * as logged.
+ */
 export function currentTimestamp(state: ServerState): Timestamp {
   const { runningMs, stampedMs } = state.clocks;
   return { timeMs: majorityTimeMs(state), passedMs: Math.floor(Math.max(0, runningMs - stampedMs)) };
@@ -98,7 +108,10 @@ function maxReadingAgeMs(state: ServerState): number {
   return READING_TIMEOUTS * state.electionTimeout.maxMs;
 }
 
-/** Returns 0 if too few readings are available. */
+/**
+ * Returns the Unix time that the wall clocks of a quorum of voters have reached, or 0 if too few readings are
+ * available.
+ */
 function majorityTimeMs(state: ServerState): number {
   const times = state.voters.map((voter) => state.clocks.wall.estimateMs(voter, maxReadingAgeMs(state)));
   return Math.max(0, Math.floor(state.rules.reachedTime(times, state.quorum)));

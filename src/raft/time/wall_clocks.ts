@@ -13,9 +13,12 @@ import type { NodeId } from "../types.ts";
 
 /** The local time since startup. */
 interface LocalTime {
-  /** Includes stalls, as the other nodes' clocks do. */
+  /** The time since startup, including process stalls, during which the other nodes' clocks keep running. */
   readonly uptimeMs: number;
-  /** Excludes long stalls. Readings age by this clock, because no new ones can arrive in a stall. */
+  /**
+   * The time since startup, excluding long process stalls. Readings age by this clock, because no new ones
+   * can arrive in a stall.
+   */
   readonly runningMs: number;
 }
 
@@ -29,7 +32,10 @@ interface Reading {
 
 export class WallClocks {
   readonly #local: LocalTime;
-  /** Oldest first. Each has a smaller offset than the one before it, and takes over when that one expires. */
+  /**
+   * The recent wall-clock readings of each node, oldest first. Each reading has a smaller offset than the one
+   * before it, and becomes the basis of the estimate when that one expires.
+   */
   readonly #readings = new Map<NodeId, Reading[]>();
 
   constructor(local: LocalTime) {
@@ -46,13 +52,19 @@ export class WallClocks {
     this.#readings.set(node, readings);
   }
 
-  /** Returns -Infinity without a reading in the last `maxAgeMs`. */
+  /**
+   * Estimates the current time on `node`'s wall clock. Returns -Infinity if there was no reading in the last
+   * `maxAgeMs`.
+   */
   estimateMs(node: NodeId, maxAgeMs: number): number {
     const best = this.#readings.get(node)?.find((reading) => this.#isValid(reading, maxAgeMs));
     return best === undefined ? -Infinity : this.#local.uptimeMs + best.offsetMs;
   }
 
-  /** The last reading as it was received, or 0 if there is none. */
+  /**
+   * Returns `node`'s last wall-clock reading as it was received, without adjusting for its age, or 0 if there
+   * is none.
+   */
   latestMs(node: NodeId): number {
     return this.#readings.get(node)?.at(-1)?.wallMs ?? 0;
   }
