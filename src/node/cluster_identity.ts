@@ -45,8 +45,8 @@ export class ClusterIdentity {
   }
 
   /**
-   * Falls back to the UID in the file headers, since corruption may have destroyed the log entry that holds
-   * it.
+   * The cluster that the node's data belongs to. Falls back to the UID in the file headers, since corruption
+   * may have destroyed the log entry that holds it.
    */
   get stored(): Cluster {
     const clusterUid = this.#replica.clusterUid || this.#uidInFiles;

@@ -62,8 +62,8 @@ export class LocalPort implements Port {
   /**
    * Opens an in-process connection. Returns undefined if the port is not listening.
    *
-   * @param as a certificate makes it an ordinary TLS client. By default, it must authenticate like any other
-   * client.
+   * @param as a verified certificate, with which the connection counts as that of an ordinary TLS client.
+   * Without one, the client must authenticate like any other.
    */
   connect(as?: CertificateVerification): LocalConnection | undefined {
     if (this.#serve === undefined) return undefined;
@@ -82,10 +82,10 @@ class LocalPipe implements ByteStream {
   readonly #timers: Pick<Timers, "soon">;
   #handler: StreamHandler | undefined;
   #isClosed = false;
-  /** The node's pending read and write. */
+  /** The buffer of the node's pending read. `#nodeBytes` is its pending write. */
   #nodeBuffer: Uint8Array | undefined;
   #nodeBytes: Uint8Array | undefined;
-  /** The client's pending read and write. */
+  /** The client's pending read. */
   #clientRead: PendingIo<number | null> | undefined;
   #clientWrite: PendingIo<number> | undefined;
 

@@ -14,22 +14,23 @@ import type { NodeOptions } from "./node_options.ts";
 
 const MAX_PENDING_REQUESTS = 65_536;
 /**
- * One batch replicates while the next is assembled. On a fast network, more would only mean smaller batches
- * and more fsyncs and messages.
+ * How many write batches a leader keeps in flight on a fast network. One batch replicates while the next is
+ * assembled; more would only mean smaller batches and more fsyncs and messages.
  */
 const MAX_UNCOMMITTED_BATCHES = 2;
 const MAX_APPEND_BYTES = 1024 * 1024;
 /** Log retained after compaction, so that a briefly disconnected follower can catch up without a snapshot. */
 const RETAINED_LOG_BYTES = 8 * 1024 * 1024;
 /**
- * Applied entries cached in memory; older ones are read from disk for lagging followers. At 2 MiB, entries
- * were promoted to V8's old generation and caused two major GCs per second.
+ * The size of the applied entries that stay cached in memory; older ones are read from disk for lagging
+ * followers. At 2 MiB, entries were promoted to V8's old generation and caused two major GCs per second.
  */
 export const LOG_CACHE_BYTES = 256 * 1024;
 const SNAPSHOT_CHUNK_BYTES = 512 * 1024;
 const MAX_INFLIGHT_APPENDS = 32;
 /**
- * The Raft clock gets a random origin at each start, so that timestamps from different runs are not confused.
+ * The upper bound on the random offset that a node adds to the clock readings it sends to peers. Each start
+ * picks a new offset, so that readings from different runs are not confused.
  */
 const MAX_CLOCK_ORIGIN = 2 ** 48;
 

@@ -16,8 +16,8 @@ export class AppendLoader {
   readonly #snapshots: Pick<SnapshotBuilder, "requireUpTo">;
   readonly #queue: DiskQueue;
   /**
-   * Per follower, the requests that follow its last pending read. It would reject any that overtook that
-   * read.
+   * Per follower, the requests that are held back until its last pending disk read has finished. The follower
+   * would reject any request that overtook the one being read.
    */
   readonly #held = new Map<NodeId, AppendEntriesRequest[]>();
 
@@ -50,8 +50,8 @@ export class AppendLoader {
   }
 
   /**
-   * Drops the request if its entries were compacted or are damaged. That is safe: evicted entries are
-   * committed, so the follower can get a snapshot instead.
+   * Sends a request with the entries that were read from disk, or drops it if they were compacted or are
+   * damaged. That is safe: evicted entries are committed, so the follower can get a snapshot instead.
    */
   #sendLoaded(to: NodeId, message: AppendEntriesRequest, upTo: number, read: EntriesRead): void {
     const { raft, storage, output, emit } = this.#state;

@@ -2,13 +2,17 @@
  * Adapts the batch size to the speed of the state machine. Applying blocks the event loop, so 512 commands of
  * 1 ms each would depose the leader, and then its successor.
  *
- * Only long commands can pause, so the throttle limits the batches that a leader creates.
+ * Applying a batch can pause only inside a long command, so the throttle limits the size of the batches that
+ * a leader creates.
  *
  * @module
  */
 import { MAX_COMMITTED } from "../raft/mod.ts";
 
-/** Bounds each adjustment, because one slow batch may just be a process pause. */
+/**
+ * One measurement divides the batch size by at most this factor, because one slow batch may just be a process
+ * pause.
+ */
 const MAX_SHRINK_FACTOR = 8;
 const MAX_GROWTH_FACTOR = 2;
 
@@ -30,7 +34,8 @@ export class ApplyThrottle {
   }
 
   /**
-   * `count` excludes deduplicated retries, which are cheap and would skew the estimate after each election.
+   * Adjusts the batch size after `count` commands took `durationMs` to apply. `count` excludes deduplicated
+   * retries, which are cheap and would skew the estimate after each election.
    */
   recordBatch(count: number, durationMs: number): void {
     if (count === 0) return;

@@ -16,25 +16,41 @@ import type { Entry, PeerMessage } from "../../packraft/mod.ts";
 import type { ReplicatedState } from "../state_machine/mod.ts";
 import { entryBytes, type NodeId, type RaftView } from "../raft/mod.ts";
 
-/** A backlog that drains within this time delays no disk write, unless it exceeds the memory limit. */
+/**
+ * A follower whose backlog of unapplied entries drains within this time delays no disk write, unless the
+ * backlog exceeds the memory limit.
+ */
 const BURST_MS = 250;
-/** The longest delay of a disk write that the leader may need for its quorum. */
+/**
+ * How long a follower may delay a disk write to apply its backlog, if the leader may need that write for its
+ * quorum and the backlog is within the memory limit.
+ */
 const MAX_DELAY_MS = 100;
-/** Allowed growth, in addition to the state's size, while the leader is committing without this node. */
+/**
+ * Once a follower's unapplied entries have grown by more than this plus the state's size, it may keep
+ * delaying a disk write for as long as the leader is committing without it.
+ */
 const SOFT_LIMIT_BYTES = 32 * 1024 * 1024;
 /**
- * The hard limit on growth, in addition to twice the state's size. A node that is suddenly needed for the
- * quorum can thus accept the leader's whole log, which grows as large as the state.
+ * Once a follower's unapplied entries have grown by more than this plus twice the state's size, it delays
+ * disk writes even if the leader needs them. A node that is suddenly needed for the quorum can thus accept
+ * the leader's whole log, which grows as large as the state. The host's memory budget can lower this limit.
  */
 const HARD_LIMIT_BYTES = 192 * 1024 * 1024;
 
 type SizedState = Pick<ReplicatedState, "approximateBytes">;
 
-/** Exists while flushes leave entries unapplied. All durations count only the time spent applying. */
+/**
+ * Decides when a follower delays its disk writes to catch up on applying committed entries. An instance
+ * exists only while flushes leave entries unapplied. All durations count only the time spent applying.
+ */
 export class Backlog {
   readonly #state: SizedState;
   readonly #getBudgetBytes: (stateBytes: number) => number;
-  /** Only growth counts: a long log recovered at startup stays on disk. */
+  /**
+   * How much the unapplied entries have grown since this backlog began. Only growth counts, because a long
+   * log recovered at startup stays on disk.
+   */
   #grownBytes = 0;
   #unwrittenBytes = 0;
   /** Bytes to apply before the next disk write. */
@@ -64,7 +80,10 @@ export class Backlog {
     this.#unwrittenBytes += bytes;
   }
 
-  /** Ignores writes without entries; otherwise each pause by the leader would admit another window. */
+  /**
+   * Records a disk write, whose size in bytes is then due to be applied before the next write. Ignores writes
+   * without entries; otherwise each pause by the leader would let in another replication window of entries.
+   */
   onWritten(): void {
     if (this.#unwrittenBytes === 0) return;
     this.#dueBytes = this.#unwrittenBytes;

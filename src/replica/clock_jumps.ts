@@ -9,11 +9,12 @@ import { formatClockOffset } from "./durations.ts";
 
 const MIN_JUMP_MS = 60_000;
 /**
- * Elapsed time excludes process stalls, so it falls behind slowly. Over idle weeks that must not add up to a
+ * The fraction of the elapsed time by which the wall clock may drift without counting towards a jump. Elapsed
+ * time excludes process stalls, so it falls behind slowly, and over idle weeks that must not add up to a
  * jump.
  */
 const MAX_DRIFT_RATIO = 0.01;
-/** How long `explain` shows a jump. */
+/** How long a clock jump stays among the status warnings, which `drafty explain` shows. */
 const WARNING_MS = 24 * 3_600_000;
 
 /** The entry at `index` set the wall-clock time to `toMs` where `fromMs` was expected. */
@@ -40,7 +41,7 @@ export function formatClockJump({ direction, index, fromMs, toMs }: ClockJump): 
 export class ClockJumpDetector {
   #previous: LoggedTime;
   #previousTerm = 0;
-  /** By direction, so that a correction does not hide the jump it corrects. */
+  /** The latest jump in each direction, so that a correction does not hide the jump that it corrects. */
   readonly #latest = new Map<string, { jump: ClockJump; elapsedMs: number; detectedMs: number }>();
 
   constructor(time: LoggedTime) {
@@ -67,8 +68,8 @@ export class ClockJumpDetector {
   }
 
   /**
-   * Recent jumps, oldest first. Elapsed time ages those found during log replay; `nowMs` those of an idle
-   * cluster.
+   * Returns a warning for each recent jump, oldest first. A jump ages by the log's elapsed time, which
+   * matters for jumps found during log replay, and also by `nowMs`, which matters in an idle cluster.
    */
   warnings(nowMs: number): string[] {
     return [...this.#latest.values()]

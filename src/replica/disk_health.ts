@@ -6,15 +6,22 @@
  */
 import type { RaftServer } from "../raft/mod.ts";
 
-/** These match DraftySlowDisk and DraftyDiskHung in `deploy/alerts.yml`. */
+/**
+ * The write latency from which the disk is logged as slow. This and `HUNG_MS` match the alerts DraftySlowDisk
+ * and DraftyDiskHung in `deploy/alerts.yml`.
+ */
 const SLOW_MS = 100;
 const HUNG_MS = 5_000;
-/** After a process pause, a write looks hung until its completion is delivered. */
+/**
+ * How long a change in the disk's health must last before it is logged, or before the node stops serving.
+ * After a process pause, a write looks hung until its completion is delivered.
+ */
 const CONFIRM_MS = 1_000;
 const MIN_INTERVAL_MS = 10_000;
 /**
- * Together with `CONFIRM_MS`, this leaves a client with the usual timeout of 5 s enough time to use another
- * node.
+ * How long the disk may make no progress before it counts as stuck, and how stale the node's data may then
+ * get before the node counts as behind. Together with `CONFIRM_MS`, this leaves a client with the usual
+ * timeout of 5 s enough time to use another node.
  */
 export const STUCK_MS = 1_000;
 
@@ -47,13 +54,16 @@ export class DiskHealth {
 }
 
 /**
- * A node cannot serve while its disk keeps it behind a working cluster. Reads and watches would wait for as
- * long as the fault lasts, so it rejects them and its clients move. Without a quorum they would gain nothing
- * by that.
+ * Decides whether a node must stop serving because its disk keeps it behind a working cluster. Reads and
+ * watches would wait for as long as the fault lasts, so the node rejects them, and its clients move to
+ * another node. If the cluster has no quorum, clients would gain nothing by moving.
  */
 export class ServingCheck {
   cannotServe = false;
-  /** On Raft's clock, which excludes process pauses. */
+  /**
+   * Since when the disk has kept this node behind a working cluster, or undefined. It uses Raft's clock,
+   * which excludes process pauses.
+   */
   #stuckSinceMs: number | undefined;
 
   /** Returns whether `cannotServe` has changed. Call it regularly. */

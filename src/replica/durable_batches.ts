@@ -16,11 +16,14 @@ const RETRY_MS = 200;
 /** Batches are merged up to this size, which takes about a millisecond to encode. */
 const MAX_MERGED_BYTES = 1024 * 1024;
 /**
- * A leader proposes nothing more while this much is unwritten. A follower is limited by the leader's
- * replication window.
+ * A leader proposes nothing more while this many bytes of entries wait for its disk, unless an option
+ * overrides the limit. A follower is limited by the leader's replication window.
  */
 export const MAX_UNWRITTEN_BYTES = 32 * 1024 * 1024;
-/** A disk counts as slow only if this many writes in a row were. */
+/**
+ * The disk's latency is that of the fastest of this many recent writes, so a disk counts as slow only if all
+ * of them were.
+ */
 const LATENCY_SAMPLES = 3;
 
 interface WriteResult {
@@ -49,12 +52,15 @@ export class DurableBatches {
     return this.#unwrittenBytes >= (this.#state.options.maxUnwrittenBytes ?? MAX_UNWRITTEN_BYTES);
   }
 
-  /** The time of the next attempt. */
+  /** When to retry a blocked write; `Infinity` if writes are not blocked or an attempt is in progress. */
   get retryMs(): number {
     return this.#state.isBlocked ? this.#retryMs : Infinity;
   }
 
-  /** The slowest disk call, normally the fsync, in the fastest of the last few writes. */
+  /**
+   * The disk's latency: the duration of a write's slowest disk call, normally the fsync, in the fastest of
+   * the last few writes.
+   */
   get latencyMs(): number {
     return this.#latencyMs;
   }
@@ -82,7 +88,7 @@ export class DurableBatches {
     this.#unwrittenBytes = 0;
   }
 
-  /** Writes nothing more, because a fatal error may have corrupted it. */
+  /** Drops the queued batches without writing them, because a fatal error may have corrupted them. */
   discard(): void {
     this.#queue = [];
   }
@@ -145,9 +151,9 @@ export class DurableBatches {
 }
 
 /**
- * Also returns the duration of the task's slowest call. Each call waits for a turn of the event loop, so
- * their sum would make a busy leader's disk look several times slower than an acknowledgement, which waits
- * for only one.
+ * Runs `task`, and returns its result with the duration of its slowest disk call. Each call waits for a turn
+ * of the event loop, so the sum of the calls would make a busy leader's disk look several times slower than a
+ * follower's acknowledgement, which waits for only one turn.
  */
 function* timeSlowestCall<Result>(task: DiskTask<Result>, now: () => number): DiskTask<[Result, number]> {
   let slowestMs = 0;

@@ -61,7 +61,7 @@ export class EventLoop {
     this.#timer = new DeadlineTimer(() => this.wake(), options.platform);
   }
 
-  /** The luid of the current or most recent iteration. */
+  /** The locally unique id (luid) of the current or most recent iteration, such as "iteration-7". */
   get iteration(): string {
     return formatLuid("iteration", this.#iterationNumber);
   }
@@ -172,9 +172,9 @@ export class DeadlineTimer {
   }
 
   /**
-   * Fires once at `deadlineMs`. Postponing the deadline leaves the underlying timer alone: a follower does so
-   * on every message from its leader, and re-arming after an early wakeup is cheaper than a timer per
-   * message.
+   * Sets when the timer fires, once. Postponing the deadline leaves the underlying timer alone: a follower
+   * postpones it on every message from its leader, and re-arming after an early wakeup is cheaper than a
+   * timer per message.
    */
   setDeadline(deadlineMs: number): void {
     this.#deadlineMs = deadlineMs;

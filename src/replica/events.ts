@@ -18,7 +18,10 @@ export type ReplicaEvent =
   | CheckpointEvent
   /** The leader is about to transfer leadership because of its disk or a long replay. */
   | { readonly kind: "stepDown"; readonly reason: string }
-  /** See `ServingCheck`. */
+  /**
+   * The node has started or stopped rejecting reads and watches because its disk keeps it behind. See
+   * `ServingCheck`.
+   */
   | { readonly kind: "servingSuspended" | "servingResumed" }
   | { readonly kind: "snapshotTaken"; readonly index: number; readonly totalBytes: number }
   | { readonly kind: "snapshotFailed"; readonly reason: string }
@@ -26,7 +29,7 @@ export type ReplicaEvent =
   | { readonly kind: "snapshotRejected"; readonly from: NodeId; readonly reason: string }
   /** Old entries that a follower needs could not be read from disk. */
   | { readonly kind: "logUnreadable"; readonly reason: string }
-  /** The snapshot that a follower needs is damaged. */
+  /** This node's snapshot file is damaged or missing, and will be replaced from the state in memory. */
   | { readonly kind: "snapshotUnreadable"; readonly reason: string }
   /** Writes are blocked, or unblocked if the reason is "none". `detail` has the cause and the fix. */
   | { readonly kind: "writeBlock"; readonly writeBlock: WriteBlock; readonly detail: string };

@@ -8,17 +8,20 @@ import type { ReplicatedState } from "../state_machine/mod.ts";
 import type { RaftServer } from "../raft/mod.ts";
 import { isClockJump } from "./clock_jumps.ts";
 
-/** Rate limit for time entries, each of which costs every node an fsync. */
+/**
+ * The minimum interval between the entries that only log the time, each of which costs every node an fsync.
+ */
 const MIN_INTERVAL_MS = 20;
 /**
- * Elapsed time that has not been logged is lost on restart, which could double a key's TTL. So it is logged
- * after this long, or after a tenth of the time until the next expiry if that is longer.
+ * While a TTL is running, a leader logs the elapsed time at the latest after this long, or after a tenth of
+ * the time until the next expiry if that is longer. Elapsed time that has not been logged is lost on restart,
+ * which could double a key's TTL.
  */
 const UNLOGGED_MS = 5_000;
 const UNLOGGED_TTL_RATIO = 0.1;
 /**
- * A new leader logs sooner: after a quarter of its tenure so far. Otherwise leaders that always restart
- * before their first such entry would keep a TTL from ever running out.
+ * A new leader logs the elapsed time sooner than usual: after this fraction of its tenure so far. Otherwise
+ * leaders that always restart before their first time entry would keep a TTL from ever running out.
  */
 const UNLOGGED_TENURE_RATIO = 0.25;
 const MIN_UNLOGGED_MS = 250;
@@ -39,8 +42,9 @@ export class ExpiryTicker {
   }
 
   /**
-   * Elapsed time is the applied time plus the time that has not been logged. A timestamp that is logged but
-   * not yet applied is in neither part, so the estimate may not fall while any entry is unapplied.
+   * Updates and returns the estimate of the cluster's elapsed time: the applied time plus the time that has
+   * not been logged. A timestamp that is logged but not yet applied is in neither part, so the estimate is
+   * kept from falling while any entry is unapplied.
    */
   #updateEstimate(): number {
     const { time, lastApplied } = this.#store;
@@ -59,7 +63,11 @@ export class ExpiryTicker {
     this.#raft.step({ kind: "logTime" });
   }
 
-  /** Lets an idle cluster follow and report a jump without waiting for the next write. */
+  /**
+   * Whether this leader's wall clock has jumped since the last logged time. It is checked at most once a
+   * second, and only when every entry is applied. This lets an idle cluster follow and report a jump without
+   * waiting for the next write.
+   */
   #checkForClockJump(nowMs: number): boolean {
     if (!this.#raft.isLeader || nowMs < this.#clockCheckedMs + CLOCK_CHECK_INTERVAL_MS) return false;
     this.#clockCheckedMs = nowMs;

@@ -31,7 +31,10 @@ import {
   syncDataFiles,
 } from "../storage/mod.ts";
 
-/** More entries than a node can plausibly lag behind its cluster. */
+/**
+ * How many log indexes a recovered cluster skips, so that it reuses no version of the lost cluster. It is
+ * more entries than a node can plausibly lag behind its cluster.
+ */
 export const SKIPPED_ENTRIES = RESTORE_VERSION_MARGIN;
 
 /** The contents of the surviving node's data directory. */
@@ -68,7 +71,7 @@ export function requireEntries({ inspection: { path, lastIndex, damage: [damage]
   );
 }
 
-/** What a new cluster starts from: a survivor or a backup. */
+/** What a new cluster starts from: a surviving node's data directory, or a backup. */
 export interface ClusterSource extends Omit<Survivor, "inspection"> {
   readonly inspection: { readonly lastIndex: number; readonly hardState: { readonly currentTerm: number } };
   /** Whether to take the node's address from its configuration file even if the log records one. */
@@ -204,8 +207,9 @@ export function prepareStagingPath(fileSystem: FileSystem, path: string): string
 }
 
 /**
- * Guards against deleting an operator's backup that happens to have a staging name. An earlier attempt leaves
- * at most an empty first segment and a snapshot beyond the skipped entries.
+ * Scans a directory that an earlier recovery attempt left, and throws if `path` is anything else, such as an
+ * operator's backup that happens to have a staging name. An earlier attempt leaves at most an empty first
+ * segment and a snapshot beyond the skipped entries.
  */
 function scanLeftover(fileSystem: FileSystem, path: string): DirectoryScan {
   if (fileSystem.kindOf(path) === "directory") {
@@ -235,7 +239,10 @@ function parentOf(path: string): string {
   return end < 0 ? "." : path.slice(0, end) || "/";
 }
 
-/** Keeps the node's address from the log. If the log has none, the node's configuration file supplies it. */
+/**
+ * Returns a configuration in which `node` is the only member. It keeps the node's address from the log. If
+ * the log has none, the node's configuration file supplies it.
+ */
 function singleNodeConfiguration(
   old: Configuration | undefined,
   node: number,

@@ -25,16 +25,20 @@ import {
 const NOTICE_INTERVAL_MS = 100;
 
 /**
- * A leaderless node contacts all voters once per election timeout. Two timeouts tolerate one lost response.
+ * For how many election timeouts a node of another cluster is remembered after its last message. A leaderless
+ * node contacts all voters once per election timeout, so two timeouts tolerate one lost response.
  */
 const RETENTION_TIMEOUTS = 2;
 
-/** How long a foreign node counts after its last message. */
+/** How long a node of another cluster is remembered after its last message. */
 export function foreignNodeRetentionMs(electionTimeoutMs: { readonly max: number }): number {
   return RETENTION_TIMEOUTS * electionTimeoutMs.max;
 }
 
-/** Sent to a foreign node. Only the envelope matters, which identifies this cluster. */
+/**
+ * The message that notifies a node of another cluster of the mismatch. Only its type and its envelope, which
+ * identifies this cluster, matter.
+ */
 export const FOREIGN_NODE_NOTICE = {
   type: "IncarnationNotice",
   term: 0,
@@ -42,7 +46,7 @@ export const FOREIGN_NODE_NOTICE = {
   hasLostEntries: false,
 } as const;
 
-/** The uid is empty until it is known. */
+/** A cluster's name and uid. The uid is empty until it is known. */
 export type Cluster = Pick<PeerEnvelope, "clusterId" | "clusterUid">;
 
 export function isSameCluster(a: Cluster, b: Cluster): boolean {
@@ -55,7 +59,7 @@ export function senderMachineName({ headers }: Pick<PeerEnvelope, "headers">): s
   return (headers && decodeMachineName(headers)) ?? KEY_VALUE_NAME;
 }
 
-/** `cluster "drafty" (uid 0f…)`. */
+/** Formats a cluster for a message, such as `cluster "drafty" (uid 0f…)`. */
 export function formatClusterName({ clusterId, clusterUid }: Cluster): string {
   if (clusterId === "") return `the cluster with uid ${clusterUid}`;
   return clusterUid === "" ? `cluster "${clusterId}"` : `cluster "${clusterId}" (uid ${clusterUid})`;
@@ -69,7 +73,7 @@ export interface OwnCluster {
 
 export class ForeignNodes {
   readonly #retentionMs: number;
-  /** Keyed by the id that the foreign node claimed. */
+  /** When each node of another cluster last sent a message, keyed by the id that it claimed. */
   readonly #lastContactMs = new Map<number, number>();
   #lastNoticeMs = -Infinity;
 
@@ -77,13 +81,17 @@ export class ForeignNodes {
     this.#retentionMs = retentionMs;
   }
 
-  /** A message from the real member shows that no foreign node is in its place. */
+  /**
+   * Records a message from the real member `node`, which shows that no node of another cluster is in its
+   * place.
+   */
   recordMember(node: number): void {
     if (this.#lastContactMs.size > 0) this.#lastContactMs.delete(node);
   }
 
   /**
-   * Records a foreign message that claims to be from `node`. Returns whether this node is the misplaced one.
+   * Records a message from another cluster that claims to be from `node`. Returns whether this node is the
+   * misplaced one: it has no leader, and most of its voters were recently found to be in another cluster.
    */
   recordForeign(node: number, { voters, hasLeader }: OwnCluster, nowMs: number): boolean {
     // Track only the ids of voters. A sender can claim any id, so the map could otherwise grow without bound.
@@ -95,7 +103,10 @@ export class ForeignNodes {
     return !hasLeader && 2 * foreign.length > voters.length;
   }
 
-  /** Rate-limits notices. Never replies to a notice, which would loop forever. */
+  /**
+   * Whether to notify the foreign sender of this message that it belongs to another cluster. Notices are
+   * rate-limited, and never sent in reply to a notice, which would loop forever.
+   */
   shouldNotify({ type }: PeerMessage, nowMs: number): boolean {
     if (type === FOREIGN_NODE_NOTICE.type || nowMs - this.#lastNoticeMs < NOTICE_INTERVAL_MS) return false;
     this.#lastNoticeMs = nowMs;

@@ -13,7 +13,10 @@ import type { HostInfo } from "./requests/responses.ts";
 import type { DiskOutput } from "./disk_tasks.ts";
 
 export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState> {
-  /** `configuration` is the initial one, or a later one that is known to be committed. */
+  /**
+   * The Raft core's options. Their `configuration` is the initial one, or a later one that is known to be
+   * committed.
+   */
   readonly raft: RaftOptions;
   readonly storage: DurableStorage;
   /** Reported to joining nodes so that they can verify the cluster. */
@@ -26,7 +29,7 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
    * The limit on write batches in flight on a fast network. Writes that arrive meanwhile form the next batch.
    */
   readonly maxUncommittedBatches: number;
-  /** A leader proposes nothing more while this much waits for its disk. */
+  /** A leader proposes nothing more while this many bytes of entries wait for its disk. */
   readonly maxUnwrittenBytes?: number;
   /** The memory for a follower's unapplied entries, given the size of its state (`backlog.ts`). */
   readonly getMaxUnappliedBytes?: (stateBytes: number) => number;
@@ -40,27 +43,36 @@ export interface ReplicaOptions<State extends ReplicatedState = ReplicatedState>
   readonly quotaBytes?: number | undefined;
   /** The payload size of one InstallSnapshot message. */
   readonly snapshotChunkBytes: number;
-  /** For status reports. Absent in the simulator. */
+  /** Returns process and host information for status reports. */
   readonly hostInfo?: () => HostInfo;
 }
 
 /** Sees what a replica does, for metrics or tracing, and changes nothing. */
 export interface ReplicaObserver<Requester> {
-  /** An event loop iteration starts with this, and ends with `onFlushed`. */
+  /** Called at the start of an event loop iteration, which ends with `onFlushed`. */
   onAdvance?(nowMs: number): void;
   onMessage(message: PeerMessage, headers: Uint8Array | undefined): void;
   onRequest(requester: Requester, request: ClientRequest): void;
-  /** Must not consume lazy responses. */
+  /**
+   * Called with the responses to a request before they are delivered. It must not iterate over lazy
+   * responses, which would consume them.
+   */
   onResponse(requester: Requester, responses: Iterable<ClientResponse>): void;
   onEvent?(event: ReplicaEvent): void;
   /** An entry, or a slice of one, was applied. */
   onApplied?(durationMs: number): void;
-  /** An fsync of the log starts. The result is called when it has succeeded. */
+  /**
+   * Called when an fsync of the log starts. The function that it returns is called when the fsync has
+   * succeeded.
+   */
   onFsync(): () => void;
   onFlushed(view: RaftView): void;
 }
 
-/** The replica calls these synchronously, so they must not re-enter it. */
+/**
+ * The callbacks through which a replica sends messages, responds and reports events. The replica calls them
+ * synchronously, so they must not re-enter it.
+ */
 export interface ReplicaOutput<Requester> extends DiskOutput {
   readonly observers?: readonly ReplicaObserver<Requester>[];
   send(to: NodeId, message: PeerMessage): void;

@@ -19,13 +19,19 @@ export class QuotaRecorder {
     this.#own = { node, quotaBytes };
   }
 
-  /** Called with the envelope headers of each message that this node receives as the leader. */
+  /**
+   * Records the storage quota that a peer advertises. Called with the envelope headers of each message that
+   * this node receives as the leader.
+   */
   observe(from: NodeId, headers: Uint8Array | undefined): void {
     const quotaBytes = headers && decodeQuota(headers);
     if (quotaBytes !== undefined) this.#advertised.set(from, quotaBytes);
   }
 
-  /** Called when the role changes. In a later term, these values could overwrite newer ones. */
+  /**
+   * Forgets the quotas that peers have advertised. Called when the role changes, because in a later term they
+   * could overwrite newer ones.
+   */
   reset(): void {
     this.#advertised.clear();
   }

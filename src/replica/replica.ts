@@ -51,8 +51,8 @@ import { describeSlowDisk, isLeaderDiskSlow, isReplayDelayingClients, StepDownPo
 import { ReplicaState } from "./state.ts";
 
 /**
- * With the default timeouts, a leader that is both overloaded and partitioned still steps down after about a
- * second.
+ * The longest delay in a leader's own sockets that `recordInputDelay` reports to Raft. With this cap and the
+ * default timeouts, a leader that is both overloaded and partitioned still steps down after about a second.
  */
 const MAX_INPUT_DELAY_MS = 800;
 
@@ -64,7 +64,10 @@ interface Applying {
   executedCount: number;
 }
 
-/** `Requester` is an opaque handle that the caller passes with a request and gets back with the response. */
+/**
+ * Connects the Raft core to storage and the state machine, and handles client requests. `Requester` is an
+ * opaque handle that the caller passes with a request and gets back with the response.
+ */
 export class Replica<Requester = string, State extends ReplicatedState = ReplicatedState> {
   /** While set, flushes apply no entries. */
   isApplyPaused = false;
@@ -86,11 +89,15 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   #backlog: Backlog | undefined;
   #applying: Applying | undefined;
   #sliceStartMs = 0;
-  /** When a command paused, and what was committed by then. Cleared once that is applied. */
+  /**
+   * When a long command paused between slices, and the commit index at that time. Cleared once that index is
+   * applied.
+   */
   #delayed: { readonly sinceMs: number; readonly upTo: number } | undefined;
   readonly #shouldPause = (): boolean => this.isSliceOver();
   /**
-   * The reason for the last role change. Its time uses Raft's clock, like the other times in status reports.
+   * The reason for the last role change. The time of that change, `#roleSinceMs`, uses Raft's clock, like the
+   * other times in status reports.
    */
   #roleReason = createRoleReason("started");
   #roleSinceMs: number;
@@ -181,7 +188,10 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     return Math.min(this.#raft.nextWakeMs(), this.#state.clockMs + waitMs);
   }
 
-  /** A leader's writes stay queued while too much waits for its disk. */
+  /**
+   * Whether queued writes may be passed to the Raft core. False on a leader while too many bytes of entries
+   * wait for its disk.
+   */
   get #mayPropose(): boolean {
     return !this.#batches.isFull || !this.#raft.isLeader;
   }
@@ -248,8 +258,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
 
   /**
    * Tells a leader that its followers' responses may have been waiting in its own sockets for `delayMs`. As
-   * after a stall, it lengthens its election timeout instead of stepping down. No clock moves, so heartbeats
-   * stay on time.
+   * after a stall, the leader lengthens its election timeout instead of stepping down. No clock moves, so
+   * heartbeats stay on time.
    */
   recordInputDelay(delayMs: number): void {
     const stalledMs = Math.min(delayMs, this.#state.nowMs - this.#lastReceiveMs, MAX_INPUT_DELAY_MS);
@@ -294,14 +304,18 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
    * Calls `onDone` from a flush, once the state has every write that was committed before this call, or with
    * the reason why no leader confirmed that.
    *
-   * Returns a function that says whether the confirmation has yet to start. As long as that is so, `onDone`
-   * also covers the writes that are committed by then, and later reads can share it.
+   * Returns a function that says whether the leadership check for this read has yet to start. While it
+   * returns true, `onDone` also covers the writes that have been committed since this call, so later reads
+   * can wait for the same callback.
    */
   readIndex(onDone: (failure: string | undefined) => void): () => boolean {
     return this.#requests.cluster.readIndex(onDone);
   }
 
-  /** While anything observes the state, a follower learns of each commit without waiting for a heartbeat. */
+  /**
+   * Adds or removes an observer of the state, such as a watch. While there is any, a follower learns of each
+   * commit without waiting for a heartbeat.
+   */
   countObservers(delta: 1 | -1): void {
     this.#requests.countObservers(delta);
   }
@@ -360,14 +374,15 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#abortSnapshots();
   }
 
-  /** Replaces `stop` after a fatal error: responds to nothing and starts no further write. */
+  /** Use instead of `stop` after a fatal error. Responds to nothing and starts no further write. */
   abort(): void {
     this.#batches.discard();
     this.#abortSnapshots();
   }
 
   /**
-   * Call after `stop` or `abort`. Once `onIdle` is called, with any storage error, the storage can be closed.
+   * Waits for the queued disk tasks. Call it after `stop` or `abort`. Once `onIdle` is called, with any
+   * storage error, the storage can be closed.
    */
   drainDisk(onIdle: (error: unknown) => void): void {
     this.#state.disk.drain(onIdle);
@@ -385,8 +400,8 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   }
 
   /**
-   * Processes all input since the last call, and starts persisting it. Entries beyond this turn
-   * are left for the next call, which `nextWakeMs` schedules.
+   * Processes all input since the last call, and starts persisting it. Committed entries that there is no
+   * time to apply are left for the next call, which `nextWakeMs` schedules.
    *
    * Storage errors propagate and are fatal. Nothing has been acknowledged that is not durable.
    */
@@ -418,13 +433,20 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     for (const observer of this.#state.observers) observer.onFlushed(this.view());
   }
 
-  /** Starts no further entry, so that the readers who have waited run between two long commands. */
+  /**
+   * Applies the next slice of a paused entry. Starts no further entry, so that waiting readers run between
+   * two long commands.
+   */
   #resumeApplying(entry: Entry): void {
     if (!this.isApplyPaused) this.#applySlice(entry);
     this.#processReady(false);
   }
 
-  /** The flush's own duration must not count as a stall, or Raft's timers would freeze during a backlog. */
+  /**
+   * When the current flush ends, capped at one heartbeat interval after the iteration began. Only a delay
+   * after that counts as a stall: if the flush's own duration counted, Raft's timers would freeze during a
+   * backlog.
+   */
   #busyUntilMs(): number {
     return Math.min(
       this.#state.output.now?.() ?? -Infinity,
@@ -433,8 +455,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
   }
 
   /**
-   * Also true once everything is applied, so that pending requests get their responses: no further flush is
-   * scheduled.
+   * Whether the flush may process another round of Raft output: no entry is paused, and the scheduler has
+   * time left. Time does not matter once everything is applied, because no further flush would be scheduled
+   * to respond to pending requests.
    */
   #mayContinue(): boolean {
     if (this.#applying !== undefined) return false;
@@ -547,7 +570,9 @@ export class Replica<Requester = string, State extends ReplicatedState = Replica
     this.#raft.step({ kind: "applied", upTo: this.#store.lastApplied, digests: applying.digests });
   }
 
-  /** Called after each step of a long command. */
+  /**
+   * Whether the current slice of a long command has used up its time. Called after each step of the command.
+   */
   protected isSliceOver(): boolean {
     return (this.#state.output.now?.() ?? 0) - this.#sliceStartMs >= this.#state.throttle.batchMs;
   }

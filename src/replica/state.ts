@@ -1,6 +1,6 @@
 /**
- * What a replica shares with its parts. They reach the outside only through it, so observers see all that
- * they do.
+ * The state that a replica shares with its components. They emit events and respond to requests through it,
+ * so that observers see both.
  *
  * @module
  */
@@ -15,7 +15,10 @@ import type { ReplicaEvent } from "./events.ts";
 import type { ReplicaObserver, ReplicaOptions, ReplicaOutput } from "./options.ts";
 import { QuotaRecorder } from "./quota_recorder.ts";
 
-/** A part that responds to no request leaves `Requester` out. */
+/**
+ * The state that a replica shares with its components. A component that responds to no request omits the
+ * `Requester` type argument.
+ */
 export class ReplicaState<Requester = never> {
   readonly raft: RaftServer;
   readonly store: ReplicatedState;
@@ -25,7 +28,10 @@ export class ReplicaState<Requester = never> {
   readonly quotas: QuotaRecorder;
   readonly serving = new ServingCheck();
   readonly observers: readonly ReplicaObserver<Requester>[];
-  /** Never decreases, unlike `clockMs`, the last value passed to `Replica.advance`. */
+  /**
+   * The time at the start of the current iteration. It never decreases, unlike `clockMs`, which is the last
+   * value passed to `Replica.advance`.
+   */
   nowMs: number;
   clockMs: number;
   /** Why the last disk write was blocked, or "none". */

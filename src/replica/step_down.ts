@@ -20,15 +20,27 @@ import {
 } from "../raft/mod.ts";
 import type { DurableBatches } from "./durable_batches.ts";
 
-/** A brief problem is not worth an election. */
+/**
+ * How long a leader's problem must last before it first tries to transfer leadership. A brief problem is not
+ * worth an election.
+ */
 const INITIAL_DELAY_MS = 1_000;
-/** Caps the backoff, which matters when all disks are full. */
+/** Caps the backoff between attempts to transfer leadership, which matters when all disks are full. */
 const MAX_DELAY_MS = 60_000;
-/** A faster disk is never worth an election. */
+/**
+ * A leader's disk counts as slow only from this write latency up. A faster disk is never worth an election.
+ */
 const SLOW_DISK_MS = 50;
-/** A single write counts only once it has taken this long. */
+/**
+ * If the leader's recent writes were fast, its disk counts as slow only once the current write has waited
+ * this long.
+ */
 const HUNG_WRITE_MS = 1_000;
-/** Far beyond the variation between similar disks, so that leadership does not circle when all are slow. */
+/**
+ * A leader's disk counts as slow only if it takes at least this many times as long as the followers take to
+ * acknowledge. That is far beyond the variation between similar disks, so that leadership does not circle
+ * when all are slow.
+ */
 const SLOW_DISK_RATIO = 4;
 
 /**
@@ -73,8 +85,8 @@ export function isReplayDelayingClients(raft: RaftServer): boolean {
 }
 
 /**
- * Schedules the transfers. A target whose disk is full or hung cannot win, because it cannot persist its
- * vote.
+ * Schedules the leadership transfers away from a leader that serves badly, with backoff. A target whose disk
+ * is full or hung cannot win the election, because it cannot persist its vote.
  */
 export class StepDownPolicy {
   #dueMs: number | undefined;
@@ -99,7 +111,10 @@ export class StepDownPolicy {
   }
 }
 
-/** Starts with the fastest voter and then rotates, because its disk may be full too. */
+/**
+ * Picks the target of a leadership transfer. The first attempt goes to the fastest suitable voter, and later
+ * ones rotate, because that voter's disk may be full too.
+ */
 function pickSuccessor(view: RaftView, attempt: number): NodeId | undefined {
   const candidates = preferKeptUp(responsiveVoters(view), view.nowMs - view.electionTimeoutMs)
     .toSorted(([, a], [, b]) => ackLatencyMs(a, view.nowMs) - ackLatencyMs(b, view.nowMs));

@@ -6,14 +6,20 @@
 
 const INTERVAL_MS = 10_000;
 
-/** The timeout grew, or is back at its configured value. Both are the upper end of the range. */
+/**
+ * The election timeout grew, or is back at its configured value. Both times are the upper end of the
+ * timeout's random range.
+ */
 export interface TimeoutChange {
   readonly kind: "electionTimeoutChanged";
   readonly timeoutMs: number;
   readonly configuredMs: number;
 }
 
-/** Delays changes instead of dropping them, so that the log has the final value after several doublings. */
+/**
+ * Selects the changes of the election timeout to log, at most one every ten seconds. Delays changes instead
+ * of dropping them, so that the log has the final value after several doublings.
+ */
 export class TimeoutChanges {
   readonly #configuredMs: number;
   #previousMs: number;

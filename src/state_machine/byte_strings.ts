@@ -5,10 +5,16 @@
  */
 import type { ByteWriter } from "../../packraft/mod.ts";
 
-/** Scratch space. `apply` is several times faster with a plain array than with a typed array. */
+/**
+ * Scratch space for character codes. `String.fromCharCode.apply` is several times faster with a plain array
+ * than with a typed array.
+ */
 const codes: number[] = [];
 
-/** Limited to some tens of kilobytes, because each byte becomes a function argument. */
+/**
+ * Converts bytes to a string with one character per byte. Limited to some tens of kilobytes, because each
+ * byte becomes a function argument.
+ */
 export function toByteString(bytes: Uint8Array): string {
   if (codes.length !== bytes.length) codes.length = bytes.length;
   for (let i = 0; i < bytes.length; i++) codes[i] = bytes[i] ?? 0;

@@ -7,7 +7,10 @@
 import { describeType } from "./errors.ts";
 import type { EntryContext, LoggedTime, StateMachine } from "./state_machine.ts";
 
-/** Throws for a deadline that would make the leader append timestamps forever. */
+/**
+ * Returns the state machine's `nextDeadline`. Throws for an invalid deadline, which would make the leader
+ * append timestamps forever.
+ */
 export function readDeadline(machine: StateMachine): LoggedTime | undefined {
   const deadline = machine.nextDeadline ?? undefined;
   if (deadline === undefined) return undefined;
@@ -25,7 +28,10 @@ function isTime(ms: unknown): boolean {
   return typeof ms === "number" && !Number.isNaN(ms);
 }
 
-/** Rejects an async implementation: log replay does not yield, so it would reach a different state. */
+/**
+ * Calls the state machine's `advanceTime`, and throws if it returns a promise. Log replay does not yield, so
+ * with an async implementation it would reach a different state.
+ */
 export function advanceTimeSync(machine: StateMachine, context: EntryContext): void {
   const result: unknown = machine.advanceTime?.(context);
   if (result instanceof Promise) {
@@ -33,7 +39,10 @@ export function advanceTimeSync(machine: StateMachine, context: EntryContext): v
   }
 }
 
-/** Rejects an async implementation, which would overwrite commands applied in the meantime. */
+/**
+ * Calls the state machine's `restore`, and throws if it returns a promise. An async implementation would
+ * overwrite commands applied in the meantime.
+ */
 export function restoreSync(
   machine: StateMachine,
   pages: Iterable<Uint8Array>,

@@ -6,7 +6,9 @@
  */
 import { crc32 } from "../../packraft/mod.ts";
 
-/** Never returns 0. Snapshots store digests that build on it, so it must not change. */
+/**
+ * A 32-bit hash that is never 0. Snapshots store digests that build on this function, so it must not change.
+ */
 export function hashBytes(bytes: Uint8Array): number {
   return finalizeHash(crc32(bytes)) || 1;
 }

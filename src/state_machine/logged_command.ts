@@ -65,7 +65,10 @@ export class LoggedCommand implements SessionFields {
   readonly principal: Principal | undefined;
   /** The state machine's payload. */
   readonly command: Uint8Array;
-  /** Signed, because V8 boxes integers outside the int32 range. */
+  /**
+   * The cached hash of `command`, or 0 until it is computed. Signed, because V8 boxes integers outside the
+   * int32 range.
+   */
   #digest = 0;
 
   /**

@@ -15,8 +15,8 @@ export type NativeRead = ClientRequestOf<"GetRequest">;
 export type ReadFreshness = Pick<ClientResponseOf<"GetResponse">, "appliedIndex" | "isAgeKnown" | "ageMs">;
 
 /**
- * Returns the messages that the command at `index` has claimed, valid until the next write, or none if they
- * must be read.
+ * Returns the queue messages that the command at `index` has claimed, so that its response can carry them.
+ * They are valid until the next write. Returns none if the client must read them separately.
  */
 export type ClaimReader = (index: number) => Uint8Array[];
 
@@ -28,7 +28,10 @@ export interface NativeRequests {
   weightOf(command: Uint8Array): number;
   /** Encodes a request as a command. `position` selects one write of a multi-put request. */
   writeCommand(writer: ByteWriter, request: NativeWrite, position: number): void;
-  /** Undefined unless the command can claim queue messages. The result does not retain `command`. */
+  /**
+   * Returns a reader of the queue messages that the command claims, or undefined if it cannot claim any. The
+   * reader does not retain `command`.
+   */
   createClaimReader(command: Uint8Array): ClaimReader | undefined;
   /** Builds the response for a command that was applied at `index`. */
   createWriteResponse(

@@ -30,7 +30,7 @@ class OpaqueMachine implements StateMachine {
     this.name = name;
   }
 
-  /** As of the last snapshot. */
+  /** The size of the state machine's pages in the last restored snapshot. */
   get sizeBytes(): number {
     return this.#snapshotBytes;
   }

@@ -54,7 +54,10 @@ export class PageSource implements Iterable<Uint8Array> {
     }
   }
 
-  /** Iterates over the remaining pages. Deliberately has no `return` method. */
+  /**
+   * Iterates over the remaining pages. The iterator has no `return` method, so that a state machine that
+   * stops early does not close the source.
+   */
   [Symbol.iterator](): Iterator<Uint8Array, undefined> {
     return {
       next: () => {

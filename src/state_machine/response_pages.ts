@@ -10,11 +10,17 @@
 import { MAX_QUERY_RESULT_BYTES } from "../../packraft/mod.ts";
 import { describeType } from "./errors.ts";
 
-/** Larger responses are built only when they can be sent; otherwise thousands could pile up in memory. */
+/**
+ * The largest response that is built immediately. Larger responses are built only when they can be sent;
+ * otherwise thousands could pile up in memory.
+ */
 export const MAX_SMALL_RESPONSE_BYTES = 4 * 1024;
 /** Target payload per message, well below the frame size limit. */
 const PAGE_BYTES = 256 * 1024;
-/** Small items cost CPU time too: a page of 60,000 stalled a leader long enough to depose it. */
+/**
+ * The limit on items in one response. Small items cost CPU time too: a page of 60,000 stalled a leader long
+ * enough to depose it.
+ */
 export const MAX_PAGE_ITEMS = 2_048;
 /** Upper bound on the encoding overhead per item. */
 const ITEM_BYTES = 8;
@@ -40,7 +46,7 @@ export function checkedLength(bytes: Uint8Array, what: string): number {
 export interface Paging<Item, Page> {
   /** Called when the first page is pulled. */
   items(): Iterable<Item>;
-  /** The size of an item; undefined for a pause. */
+  /** The size of an item in bytes, or undefined for a pause: a marker that ends the page and is not sent. */
   sizeOf(item: Item): number | undefined;
   /** @param more whether another page follows */
   createPage(items: readonly Item[], more: boolean): Page;

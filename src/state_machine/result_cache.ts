@@ -5,11 +5,13 @@
  * @module
  */
 
-/** Compact only after this many evictions, so that short arrays are not copied every time. */
+/**
+ * The arrays are compacted only after this many evictions, so that short arrays are not copied every time.
+ */
 const MIN_COMPACTION_SLOTS = 8;
 
 export class ResultCache<Result> {
-  /** Slots before `#first` have been evicted. */
+  /** The sequence numbers of `#results`, in ascending order. Slots before `#first` have been evicted. */
   #sequences: number[] = [];
   #results: (Result | undefined)[] = [];
   #first = 0;

@@ -45,7 +45,10 @@ export const MAX_RESULTS_PER_CLIENT = 1_024;
 const MAX_SESSION_BYTES = 64 * 1024 * 1024;
 /** Accounting overhead per result. Must be the same on all nodes, or they would evict different results. */
 const RESULT_OVERHEAD_BYTES = 128;
-/** The limits are split into at most this many shares, so that a share stays useful with many identities. */
+/**
+ * Each identity is guaranteed an equal share of the session limits, but at least one part in this many, so
+ * that a share stays useful with many identities.
+ */
 const MAX_SHARES = 64;
 
 export type WriteResult =
@@ -72,7 +75,10 @@ export interface AppliedWrite {
 export interface CachedResult {
   readonly index: number;
   readonly digest: number;
-  /** A byte string. A Uint8Array would take 200 B more and could pin a larger buffer. */
+  /**
+   * The command's result, with one character per byte. A Uint8Array would take 200 B more and could pin a
+   * larger buffer.
+   */
   readonly result: string;
 }
 
@@ -84,11 +90,17 @@ export interface Session {
   readonly results: ResultCache<CachedResult>;
   /** Memory charged for the results. */
   bytes: number;
-  /** The snapshot epoch in which this object was created. */
+  /**
+   * The value of the snapshot counter when this object was created. If the counter has advanced since, a
+   * snapshot may refer to the session, so it is copied before it is changed.
+   */
   readonly epoch: number;
 }
 
-/** Must be the same on every node, because eviction changes the replicated state. */
+/**
+ * The limits beyond which sessions and cached results are evicted. They must be the same on every node,
+ * because eviction changes the replicated state.
+ */
 export interface SessionLimits {
   readonly maxClients: number;
   readonly maxResultsPerClient: number;
@@ -156,7 +168,10 @@ class SessionTable {
 
 export class Sessions {
   deduplicatedCount = 0;
-  /** By owner. No table is ever empty, so a snapshot restores the same tables in the same order. */
+  /**
+   * The session tables, by owner. No table is ever empty, so a snapshot restores the same tables in the same
+   * order.
+   */
   readonly #tables = new Map<string, SessionTable>();
   readonly #limits: SessionLimits;
   #clientCount = 0;
@@ -239,7 +254,7 @@ export class Sessions {
     return result;
   }
 
-  /** Copies the session first if a snapshot may reference it. */
+  /** Returns the client's session for modification, copying it first if a snapshot may reference it. */
   #mutableSession(client: Client): Session {
     const { owner, evictedUpTo, results, bytes, epoch } = client.session;
     if (epoch === this.#epoch) return client.session;
@@ -282,8 +297,9 @@ export class Sessions {
   }
 
   /**
-   * Frees memory in the table of the client that just wrote, keeping at least one of its results. The table
-   * only has to return to `bytesBefore`: it must not pay for the growth of other identities.
+   * Frees memory in the table of the client that just wrote, keeping at least one of that client's results.
+   * The table never has to shrink below `bytesBefore`, its size before the write: it must not pay for the
+   * growth of other identities.
    */
   #reclaimBytes(client: Client, bytesBefore: number): void {
     const { session, table } = client;
@@ -308,8 +324,8 @@ export class Sessions {
   }
 
   /**
-   * Returns undefined for a client that has acknowledged responses, because its session must have been
-   * evicted.
+   * Creates a session for an unknown client. Returns undefined if the client has already acknowledged
+   * responses, because its session must then have been evicted.
    */
   #newClient(owner: string, { clientId, acknowledgedUpTo }: SessionFields): Client | undefined {
     if (acknowledgedUpTo > 0) return undefined;
@@ -337,7 +353,10 @@ export function toCachedResult({ index, digest, result }: Omit<AppliedWrite, "ki
   return { index, digest, result: result.length === 0 ? "" : toByteString(result) };
 }
 
-/** A different command with the same sequence number must not be reported as applied. */
+/**
+ * Returns the cached result for a retry, or a conflict if the command differs. A different command with the
+ * same sequence number must not be reported as applied.
+ */
 function resultOfRetry(known: CachedResult, write: SessionWrite): WriteResult {
   const { index, digest } = known;
   if (digest !== (write.digest | 0)) return { kind: "conflict", index };

@@ -22,8 +22,8 @@ export interface LoggedTime {
 }
 
 /**
- * Clock readings jitter with network delay. `timeMs` pauses instead of following a step back of at most this
- * size.
+ * The largest step back of the wall clock that replicated time ignores: `timeMs` pauses instead of following
+ * it. Clock readings jitter with network delay.
  */
 export const CLOCK_JITTER_MS = 1_000;
 
@@ -49,7 +49,8 @@ export interface CommandContext extends EntryContext {
   /** A 32-bit hash of the command, which a state machine can use to update its own digest. */
   readonly digest: number;
   /**
-   * Undefined if the client needed no credentials: authentication is off, or it runs in the node's process.
+   * The identity that submitted the command. Undefined if authentication was off on the node that received
+   * it.
    */
   readonly principal?: Principal | undefined;
 }
@@ -117,8 +118,8 @@ export interface StateMachine {
   readonly itemCount?: number;
 
   /**
-   * Further items that users don't see, such as index records. They count only towards the cost of a
-   * snapshot.
+   * The number of stored items that users don't see, such as index records. They count only towards the cost
+   * of a snapshot.
    */
   readonly internalItemCount?: number;
 

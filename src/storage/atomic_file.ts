@@ -17,8 +17,8 @@ import { LOCK_FILE_NAME } from "./lock_file.ts";
 import { type DiskTask, io } from "./disk_task.ts";
 
 /**
- * Fsync after this many bytes. On a journaling file system, the log's fsync can wait for other files' dirty
- * pages.
+ * An `AtomicFile` is fsynced whenever this many bytes are unsynced, because on a journaling file system, the
+ * log's fsync can wait for other files' dirty pages.
  */
 const SYNC_BYTES = 4 * 1024 * 1024;
 
@@ -30,8 +30,9 @@ export interface DirectoryContext {
 }
 
 /**
- * Methods throw StorageBlockedError if the disk is full or the directory is moved or inaccessible. After
- * that, only `discard` works.
+ * A file that is written under a temporary name, and gets its final name from `publish`. Methods throw
+ * StorageBlockedError if the disk is full or the directory is moved or inaccessible. After that, only
+ * `discard` works.
  */
 export class AtomicFile {
   readonly #context: DirectoryContext;
@@ -110,7 +111,10 @@ export class AtomicFile {
     if (!guard.hasFailed) yield* guard.removeIfPossible(fileSystem, this.path);
   }
 
-  /** A blocked write needs no rollback, because the whole file is discarded. */
+  /**
+   * Runs an operation on the file. Once one is blocked, for example by a full disk, all later ones throw the
+   * same error. A blocked write needs no rollback, because the whole file is discarded.
+   */
   *#attempt(task: DiskTask): DiskTask {
     if (this.#blockedError !== undefined) throw this.#blockedError;
     this.#context.guard.requireUsable();
@@ -137,8 +141,9 @@ export function* requireOwnLock({ guard, lock, directory }: DirectoryContext): D
 }
 
 /**
- * Neither a removed directory nor a wrong `chown` is a disk failure, and both can hit all nodes
- * simultaneously.
+ * Converts a file system error to the error to throw. A resource shortage, a removed directory or a wrong
+ * `chown` only blocks writes: none is a disk failure, and the last two can hit all nodes simultaneously. Any
+ * other error is recorded as fatal.
  */
 function toStorageError({ directory, guard }: DirectoryContext, cause: unknown): Error {
   if (cause instanceof FileSystemError && isRefusal(cause.code)) return new StorageBlockedError(cause);

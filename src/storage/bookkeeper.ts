@@ -12,16 +12,22 @@ import type { FileSystemError } from "./file_system.ts";
 
 export const FILE_CHECK_INTERVAL_MS = 1_000;
 /**
- * These two add up to the five seconds within which a write is either covered by a checkpoint, or warned
- * about.
+ * How often a running node records how far its log is durable. This interval and `CHECKPOINT_STALL_MS` add up
+ * to the five seconds within which a write is either covered by a checkpoint, or warned about.
  */
 export const CHECKPOINT_INTERVAL_MS = 3_000;
 const CHECKPOINT_STALL_MS = 2_000;
-/** How long a stopping node waits for its last checkpoint. Docker kills it after ten seconds. */
+/**
+ * How long a stopping node waits for its last checkpoint. Docker kills a stopping container after ten
+ * seconds.
+ */
 const STOP_TIMEOUT_MS = 5_000;
 
 export type CheckpointEvent =
-  /** `reason` is the error, or undefined if it has stalled. */
+  /**
+   * A checkpoint has failed or is taking too long. `reason` is the error message, or undefined in the latter
+   * case.
+   */
   | { readonly kind: "checkpointDelayed"; readonly reason: string | undefined }
   | { readonly kind: "checkpointResumed" };
 
@@ -32,7 +38,7 @@ export interface BookkeepingHost {
     after(delayMs: number, run: () => void): () => void;
   };
   emit(event: CheckpointEvent): void;
-  /** The disk has failed. */
+  /** Called with the error when a bookkeeping task finds that the disk has failed. */
   fail(error: unknown): void;
 }
 
@@ -49,7 +55,10 @@ export class Bookkeeper {
   /** Why checkpoints are delayed, as last reported. */
   #delay: FileSystemError["code"] | "stalled" | undefined;
 
-  /** Starts both tasks immediately, so that even a node in a crash loop replaces its checkpoint. */
+  /**
+   * Starts the periodic file check and checkpoint. Both also run immediately, so that even a node in a crash
+   * loop replaces its checkpoint.
+   */
   constructor(tasks: BookkeepingTasks, host: BookkeepingHost) {
     this.#host = host;
     this.#onError = (error) => host.fail(error);
@@ -63,8 +72,8 @@ export class Bookkeeper {
   }
 
   /**
-   * Takes a last checkpoint, and runs `lastTask` beside it. Calls `onDone` once, with any I/O error, when
-   * both have ended or one has stalled.
+   * Cancels the timers, takes a last checkpoint, and runs `lastTask` concurrently. Calls `onDone` once, with
+   * any I/O error, when all tasks have ended or after `STOP_TIMEOUT_MS`.
    */
   stop(lastTask: DiskTask, onDone: (error: unknown) => void): void {
     let failure: unknown;

@@ -61,21 +61,40 @@ import { LOCK_FILE_NAME } from "./lock_file.ts";
 import type { RecoveredLog } from "./wal/recovery.ts";
 import { segmentName } from "./wal/segment_format.ts";
 
-/** More segments than a node plausibly writes between two backups: 64 TB by default. */
+/**
+ * How many segment numbers the log skips when its checkpoint file shows that it may have been restored, so
+ * that no number is reused. It is more than a node plausibly writes between two backups: 64 TB at the default
+ * segment size.
+ */
 const SKIPPED_SEGMENTS = 1_000_000;
 
-/** What `checkpoint` and `lock` say. */
+/**
+ * What the files `checkpoint` and `lock` reveal about a data directory: how far its log was durable, and
+ * whether it may be a copy.
+ */
 export interface Evidence {
-  /** The later of their positions. A copy's position still applies to the log that was copied with it. */
+  /**
+   * The later of the durable log positions in the files `checkpoint` and `lock`, if either has one. A copied
+   * file's position still applies to the log that was copied with it.
+   */
   readonly recorded: DurablePosition | undefined;
-  /** Set unless `checkpoint` is genuine, which means that it is the file that it names. */
+  /**
+   * What is wrong with the file `checkpoint`. Undefined if the file is genuine, which means that the file
+   * identity stored in it is its own.
+   */
   readonly problem: "missing" | "corrupt" | "not the original" | undefined;
 }
 
 export interface Findings {
-  /** Set if the last segment does not reach the recorded position. */
+  /**
+   * Set if the log's last segment does not reach the position that `checkpoint` or `lock` recorded as
+   * durable.
+   */
   readonly lostEnd: Damage | undefined;
-  /** The name of that position's segment, if the log ends before it. */
+  /**
+   * The name of the segment that `checkpoint` or `lock` recorded as the last, if the log's segments end
+   * before it.
+   */
   readonly missingSegment: string | undefined;
   /** Why the files appear to be copied or restored. */
   readonly copied: string | undefined;
@@ -132,7 +151,10 @@ export function examineDirectory(
   return { lostEnd, missingSegment, copied, highestSequence };
 }
 
-/** The verdict: combines the findings with any corruption, and with what the hard state remembers. */
+/**
+ * Decides whether a data directory is empty, intact, restored or damaged, from any corruption, the signs of
+ * copying, and what the hard state remembers.
+ */
 export function classifyDiskState(
   { log, damage, missingSegment, copied, hasSnapshot }: {
     readonly log: RecoveredLog;
@@ -196,7 +218,11 @@ function findLostEnd(
 
 type CheckpointContext = DirectoryContext & { readonly lock: DirectoryLock };
 
-/** Replaces `checkpoint`. `update` does nothing while `claim` is needed, so the two never overlap. */
+/**
+ * Writes the file `checkpoint`, which records how far the log is durable. `update` does nothing until the
+ * file is genuine (not missing, corrupt or a copy), and `claim` is needed only before that, so the two never
+ * overlap.
+ */
 export class CheckpointWriter {
   readonly #context: CheckpointContext;
   readonly #path: string;
@@ -215,7 +241,12 @@ export class CheckpointWriter {
     return this.#isGenuine;
   }
 
-  /** Gives a new or readmitted directory a genuine checkpoint. @throws StorageBlockedError, StorageIoError */
+  /**
+   * Writes a genuine checkpoint, which names its own file identity, in a new directory or in that of a node
+   * that was allowed to rejoin.
+   *
+   * @throws StorageBlockedError, StorageIoError
+   */
   *claim(position: DurablePosition | undefined): DiskTask {
     const failure = yield* this.#tryReplace(position);
     if (failure !== undefined) throw new StorageBlockedError(failure);
@@ -223,7 +254,9 @@ export class CheckpointWriter {
   }
 
   /**
-   * Records `position`, unless this process already has, or the directory is suspect. One call at a time.
+   * Records in the checkpoint that the log is durable up to `position`, unless this process already has. Does
+   * nothing while the checkpoint file is not genuine, because the directory may then be a copy. Calls must
+   * not overlap.
    *
    * @returns the error if it has to be retried, for example for lack of space, descriptors or permission
    * @throws StorageIoError
@@ -246,14 +279,20 @@ export class CheckpointWriter {
     this.#temporary = undefined;
   }
 
-  /** Also false if the file was removed: an idle node that crashed weeks later would look restored. */
+  /**
+   * Whether this process has already recorded `position` or a later one, and the checkpoint file still
+   * exists. If a removed file were not replaced, an idle node that crashed weeks later would look restored.
+   */
   *#isCurrent(position: DurablePosition): DiskTask<boolean> {
     if (isAfter(position, this.#written)) return false;
     const { fileSystem, guard } = this.#context;
     return (yield* guard.probe(io(fileSystem, "kindOf", this.#path))) !== "nothing";
   }
 
-  /** Not an `AtomicFile`, whose `publish` must not overlap with a rotation. */
+  /**
+   * Atomically replaces the checkpoint file. Returns the error if the attempt can be retried. It does not use
+   * `AtomicFile`, whose `publish` must not overlap with a segment rotation.
+   */
   *#tryReplace(position: DurablePosition | undefined): DiskTask<FileSystemError | undefined> {
     const { fileSystem, guard } = this.#context;
     const temporaryPath = `${this.#path}.tmp`;
@@ -289,7 +328,10 @@ export class CheckpointWriter {
     return yield* io(fileSystem, "openAppend", path, { create: true });
   }
 
-  /** If a backup has replaced the directory, our position would make it look damaged. */
+  /**
+   * Throws if the lock file was replaced. A backup may then have replaced the directory, and writing this
+   * process's log position there would make the backup look damaged.
+   */
   *#requireOwnDirectory(): DiskTask {
     if (!(yield* io(this.#context.lock, "isReplaced"))) return;
     throw new FileSystemError(

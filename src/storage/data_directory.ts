@@ -52,7 +52,7 @@ export interface DirectoryIdentity {
 export class DataDirectory implements DurableStorage {
   readonly path: string;
   #recovered: Recovered;
-  /** For the startup log. */
+  /** What opening the directory found, for the startup log. */
   readonly report: RecoveryReport;
   readonly #log: WriteAheadLog;
   readonly #snapshots: SnapshotFiles;
@@ -203,7 +203,7 @@ export class DataDirectory implements DurableStorage {
     return this.#checkpoints.update(this.#log.durable);
   }
 
-  /** From now on, runs `checkFiles` and `checkpoint` on timers. Offline commands do without. */
+  /** From now on, runs `checkFiles` and `checkpoint` on timers. Offline commands don't call this. */
   startBookkeeping(host: BookkeepingHost): void {
     this.#bookkeeper = new Bookkeeper(this, host);
   }
@@ -223,8 +223,8 @@ export class DataDirectory implements DurableStorage {
   }
 
   /**
-   * Closes the files and releases the lock. Without bookkeeping, it first seals the log and records where it
-   * ends.
+   * Closes the files and releases the lock. If `startBookkeeping` was never called, it first seals the log
+   * and records where the log ends.
    */
   close(): void {
     if (this.#isClosed) return;
@@ -297,7 +297,10 @@ export function checkDirectoryMode(fileSystem: FileSystem, path: string): string
     "(if the file system has no modes, like /mnt/c in WSL, keep the data in your home directory)";
 }
 
-/** Stops at the first existing ancestor, because the process may lack permission to read higher ones. */
+/**
+ * Throws if an ancestor of `path` is a regular file. Stops at the first existing ancestor, because the
+ * process may lack permission to read higher ones.
+ */
 function rejectFileAncestor(fileSystem: FileSystem, path: string): void {
   for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
     const above = path.slice(0, end);
@@ -311,7 +314,10 @@ function rejectFileAncestor(fileSystem: FileSystem, path: string): void {
   }
 }
 
-/** Locking writes to the file, which would overwrite a symbolic link's target. */
+/**
+ * Throws if the lock file in the directory `path` is a symbolic link or a special file. Locking writes to the
+ * file, which would overwrite a symbolic link's target.
+ */
 export function checkLockFileType(fileSystem: FileSystem, path: string): void {
   const lockPath = `${path}/${LOCK_FILE_NAME}`;
   if (fileSystem.kindOf(lockPath) === "other") {

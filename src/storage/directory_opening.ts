@@ -56,8 +56,8 @@ export interface RecoveryReport {
   readonly segments: number;
   readonly logBytes: number;
   /**
-   * The size of the torn tail that was discarded, or 0. The next fields give the cause and the last entry
-   * kept.
+   * The size of the torn tail (an incomplete last write) that was discarded, or 0. `tornTail` gives the
+   * cause, and `truncatedAfterIndex` the last entry kept.
    */
   readonly truncatedBytes: number;
   readonly tornTail: string | undefined;
@@ -67,9 +67,12 @@ export interface RecoveryReport {
   readonly damage: Damage | undefined;
   /** Why the files appear to be copied or restored, and so may be outdated. */
   readonly copied: string | undefined;
-  /** The name of the last segment, if it was recorded but it is missing. */
+  /** The name of the last segment, if `checkpoint` or `lock` records one that is missing. */
   readonly missingSegment: string | undefined;
-  /** Without them, a restore over the existing files may go unnoticed. */
+  /**
+   * Whether the file system records when each file was created. If not, a restore over the existing files may
+   * go unnoticed.
+   */
   readonly hasBirthTimes: boolean;
   readonly snapshot: SnapshotInfo | undefined;
   /** Obsolete files, which are removed now or with the first batch. */
@@ -189,7 +192,8 @@ export function openDirectory(
 }
 
 /**
- * Being readable does not make the last batch durable (`LastBatch`), so it counts only if it was recorded.
+ * Returns the position up to which the recovered log is known to be durable. Being readable does not make the
+ * last batch durable (`LastBatch`), so that batch counts only if the `recorded` position covers it.
  */
 function findDurableEnd(
   { readEnd, lastBatch }: RecoveredLog,
@@ -274,7 +278,8 @@ function listClosedSegments(log: RecoveredLog) {
 }
 
 /**
- * Restored files may have broader permissions, which would expose a copy made outside the private directory.
+ * Returns the segments and snapshots whose mode gives access to the group or others. Restored files may have
+ * such permissions, which would expose a copy made outside the private directory.
  */
 function findExposedFiles(fileSystem: FileSystem, { segments, snapshots }: DirectoryScan): string[] {
   return [...segments, ...snapshots].map(({ path }) => path).filter((path) =>
@@ -291,7 +296,10 @@ function checkNames(path: string, { unknown: [unknown] }: DirectoryScan): void {
   );
 }
 
-/** The only segment that does not start with a hard state, because a new node has none. */
+/**
+ * Encodes the header of a new directory's first segment. That is the only segment that does not start with a
+ * hard state, because a new node has none.
+ */
 function firstHeader(owner: FileOwner): Uint8Array {
   return encodeSegmentHeader({
     owner,

@@ -22,8 +22,9 @@ const OTHER_KNOWN_NAMES = [LOCK_FILE_NAME, CHECKPOINT_FILE_NAME, "lost+found"];
 const TEMPORARY_NAME = /^(checkpoint|log-\d{16}\.pack|snapshot-\d{16}\.pack(\.received|\.verified)?)\.tmp$/;
 
 /**
- * The directory may be intact without that file. Restoring a backup, the usual advice for damage, would lose
- * writes.
+ * Ends the error message for a snapshot that belongs to a different data directory than the log. The
+ * directory may be intact without that snapshot, and restoring a backup, the usual advice for damage, would
+ * lose writes.
  */
 const FOREIGN_SNAPSHOT_HINT =
   " than the log; if it was copied here, first move it elsewhere and restart the node";
@@ -34,7 +35,7 @@ interface ScannedFile<Header> {
   readonly sizeBytes: number;
   readonly header: Header | undefined;
   readonly problem: string | undefined;
-  /** Set if the format version is unsupported. */
+  /** The file's format version, if this build does not support it. */
   readonly otherVersion: number | undefined;
 }
 
@@ -55,7 +56,10 @@ export interface DirectoryScan {
   readonly temporary: readonly string[];
   /** Unrecognized file names. */
   readonly unknown: readonly string[];
-  /** Taken from the newest readable header. */
+  /**
+   * The cluster, node and directory that the files belong to, according to the newest segment with a valid
+   * header, or else the newest such snapshot.
+   */
   readonly owner: FileOwner | undefined;
 }
 
@@ -139,7 +143,10 @@ export function checkOwner(
   }
 }
 
-/** Needs its own advice: no node can use this directory, and switching to another one would lose its data. */
+/**
+ * Throws if the files belong to more than one node or cluster. This case needs its own advice: no node can
+ * use this directory, and switching to another directory would lose the data in it.
+ */
 function rejectMixedOwners(files: readonly (SegmentFile | SnapshotFile)[]): void {
   const [first, ...others] = files.flatMap(({ path, header }) =>
     header === undefined

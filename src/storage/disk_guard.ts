@@ -47,8 +47,8 @@ export class DiskGuard {
   }
 
   /**
-   * Runs a task that the node can do without, or returns undefined. Only an I/O error is fatal: a wrong
-   * `chmod` often hits all nodes simultaneously, and their open files still work.
+   * Runs a task that the node can do without, and returns undefined if the file system rejects it. Only an
+   * I/O error is fatal: a wrong `chmod` often hits all nodes simultaneously, and their open files still work.
    */
   *probe<Result>(task: DiskTask<Result>): DiskTask<Result | undefined> {
     this.requireUsable();

@@ -15,26 +15,29 @@ import { FILE_HEADER_BYTES } from "./file_header.ts";
 import { type DiskTask, io } from "./disk_task.ts";
 
 /**
- * Lines are padded, so that overwriting one never resizes its file. That makes it a single atomic sector
- * write.
+ * The size of a line that stores a log position. Lines are padded to this size, so that overwriting one never
+ * resizes its file, and is a single atomic sector write.
  */
 const LINE_BYTES = 80;
 const CRC_BYTES = 4;
 
 /**
- * The end of a record whose fsync succeeded. It is not a log index, because Raft may overwrite the entry at
- * an index.
+ * A place in the log's files: the end of a record whose fsync succeeded. It is not a log index, because Raft
+ * may overwrite the entry at an index.
  */
 export interface DurablePosition {
   /** The segment's sequence number. */
   readonly segment: number;
   readonly offset: number;
-  /** The body CRC of the record that ends there. */
+  /** The body CRC of the record that ends at `offset`. */
   readonly crc: number;
 }
 
 export interface PositionLine {
-  /** The file's own identity in `checkpoint`, and the process id in `lock`. */
+  /**
+   * In the file `checkpoint`, that file's own identity (`FileSystem.identityOf`). In the file `lock`, the
+   * holder's process id, or 0 after a clean shutdown.
+   */
   readonly owner: number;
   readonly position: DurablePosition | undefined;
 }

@@ -20,7 +20,7 @@ export { MAX_PAGE_BYTES };
 export interface SnapshotInfo extends LogPosition {
   /** The size of the body, which is the part sent to peers. */
   readonly totalBytes: number;
-  /** The checksum of its body. */
+  /** The checksum of the snapshot's body. */
   readonly checksum: number;
 }
 

@@ -137,8 +137,8 @@ export class StorageBlockedError extends StorageError {
 }
 
 /**
- * A file was removed or replaced under a running node. Like a full disk, this blocks writes but is not fatal,
- * because the node's memory may hold the last copy of the data.
+ * Creates the error for a file that was removed or replaced under a running node. Like a full disk, this
+ * blocks writes but is not fatal, because the node's memory may hold the last copy of the data.
  */
 export function displacedError(path: string, what: string): StorageBlockedError {
   return new StorageBlockedError(

@@ -44,7 +44,7 @@ export interface FileOwner {
   readonly clusterId: string;
   /** Distinguishes clusters with the same name; empty if unknown. */
   readonly clusterUid: string;
-  /** Empty if unknown when the file was created. */
+  /** The state machine's name; empty if it was unknown when the file was created. */
   readonly machineName: string;
   /** At least 1. */
   readonly node: number;

@@ -26,7 +26,10 @@ export function isShortage(code: FileSystemErrorCode): code is Shortage {
 
 export const READ_ONLY_REMEDY = "check the kernel log for disk errors, and mount the file system read-write";
 
-/** Whether the operation was refused as a whole, so that it can be retried once an operator allows it. */
+/**
+ * Whether the error is a denied permission or a read-only file system. The operation then had no effect, so
+ * it can be retried once an operator allows it.
+ */
 export function isRefusal(code: FileSystemErrorCode): boolean {
   return code === "denied" || code === "readOnly";
 }
@@ -95,11 +98,14 @@ export interface ReadFile {
 
 /** A directory lock, held until it is closed or the process exits or crashes. */
 export interface DirectoryLock {
-  /** The last position that this or an earlier holder recorded (`lock_file.ts`). */
+  /**
+   * The last durable log position that this or an earlier holder recorded in the lock file (`lock_file.ts`).
+   */
   readonly position: DurablePosition | undefined;
   /**
-   * Durably records a position, if it is later. If another call is running, leaves it to that one and returns
-   * early. A full disk is returned, not thrown: the log is valid without the record.
+   * Durably records a log position in the lock file, if it is later than the recorded one. If another call is
+   * running, returns early and lets that call write the position. A full disk is returned as an error, not
+   * thrown: the log is valid without the record.
    */
   record(position: DurablePosition | undefined): DiskTask<FileSystemError | undefined>;
   /** Whether the lock file was replaced, usually together with its directory. */
@@ -109,7 +115,9 @@ export interface DirectoryLock {
 
 /** A hint that allows a large file to be removed without delaying the log. */
 export interface RemoveOptions {
-  /** The name is never reused, so the removal may be asynchronous and may fail silently. */
+  /**
+   * Set if the file's name is never reused, so that the removal may be asynchronous and may fail silently.
+   */
   readonly isGarbage?: boolean;
 }
 
@@ -133,14 +141,20 @@ export interface FileSystem {
    * copy. Undefined if the platform has none.
    */
   identityOf(path: string): number | undefined;
-  /** If not, a new file that reuses an inode number has the identity of the old one. */
+  /**
+   * Whether the file system records when this file was created. If not, a new file that reuses an inode
+   * number has the same `identityOf` as the old one.
+   */
   hasBirthTime(path: string): boolean;
   /** The wall-clock time, which the log records for operators. No decision depends on it. */
   nowMs(): number;
   /** With `create`, creates the file with mode 0600 and fails with `exists` if it already exists. */
   openAppend(path: string, options: { create: boolean }): AppendFile;
   rename(from: string, to: string): void;
-  /** Renames and fsyncs the directory. Unlike those two calls, it may overlap with another file's. */
+  /**
+   * Renames a file and fsyncs its directory. Unlike `rename` followed by `syncDirectory`, it may run
+   * concurrently with the rename of another file.
+   */
   renameDurably(from: string, to: string): void;
   remove(path: string, options?: RemoveOptions): void;
   /** Makes an existing file's contents durable, whichever process wrote them. The file may be read-only. */

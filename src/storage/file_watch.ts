@@ -20,7 +20,7 @@ type WatchedLog = Pick<WriteAheadLog, "activeFile" | "durable">;
 export class FileWatch {
   readonly #context: DirectoryContext;
   readonly #log: WatchedLog;
-  /** The segment that the next three fields are about. */
+  /** The log segment being watched, to which `#reader`, `#previousEnd` and `#displaced` refer. */
   #segment: AppendFile | undefined;
   #reader: ReadFile | undefined;
   /** Where the log ended at the last successful check. */
@@ -32,14 +32,23 @@ export class FileWatch {
     this.#log = log;
   }
 
-  /** Makes no disk call. @throws StorageBlockedError if the last check failed */
+  /**
+   * Checks the result of the last `check`, without a disk call.
+   *
+   * @throws StorageBlockedError if the active segment or the lock file was removed, replaced or overwritten
+   */
   requireInPlace(): void {
     // Ignore the failure if the checked segment is no longer the active one. The log itself may have moved on
     // to a new segment and removed the old one during the check.
     if (this.#displaced !== undefined && this.#segment === this.#log.activeFile) throw this.#displaced;
   }
 
-  /** One call at a time. @throws StorageIoError */
+  /**
+   * Checks that the active segment and the lock file are still in place, and keeps the result for
+   * `requireInPlace`. Calls must not overlap.
+   *
+   * @throws StorageIoError
+   */
   *check(): DiskTask {
     const { activeFile, durable } = this.#log;
     if (activeFile !== this.#segment) {

@@ -55,7 +55,7 @@ export type InspectedRecord =
     readonly bytes: number;
     readonly content: RecordContent;
   }
-  /** `torn` data was never acknowledged; `damaged` data may have been. */
+  /** An unreadable range. `torn` data was never acknowledged; `damaged` data may have been. */
   | {
     readonly kind: "torn" | "damaged";
     readonly offset: number;
@@ -85,7 +85,7 @@ export interface Inspection {
   readonly lockProblem: string | undefined;
   /** Why the files appear to be copied or restored. The node then checks with its peers at startup. */
   readonly copied: string | undefined;
-  /** The name of the last segment, if it was recorded but it is missing. */
+  /** The name of the last segment, if `checkpoint` or `lock` records one that is missing. */
   readonly missingSegment: string | undefined;
   /** The index of the last valid entry. */
   readonly lastIndex: number;
@@ -185,7 +185,10 @@ export function inspectDirectory(
   };
 }
 
-/** Verifies the pages' checksums and discards them. */
+/**
+ * A stand-in for the state machine. Its `restore` reads the snapshot's pages, which verifies their checksums,
+ * and discards them.
+ */
 const NO_STATE: RestorableState = {
   restore(pages) {
     for (const _ of pages);
@@ -211,8 +214,8 @@ class PageCounter implements RestorableState {
 }
 
 /**
- * `snapshotIndex` may be a damaged snapshot's, so that the segments it covers are not also reported as
- * missing.
+ * Describes each segment and whether recovery needs it. `snapshotIndex` may be a damaged snapshot's index, so
+ * that the segments which that snapshot covers are not also reported as missing.
  */
 function inspectSegments(directory: string, scan: DirectoryScan, snapshotIndex: number): InspectedSegment[] {
   const chain = findChain(directory, scan.segments, snapshotIndex);
@@ -317,7 +320,10 @@ function checkLockFile(fileSystem: FileSystem, path: string): string | undefined
   return `${lockPath}: invalid lock file content`;
 }
 
-/** A cluster's first segment predates its uid, which may therefore appear only in a snapshot or an entry. */
+/**
+ * Returns the cluster uid, or "" if no file records it. A cluster's first segment predates the uid, which may
+ * therefore appear only in a snapshot or an entry.
+ */
 function findClusterUid({ owner, snapshots }: DirectoryScan, entries: readonly Entry[]): string {
   const entry = entries.findLast(({ kind }) => kind === "configuration");
   return owner?.clusterUid || snapshots.at(-1)?.header?.owner.clusterUid ||

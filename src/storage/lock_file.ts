@@ -93,7 +93,11 @@ export class LockFileWriter {
   }
 }
 
-/** On a copy-on-write file system, even an overwrite needs space. The log is valid without it. */
+/**
+ * Returns `error` if it is a resource shortage, such as a full disk, and rethrows any other. On a
+ * copy-on-write file system, even overwriting the lock file needs space, and the log is valid without that
+ * write.
+ */
 function requireShortage(error: unknown): FileSystemError {
   if (error instanceof FileSystemError && isShortage(error.code)) return error;
   throw error;

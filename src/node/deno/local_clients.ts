@@ -32,7 +32,8 @@ export function createLocalPlatform(node: Node, own: ClientAddress = node.addres
 }
 
 /**
- * A token can be passed on to any node, but a certificate cannot. Its holder's connections therefore all go
+ * Returns the function that lets the HTTP gateway create clients with a caller's credentials. A token can be
+ * passed on to any node, but a certificate cannot. A certificate holder's connections therefore all go
  * through the local client port, which forwards them as it would for a direct client.
  */
 export function createDelegate(node: Node): Delegate {

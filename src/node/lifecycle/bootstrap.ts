@@ -98,7 +98,10 @@ export function createReplicatedState(
   return store;
 }
 
-/** These names are persisted. Validate them now, or an oversized one would crash the node much later. */
+/**
+ * Throws unless a state machine name or feature level name is a string of 1 to `maxBytes` bytes. These names
+ * are persisted, so an oversized one would otherwise crash the node much later.
+ */
 function requireName(field: string, name: string, maxBytes: number): void {
   const bytes = typeof name === "string" && name.isWellFormed() ? new TextEncoder().encode(name).length : 0;
   if (bytes >= 1 && bytes <= maxBytes) return;

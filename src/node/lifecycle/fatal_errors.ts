@@ -53,7 +53,10 @@ export function duplicateNodeIdError({ node, dataDirectory }: NodeOptions): Iden
   );
 }
 
-/** The nodes at the members' addresses belong to a different cluster than the data directory. */
+/**
+ * The error for when the nodes at the members' addresses belong to a different cluster than the data
+ * directory.
+ */
 export function foreignClusterError(
   { config, dataDirectory }: NodeOptions,
   own: Cluster,

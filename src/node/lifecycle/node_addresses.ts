@@ -65,7 +65,11 @@ export function formatAddressMismatch(notice: AddressMismatchNotice, advise: Nod
   return `is listening on ${listenAddress} but is registered at ${registeredAddress}: ${advice}`;
 }
 
-/** A node that joins need not know its own address, since it can take the one with which it is added. */
+/**
+ * Creates the notice that this node is not a member yet, with the address to register. Unknown parts of the
+ * address are placeholders: a joining node need not know its own address, since it can take the one with
+ * which it is added.
+ */
 export function createUnregisteredNotice({ node, address, config }: NodeOptions): UnregisteredNotice {
   const configured = config.nodes.find(({ id }) => id === node);
   const own = address ?? configured;

@@ -7,7 +7,10 @@
 import { ConfigError } from "../../config/mod.ts";
 import { describeType } from "../../state_machine/mod.ts";
 
-/** Without this check, `rejoin: "true"` would be treated as false and a node with stale data would vote. */
+/**
+ * The check for an optional boolean option. Without it, `rejoin: "true"` would be treated as false and a node
+ * with stale data would vote.
+ */
 const OPTIONAL_BOOLEAN = {
   isValid: (value: unknown) => value === undefined || typeof value === "boolean",
   expected: "a boolean",

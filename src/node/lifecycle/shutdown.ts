@@ -11,16 +11,18 @@ import { toNodeExit } from "./fatal_errors.ts";
 import type { NodeExit, NodeOptions } from "../node_options.ts";
 import type { NodeDependencies } from "../dependencies.ts";
 
-/** A leadership transfer normally takes a few milliseconds. */
+/** How long a stopping leader waits for its leadership transfer, which normally takes a few milliseconds. */
 const TRANSFER_TIMEOUT_MS = 1_000;
 /** A removed node keeps running this long so that it can notify its peers of the removal. */
 const REMOVAL_DELAY_MS = 200;
 /** How long to wait for responses to drain. */
 const STOP_GRACE_MS = 500;
-/** A longer wait for the disk is logged. */
+/** A stopping node that has waited this long for its disk logs a warning. */
 const DISK_NOTICE_MS = 2_000;
 
-/** The shutdown steps. After a fatal error, the first two are skipped. */
+/**
+ * The steps that shut a node down. After a fatal error, `transferLeadership` and `stopReplica` are skipped.
+ */
 export interface ShutdownSteps {
   /** Calls `onDone` when the transfer has succeeded or failed. */
   transferLeadership(onDone: () => void): void;
@@ -175,7 +177,7 @@ export class Shutdown {
     return () => cancel();
   }
 
-  /** Returns false if a shutdown has already started. */
+  /** Marks the node as stopped. Returns false if it already was. */
   #markStopped(): boolean {
     if (this.#isStopped) return false;
     this.#isStopped = true;

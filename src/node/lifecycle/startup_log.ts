@@ -24,7 +24,10 @@ export function logRecovery(log: Log, directory: DataDirectory, store: Replicate
 }
 
 interface ConfigurationFacts {
-  /** Undefined for a custom state machine. */
+  /**
+   * The storage quota and its log message. Undefined if the node has no quota, as with a custom state
+   * machine.
+   */
   readonly quota: { readonly bytes: number; readonly message: string } | undefined;
   readonly hasClusterUid: boolean;
   readonly addressMismatch: AddressMismatchNotice | undefined;

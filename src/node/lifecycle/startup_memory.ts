@@ -9,7 +9,10 @@ import { DataDirectoryError, type RestorableState } from "../../storage/mod.ts";
 import type { NodeDependencies } from "../dependencies.ts";
 import { formatSize } from "../../text/mod.ts";
 
-/** Serving needs more than the remainder, so a node that exceeds this before it listens cannot run. */
+/**
+ * Loading a snapshot at startup fails once the process uses more than this fraction of its memory limit.
+ * Serving needs more than the remainder, so such a node could not run.
+ */
 const FATAL_FRACTION = 0.95;
 const WARNING_FRACTION = 0.85;
 
@@ -26,13 +29,17 @@ export class StartupMemory {
   }
 
   /**
-   * Makes `restore` throw near the limit. A warning could be lost, because loading blocks the log's output.
+   * Wraps `state` so that `restore` throws near the memory limit. A mere warning could be lost, because
+   * loading blocks the log's output.
    */
   guard(state: Required<RestorableState>): RestorableState {
     return { machineName: state.machineName, restore: (pages) => state.restore(this.#checkPages(pages)) };
   }
 
-  /** Returns a warning at most once. Replay continues, because the rest of the log may delete data. */
+  /**
+   * Returns a warning, at most once, if memory use is close to the limit. Log replay continues anyway,
+   * because the rest of the log may delete data.
+   */
   takeWarning(): string | undefined {
     const usage = this.#hasWarned ? undefined : this.#describeUsageAbove(WARNING_FRACTION);
     if (usage === undefined) return undefined;

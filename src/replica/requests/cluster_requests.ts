@@ -57,7 +57,10 @@ export class ClusterRequests<Requester> {
     }
   }
 
-  /** If `to` is 0, the Raft core picks the target. */
+  /**
+   * Transfers leadership to `to` if this node is the leader, and calls `onDone` with the reason for any
+   * failure. If `to` is 0, the Raft core picks the target.
+   */
   transferLeadership(onDone: (failure: string | undefined) => void, to: number): void {
     const { raft, nextToken } = this.#state;
     if (!raft.isLeader) return onDone(undefined);
@@ -75,7 +78,10 @@ export class ClusterRequests<Requester> {
     return () => raft.isReadWaiting(token);
   }
 
-  /** Once a membership change is in the log, it is tracked as a pending write. */
+  /**
+   * Removes a membership change that has been appended to the log, and returns it to be tracked as a pending
+   * write. Returns undefined for an unknown token.
+   */
   takeAsWrites(token: number): EntryWrites<Requester> | undefined {
     const pending = this.#take(token);
     if (pending === undefined) return undefined;

@@ -17,7 +17,7 @@ export class EntryWrites<Requester> {
   resultIndexes: number[] = [];
   /** The index of the first command; 0 until the entry is in the log. */
   index = 0;
-  /** Detects that another leader's entry has replaced this one. */
+  /** The term in which the entry was appended, used to detect that another leader's entry has replaced it. */
   term = 0;
   /** When the entry was appended. */
   sinceMs = 0;

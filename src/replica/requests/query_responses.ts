@@ -60,7 +60,10 @@ export function respondToBackup(
   }, readMetadata);
 }
 
-/** Not a closure in `respondToQuery`, where it would share a scope that retains the discarded results. */
+/**
+ * Returns result pages that run the query only when the first page is consumed. This is not a closure in
+ * `respondToQuery`, where it would share a scope that retains the discarded results.
+ */
 function deferQuery(
   query: Uint8Array,
   machine: StateMachine,
@@ -72,12 +75,15 @@ function deferQuery(
   }, readMetadata);
 }
 
-/** Pops each item, so that sent results can be garbage-collected. */
+/** Pops and yields each item, last first, so that sent results can be garbage-collected. */
 function* drain(results: Uint8Array[]): Generator<Uint8Array> {
   while (results.length > 0) yield results.pop() as Uint8Array;
 }
 
-/** The query runs when the first page is consumed, so the reported staleness must be captured then too. */
+/**
+ * Splits query results into lazily built QueryResponse pages. The query runs when the first page is consumed,
+ * so the reported staleness must be captured then too.
+ */
 function resultPages(
   items: () => Iterable<Uint8Array>,
   readMetadata: () => ReadFreshness,
@@ -96,7 +102,10 @@ function resultPages(
   });
 }
 
-/** Validates the return value of user code. A bare Uint8Array is iterable too, but yields numbers. */
+/**
+ * Runs the query, and throws unless the state machine returns an iterable. A bare Uint8Array is rejected too:
+ * it is iterable, but yields numbers.
+ */
 function runQuery(machine: StateMachine, query: Uint8Array): Iterable<Uint8Array> {
   const results = machine.query(query);
   const isBare = results instanceof Uint8Array;
@@ -107,7 +116,7 @@ function runQuery(machine: StateMachine, query: Uint8Array): Iterable<Uint8Array
   );
 }
 
-/** Undefined for a pause. */
+/** The size of a query result, or undefined for the `PAUSE` sentinel. Throws if the result cannot be sent. */
 function bytesOf(result: Uint8Array): number | undefined {
   return result === PAUSE ? undefined : checkedLength(result, "a query result of the state machine");
 }

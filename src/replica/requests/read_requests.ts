@@ -125,14 +125,20 @@ export class ReadRequests<Requester> {
     } while (this.#queue.hasReadable && this.#state.hasTime());
   }
 
-  /** A rejoining node may have lost data; with an empty disk, it would report every key as missing. */
+  /**
+   * Serves a read from the local state, however stale, unless the node is rejoining. A rejoining node may
+   * have lost data; with an empty disk, it would report every key as missing.
+   */
   #serveStale(requester: Requester, read: Read): void {
     const { raft, respond } = this.#state;
     if (raft.view().role === "rejoining") respond(requester, [rejoining(raft.view())]);
     else this.#serve(requester, read, () => staleReadAge(raft.view()));
   }
 
-  /** A lazy response reads a later state, which is equally valid. */
+  /**
+   * Responds to a read from the local state. A lazily built response reads a later state, which is equally
+   * valid.
+   */
   #serve(requester: Requester, read: Read, ageNow: () => Age): void {
     const { store, respond } = this.#state;
     const readMetadata = () => createReadMetadata(store.versionAt(store.lastApplied), ageNow());

@@ -32,7 +32,8 @@ export const WAIT_DESCRIPTIONS: Readonly<Record<ClusterRequest["type"], string>>
 };
 
 /**
- * The handler for requests specific to this state machine. Without one, validation has already rejected them.
+ * Returns the handler for requests specific to this state machine, such as puts and gets. Throws if there is
+ * none, because validation should then have rejected the request.
  */
 export function requireRequestHandler({ nativeRequests, machine }: ReplicatedState): NativeRequests {
   if (nativeRequests === undefined) {

@@ -24,7 +24,11 @@ import type { PendingRequestInfo } from "./pending_writes.ts";
 import { WriteRequests } from "./write_requests.ts";
 import type { ReplicaState } from "../state.ts";
 
-/** Long enough for a normal election, so that a leader change alone does not disconnect watchers. */
+/**
+ * How stale a leaderless node's state may get, in election timeouts, before it ends its watches so that their
+ * clients switch nodes. It is long enough for a normal election, so that a leader change alone does not
+ * disconnect watchers.
+ */
 const HANDOVER_ELECTION_TIMEOUTS = 3;
 
 export class Requests<Requester> {
@@ -93,7 +97,7 @@ export class Requests<Requester> {
     }
   }
 
-  /** Writes come first, in log order. */
+  /** Lists the pending requests. Writes come first, in log order. */
   *pending(): Generator<PendingRequestInfo<Requester>> {
     for (const handler of [this.writes, this.reads, this.cluster]) yield* handler.pending();
   }
@@ -157,7 +161,11 @@ export class Requests<Requester> {
     else output.subscribed(requester, stream);
   }
 
-  /** A node that lags but still has a leader gets more time: it may be working through a burst of writes. */
+  /**
+   * Whether this node's watchers should move to another node: it is out of sync, cannot serve, or has no
+   * leader and stale state. A node that lags but still has a leader gets more time, because it may be working
+   * through a burst of writes.
+   */
   #isIsolated(): boolean {
     const { isOutOfSync, leader, ageMs = Infinity, electionTimeoutMs } = this.#state.raft.view();
     return isOutOfSync || this.#state.serving.cannotServe ||
@@ -172,7 +180,10 @@ export class Requests<Requester> {
     return true;
   }
 
-  /** The rejection for a request that would have to wait, if the node is stopping or has too many of them. */
+  /**
+   * Returns the rejection for a request that would have to wait, if the node is stopping or has too many
+   * pending requests.
+   */
   #checkAdmission(): ClientResponse | undefined {
     if (this.#state.isStopping) return shuttingDown("notDone");
     const maxPending = this.#state.options.maxPendingRequests;

@@ -96,7 +96,10 @@ export interface Age {
 /** The age of a linearizable read. */
 export const CURRENT: Age = { isAgeKnown: true, ageMs: 0 };
 
-/** Rounds up, because even a write from half a millisecond ago may be missing. */
+/**
+ * The staleness bound to report for a stale read. Rounds up, because even a write from half a millisecond ago
+ * may be missing.
+ */
 export function staleReadAge({ ageMs }: RaftView): Age {
   return ageMs === undefined
     ? { isAgeKnown: false, ageMs: 0 }
@@ -174,7 +177,7 @@ export function outOfSync(): ClientResponse {
   );
 }
 
-/** The write is in a former leader's log and may still commit. */
+/** The error for a write that is in a former leader's log and may still commit. */
 export function leadershipLost(): ClientResponse {
   return error(
     "leadershipLost",
@@ -184,7 +187,10 @@ export function leadershipLost(): ClientResponse {
   );
 }
 
-/** A write cannot acknowledge its own response or a later one. */
+/**
+ * The error for a write whose `sequence` is 0 or not above its `acknowledgedUpTo`. A write cannot acknowledge
+ * its own response or a later one.
+ */
 export function badSession(
   { sequence, acknowledgedUpTo }: { readonly sequence: number; readonly acknowledgedUpTo: number },
 ): ClientResponse {
@@ -243,7 +249,10 @@ export function needsHigherLevel(
   return error("failedPrecondition", "notDone", 0, message, "levelTooLow");
 }
 
-/** The leader cannot distinguish a malformed command from one added in a later version. */
+/**
+ * The error for a command that the leader's state machine does not recognize. The leader cannot distinguish a
+ * malformed command from one added in a later version.
+ */
 export function unknownCommand(machine: string, command: Uint8Array): ClientResponse {
   const start = command.length === 0 ? "" : ` starting with 0x${command.subarray(0, 4).toHex()}`;
   const message = `the leader's version of "${machine}" does not recognize a command of ${command.length} B` +
@@ -251,7 +260,10 @@ export function unknownCommand(machine: string, command: Uint8Array): ClientResp
   return error("badRequest", "notDone", 0, message, "unknownCommand");
 }
 
-/** The state machine supports the command, but the application has not declared its feature level. */
+/**
+ * The error for a command that the state machine supports, but whose feature level the application has not
+ * declared.
+ */
 export function undeclaredLevel(machine: string, level: number, knownCount: number): ClientResponse {
   const message =
     `requiredLevel() of "${machine}" returned ${level} for this command, but the leader's levels option has length ` +
@@ -283,7 +295,10 @@ export function checkWriteBlock(writeBlock: WriteBlock): ClientResponse | undefi
   return error("noSpace", "notDone", RETRY_AFTER_MS * 10, WRITE_BLOCK_MESSAGES[writeBlock], reason);
 }
 
-/** Retryable: every leader commits an entry, but a follower may learn that later than the client does. */
+/**
+ * The error for a snapshot request to a node that has applied no entry. It is retryable: every leader commits
+ * an entry, but a follower may learn that later than the client does.
+ */
 export function nothingToSnapshot(): ClientResponse {
   const message = "this node has no state to snapshot until a leader tells it what is committed";
   return error("noLeader", "notDone", RETRY_AFTER_MS, message);
@@ -293,7 +308,10 @@ export function snapshotFailed(reason: string): ClientResponse {
   return error("noSpace", "notDone", 0, `snapshot failed: ${reason}`);
 }
 
-/** Only the program that runs the node can enable its console. */
+/**
+ * The error for a console request to a node whose console is off. It can be enabled only when the node
+ * starts, by an option or in the configuration.
+ */
 export function noConsole(): ClientResponse {
   return error(
     "failedPrecondition",
@@ -336,7 +354,10 @@ export function unwatchable(machine: string): ClientResponse {
   );
 }
 
-/** Only the key-value store supports puts and gets. */
+/**
+ * The error for a put, get or similar request to a custom state machine. Only the key-value store supports
+ * them.
+ */
 export function keysUnsupported(machine: string): ClientResponse {
   return error(
     "badRequest",

@@ -25,7 +25,9 @@ const RESPONSE_BYTES = 64 * 1024;
 type WatchableMachine = StateMachine & Required<Pick<StateMachine, "subscribe">>;
 
 /**
- * The key-value store's subscriptions can leave an event unread. Those of other state machines ignore this.
+ * A subscription whose `next` can leave an event unread if it exceeds `maxBytes`, and then reports its size
+ * in `deferredBytes`. The key-value store's subscriptions do that; those of other state machines ignore
+ * `maxBytes`.
  */
 interface DeferringSubscription extends Subscription {
   next(maxBytes?: number): Uint8Array | undefined;
@@ -53,7 +55,7 @@ function isWatchable(state: ReplicatedState): state is ReplicatedState<Watchable
 export class WatchStream {
   /** Called when the stream becomes ready for `take`. Must not re-enter the stream. */
   onEvents: () => void = () => {};
-  /** Called exactly once. */
+  /** Called exactly once, when the stream closes. */
   onClose: () => void = () => {};
   /** The approximate memory that the state machine holds for this subscription, excluding the query. */
   readonly sizeBytes: number;

@@ -48,7 +48,7 @@ export class WriteRequests<Requester> {
     return this.#logged.oldest;
   }
 
-  /** Appended writes first, in log order, then queued ones. */
+  /** Lists the pending writes: appended ones first, in log order, then queued ones. */
   *pending(): Generator<PendingRequestInfo<Requester>> {
     for (const { requester, index, sinceMs } of this.#logged) {
       yield { requester, waitingFor: `entry ${index} to be committed and applied`, sinceMs };
@@ -114,7 +114,10 @@ export class WriteRequests<Requester> {
     }
   }
 
-  /** The next leader may commit or overwrite the pending entries, so their clients must retry there. */
+  /**
+   * Fails the writes that are in the log but not applied. The next leader may commit or overwrite their
+   * entries, so their clients must retry there.
+   */
   onLeadershipLost(): void {
     this.failUpTo(Infinity);
     this.#proposals.clearInFlight();
@@ -146,8 +149,9 @@ export class WriteRequests<Requester> {
   }
 
   /**
-   * Checks the term, because another leader's entry may have replaced the proposed one. Bug 10 of the
-   * original systems reported such a lost write as successful.
+   * Builds the response to a write whose index has been applied. Checks the term, because another leader's
+   * entry may have replaced the proposed one. Bug 10 of the original systems reported such a lost write as
+   * successful.
    */
   #buildResponse(
     entry: Entry,

@@ -2,12 +2,13 @@
  * Writes a copy-on-write snapshot of the store in slices, so that a concurrent write waits for at most one
  * slice.
  *
- * A snapshot is due when the log has grown by both a configured minimum and the size of the state, so
- * these never write more than the log does. Peak disk usage is twice the state, plus the log since the
+ * A snapshot is due when the log has grown by both a configured minimum and the size of the state, so such
+ * snapshots never write more than the log does. Peak disk usage is twice the state, plus the log since the
  * last snapshot, plus the active segment.
  *
- * A snapshot is also due when the state has shrunk by more than half, because deletes barely grow the log,
- * and when writes pause and replaying the log would cost more than the snapshot, so that a restart is quick.
+ * A snapshot is also due in two other cases. One is that the state has shrunk by more than half, because
+ * deletes barely grow the log. The other is that writes pause and replaying the log would cost more than the
+ * snapshot, which then makes a restart quicker.
  *
  * @module
  */
@@ -25,7 +26,7 @@ import type { DiskQueue } from "../disk_tasks.ts";
 import type { ReplicaState } from "../state.ts";
 import { nothingToSnapshot, shuttingDown, snapshotFailed } from "../requests/responses.ts";
 
-/** Takes about a millisecond to encode. */
+/** How much of a snapshot is encoded in one step of background work, which takes about a millisecond. */
 const SLICE_BYTES = 256 * 1024;
 /** The delay after an attempt that was blocked, for example by a full disk. */
 const RETRY_MS = 5_000;
@@ -38,8 +39,8 @@ const ITEM_OVERHEAD_BYTES = 32;
  */
 const WRITE_REPLAY_BYTES = 2_048;
 /**
- * Writes count as paused if an interval adds less replay than this, about 250 writes. Few clusters are ever
- * idle.
+ * Writes count as paused if the cost of replaying the log changes by less than `maxBytes`, about 250 writes,
+ * in `intervalMs`. Some writes are tolerated because few clusters are ever idle.
  */
 const PAUSE = { intervalMs: 1_000, maxBytes: 512 * 1024 };
 
@@ -60,9 +61,14 @@ export class SnapshotBuilder<Requester = never> {
   #peakBytes = 0;
   /** A snapshot that covers this index removes the earlier segments from the disk. */
   #reclaimIndex = 0;
-  /** The replay cost at the last check for a pause. */
+  /**
+   * When the builder last checked whether writes have paused, and the cost of replaying the log at that time.
+   */
   #checked = { atMs: -Infinity, replayBytes: -Infinity };
-  /** The replay cost at which a pause last scheduled a snapshot, until one succeeds. */
+  /**
+   * The cost of replaying the log when a pause in writes last scheduled a snapshot. Reset to 0 when a
+   * snapshot succeeds or the state halves.
+   */
   #attemptedReplayBytes = 0;
   #notBeforeMs = -Infinity;
   /** Forces a snapshot that covers this index, regardless of the log's size. */
@@ -107,7 +113,10 @@ export class SnapshotBuilder<Requester = never> {
     return this.isDamaged && this.#failure !== undefined;
   }
 
-  /** For status reports, since peers only see a transfer that never finishes. */
+  /**
+   * A warning for status reports if a damaged snapshot could not be replaced. Peers see only a transfer that
+   * never finishes.
+   */
   get warnings(): string[] {
     return this.isStuck ? [`failed to replace a damaged snapshot: ${this.#failure}`] : [];
   }
@@ -168,7 +177,10 @@ export class SnapshotBuilder<Requester = never> {
     this.#state.store.restore(pages);
   }
 
-  /** Call once a peer's snapshot has replaced the log. It also satisfies the waiting clients. */
+  /**
+   * Call once a peer's snapshot has replaced the log. If that snapshot is up to date, it is also the response
+   * to the clients that are waiting for one.
+   */
   onInstalled(): void {
     this.#resetBaseline();
     const { snapshot } = this.#state.storage;
@@ -304,7 +316,7 @@ export class SnapshotBuilder<Requester = never> {
     job.pages.return?.(); // releases the copy-on-write view
   }
 
-  /** Call after compacting the log. */
+  /** Measures the log's growth from its current size. Call it after compacting the log. */
   #resetBaseline(): void {
     this.#baselineLogBytes = this.#state.storage.logBytes;
     this.#attemptedReplayBytes = 0;
@@ -366,7 +378,10 @@ export class SnapshotBuilder<Requester = never> {
   }
 }
 
-/** Returns whether there is more to encode. */
+/**
+ * Encodes snapshot pages into `writer` until a slice is full or time is up. Returns whether there may be more
+ * to encode.
+ */
 function encodeSlice(
   writer: SnapshotWriter,
   pages: Iterator<Uint8Array>,

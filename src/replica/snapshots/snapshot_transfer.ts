@@ -23,15 +23,18 @@ import type { DiskQueue } from "../disk_tasks.ts";
 import { SnapshotRefusedError } from "../errors.ts";
 import type { ReplicaState } from "../state.ts";
 
-/** A prefix of this length contains the snapshot's last included index. */
+/** This many bytes at the start of a snapshot's body contain its last included index. */
 const PREFIX_BYTES = PAGE_HEADER_BYTES + 16;
 
-/** Further chunks are dropped while this many wait for the disk. Only retransmissions can pile up. */
+/** Snapshot chunks are dropped while this many wait for the disk. Only retransmissions can pile up. */
 const MAX_QUEUED_CHUNKS = 4;
 
 export type LocalSnapshots = Pick<SnapshotBuilder, "isDamaged" | "replace" | "restore" | "onInstalled">;
 
-/** Keeps each snapshot file open for as long as a follower is receiving it. */
+/**
+ * Reads snapshot chunks and sends them to followers. Keeps each snapshot file open for as long as a follower
+ * is receiving it.
+ */
 export class SnapshotSender {
   readonly #state: ReplicaState;
   readonly #local: LocalSnapshots;
@@ -63,7 +66,10 @@ export class SnapshotSender {
     if (this.#inUse.size > 0) this.closeUnused(raft.view().progress);
   }
 
-  /** Returns undefined if the snapshot was replaced or is currently unreadable. */
+  /**
+   * Reads a chunk and returns the request to send, or the damage that it found. Returns undefined if the
+   * snapshot was replaced or is currently unreadable.
+   */
   *#tryRead(
     chunk: ChunkToSend,
   ): DiskTask<InstallSnapshotRequest | { damaged: SnapshotInfo; reason: string } | undefined> {
@@ -129,20 +135,26 @@ interface InstallListener {
   onInstalled(from: NodeId, position: LogPosition, keepsLog: boolean): void;
 }
 
-/** These suggest a faulty sender, unlike a disk error or a feature level that this build lacks. */
+/**
+ * The errors from loading a received snapshot that suggest a faulty sender, unlike a disk error or a feature
+ * level that this build lacks.
+ */
 const LOAD_ERRORS = [SnapshotMismatchError, StateMachineError, DataDirectoryError];
 
 /** The snapshot is invalid or could not be stored, so the transfer must restart. */
 type Rejection = BadSnapshotError | StorageBlockedError;
 
-/** Receives one snapshot at a time. Raft continues meanwhile, so each step checks that it is still needed. */
+/**
+ * Receives and installs one snapshot at a time. Raft continues meanwhile, so each step checks that the
+ * snapshot is still needed.
+ */
 export class SnapshotInstaller {
   readonly #state: ReplicaState;
   readonly #local: LocalSnapshots;
   readonly #listener: InstallListener;
   readonly #queue: DiskQueue;
   #queuedCount = 0;
-  /** Set from the last chunk until the log is compacted. */
+  /** True from the time a snapshot's last chunk is stored until the log is compacted. */
   #isInstalling = false;
   #receiver: SnapshotReceiver | undefined;
   #prefix = new Uint8Array();
@@ -160,7 +172,10 @@ export class SnapshotInstaller {
     this.#queue = state.disk.createQueue();
   }
 
-  /** For status reports, since the leader only sees a transfer that never finishes. */
+  /**
+   * A warning for status reports if a snapshot beyond `lastApplied` was rejected. The leader sees only a
+   * transfer that never finishes.
+   */
   warningsAt(lastApplied: number): string[] {
     const rejected = this.#rejected;
     return rejected === undefined || rejected.index <= lastApplied
@@ -223,8 +238,9 @@ export class SnapshotInstaller {
   }
 
   /**
-   * A faulty leader can send a snapshot whose checksums are right but whose content does not load. So the
-   * node's own snapshot and log are replaced last, and a crash or a refusal before that leaves them intact:
+   * Installs a completely received snapshot. A faulty leader can send a snapshot whose checksums are right
+   * but whose content does not load. So the node's own snapshot and log are replaced last, and a crash or a
+   * rejection before that leaves them intact:
    *
    * 1. Verify and fsync the received file, under its temporary name.
    * 2. Load it into the state machine.
@@ -278,7 +294,10 @@ export class SnapshotInstaller {
     }
   }
 
-  /** Any error is fatal, because the previous state is no longer in memory. */
+  /**
+   * Loads the received snapshot into the state machine. Any error is fatal, because the previous state is no
+   * longer in memory.
+   */
   #load(sender: NodeId, receiver: SnapshotReceiver): void {
     try {
       receiver.restore(this.#local);
@@ -296,7 +315,10 @@ export class SnapshotInstaller {
     return new BadSnapshotError(`it conflicts with committed entry ${index}`);
   }
 
-  /** Sends no response, so that the leader retries after a timeout rather than in a tight loop. */
+  /**
+   * Records and logs that a received snapshot was rejected. Sends no response, so that the leader retries
+   * after a timeout rather than in a tight loop.
+   */
   #reject({ from, request }: ChunkToStore, { message: reason }: Rejection): void {
     this.#rejected = { index: request.lastIncludedIndex, reason };
     this.#state.emit({ kind: "snapshotRejected", from, reason });
@@ -354,7 +376,10 @@ export class SnapshotInstaller {
   }
 }
 
-/** Rethrows a fatal error. */
+/**
+ * Returns `error` if it only means that the snapshot transfer must restart. Rethrows any other error, which
+ * is fatal.
+ */
 function toRejection(error: unknown): Rejection {
   if (error instanceof BadSnapshotError || error instanceof StorageBlockedError) return error;
   throw error;

@@ -5,10 +5,14 @@
  */
 import type { Log, LogDetails } from "./log.ts";
 
-/** Kinds can contain node ids, which senders control, so their number must be bounded. */
+/**
+ * How many kinds of message are throttled separately. Kinds can contain node ids, which senders control, so
+ * their number must be bounded.
+ */
 const MAX_KINDS = 256;
 /**
- * Overflow kind, used while the table is full of recent entries. Evicting those would defeat the throttling.
+ * The kind that all new kinds of message share while the table is full of recently logged ones. Evicting
+ * those would defeat the throttling.
  */
 const OVERFLOW_KIND = "others";
 

@@ -7,14 +7,23 @@
 import { Fifo } from "../../../packraft/mod.ts";
 import type { Timers } from "../platform.ts";
 
-/** A watch that sends nothing for one to two ticks is due for a progress notification. */
+/**
+ * The default interval at which idle watches are checked. A watch that sends nothing for one to two intervals
+ * is due for a progress notification.
+ */
 const TICK_MS = 2_500;
 
-/** One cursor, and its API's encoding. */
+/** One watch: a cursor into the changes, which each API subclasses to encode them as its own messages. */
 export abstract class Watch<Message> {
-  /** Where the last `read` left it: caught up, with more to send, or in the middle of a message. */
+  /**
+   * Where the last `read` left the watch: caught up ("idle"), with more to send ("ready"), or in the middle
+   * of a message ("reading").
+   */
   state: "idle" | "ready" | "reading" = "idle";
-  /** Maintained by its set. */
+  /**
+   * Whether the watch is in the ready queue of its `WatchSet`. The set maintains this field, `isRemoved` and
+   * `idleTicks`.
+   */
   isQueued = false;
   isRemoved = false;
   idleTicks = 0;
@@ -27,7 +36,7 @@ export abstract class Watch<Message> {
 }
 
 export class WatchSet<Id, Message, Member extends Watch<Message> = Watch<Message>> {
-  /** Change it only through `add` and `remove`. */
+  /** The watches, by id. Change this map only through `add` and `remove`. */
   readonly watches = new Map<Id, Member>();
   readonly #timers: Pick<Timers, "after">;
   readonly #wake: () => void;
@@ -36,7 +45,10 @@ export class WatchSet<Id, Message, Member extends Watch<Message> = Watch<Message
   readonly #ready = new Fifo<Member>();
   #cancelTick: (() => void) | undefined;
 
-  /** @param wake asks for a call to `take`. It may run during an apply, so it must only schedule. */
+  /**
+   * @param wake asks for a call to `take`. It may run while a command is being applied, so it must only
+   * schedule that call.
+   */
   constructor(timers: Pick<Timers, "after">, wake: () => void, getTickMs?: () => number) {
     this.#timers = timers;
     this.#wake = wake;
@@ -76,8 +88,9 @@ export class WatchSet<Id, Message, Member extends Watch<Message> = Watch<Message
   }
 
   /**
-   * Reads the first ready watch. "paused" asks for another call; after undefined, `wake` will be called. Run
-   * it as a reader of the scheduler, so that no command is partly applied.
+   * Reads the first ready watch and returns its message. Returns "paused" if no message is complete, and the
+   * caller should call again. Returns undefined if no watch is ready; `wake` is called when one is. Call this
+   * through `Scheduler.runReader`, so that no command is partly applied.
    */
   take(): Message | "paused" | undefined {
     const watch = this.#ready.first;

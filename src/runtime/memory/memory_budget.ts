@@ -19,51 +19,63 @@ import { formatSize } from "../../text/mod.ts";
 const MB = 1_000_000;
 const MIB = 1024 * 1024;
 
-/** The smallest supported limit. */
+/** The smallest memory limit that a node supports. */
 export const SMALL_HOST_BYTES = 512 * MIB;
-/** From this limit up, the buffers for watchers and followers have their full size. */
+/** From this memory limit up, the buffers for watchers and followers have their full size. */
 const LARGE_HOST_BYTES = 2_048 * MIB;
 
-/** Deno, the compiled code and the heap of a warm node without data. */
+/** The memory set aside for Deno, the compiled code and the heap of a warm node without data. */
 const RUNTIME_BYTES = 96 * MIB;
 /**
- * Dead buffers and closed sockets that await the garbage collector, and freed memory that the allocator
- * keeps. With many small objects, this holds only because `V8_FLAGS` limits the heap's growth.
+ * The least memory set aside for dead buffers and closed sockets that await the garbage collector, and for
+ * freed memory that the allocator keeps. With many small objects, this is enough only because `V8_FLAGS`
+ * limits the heap's growth.
  */
 const MIN_GARBAGE_BYTES = 160 * MIB;
-/** Both grow with the amount of live memory. */
+/**
+ * The fraction of the memory limit that is set aside for uncollected garbage and for freed memory that the
+ * allocator keeps. Both grow with the amount of live memory.
+ */
 const GARBAGE_FRACTION = 1 / 8;
 /**
  * Left unassigned, for what the kernel charges to the container: page tables, sockets and unwritten file
  * pages.
  */
 const KERNEL_BYTES = 16 * MIB;
-/** The data, and a second copy of what is overwritten while a snapshot or an export reads it. */
+/**
+ * The bytes of memory budgeted per byte of stored data: the data itself, and a second copy of what is
+ * overwritten while a snapshot or an export reads it.
+ */
 const MEMORY_PER_STORED_BYTE = 2;
 
 const MAX_QUOTA_FRACTION = 1 / 4;
 const MIN_QUOTA_BYTES = 16 * MB;
 /**
- * Expiring keys and watches have objects on V8's heap, whose limit is 2 to 4 GB however large the host is.
+ * The largest default storage quota. Expiring keys and watches have objects on V8's heap, whose limit is 2 to
+ * 4 GB however large the host is.
  */
 const MAX_QUOTA_BYTES = 4_000 * MB;
 const MAX_POOL_BYTES = 2_600 * MIB;
-/** For a process that may not query its host. */
+/** The default storage quota of a process that is not allowed to query its host's memory. */
 const FALLBACK_QUOTA_BYTES = 1_000 * MB;
 const FALLBACK_POOL_BYTES = 512 * MIB;
 /**
- * A peer's queue holds a full replication window and this much more, or it would drop appends during a
- * catch-up.
+ * How much a peer's send queue holds beyond a full replication window. Without this margin, it would drop
+ * appends during a catch-up.
  */
 const QUEUE_MARGIN_BYTES = 4 * MIB;
-/** A smaller cluster is sized as one of three, since it may grow without a restart. */
+/**
+ * The fewest peers for which send queues are budgeted. A smaller cluster is sized as a three-node one, since
+ * it may grow without a restart.
+ */
 const MIN_PEERS = 2;
 
 export interface MemoryBudget {
-  /** Infinity if unknown. */
+  /** The process's memory limit; Infinity if unknown. */
   readonly limitBytes: number;
   /**
-   * The most that each use of memory may take, in bytes. The other fields are the bounds that enforce this.
+   * The most that each use of memory may take, in bytes. The other fields of the budget are the limits that
+   * enforce these amounts.
    */
   readonly parts: Readonly<
     Record<"runtime" | "garbage" | "store" | "pools" | "watchBuffers" | "replication", number>
@@ -71,20 +83,22 @@ export interface MemoryBudget {
   readonly quotaBytes: number;
   /** How far the watch buffer may grow beyond its size for watchers that lag. */
   readonly watchBacklogBytes: number;
-  /** The same for databases with history: trimmed changes that readers still need. */
+  /** The memory for changes that databases with history have trimmed, but that lagging readers still need. */
   readonly retainedHistoryBytes: number;
-  /** The entries that a leader sends to one follower before it waits for an acknowledgement. */
+  /** The bytes of entries that a leader sends to one follower before it waits for an acknowledgement. */
   readonly replicationWindowBytes: number;
   readonly peerQueueBytes: number;
-  /** The entries that may wait for the leader's own disk. */
+  /** The bytes of entries that may wait for the leader's own disk. */
   readonly unwrittenLogBytes: number;
 }
 
 type MemorySettings = Pick<ClusterConfig, "quotaBytes" | "watchBufferBytes" | "limits" | "nodes">;
 
 /**
- * A setting overrides its part, and the quota or the pools make way for it if they can. If they cannot, the
- * parts exceed the limit, which {@linkcode describeMemoryShortage} reports.
+ * Divides a node's memory limit among the runtime, garbage, stored data, memory pools, watch buffers and
+ * replication. A setting overrides the size of its part, and the default quota or the pools shrink to make
+ * room if they can. If they cannot, the parts exceed the limit, which {@linkcode describeMemoryShortage}
+ * reports.
  *
  * @param hostBytes the memory available to the process, or 0 if unknown
  */
@@ -143,8 +157,8 @@ export function divideMemory(hostBytes: number, settings: MemorySettings): Memor
 }
 
 /**
- * A follower sends no entries, so its unapplied ones get the part for replication, and what its data leaves
- * unused.
+ * How much memory a follower's unapplied entries may take. A follower sends no entries, so they get the
+ * budget for replication, plus the memory that is unassigned or that its stored data leaves unused.
  */
 export function computeMaxUnappliedBytes({ limitBytes, parts }: MemoryBudget, storedBytes: number): number {
   const unassignedBytes = limitBytes - sumParts(parts);
@@ -169,7 +183,8 @@ export function describeMemoryShortage({ limitBytes, parts }: MemoryBudget): str
 }
 
 /**
- * Returns the quota with its startup message. Simulated hosts have no memory size, and therefore no default.
+ * Returns the storage quota with its startup message. Returns undefined if neither a quota is configured nor
+ * `hostBytes` given, as on a simulated host.
  */
 export function resolveQuota(
   settings: MemorySettings,

@@ -18,7 +18,8 @@ import { type Account, Pool, selectGreediest, type Share } from "./pool.ts";
 import { formatSize } from "../../text/mod.ts";
 
 /**
- * Stalls are counted in sweeps rather than by the clock, so that a pause of this process evicts no reader.
+ * The interval between checks for stalled readers. A stall is measured by counting these checks rather than
+ * by the clock, so that a pause of this process evicts no reader.
  */
 const SWEEP_MS = 1_000;
 
@@ -50,10 +51,11 @@ export class ResponsePool extends Pool {
   }
 
   /**
-   * A view retains the values that are overwritten while it is read, and writes cannot wait for a timeout.
-   * Together, readers may retain one full copy (as a snapshot does) and a quarter of this pool. Beyond that,
-   * the oldest of the token with the most is evicted. The last reader is exempt, so that a large, busy store
-   * can still be exported.
+   * Evicts readers of point-in-time views while the views retain too much old data. A view retains the values
+   * that are overwritten while it is read, and writes cannot wait for a timeout. Together, readers may retain
+   * one full copy (as a snapshot does) and a quarter of this pool. Beyond that, the oldest reader of the
+   * token with the most readers is evicted. The last reader is exempt, so that a large, busy store can still
+   * be exported.
    */
   limitViews(getRetainedBytes: () => number): void {
     const limitBytes = Math.floor(this.capacity / 4);

@@ -23,7 +23,7 @@ export class Semaphore {
     return this.#used;
   }
 
-  /** Negative if `adjust` has overdrawn it. */
+  /** The unused capacity. Negative if `adjust` has acquired more than the capacity. */
   get available(): number {
     return this.capacity - this.#used;
   }
@@ -32,7 +32,10 @@ export class Semaphore {
     return this.fits(1);
   }
 
-  /** Backpressure takes time to reach a client, so work is rejected only beyond this overdraft. */
+  /**
+   * Whether usage exceeds the limit by more than half of the capacity. Backpressure takes time to reach a
+   * client, so work is rejected only beyond that point.
+   */
   get isOverdrawn(): boolean {
     return this.available < -this.capacity / 2;
   }
@@ -71,9 +74,9 @@ export class Semaphore {
   }
 
   /**
-   * Calls `wake` when `weight` fits, without acquiring it, in FIFO order with urgent waiters first. It runs
-   * inside the releasing call, so it should only acquire and schedule. Returns a function that cancels the
-   * wait.
+   * Calls `wake` when `weight` fits, without acquiring it, in FIFO order with urgent waiters first. `wake`
+   * runs inside the releasing call, so it should only acquire and schedule. Returns a function that cancels
+   * the wait.
    */
   whenAvailable(wake: () => void, weight: number | (() => number) = 1, urgent = false): () => void {
     const getWeight = typeof weight === "number" ? () => weight : weight;

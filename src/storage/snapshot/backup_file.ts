@@ -17,7 +17,10 @@ import {
 } from "./snapshot_format.ts";
 import { SnapshotDamage } from "./snapshot_reader.ts";
 
-/** A page can be larger than a response may carry. */
+/**
+ * The largest chunk of a backup that is yielded at a time. A snapshot page can be larger than a response may
+ * carry.
+ */
 const MAX_CHUNK_BYTES = 256 * 1024;
 
 /** Yields the file's bytes, pulling pages on demand. */

@@ -117,7 +117,10 @@ export class SnapshotFiles {
     yield* file.prepare(".verified.tmp");
   }
 
-  /** Even a blocked rename is fatal here, because the state in memory is already ahead of the log. */
+  /**
+   * Makes the received file the newest snapshot. Even a blocked rename is fatal here, because the state in
+   * memory is already ahead of the log.
+   */
   *#publishReceived(info: SnapshotInfo, file: AtomicFile): DiskTask {
     try {
       yield* this.#publish(info, file);
@@ -137,7 +140,10 @@ export class SnapshotFiles {
     }
   }
 
-  /** Any failure here is fatal, because `state` has lost its previous content. */
+  /**
+   * Loads the received snapshot at `path` into `state`. Any failure is fatal, because `state` has lost its
+   * previous content.
+   */
   #restore(path: string, state: RestorableState): void {
     const { fileSystem, guard } = this.#settings;
     let file: ReadFile | undefined;

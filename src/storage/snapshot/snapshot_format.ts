@@ -35,7 +35,9 @@ import {
 const MAGIC = "draftysn";
 const NAME = /^snapshot-(\d{16})\.pack$/;
 
-/** Also the size of the terminator. */
+/**
+ * The size of a snapshot page's length and CRC fields. The terminator after the last page has this size too.
+ */
 export const PAGE_HEADER_BYTES = 8;
 
 export interface SnapshotHeader {

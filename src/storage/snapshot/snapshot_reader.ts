@@ -17,7 +17,7 @@ const CHUNK_BYTES = 1024 * 1024;
 
 /** A local snapshot file is corrupt or missing. */
 export class SnapshotDamage extends Error {
-  /** The file offset. */
+  /** The file offset at which the damage was detected. */
   readonly offset: number;
 
   constructor(offset: number, problem: string) {
@@ -41,7 +41,7 @@ export interface BodySummary {
 export function* readPages(file: ReadFile): Generator<Uint8Array, BodySummary> {
   let chunk = new Uint8Array(0);
   let view = new DataView(chunk.buffer);
-  /** The chunk's file offset; `at` is the next page's offset within the chunk. */
+  /** The file offset of `chunk`. `at` is the next page's offset within `chunk`. */
   let start = FILE_HEADER_BYTES;
   let at = 0;
   let crc = 0;
@@ -96,8 +96,9 @@ export class SnapshotFileReader implements SnapshotReader {
   }
 
   /**
-   * Validates on the sender too; otherwise a follower would reject and re-request the same corrupt data
-   * forever.
+   * Reads up to `maxBytes` of the snapshot's body from `offset`, and throws SnapshotDamage if it finds
+   * corruption. The sender validates too, because a follower would otherwise reject and re-request the same
+   * corrupt data forever.
    */
   *read(offset: number, maxBytes: number): DiskTask<Uint8Array> {
     const bytes = new Uint8Array(Math.max(0, Math.min(maxBytes, this.info.totalBytes - offset)));

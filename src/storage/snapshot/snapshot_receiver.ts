@@ -21,7 +21,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
   #isOpen = true;
   #isLoaded = false;
 
-  /** @param file contains the header */
+  /** @param file the temporary file, to which the snapshot's file header has already been written */
   constructor(file: AtomicFile, info: SnapshotInfo, installation: Installation, onClose: () => void) {
     this.#file = file;
     this.info = info;

@@ -19,7 +19,10 @@ import { type FileSystem, FileSystemError, isShortage } from "../file_system.ts"
 import { RECORD_TYPE, recordBytes, type RecordFormat } from "./log_format.ts";
 import { type DiskTask, io } from "../disk_task.ts";
 
-/** The size at which a new extent starts. */
+/**
+ * A new extent (a run of consecutive entries whose file offsets are tracked as one range) starts once the
+ * current one spans this many bytes.
+ */
 const EXTENT_BYTES = 128 * 1024;
 
 interface Extent {
@@ -27,7 +30,7 @@ interface Extent {
   readonly format: RecordFormat;
   readonly offset: number;
   end: number;
-  /** The range of entries that have not been overwritten. */
+  /** `firstIndex` to `lastIndex`, inclusive, are the extent's entries that have not been overwritten. */
   readonly firstIndex: number;
   lastIndex: number;
   /** Where the last read stopped, so that small sequential reads don't rescan the extent. */

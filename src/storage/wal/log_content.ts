@@ -16,15 +16,16 @@ export type RecordContent =
   | { readonly type: "sealed"; readonly lastIndex: number; readonly mark: Mark };
 
 /**
- * The records after the last one that proves its predecessors durable. Reading them proves nothing: after a
- * failed fsync, Linux serves them from the page cache, but never writes them.
+ * The end of a recovered log, which is not known to be durable: the records after the last offset that a
+ * record's header proves to have been fsynced. Being readable proves nothing: after a failed fsync, Linux
+ * serves the records from the page cache, but never writes them.
  */
 export interface LastBatch {
-  /** Where they start in the last segment. */
+  /** The offset at which the batch starts in the last segment. */
   readonly offset: number;
-  /** The CRC of the preceding record. */
+  /** The CRC of the record before the batch. */
   readonly previousCrc: number;
-  /** The log's last entry before them. */
+  /** The log's last entry before the batch. */
   readonly previous: LogPosition;
   readonly entries: Entry[];
 }
@@ -34,7 +35,7 @@ class InvalidRecordError extends Error {}
 export class LogContent {
   hardState: HardState = { currentTerm: 0, votedFor: 0 };
   hasHardState = false;
-  /** The last mark. */
+  /** The commit index and wall-clock time as of the last mark or seal record. */
   mark: Mark = { commitIndex: 0, writtenMs: 0 };
   /** Whether the last record is a seal, which indicates a clean shutdown. */
   isSealed = false;

@@ -51,7 +51,8 @@ import type { HardState } from "../../raft/mod.ts";
 import { DIRECTORY_ID_BYTES, SECTOR_BYTES, writeU64 } from "../file_header.ts";
 
 /**
- * The offset of the whitened bytes in a sector, far enough from both ends to avoid headers and end markers.
+ * The offset within a sector of the bytes that are whitened: XORed with the directory id, so that a written
+ * sector is never all zeros. It is far enough from both ends to avoid record headers and end markers.
  */
 export const WHITENED_FROM = 256;
 
@@ -166,7 +167,7 @@ export class RecordFormat {
     };
   }
 
-  /** The stored body CRC. The record must lie within `bytes`. */
+  /** Returns the body CRC that is stored in the record at `offset`. The record must lie within `view`. */
   readBodyCrc(view: DataView, offset: number, header: RecordHeader): number {
     return view.getUint32(offset + recordBytes(header.bodyBytes) - 4);
   }
@@ -179,8 +180,8 @@ export class RecordFormat {
   }
 
   /**
-   * Returns a view of an intact record's body. Removes the whitening in place, so a record can be taken only
-   * once.
+   * Returns a view of an intact record's body. Undoes the whitening (the XOR with the directory id) in place,
+   * so a record can be taken only once.
    */
   takeBody(bytes: Uint8Array, offset: number, header: RecordHeader, base = 0): Uint8Array {
     const start = offset + RECORD_HEADER_BYTES;
@@ -211,15 +212,16 @@ export class RecordFormat {
   }
 
   /**
-   * Distinct seeds give distinct CRCs, so identical headers at different offsets (within 32 GiB) never match.
+   * Returns the seed of the header CRC for a record at `fileOffset`. Distinct seeds give distinct CRCs, so
+   * identical headers at different offsets (within 32 GiB) never match.
    */
   #seedAt(fileOffset: number): number {
     return (this.#seed + fileOffset / RECORD_ALIGNMENT) >>> 0;
   }
 
   /**
-   * Whitens each full sector in the file range [`from`, `end`). The operation is its own inverse. `base` is
-   * the file offset of `bytes[0]`.
+   * XORs the directory id into each full sector in the file range [`from`, `end`), so that no written sector
+   * is all zeros. The operation is its own inverse. `base` is the file offset of `bytes[0]`.
    */
   #whiten(bytes: Uint8Array, from: number, end: number, base: number): void {
     for (let sector = firstSectorFrom(from); sector + SECTOR_BYTES <= end; sector += SECTOR_BYTES) {

@@ -47,9 +47,12 @@ export interface RecoveredLog {
   readonly entries: readonly Entry[];
   readonly partlyLoaded: Recovered["partlyLoaded"];
   readonly offsets: EntryOffsets;
-  /** The last batch's mark. */
+  /** The commit index and wall-clock time that were recorded with the last batch. */
   readonly mark: Mark;
-  /** Where the valid records end, even if the log is superseded. */
+  /**
+   * Where the valid records end. Unlike `end`, it is set even if the log is discarded because it does not
+   * connect to the snapshot.
+   */
   readonly readEnd: LogEnd | undefined;
   /** Oldest first. */
   readonly segments: readonly ChainedSegment[];

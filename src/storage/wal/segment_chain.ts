@@ -13,7 +13,10 @@
 import type { SegmentFile } from "../directory_scan.ts";
 import { segmentName } from "./segment_format.ts";
 
-/** The earliest break in the chain. All headers before it are valid. */
+/**
+ * The earliest segment that the log needs and that is missing or has an invalid header. All headers before it
+ * are valid.
+ */
 export interface Break {
   readonly path: string;
   readonly problem: string;

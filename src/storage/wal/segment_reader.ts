@@ -72,7 +72,7 @@ export type RawRecord =
     readonly type: number;
     readonly body: Uint8Array;
     readonly bodyCrc: number;
-    /** Whether it proves that everything before it was durable. */
+    /** Whether this record's header proves that everything before the record was durable. */
     readonly isWitness: boolean;
   }
   | { readonly kind: "fault"; readonly offset: number; readonly fault: Fault };
@@ -203,7 +203,10 @@ export class SegmentReader {
     return FILE_HEADER_BYTES;
   }
 
-  /** A segment is published only after its initial hard state is durable, so that record cannot be torn. */
+  /**
+   * Whether the next record must be the segment's initial hard state. A segment is published only after that
+   * record is durable, so the record cannot be torn.
+   */
   #expectsHardState(): boolean {
     return this.#offset === FILE_HEADER_BYTES && startsWithHardState(this.#header);
   }
@@ -229,7 +232,8 @@ export class SegmentReader {
   }
 
   /**
-   * Applies rules (a) to (d).
+   * Decides whether the invalid record at the current offset is a torn tail (a write that a power failure
+   * interrupted) or damage to durable data, by rules (a) to (d) at the top of this file.
    *
    * @param end the record's end offset, or undefined if its header is invalid
    */

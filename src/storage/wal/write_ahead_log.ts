@@ -35,7 +35,10 @@ import type { DurablePosition } from "../durable_position.ts";
 /** A write buffer that has grown beyond this size is released after use. */
 const MAX_RETAINED_BUFFER_BYTES = 4 * 1024 * 1024;
 const INITIAL_BUFFER_BYTES = 64 * 1024;
-/** Preallocation doubles the segment within these bounds. The next fsync has to write a whole step. */
+/**
+ * The active segment is extended with zeros in steps that double its size, normally of at least this many
+ * bytes. `MAX_PREALLOCATION_BYTES` caps a step, because the next fsync has to write all of it.
+ */
 const MIN_PREALLOCATION_BYTES = 64 * 1024;
 const MAX_PREALLOCATION_BYTES = 256 * 1024;
 
@@ -78,17 +81,20 @@ export interface LogStart {
   readonly offsets: EntryOffsets;
   /** Undefined if the log was reset. */
   readonly current: OpenSegment | undefined;
-  /** Includes obsolete and lost segments. */
+  /** The highest segment number that may have been used, including obsolete and lost segments. */
   readonly highestSequence: number;
   /** See `WriteAheadLog.durable`. */
   readonly durable: DurablePosition | undefined;
-  /** Set unless it is known to be durable. The next segment then replaces it with a copy. */
+  /**
+   * The recovered log's last batch, unless it is known to be durable. The next segment then replaces that
+   * batch with a copy.
+   */
   readonly lastBatch: LastBatch | undefined;
   /** The next batch must start a new segment. */
   readonly mustRotate: boolean;
   /**
-   * The first batch must start a new incarnation; otherwise the new segment would hide that this one lost
-   * data.
+   * Whether the log may have lost data, so that the first batch must start a new incarnation. Otherwise the
+   * new segment would hide the loss.
    */
   readonly mustRejoin: boolean;
   /** Files to remove once the next segment is published. */
@@ -234,8 +240,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Makes a recovered log ready for appends. Returns false if the disk is too full to make the last batch
-   * durable; the next batch then does.
+   * Makes a recovered log ready for appends. Returns false if it needs a new segment, for example to make the
+   * last batch durable, and cannot create one, as on a full disk. The next batch then creates it.
    */
   *resume(): DiskTask<boolean> {
     const file = this.#current?.file;
@@ -249,11 +255,13 @@ export class WriteAheadLog {
   }
 
   /**
-   * Extends the segment with zeros. An fsync after overwriting them changes no metadata, and so saves the
-   * second device flush of a journal commit. `fallocate` would not, because the first write to its extents is
-   * journaled.
+   * Extends the active segment with zeros. An fsync after overwriting the zeros changes no metadata, and so
+   * saves the second device flush of a journal commit. `fallocate` would not save it, because the first write
+   * to its extents is journaled.
    *
-   * A full disk is not an error: a later batch finds out for itself. @throws StorageIoError
+   * A full disk is not an error here: a later batch that does not fit reports it.
+   *
+   * @throws StorageIoError
    */
   *preallocate(): DiskTask {
     this.#requireUsable();
@@ -318,15 +326,15 @@ export class WriteAheadLog {
     this.#isSealed = true;
   }
 
-  /** No task may be running. */
+  /** Closes the active segment. No disk task may be running. */
   close(): void {
     if (!this.#isClosed) this.#current?.file.close();
     this.#isClosed = true;
   }
 
   /**
-   * A log without a segment must rotate before it writes. Carrying on would acknowledge entries that are in
-   * no file.
+   * Returns the active segment, or throws if there is none. A log without a segment must rotate before it
+   * writes, or it would acknowledge entries that are in no file.
    */
   #requireSegment() {
     if (this.#current === undefined) throw new Error("the write-ahead log has no active segment");
@@ -384,7 +392,11 @@ export class WriteAheadLog {
     if (last !== undefined) this.#last = { index: lastIndexOf(last), term: last.term };
   }
 
-  /** @param offsets where each entry starts in the active segment */
+  /**
+   * Records the entries' file offsets, so that they can be read back from disk.
+   *
+   * @param offsets where each entry starts in the active segment
+   */
   #index(entries: readonly Entry[], offsets: readonly number[]): void {
     const { path } = this.#requireSegment().file;
     entries.forEach((entry, at) => {
